@@ -3,10 +3,12 @@
 from bisect import bisect_right
 
 from yakt.batch import RecordBatch
-from yakt.ids import Offset
+from yakt.ids import Epoch, Offset
 
 _COMPACT_AT = 1024
-"""Removed batches stay in the lists until there are this many."""
+"""Removed batches keep their places in the lists until there are this many."""
+_REMOVED = RecordBatch(Offset(0), Epoch(0), 0, 0, b"")
+"""Stands in such a place, so that the memory of the batch is free at once."""
 
 
 class Tail:
@@ -43,6 +45,7 @@ class Tail:
         self.size += batch.size
         while self.size > self.size_max and len(self) > 1:
             self.size -= batches[self._first].size
+            batches[self._first] = _REMOVED
             self._first += 1
         if self._first >= _COMPACT_AT:
             del batches[: self._first], self._bases[: self._first]
@@ -69,7 +72,8 @@ class Tail:
         index = bisect_right(self._bases, start_offset, self._first) - 1
         if index < self._first:
             return found
-        for batch in self._batches[index:]:
+        for place in range(index, len(self._batches)):
+            batch = self._batches[place]
             max_bytes -= batch.size
             if batch.base_offset >= end_offset or (found and max_bytes < 0):
                 break
