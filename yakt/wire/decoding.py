@@ -45,6 +45,8 @@ class _ReaderSource(FunctionSource):
                 "unpack_from": struct.unpack_from,
                 "read_uvarint": read_uvarint,
                 "read_tags": _read_tags,
+                "read_uuids": _read_uuids,
+                "cut_tags": _cut_tags,
                 "known_tags": _SECTIONS.get,
                 "read_last_tags": _read_last_tags,
             },
@@ -109,7 +111,7 @@ class _ReaderSource(FunctionSource):
         found = self.name("found")
         self.line(f"{found}, p = read_tags(data, p, end)")
         if tags and not tagged:
-            self.line(f"{tags} = tuple([(tag, data[at:stop]) for tag, at, stop in {found}])")
+            self.line(f"{tags} = cut_tags(data, {found})")
             self.indent -= 1
             return
         if not tagged:
@@ -208,6 +210,10 @@ class _ReaderSource(FunctionSource):
 
     def _array(self, kind: Array, local: str) -> None:
         size = self.name("size")
+        if self.flexible:
+            self.line(f"if data[p] == 1: {local} = (); p += 1")
+            self.line("else:")
+            self.indent += 1
         self._size(size, "i")
         self._null(kind, size, local)
         self.line(f"{size} -= 1; p += 1")
@@ -217,7 +223,8 @@ class _ReaderSource(FunctionSource):
             stop = self.name("stop")
             self.line(f"{stop} = p + {size} * 16")
             self.line(f"if {stop} > end: raise ValueError")
-            self.line(f"{local} = tuple([data[at:at + 16] for at in range(p, {stop}, 16)])")
+            few = self.name("unpack", [struct.Struct("16s" * count).unpack_from for count in range(FEW)])
+            self.line(f"{local} = {few}[{size}](data, p) if {size} < {FEW} else read_uuids(data, p, {stop})")
             self.line(f"p = {stop}")
         elif isinstance(kind.of, Fixed):
             few = self.name("unpack", [struct.Struct(f">{count}{kind.of.code}").unpack_from for count in range(FEW)])
@@ -231,7 +238,7 @@ class _ReaderSource(FunctionSource):
             self.line(f"    element, p = {read}(data, p, end)")
             self.line(f"    {local}.append(element)")
             self.line(f"{local} = tuple({local})")
-        self.indent -= kind.nullable
+        self.indent -= kind.nullable + self.flexible
 
     def flush(self) -> None:
         """Generate code that unpacks the pending fields of fixed size with one call."""
@@ -265,6 +272,15 @@ def _reader_of(
         interpret=begin_again,
     )
     return function
+
+
+def _read_uuids(data: bytes, position: int, end: int) -> tuple[bytes, ...]:
+    return tuple([data[at : at + 16] for at in range(position, end, 16)])
+
+
+def _cut_tags(data: bytes, found: Sequence[tuple[int, int, int]]) -> Tags:
+    """The tagged fields that `_read_tags` has found."""
+    return tuple([(tag, data[at:stop]) for tag, at, stop in found])
 
 
 def _read_tags(data: bytes, position: int, end: int) -> tuple[Sequence[tuple[int, int, int]], int]:
@@ -303,7 +319,7 @@ _SECTION_SIZE_MAX = 512
 def _read_last_tags(data: bytes, position: int, end: int) -> tuple[Tags, int]:
     """Decode the tagged section at the end of a value, and remember it."""
     found, after = _read_tags(data, position, end)
-    tags = tuple([(tag, data[at:stop]) for tag, at, stop in found])
+    tags = _cut_tags(data, found)
     if after == end and end - position <= _SECTION_SIZE_MAX:
         if len(_SECTIONS) >= _SECTIONS_MAX:
             _SECTIONS.clear()

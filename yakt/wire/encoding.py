@@ -83,7 +83,8 @@ class _EncoderSource(FunctionSource):
         self.line(f"{found} = []")
         for tag, one, access in sorted(tagged, key=lambda entry: entry[0]):
             encode = self.name("encode", _encoder_of(one.type, self.version, self.flexible))
-            self.line(f"if {access} != {self.name('default', one.default)}:")
+            differs = "is not None" if one.default is None else f"!= {self.name('default', one.default)}"
+            self.line(f"if {access} {differs}:")
             self.line(f"    {found}.append(({tag}, {encode}({access})))")
         if tags:
             self.line(f"if {tags}:")
@@ -142,17 +143,20 @@ class _EncoderSource(FunctionSource):
     def _array(self, kind: Array, access: str) -> None:
         found, count, data = self.name("array"), self.name("count"), self.name("data")
         self.line(f"{found} = {access}")
+        no_elements, null = (b"\1", b"\0") if self.flexible else (struct.pack(">i", 0), struct.pack(">i", -1))
+        self.line(f"if {found} == (): {data} = {no_elements!r}")
         if kind.nullable:
-            self.line(f"if {found} is None: {data} = {'zero' if self.flexible else repr(struct.pack('>i', -1))}")
-            self.line("else:")
-            self.indent += 1
+            self.line(f"elif {found} is None: {data} = {null!r}")
+        self.line("else:")
+        self.indent += 1
         self.line(f"{count} = len({found})")
         if self.flexible:
             size = f"(lengths[{count} + 1] if {count} <= {STRING_SIZE_MAX} else uvarint({count} + 1))"
         else:
             size = f"pack('>i', {count})"
         if kind.of is UUID:
-            self.line(f"if [one for one in {found} if len(one) != 16]: raise ValueError")
+            self.line(f"for one in {found}:")
+            self.line("    if len(one) != 16: raise ValueError")
             self.line(f"{data} = {size} + join({found})")
         elif isinstance(kind.of, Fixed):
             code, plus = ("B", 1) if self.flexible else ("i", 0)
@@ -167,7 +171,7 @@ class _EncoderSource(FunctionSource):
                 self.line(f"if {found} is not {last}[0]: {last}[:] = {found}, {made}")
                 made = f"{last}[1]"
             self.line(f"{data} = {made}")
-        self.indent -= kind.nullable
+        self.indent -= 1
         self.part(data)
 
     def part(self, text: str) -> None:
