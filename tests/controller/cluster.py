@@ -4,6 +4,8 @@ import random
 from collections.abc import Sequence
 from typing import Any
 
+from msgspec.structs import replace
+
 from yakt.controller.active import ActiveController, CommandOutcome
 from yakt.errors import RefusedError
 from yakt.ids import Instant, Uuid
@@ -122,7 +124,7 @@ class Cluster:
             self.committed += enumerate(records, base_offset)
             told = self.active.commit(end_offset, self.epoch, time_ms)
             heard = self.follower.replay(base_offset, self.epoch, time_ms, records)
-            assert [shown(change) for change in told] == [shown(change) for change in heard]
+            assert list(map(shown, with_last_counts(told))) == list(map(shown, with_last_counts(heard)))
             self.told += [change for change in told if not change.implied]
             assert_equal(self.image, self.follower)
         del self.uncommitted[:count]
@@ -156,6 +158,17 @@ class Cluster:
         row = self.image.topics.get(name)
         assert row is not None
         return row.id
+
+
+def with_last_counts(changes: Sequence[Change]) -> list[Change]:
+    """Of changes that only count a topic's new partitions, keep the last one's row. Each slice of a replay has one."""
+
+    def only_counts(change: Change) -> bool:
+        return change.kind == "topic" and change.implied and change.row.offset != change.offset
+
+    last = {change.key: change for change in changes if only_counts(change)}
+    kept = [change for change in changes if not only_counts(change) or last[change.key] is change]
+    return [replace(change, old=None) if only_counts(change) else change for change in kept]
 
 
 def shown(change: Change) -> tuple[Any, ...]:

@@ -1,6 +1,7 @@
 """The image: Kafka's own logs fold to what Kafka's own tools say, strictly; transactions, hashes, pinned versions."""
 
 import json
+import random
 import re
 from itertools import chain
 from pathlib import Path
@@ -293,6 +294,24 @@ def test_a_topic_takes_its_partitions_and_configs_along() -> None:
     image.replay(5, 1, 0, [r.RemoveTopicRecord(T1)])
     for rows in (image.topics, image.topic_names, image.partitions, image.configs, image.topics_by_metric_name):
         assert not rows.all_keys()
+
+
+@pytest.mark.parametrize("seed", range(30))
+def test_partitions_are_the_same_if_they_are_replayed_together_or_one_by_one(seed: int) -> None:
+    chance = random.Random(seed)
+    records: list[Record] = [r.TopicRecord("t", T1), r.TopicRecord("u", T2)]
+    for _ in range(12):
+        replicas = tuple(chance.sample(range(5), chance.randint(1, 3)))
+        topic_id, directories = chance.choice([T1, T2, T2, T2]), (D1,) * len(replicas)
+        record = r.PartitionRecord(chance.randrange(8), topic_id, replicas, replicas, (), (), -1, 0, 0, directories)
+        records.append(with_origin(record, OriginTag(1)) if chance.random() < 0.2 else record)
+    together, alone = MetadataImage(), MetadataImage()
+    together.replay(0, 1, 0, records, [encode(record) for record in records])
+    for offset, one in enumerate(records):
+        alone.replay(offset, 1, 0, [one], goes_on=True)
+    assert together.hash == alone.hash
+    assert list(together.topics.rows()) == list(alone.topics.rows())
+    assert list(together.partitions.rows()) == list(alone.partitions.rows())
 
 
 # --- transactions

@@ -241,5 +241,6 @@ def test_slices_of_the_journal_end_between_offsets() -> None:
     cluster.broker(1)
     start = cluster.image.end_offset
     cluster.do(c.CreateTopic("t", 3))
-    changes = cluster.image.recent_changes.since(start, 2)  # a partition counts its topic up, at the same offset
-    assert [change.offset for change in changes] == [start, start + 1, start + 1]
+    cluster.do(c.CreateTopic("u", 1))
+    changes = cluster.image.recent_changes.since(start + 2, 2)  # the topic is counted at its last partition's offset
+    assert [change.offset for change in changes] == [start + 2, start + 3, start + 3]

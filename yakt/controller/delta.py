@@ -11,10 +11,10 @@ from typing import Any
 from yakt.errors import ReplayError
 from yakt.image.image import MetadataImage
 from yakt.image.partition_table import PartitionOverlay, PartitionTable
-from yakt.image.replay import REPLAY
+from yakt.image.replay import REPLAY, topics
 from yakt.image.state import NO_TOPIC, State
 from yakt.image.tables import HASH_MASK, Change, Overlay, Table
-from yakt.metadata.records import AbortTransactionRecord, Record
+from yakt.metadata.records import AbortTransactionRecord, PartitionRecord, Record
 
 
 class MetadataDelta(State):
@@ -23,7 +23,7 @@ class MetadataDelta(State):
     def __init__(self, image: MetadataImage) -> None:
         self.image = image
         self.end_offset = image.end_offset
-        self.shared_ids, self.shared_directories = image.shared_ids, image.shared_directories
+        self.shared_brokers, self.shared_directories = image.shared_brokers, image.shared_directories
         self.kraft_version = image.kraft_version
         self.voters = image.voters
         self.transaction = None  # a new controller aborts an open transaction before it decides anything
@@ -62,18 +62,24 @@ class MetadataDelta(State):
         """
         if not is_continued:
             self.filling_topic = NO_TOPIC
+        place, count = 0, len(records)
         try:
-            for place, record in enumerate(records):
+            while place < count:
+                record = records[place]
                 replay = REPLAY.get(record.__class__)
                 if replay is not None:
                     value = values[place] if values and not record.tags else None
                     replay(self, record, base_offset + place, value)
+                elif type(record) is PartitionRecord:
+                    place = topics.partitions(self, records, values, place, base_offset + place)
+                    continue
                 elif type(record) is not AbortTransactionRecord:  # the delta never held the aborted transaction
                     raise ReplayError(f"{type(record).__name__} must not be the result of a decision")
+                place += 1
         except BaseException:
             self.take_back(base_offset)
             raise
-        self.end_offset = base_offset + len(records)
+        self.end_offset = base_offset + count
 
     def skip(self, count: int, kraft_version: int) -> None:
         """Pass over the offsets of `count` control records, after which kraft.version has this level."""

@@ -5,7 +5,7 @@ while a version is pinned, each row is saved before it changes for the first tim
 """
 
 from collections.abc import Callable, Iterable, Sequence
-from itertools import repeat
+from itertools import count, repeat
 from types import TracebackType
 from typing import Any, Self
 
@@ -15,7 +15,7 @@ from yakt.image.acl_table import AclTable
 from yakt.image.bounded_tables import ClosedBrokerTable, RequestTable
 from yakt.image.partition_table import PartitionTable, PinnedPartitions
 from yakt.image.recent_changes import RecentChanges
-from yakt.image.replay import REPLAY
+from yakt.image.replay import REPLAY, topics
 from yakt.image.row_records import (
     HASH_FORM,
     hash_broker,
@@ -26,6 +26,7 @@ from yakt.image.row_records import (
     hash_record_row,
     hash_topic,
 )
+from yakt.image.shared_values import SharedDirectories, SharedValues
 from yakt.image.state import NO_TOPIC, State
 from yakt.image.tables import HASH_MASK, Change, CopiedRows, CountingTable, PinnedRows, RowHash, Table
 from yakt.metadata import records as r
@@ -67,7 +68,7 @@ class MetadataImage(State):
         self.hash_agreed = 0
         """The leader's last hash that this image agreed with, which is that of the image below `hash_agreed_offset`."""
         self.recent_changes = RecentChanges()
-        self.shared_ids, self.shared_directories = {}, {}
+        self.shared_brokers, self.shared_directories = SharedValues(), SharedDirectories()
         self.transaction: list[tuple[int, Record]] | None = None
         self._known_tags: dict[Tags, int] = {}
         """Tagged fields that hold nothing but an origin without a request id, with the size of their encoding. There is
@@ -126,7 +127,7 @@ class MetadataImage(State):
         self.begin_batch(timestamp_ms)
         if not goes_on:
             self.filling_topic = NO_TOPIC
-        self._replay_each(base_offset, records, values or repeat(None))
+        self._replay_each(base_offset, records, values)
         return self.end_batch(base_offset + len(records), leader_epoch)
 
     def skip(self, end_offset: int, leader_epoch: int, control: Iterable[ControlRecord] = ()) -> None:
@@ -183,14 +184,14 @@ class MetadataImage(State):
         if table.watched:
             self._changed.append(change)
 
-    def _replay_each(self, offset: int, records: Iterable[Record], values: Iterable[bytes | None]) -> None:
-        """Apply records, the first of which is at `offset`. Raises ReplayError, which names the offset."""
+    def _replay_each(self, base_offset: int, records: Sequence[Record], values: Sequence[bytes]) -> None:
+        """Apply records, the first of which is at `base_offset`. Raises ReplayError, which names the offset."""
         known_tags = self._known_tags
-        for record, value in zip(records, values, strict=False):
+        partitions_end = 0
+        for offset, record, value in zip(count(base_offset), records, values or repeat(None)):
             try:
                 if self.transaction is not None:
                     self._replay_in_transaction(self.transaction, offset, record)
-                    offset += 1
                     continue
                 tags = record.tags
                 if tags:
@@ -204,13 +205,15 @@ class MetadataImage(State):
                 replay = REPLAY.get(record.__class__)
                 if replay is not None:
                     replay(self, record, offset, value)
+                elif type(record) is r.PartitionRecord:
+                    if offset - base_offset >= partitions_end:
+                        partitions_end = topics.partitions(self, records, values, offset - base_offset, offset)
                 elif type(record) is r.BeginTransactionRecord:
                     self.transaction = []
                 else:
                     raise ReplayError("no transaction is open")
             except (ReplayError, CodecError) as exc:
                 raise ReplayError(f"offset {offset}, {type(record).__name__}: {exc}") from exc
-            offset += 1
 
     def _replay_in_transaction(self, held: list[tuple[int, Record]], offset: int, record: Record) -> None:
         match record:
@@ -223,7 +226,7 @@ class MetadataImage(State):
                 # All records of the transaction count as changes at this offset: whoever has read the state at an
                 # earlier offset has not seen their effects yet.
                 for _, one in held:
-                    self._replay_each(offset, (one,), (None,))
+                    self._replay_each(offset, (one,), ())
             case _:
                 held.append((offset, record))
 

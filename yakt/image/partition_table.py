@@ -6,6 +6,7 @@ list is stale. Partitions are listed in the order in which they were added, whic
 """
 
 from abc import abstractmethod
+from collections import defaultdict
 from collections.abc import Callable, Iterable
 
 from yakt.image.partition_counts import PartitionCounts
@@ -56,7 +57,7 @@ class PartitionTable(Table[PartitionKey, PartitionRow], Partitions):
 
     def __init__(self, on_change: Callable[[Change], None], brokers: Table[int, BrokerRow]) -> None:
         super().__init__("partition", on_change, hash_of=hash_partition, watched=True)
-        self._by_broker: dict[int, list[PartitionKey]] = {}
+        self._by_broker: defaultdict[int, list[PartitionKey]] = defaultdict(list)
         self._stale: dict[int, int] = {}
         """By broker, how many of its keys are stale or occur twice."""
         self._by_condition: dict[int, dict[PartitionKey, None]] = {condition: {} for condition in CONDITIONS}
@@ -65,14 +66,16 @@ class PartitionTable(Table[PartitionKey, PartitionRow], Partitions):
         """The image's brokers, which explain why a leader or an ISR changed."""
 
     def apply(self, change: Change) -> None:
-        super().apply(change)
+        Table.apply(self, change)  # much faster than `super()` before Python 3.12
         old: PartitionRow | None = change.old
         row: PartitionRow | None = change.row
         if old is None:
             assert row is not None
             self.counts.add(row)
-            self._index(change.key, 0, conditions_of(row))
-            self._move(change.key, (), row.replicas)
+            if conditions := conditions_of(row):
+                self._index(change.key, 0, conditions)
+            for broker_id in row.replicas:
+                self._by_broker[broker_id].append(change.key)
         elif row is None:
             self.counts.subtract(old)
             self._index(change.key, conditions_of(old), 0)
@@ -96,7 +99,7 @@ class PartitionTable(Table[PartitionKey, PartitionRow], Partitions):
         """List the partition by the brokers that it has after a change."""
         for broker_id in has:
             if broker_id not in had:
-                self._by_broker.setdefault(broker_id, []).append(key)
+                self._by_broker[broker_id].append(key)
         for broker_id in had:
             if broker_id not in has:
                 self._count_stale(broker_id)

@@ -14,10 +14,10 @@ from yakt.batch import ControlRecord
 from yakt.errors import CodecError, ReplayError
 from yakt.image import row_records as rr
 from yakt.image.image import MetadataImage, PinnedImage
-from yakt.image.replay import REPLAY, producers
+from yakt.image.replay import REPLAY, producers, topics
 from yakt.metadata import codec
 from yakt.metadata.features import METADATA_VERSION
-from yakt.metadata.records import NoOpRecord, Record
+from yakt.metadata.records import NoOpRecord, PartitionRecord, Record
 from yakt.metadata.tags import ProducerState, RegistrationTag, StateTag, state_record, state_tag_of, with_registration
 
 BATCH_RECORDS_MAX = 1024
@@ -137,18 +137,24 @@ class SnapshotLoader:
         Raises ReplayError for a record that does not fit those before it.
         """
         image, offset = self._image, self._offset
+        partitions_end = 0
         for place, record in enumerate(loaded):
+            if place < partitions_end:
+                continue
             replay = REPLAY.get(type(record))
             try:
                 if type(record) is NoOpRecord:
                     self._restore(state_tag_of(record) or StateTag())
                 elif replay is not None:
                     replay(image, record, offset, values[place] if values and not record.tags else None)
+                elif type(record) is PartitionRecord:
+                    partitions_end = topics.partitions(image, loaded, values, place, offset, step=0)
                 else:
                     raise ReplayError("records of this type have no place in a snapshot")
             except (ReplayError, CodecError) as exc:
-                raise ReplayError(f"record {self._count} of the snapshot, {type(record).__name__}: {exc}") from exc
-            self._count += 1
+                number = self._count + place
+                raise ReplayError(f"record {number} of the snapshot, {type(record).__name__}: {exc}") from exc
+        self._count += len(loaded)
         image.end_batch(offset + 1, self._epoch)  # or the changes of the whole snapshot would be kept until the end
 
     def _restore(self, tag: StateTag) -> None:

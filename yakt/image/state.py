@@ -2,12 +2,12 @@
 
 from collections.abc import Iterator
 from math import inf
-from typing import TypeAlias
 
 from yakt.batch import KRaftVersion, Voters
 from yakt.ids import Uuid
 from yakt.image.bounded_tables import RequestKey
 from yakt.image.partition_table import Partitions
+from yakt.image.shared_values import SharedDirectories, SharedValues
 from yakt.image.tables import Rows
 from yakt.metadata.acls import Acl
 from yakt.metadata.features import METADATA_LEVEL, METADATA_VERSION
@@ -30,8 +30,6 @@ from yakt.metadata.rows import (
     TokenRow,
     TopicRow,
 )
-
-IdTuple: TypeAlias = tuple[int | Uuid, ...]
 
 NO_TOPIC = ("", -1)
 
@@ -73,10 +71,8 @@ class State:
     """How many more unknown names may be compared with all existing ones to suggest the right name."""
     filling_topic: tuple[str, int] = NO_TOPIC
     """The topic whose partitions the current operation creates, and the offset at which its next record would be."""
-    shared_ids: dict[IdTuple, IdTuple]
-    """Lists of replicas and of directories, each stored once: a few combinations make up all partitions."""
-    shared_directories: dict[Uuid, Uuid]
-    """Directory ids, each stored once."""
+    shared_brokers: SharedValues[tuple[int, ...]]
+    shared_directories: SharedDirectories
     transaction: list[tuple[int, Record]] | None
     """The records of an open transaction with their offsets, which have no effect yet; None if none is open."""
 
@@ -112,7 +108,8 @@ class State:
 
     def configs_set(self, resource_type: int, name: str) -> dict[str, str]:
         """All values that are set for a resource."""
-        return {value.key: value.value for value in self.configs.get((resource_type, name)) or ()}
+        row = self.configs.get((resource_type, name))
+        return {} if row is None else {value.key: value.value for value in row}
 
     def topic_changed_offset(self, name: str) -> int | None:
         """The offset of the last change of a topic or of any of its partitions; None if no change is known."""

@@ -167,16 +167,8 @@ class Table(Rows[K, R]):
     ) -> None:
         old = self.items.get(key)
         if hashed is None:
-            hashed = self.hash_difference(key, old, row, part)
+            hashed = 0 if self.hash_of is None else _hash_difference(self.hash_of, key, old, row, part)
         self.on_change(Change(offset, self, key, row, old, part, hashed, implied, removed or row is None, weight))
-
-    def hash_difference(self, key: K, old: R | None, row: R | None, part: str | None) -> int:
-        """What replacing `old` by `row` adds to the image's hash."""
-        hash_of = self.hash_of
-        if hash_of is None:
-            return 0
-        hashed = 0 if row is None else hash_of(key, row, part)
-        return hashed if old is None else hashed - hash_of(key, old, part)
 
     def apply(self, change: Change) -> None:
         """Carry out a change that was made by this table or by an overlay of it."""
@@ -219,6 +211,9 @@ class Table(Rows[K, R]):
             self._order = sorted(list[Any](self.items))
         return self._order
 
+    def rows(self) -> Iterable[R]:
+        return map(self.items.__getitem__, self.sorted_keys())
+
 
 class CountingTable(Table[K, R]):
     """A table whose `changes` tell whether anything in it has changed."""
@@ -232,6 +227,12 @@ class CountingTable(Table[K, R]):
     def apply(self, change: Change) -> None:
         super().apply(change)
         self.changes += 1
+
+
+def _hash_difference(hash_of: RowHash, key: Any, old: Any, row: Any, part: str | None) -> int:
+    """What replacing `old` by `row` adds to the image's hash."""
+    hashed = 0 if row is None else hash_of(key, row, part)
+    return hashed if old is None else hashed - hash_of(key, old, part)
 
 
 def _offset_of(row: Any) -> int:
@@ -282,7 +283,7 @@ class Overlay(Rows[K, R]):
         known = self.over.get(key)
         old = base.items.get(key) if known is None else known.row
         if hashed is None:
-            hashed = base.hash_difference(key, old, row, part)
+            hashed = 0 if base.hash_of is None else _hash_difference(base.hash_of, key, old, row, part)
         change = Change(offset, base, key, row, old, part, hashed, implied, removed or row is None, weight)
         self.over[key] = change
         self.on_change(change)
@@ -296,6 +297,9 @@ class Overlay(Rows[K, R]):
 
     def sorted_keys(self) -> list[K]:
         return self.base.sorted_keys() if not self.over else super().sorted_keys()
+
+    def rows(self) -> Iterable[R]:
+        return self.base.rows() if not self.over else super().rows()
 
 
 class ReadOnlyRows(Rows[K, R]):

@@ -28,7 +28,6 @@ def nothing(state: State, record: object, offset: int, value: bytes | None) -> N
 REPLAY: dict[type, Replay] = {
     r.ConfigRecord: configs.config,
     r.PartitionChangeRecord: topics.change_partition,
-    r.PartitionRecord: topics.partition,
     r.TopicRecord: topics.topic,
     r.RemoveTopicRecord: topics.remove_topic,
     r.RegisterBrokerRecord: brokers.register,
@@ -51,4 +50,5 @@ REPLAY: dict[type, Replay] = {
     r.ZkMigrationStateRecord: nothing,
     r.ClearElrRecord: topics.clear_elr,
 }
-"""By record class. Transaction records are missing: they only decide when the records between them take effect."""
+"""By record class. Transaction records are missing: they only decide when the records between them take effect.
+So is PartitionRecord: `topics.partitions` replays all new partitions of a topic together."""

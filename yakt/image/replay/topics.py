@@ -1,11 +1,10 @@
 """Replays topics and their partitions."""
 
-from typing import TypeVar, cast
+from collections.abc import Sequence
 
 import msgspec
 
 from yakt.errors import ReplayError
-from yakt.ids import Uuid
 from yakt.image.partition_table import HAS_ELR
 from yakt.image.row_records import ELR_PARTITION_PREFIX, PARTITION_PREFIX, hash_value
 from yakt.image.state import State
@@ -14,10 +13,7 @@ from yakt.metadata.directories import MIGRATING
 from yakt.metadata.rows import TOPIC_CONFIG, PartitionRow, TopicRow
 from yakt.metadata.topic_names import metric_name
 
-Id = TypeVar("Id", int, Uuid)
-
-SHARED_MAX = 4096
-"""More than the combinations of replicas in a small cluster. In a large one, most differ and are not worth sharing."""
+PREFIX_SIZE = len(PARTITION_PREFIX)
 
 
 def topic(state: State, record: r.TopicRecord, offset: int, value: bytes | None) -> None:
@@ -50,79 +46,107 @@ def remove_topic(state: State, record: r.RemoveTopicRecord, offset: int, value: 
     state.topics.put(row.name, None, offset)
 
 
-def partition(state: State, record: r.PartitionRecord, offset: int, value: bytes | None) -> None:
-    topic = state.topic_by_id(record.topic_id)
+def partitions(
+    state: State, records: Sequence[r.Record], values: Sequence[bytes | None], start: int, offset: int, step: int = 1
+) -> int:
+    """Replay the PartitionRecord at place `start`, and those that follow it for the same topic in the same operation.
+    Returns the place after the last one.
+
+    `values` are those of `records`, or empty. The first record has `offset`, and each further one `step` more.
+    """
+    first = records[start]
+    assert type(first) is r.PartitionRecord
+    topic = state.topic_by_id(first.topic_id)
     if topic is None:
-        raise ReplayError(f"partition {record.partition_id} is created for a topic that does not exist")
-    number = record.partition_id
+        raise ReplayError(f"partition {first.partition_id} is created for a topic that does not exist")
+    count, replication = topic.partitions, topic.replication
+    filling_offset = state.filling_topic[1] if state.filling_topic[0] == topic.name else -1
+    end = start
+    for place in range(start, len(records)):
+        record = records[place]
+        if type(record) is not r.PartitionRecord or record.topic_id != topic.id or (record.tags and place > start):
+            break
+        number = record.partition_id
+        if number >= count or not number:  # Kafka writes them into snapshots in no particular order
+            if number >= count:
+                count = number + 1
+            if not number:
+                replication = len(record.replicas)
+            if offset != filling_offset:
+                topic = _count_partitions(state, topic, count, replication, offset, offset)
+            filling_offset = offset + step
+        _put_partition(state, topic, record, offset, values[place] if values and not record.tags else None)
+        end += 1
+        offset += step
+    state.filling_topic = (topic.name, filling_offset)
+    _count_partitions(state, topic, count, replication, offset - step, topic.offset)
+    return end
+
+
+def _put_partition(state: State, topic: TopicRow, record: r.PartitionRecord, offset: int, value: bytes | None) -> None:
+    number, directories, shared = record.partition_id, record.directories, state.shared_brokers
     if number < 0:
         raise ReplayError(f"topic {topic.name} is given partition {number}")
-    directories = record.directories
-    if len(directories) != len(record.replicas):
+    replicas = shared[record.replicas]
+    if len(directories) != len(replicas):
         if directories:
-            raise ReplayError(_wrong_count(topic.name, number, len(directories), len(record.replicas)))
-        directories = (MIGRATING,) * len(record.replicas)
-    if number >= topic.partitions or not number:  # Kafka writes them into snapshots in no particular order
-        replication = topic.replication if number else len(record.replicas)
-        _count_partitions(state, topic, max(topic.partitions, number + 1), replication, offset)
-    replicas = _shared(state, record.replicas)
+            raise ReplayError(_wrong_count(topic.name, number, len(directories), len(replicas)))
+        directories, value = (MIGRATING,) * len(replicas), None
     key = (topic.id, number)
     elr, last_known_elr = record.eligible_leader_replicas, record.last_known_elr
     hashed = None
-    if value is not None and directories is record.directories and state.partitions.get(key) is None:
-        if value.startswith(ELR_PARTITION_PREFIX) and elr is None and last_known_elr is None:
-            value = PARTITION_PREFIX + value[len(PARTITION_PREFIX) :]
-        if value.startswith(PARTITION_PREFIX):
+    if value is not None and state.partitions.get(key) is None:
+        prefix = value[:PREFIX_SIZE]
+        if prefix == PARTITION_PREFIX:
             hashed = hash_value(value)
-    state.partitions.put(
-        key,
-        PartitionRow(
-            topic.name,
-            topic.id,
-            number,
-            replicas,
-            replicas if record.isr == replicas else _shared(state, record.isr),
-            record.removing_replicas,
-            record.adding_replicas,
-            record.leader,
-            record.leader_recovery_state,
-            record.leader_epoch,
-            record.partition_epoch,
-            _shared_directories(state, directories),
-            offset,
-            _shared(state, elr) if elr else (),
-            _shared(state, last_known_elr) if last_known_elr else (),
-        ),
+        elif prefix == ELR_PARTITION_PREFIX and elr is None and last_known_elr is None:
+            hashed = hash_value(PARTITION_PREFIX + value[PREFIX_SIZE:])
+    row = PartitionRow(
+        topic.name,
+        topic.id,
+        number,
+        replicas,
+        replicas if record.isr == replicas else shared[record.isr],
+        record.removing_replicas,
+        record.adding_replicas,
+        record.leader,
+        record.leader_recovery_state,
+        record.leader_epoch,
+        record.partition_epoch,
+        state.shared_directories[directories],
         offset,
-        hashed,
+        shared[elr] if elr else (),
+        shared[last_known_elr] if last_known_elr else (),
     )
+    state.partitions.put(key, row, offset, hashed)
 
 
 def change_partition(state: State, record: r.PartitionChangeRecord, offset: int, value: bytes | None) -> None:
-    row = state.partitions.get((record.topic_id, record.partition_id))
+    key, shared = (record.topic_id, record.partition_id), state.shared_brokers
+    row = state.partitions.get(key)
     if row is None:
         name = state.topic_names.get(record.topic_id)
         which = f"topic {name}" if name is not None else "an unknown topic"
         raise ReplayError(f"partition {record.partition_id} of {which} is changed, but does not exist")
-    replicas = row.replicas if record.replicas is None else _shared(state, record.replicas)
+    replicas = row.replicas if record.replicas is None else shared[record.replicas]
     directories = record.directories
     if directories is None and record.replicas is None:
         directories = row.directories
     elif directories is None:
         known = dict(zip(row.replicas, row.directories, strict=True))
-        directories = _shared(state, tuple(known.get(broker_id, MIGRATING) for broker_id in replicas))
+        directories = state.shared_directories[tuple(known.get(broker_id, MIGRATING) for broker_id in replicas)]
     elif len(directories) != len(replicas):
         raise ReplayError(_wrong_count(row.topic, row.partition, len(directories), len(replicas)))
     else:
-        directories = _shared_directories(state, directories)
+        directories = state.shared_directories[directories]
     isr = row.isr
     if record.isr is not None:
-        isr = replicas if record.isr == replicas else _shared(state, record.isr)
+        isr = replicas if record.isr == replicas else shared[record.isr]
     elr, last_known_elr = record.eligible_leader_replicas, record.last_known_elr
     # A record that names a leader begins a new leader epoch, even if the leader stays the same.
     is_leader_named = record.leader != r.NO_LEADER_CHANGE
     state.partitions.put(
-        (record.topic_id, record.partition_id),
+        key,
         PartitionRow(
             row.topic,
             row.topic_id,
@@ -137,15 +161,17 @@ def change_partition(state: State, record: r.PartitionChangeRecord, offset: int,
             row.partition_epoch + 1,
             directories,
             offset,
-            row.elr if elr is None else _shared(state, elr) if elr else (),
-            row.last_known_elr if last_known_elr is None else _shared(state, last_known_elr) if last_known_elr else (),
+            row.elr if elr is None else shared[elr],
+            row.last_known_elr if last_known_elr is None else shared[last_known_elr],
         ),
         offset,
     )
     if not row.partition and len(replicas) != len(row.replicas):
         topic = state.topics.get(row.topic)
         assert topic is not None
-        _count_partitions(state, topic, topic.partitions, len(replicas), offset)
+        changed_offset = topic.offset if state.filling_topic == (topic.name, offset) else offset
+        state.filling_topic = (topic.name, offset + 1)
+        _count_partitions(state, topic, topic.partitions, len(replicas), offset, changed_offset)
 
 
 def clear_elr(state: State, record: r.ClearElrRecord, offset: int, value: bytes | None) -> None:
@@ -165,36 +191,16 @@ def _wrong_count(topic: str, number: int, directories: int, replicas: int) -> st
     return f"partition {topic}:{number} has {replicas} replicas, but {directories} directories"
 
 
-def _count_partitions(state: State, topic: TopicRow, partitions: int, replication: int, offset: int) -> None:
-    """Note in the topic's row how many partitions and replicas it has.
+def _count_partitions(
+    state: State, topic: TopicRow, count: int, replication: int, offset: int, changed_offset: int
+) -> TopicRow:
+    """Note in the topic's row how many partitions and replicas it has, and return the row.
 
-    This change is implied by that of the partition. All partitions that one operation adds to a topic change the
-    topic's offset once, to that of the first: so a reader of changes hears of the topic before its partitions.
+    This change is implied by that of the partition at `offset`. All partitions that one operation adds to a topic
+    change the topic's offset once, to that of the first: so a reader of changes hears of the topic before them.
     """
-    changed_offset = topic.offset if state.filling_topic == (topic.name, offset) else offset
-    state.filling_topic = (topic.name, offset + 1)
-    if (partitions, replication) != (topic.partitions, topic.replication):
-        row = TopicRow(topic.name, topic.id, partitions, replication, changed_offset, topic.created_offset)
-        state.topics.put(topic.name, row, offset, implied=True, hashed=0)  # a TopicRecord has neither number
-
-
-def _shared(state: State, ids: tuple[Id, ...]) -> tuple[Id, ...]:
-    """An equal tuple that is stored already, if there is one: most partitions have the same few lists."""
-    shared = state.shared_ids
-    known = shared.get(ids)
-    if known is None:
-        if len(shared) >= SHARED_MAX:
-            shared.clear()
-        known = shared[ids] = ids
-    return cast("tuple[Id, ...]", known)
-
-
-def _shared_directories(state: State, directories: tuple[Uuid, ...]) -> tuple[Uuid, ...]:
-    """As `_shared`, with each directory id stored once as well."""
-    known = state.shared_ids.get(directories)
-    if known is None:
-        share = state.shared_directories.setdefault
-        if len(state.shared_directories) >= SHARED_MAX:
-            state.shared_directories.clear()
-        known = _shared(state, tuple(map(share, directories, directories)))
-    return cast("tuple[Uuid, ...]", known)
+    if count == topic.partitions and replication == topic.replication:
+        return topic
+    row = TopicRow(topic.name, topic.id, count, replication, changed_offset, topic.created_offset)
+    state.topics.put(topic.name, row, offset, implied=True, hashed=0)  # a TopicRecord has neither number
+    return row
