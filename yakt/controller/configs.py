@@ -7,11 +7,11 @@ from yakt.image.lookups import config_resource, find_topic
 from yakt.image.state import State
 from yakt.metadata import config_keys, errors
 from yakt.metadata.commands import AlterConfigs, ConfigChange, DeleteConfigs, SetConfigs
-from yakt.metadata.config_keys import CORDONED_LOG_DIRS
+from yakt.metadata.config_keys import CORDONED_LOG_DIRS, RELATED_KEYS
 from yakt.metadata.entities import Entity
 from yakt.metadata.limits import SHORT_TEXT_MAX, is_too_long
 from yakt.metadata.records import ConfigRecord, Record
-from yakt.metadata.rows import BROKER_CONFIG, CLIENT_METRICS_CONFIG, ENTITY_KINDS, TOPIC_CONFIG
+from yakt.metadata.rows import BROKER_CONFIG, ENTITY_KINDS, TOPIC_CONFIG
 from yakt.metadata.topic_names import check_name
 from yakt.wire.schema import STRING_SIZE_MAX
 
@@ -120,7 +120,8 @@ def _change(
         elif resource_type != BROKER_CONFIG:
             continue
         records.append(ConfigRecord(resource_type, name, key, value))
-    if before or resource_type != CLIENT_METRICS_CONFIG:
+    may_delete = replace or len(records) < len(given)
+    if may_delete or resource_type == BROKER_CONFIG or not RELATED_KEYS.isdisjoint(given):
         after = _check_all(context, entity.kind, before, given, replace=replace)
         records += [ConfigRecord(resource_type, name, key, None) for key in before if key not in after]
     if sets_least and least != before.get(MIN_INSYNC_REPLICAS):

@@ -367,10 +367,13 @@ def _number(keys: Mapping[str, ConfigKey], configs: Mapping[str, str], name: str
     return int(configs.get(name, keys[name].default))
 
 
+_COMPACTION_LAGS = ("min.compaction.lag.ms", "max.compaction.lag.ms")
+
+
 def _check_compaction_lag(after: Mapping[str, str], changed: AbstractSet[str]) -> None:
-    if changed.isdisjoint(("min.compaction.lag.ms", "max.compaction.lag.ms")):
+    if changed.isdisjoint(_COMPACTION_LAGS):
         return
-    least, most = (_number(TOPIC_KEYS, after, f"{one}.compaction.lag.ms") for one in ("min", "max"))
+    least, most = (_number(TOPIC_KEYS, after, name) for name in _COMPACTION_LAGS)
     if least > most:
         why = f"conflict topic config setting min.compaction.lag.ms ({least}) > max.compaction.lag.ms ({most})"
         raise errors.invalid_config("max.compaction.lag.ms", why)
@@ -441,10 +444,18 @@ def _check_local_retention(after: Mapping[str, str], name: str, local_name: str)
         )
 
 
+_SESSIONS = [
+    (f"{kind}.session.timeout.ms", f"{kind}.heartbeat.interval.ms") for kind in ("consumer", "share", "streams")
+]
+
+
 def _check_session_timeouts(after: Mapping[str, str], changed: AbstractSet[str]) -> None:
-    for kind in ("consumer", "share", "streams"):
-        session, heartbeat = f"{kind}.session.timeout.ms", f"{kind}.heartbeat.interval.ms"
+    for session, heartbeat in _SESSIONS:
         if changed.isdisjoint((session, heartbeat)):
             continue
         if _number(GROUP_KEYS, after, session) <= _number(GROUP_KEYS, after, heartbeat):
             raise errors.invalid_config(session, f"{session} must be greater than {heartbeat}")
+
+
+RELATED_KEYS = frozenset(_TIERED_STORAGE.union(_COMPACTION_LAGS, *_SESSIONS))
+"""`check_rules` has nothing to check unless one of these configs has changed."""
