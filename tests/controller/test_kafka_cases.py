@@ -10,7 +10,7 @@ What is not here is elsewhere, or left out:
 | …: balancing, unclean elections in rounds, expired sessions | test_chores |
 | …: quotas on mutations, creation policies, cluster describer, older levels, EligibleLeaderReplicas_* | there is no such thing here |
 | BrokerHeartbeatManager: sessions, next check, next state | test_sessions, test_brokers |
-| …: comparator, linked lists, usable brokers' iterator | how Kafka keeps them; usable_brokers is tested through placement |
+| …: comparator, linked lists, usable brokers' iterator | how Kafka keeps them; UsableBrokers is tested through placement |
 | ClusterControlManager: registration and its refusals, unregistering, replay, records of registrations | test_brokers, tests/image |
 | …: ZooKeeper, records of levels below 21, controllers' registrations | no such thing; controllers are in test_features and tests/node |
 | ConfigurationControlManager | test_configs, test_kafka_commands; alter policies: no such thing |
@@ -27,8 +27,7 @@ import pytest
 from tests.controller.cluster import Cluster, code_of
 from tests.controller.test_placement import Broker
 from yakt.controller.partition_change import ElectionType, PartitionTarget, build
-from yakt.controller.placement import place
-from yakt.controller.topics import usable_brokers
+from yakt.controller.placement import Racks, UsableBrokers, place
 from yakt.errors import RefusedError
 from yakt.ids import Uuid
 from yakt.image.image import MetadataImage
@@ -266,7 +265,7 @@ def test_nothing_is_placed_on_brokers_that_are_all_fenced_or_shutting_down(
     cluster.topic("u", (1, 0))
     cluster.do(c.HeartbeatBroker(1, shutdown=True))
     cluster.do(c.FenceBroker(0))
-    assert [broker.id for broker in usable_brokers(cluster.image, 1)] == [0]
+    assert UsableBrokers().find(cluster.image.brokers.rows(), 1).ids == [0]
     replication = 1 if assignment is None else None
     command = c.CreateTopic("v", replication=replication, assignment=assignment)
     assert code_of(cluster.submit(command)) == code
@@ -409,14 +408,14 @@ def brokers_of(*racks: tuple[int, str | None, bool]) -> list[Broker]:
 
 def test_a_single_unfenced_broker_is_first_in_every_partition() -> None:
     brokers = brokers_of((0, None, False), (1, None, True), (2, None, True))
-    placed = place(brokers, 5, 2, random.Random(1).random)
+    placed = place(Racks(brokers), 5, 2, random.Random(1).random)
     assert {replicas[0] for replicas in placed} == {0}
     assert {replicas[1] for replicas in placed} == {1, 2}  # the fenced ones in turn
 
 
 def test_the_fenced_are_avoided_where_there_are_others() -> None:
     brokers = brokers_of((3, "1", False), (1, "1", True), (2, "1", False), (4, "1", False), (0, "1", False))
-    for replicas in place(brokers, 12, 4, random.Random(3).random):
+    for replicas in place(Racks(brokers), 12, 4, random.Random(3).random):
         assert 1 not in replicas
 
 
@@ -425,7 +424,7 @@ def test_racks_alternate_and_one_without_unfenced_brokers_never_leads() -> None:
         (10, "1", False), (11, "1", False), (20, "2", False), (21, "2", True), (30, "3", True), (31, "3", True),
     )  # fmt: skip
     for seed in range(20):
-        for replicas in place(brokers, 6, 3, random.Random(seed).random):
+        for replicas in place(Racks(brokers), 6, 3, random.Random(seed).random):
             assert replicas[0] in (10, 11, 20)
             assert len({broker_id // 10 for broker_id in replicas}) == 3
 
@@ -433,7 +432,7 @@ def test_racks_alternate_and_one_without_unfenced_brokers_never_leads() -> None:
 def test_placements_are_spread_evenly() -> None:
     """Of six brokers in one rack, 600 partitions of three: each leads a sixth, and all orders come up."""
     brokers = brokers_of(*((number, None, False) for number in range(6)))
-    placed = place(brokers, 600, 3, random.Random(0).random)
+    placed = place(Racks(brokers), 600, 3, random.Random(0).random)
     assert Counter(replicas[0] for replicas in placed) == dict.fromkeys(range(6), 100)
     every = Counter(broker_id for replicas in placed for broker_id in replicas)
     assert min(every.values()) > 270
@@ -444,5 +443,5 @@ def test_placements_are_spread_evenly() -> None:
 @pytest.mark.parametrize("replication", [0, -1])
 def test_a_replication_that_is_none(replication: int) -> None:
     with pytest.raises(RefusedError) as refused:
-        place(brokers_of((1, None, False)), 1, replication, random.Random(0).random)
+        place(Racks(brokers_of((1, None, False))), 1, replication, random.Random(0).random)
     assert refused.value.kafka == 38

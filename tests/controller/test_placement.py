@@ -8,7 +8,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from yakt.controller.placement import place
+from yakt.controller.placement import Racks, place
 from yakt.errors import RefusedError
 
 
@@ -34,7 +34,7 @@ BROKERS = (
 @given(BROKERS, st.integers(1, 40), st.integers(0, 2**32), st.data())
 def test_every_placement_is_sound(brokers: list[Broker], partitions: int, seed: int, data: st.DataObject) -> None:
     replication = data.draw(st.integers(1, len(brokers)))
-    placed = place(brokers, partitions, replication, random.Random(seed).random)
+    placed = place(Racks(brokers), partitions, replication, random.Random(seed).random)
     fenced = {broker.id for broker in brokers if broker.fenced}
     racks = {broker.id: broker.rack for broker in brokers}
     assert len(placed) == partitions
@@ -47,7 +47,7 @@ def test_every_placement_is_sound(brokers: list[Broker], partitions: int, seed: 
 @given(st.integers(0, 2**32), st.integers(1, 3))
 def test_as_many_racks_as_replicas_hold_one_each(seed: int, replication: int) -> None:
     brokers = [Broker(number, "abc"[number % 3], False) for number in range(9)]
-    for replicas in place(brokers, 30, replication, random.Random(seed).random):
+    for replicas in place(Racks(brokers), 30, replication, random.Random(seed).random):
         assert len({"abc"[broker_id % 3] for broker_id in replicas}) == replication
 
 
@@ -57,7 +57,7 @@ def test_as_many_racks_as_there_can_be_hold_a_replica(
 ) -> None:
     replication = data.draw(st.integers(1, len(brokers)))
     racks = {broker.id: broker.rack for broker in brokers}
-    for replicas in place(brokers, partitions, replication, random.Random(seed).random):
+    for replicas in place(Racks(brokers), partitions, replication, random.Random(seed).random):
         assert len({racks[broker_id] for broker_id in replicas}) == min(replication, len(set(racks.values())))
 
 
@@ -67,7 +67,7 @@ def test_within_a_rack_the_unfenced_come_first(
 ) -> None:
     replication = data.draw(st.integers(1, len(brokers)))
     by_id = {broker.id: broker for broker in brokers}
-    for replicas in place(brokers, partitions, replication, random.Random(seed).random):
+    for replicas in place(Racks(brokers), partitions, replication, random.Random(seed).random):
         for broker in (by_id[broker_id] for broker_id in replicas):
             if broker.fenced:
                 same = {one.id for one in brokers if one.rack == broker.rack and not one.fenced}
@@ -76,14 +76,16 @@ def test_within_a_rack_the_unfenced_come_first(
 
 @given(st.integers(2, 12), st.integers(1, 5), st.integers(0, 2**32))
 def test_everybody_leads_once_before_anybody_leads_again(brokers: int, rounds: int, seed: int) -> None:
-    placed = place([Broker(n, None, False) for n in range(brokers)], brokers * rounds, 1, random.Random(seed).random)
+    placed = place(
+        Racks([Broker(n, None, False) for n in range(brokers)]), brokers * rounds, 1, random.Random(seed).random
+    )
     for start in range(0, brokers * rounds, brokers):
         assert sorted(replicas[0] for replicas in placed[start : start + brokers]) == list(range(brokers))
 
 
 def test_leaders_and_replicas_are_spread_evenly() -> None:
     brokers = [Broker(number, None, False) for number in range(4)]
-    placed = place(brokers, 40, 2, random.Random(5).random)
+    placed = place(Racks(brokers), 40, 2, random.Random(5).random)
     leaders = Counter(replicas[0] for replicas in placed)
     assert leaders == dict.fromkeys(range(4), 10)
     every = Counter(broker_id for replicas in placed for broker_id in replicas)
@@ -92,7 +94,7 @@ def test_leaders_and_replicas_are_spread_evenly() -> None:
 
 def test_the_fenced_are_last() -> None:
     brokers = [Broker(1, None, True), Broker(2, None, False), Broker(3, None, False)]
-    for replicas in place(brokers, 10, 3, random.Random(1).random):
+    for replicas in place(Racks(brokers), 10, 3, random.Random(1).random):
         assert replicas[2] == 1
 
 
@@ -102,5 +104,5 @@ def test_the_fenced_are_last() -> None:
 def test_refusals(replication: int, fenced: bool, hint: str) -> None:
     brokers = [Broker(1, None, fenced), Broker(2, None, fenced)]
     with pytest.raises(RefusedError) as refused:
-        place(brokers, 1, replication, random.Random(1).random)
+        place(Racks(brokers), 1, replication, random.Random(1).random)
     assert (refused.value.code, refused.value.hint) == ("INVALID_REPLICATION_FACTOR", hint)

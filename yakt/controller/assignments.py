@@ -2,8 +2,7 @@
 
 from yakt.controller.decision import Decision, DecisionContext
 from yakt.controller.partition_change import ElectionType, PartitionTarget, build, default_directory, election_type
-from yakt.controller.placement import place
-from yakt.controller.topics import active_members, check_assignment, check_new_assignment, usable_brokers
+from yakt.controller.topics import active_members, check_assignment, check_new_assignment
 from yakt.errors import RefusedError
 from yakt.image.effective_configs import is_unclean_election_allowed
 from yakt.image.lookups import find_partition, find_topic
@@ -36,7 +35,7 @@ def create(state: State, command: CreatePartition, context: DecisionContext) -> 
         )  # fmt: skip
     if command.replicas is None:
         count = topic.replication or context.settings.default_replication
-        replicas = place(usable_brokers(state, count), 1, count, context.random)[0]
+        replicas = context.place(state, 1, count)[0]
     else:
         replicas = command.replicas
         check_new_assignment(state, (replicas,))

@@ -109,7 +109,10 @@ def _change_isr(
     """The record for a change that a leader requests; None if nothing changes. Raises RefusedError."""
     _check_isr_change(state, broker_id, row, change)
     target = PartitionTarget(isr=tuple([member for member, _ in change.isr]), recovery=change.recovery)
-    return builder.build(row, target, election_type(state, context.settings, row.topic))
+    record = builder.build(row, target, ElectionType.ONLINE)
+    if record is not None and record.leader == NO_LEADER:  # only then do the topic's configs matter
+        record = builder.build(row, target, election_type(state, context.settings, row.topic))
+    return record
 
 
 def _check_isr_change(state: State, broker_id: int, row: PartitionRow, change: IsrChange) -> None:

@@ -1,9 +1,10 @@
 """Chooses the replicas of new partitions as Kafka's StripedReplicaPlacer: spread over racks, brokers and leaders."""
 
-from collections.abc import Callable, MutableSequence, Sequence
+from collections.abc import Callable, Iterable, MutableSequence, Sequence
 from typing import Protocol, TypeVar
 
 from yakt.metadata import errors
+from yakt.metadata.rows import BrokerRow
 
 T = TypeVar("T")
 Random = Callable[[], float]
@@ -21,6 +22,43 @@ class Candidate(Protocol):
     def fenced(self) -> bool: ...
 
 
+class Racks:
+    """The ids of brokers, by their racks. `brokers` are in the order of their ids."""
+
+    def __init__(self, brokers: Sequence[Candidate]) -> None:
+        self.ids = [broker.id for broker in brokers]
+        by_rack: dict[str | None, tuple[list[int], list[int]]] = {}
+        for broker in brokers:
+            unfenced, fenced = by_rack.setdefault(broker.rack, ([], []))
+            (fenced if broker.fenced else unfenced).append(broker.id)
+        self.members = [by_rack[name] for name in sorted(by_rack, key=lambda name: (name is not None, name or ""))]
+        """For each rack, its unfenced and its fenced brokers."""
+        self.unfenced_count = sum(len(unfenced) for unfenced, _ in self.members)
+
+
+class UsableBrokers:
+    """Finds the brokers that new replicas may be placed on: fenced ones too, but none that is shutting down, or whose
+    log directories are all cordoned. They are sorted into racks again only after a broker has changed."""
+
+    def __init__(self) -> None:
+        self._registered: list[BrokerRow] = []
+        self._racks = Racks(())
+        self._cordoned: list[int] = []
+
+    def find(self, registered: Iterable[BrokerRow], replication: int) -> Racks:
+        """Those of all brokers, which are given by id. Raises RefusedError if cordons leave too few."""
+        rows = list(registered)
+        if rows != self._registered:
+            running = [row for row in rows if not row.shutting_down]
+            self._registered = rows
+            self._racks = Racks([row for row in running if not row.is_cordoned])
+            self._cordoned = [row.id for row in running if row.is_cordoned]
+        usable = len(self._racks.ids)
+        if usable < replication <= usable + len(self._cordoned):
+            raise errors.brokers_cordoned(replication, usable, self._cordoned)
+        return self._racks
+
+
 class _Rack:
     """The brokers of one rack. Each partition takes them in turn, the unfenced ones first, and none of them twice.
 
@@ -29,9 +67,8 @@ class _Rack:
 
     __slots__ = ("fenced", "fenced_start", "taken", "unfenced", "unfenced_start")
 
-    def __init__(self, brokers: Sequence[Candidate], random: Random) -> None:
-        self.unfenced = [broker.id for broker in brokers if not broker.fenced]
-        self.fenced = [broker.id for broker in brokers if broker.fenced]
+    def __init__(self, unfenced: list[int], fenced: list[int], random: Random) -> None:
+        self.unfenced, self.fenced = unfenced.copy(), fenced.copy()  # they are shuffled
         self.unfenced_start = int(random() * len(self.unfenced)) if self.unfenced else 0
         self.fenced_start = int(random() * len(self.fenced)) if self.fenced else 0
         self.taken = 0
@@ -58,25 +95,19 @@ def _shuffle(values: MutableSequence[T], random: Random) -> None:
         values[last], values[other] = values[other], values[last]
 
 
-def place(brokers: Sequence[Candidate], partitions: int, replication: int, random: Random) -> list[tuple[int, ...]]:
+def place(brokers: Racks, partitions: int, replication: int, random: Random) -> list[tuple[int, ...]]:
     """The replicas of `partitions` new partitions, `replication` for each. The first of each is on an unfenced broker.
 
-    `brokers` are in the order of their ids. Raises RefusedError (INVALID_REPLICATION_FACTOR) if there are too few, or
-    if all are fenced.
+    Raises RefusedError (INVALID_REPLICATION_FACTOR) if there are too few brokers, or if all are fenced.
     """
     if replication < 1:
         raise errors.invalid_replication_factor(replication)
-    if replication > len(brokers):
-        raise errors.too_few_brokers(replication, len(brokers))
-    unfenced_count = len([broker for broker in brokers if not broker.fenced])
+    if replication > len(brokers.ids):
+        raise errors.too_few_brokers(replication, len(brokers.ids))
+    unfenced_count = brokers.unfenced_count
     if not unfenced_count:
-        raise errors.all_brokers_fenced(replication, [broker.id for broker in brokers])
-
-    by_rack: dict[str | None, list[Candidate]] = {}
-    for broker in brokers:
-        by_rack.setdefault(broker.rack, []).append(broker)
-    names = sorted(by_rack, key=lambda name: (name is not None, name or ""))
-    racks = [_Rack(by_rack[name], random) for name in names]
+        raise errors.all_brokers_fenced(replication, brokers.ids)
+    racks = [_Rack(unfenced, fenced, random) for unfenced, fenced in brokers.members]
     start = int(random() * len(racks))
     placed: list[tuple[int, ...]] = []
     for number in range(partitions):

@@ -5,7 +5,6 @@ from itertools import chain
 
 from yakt.controller.decision import Decision, DecisionContext, make_uuid
 from yakt.controller.partition_change import default_directory
-from yakt.controller.placement import place
 from yakt.ids import Uuid, format_uuid
 from yakt.image.lookups import find_topic
 from yakt.image.state import State
@@ -14,7 +13,7 @@ from yakt.metadata.commands import AddPartitions, CreateTopic, DeleteTopic
 from yakt.metadata.config_keys import check_configs
 from yakt.metadata.limits import PARTITIONS_OF_COMMAND_MAX
 from yakt.metadata.records import ConfigRecord, PartitionRecord, Record, RemoveTopicRecord, TopicRecord
-from yakt.metadata.rows import TOPIC_CONFIG, BrokerRow
+from yakt.metadata.rows import TOPIC_CONFIG
 from yakt.metadata.topic_names import METADATA_TOPIC, check_name, metric_name
 
 
@@ -35,7 +34,8 @@ def create(state: State, command: CreateTopic, context: DecisionContext) -> Deci
                 near=[other],
             )
     configs = dict(command.configs)
-    check_configs("topic", {}, configs, has_tiered_storage=context.settings.tiered_storage)
+    if configs:
+        check_configs("topic", {}, configs, has_tiered_storage=context.settings.tiered_storage)
     topic_id = make_uuid(context.new_uuid)
     placed = _place(state, command, context)
     throttled = context.charge_partitions(state, len(placed))
@@ -81,7 +81,7 @@ def _place(state: State, command: CreateTopic, context: DecisionContext) -> list
         raise errors.invalid_replication_factor(replication)
     if count == 0:
         return []
-    return place(usable_brokers(state, replication), count, replication, context.random)
+    return context.place(state, count, replication)
 
 
 def _check_count(count: int) -> None:
@@ -91,16 +91,6 @@ def _check_count(count: int) -> None:
             asked=count,
             limit=PARTITIONS_OF_COMMAND_MAX,
         )
-
-
-def usable_brokers(state: State, replication: int) -> list[BrokerRow]:
-    """The brokers that new replicas may be placed on, by id: fenced ones too, but none that is shutting down, or whose
-    log directories are all cordoned. Raises RefusedError if too few are left because of the latter."""
-    running = [row for row in state.brokers.rows() if not row.shutting_down]
-    usable = [row for row in running if not row.is_cordoned]
-    if len(usable) < replication <= len(running):
-        raise errors.brokers_cordoned(replication, len(usable), [row.id for row in running if row.is_cordoned])
-    return usable
 
 
 def check_assignment(state: State, assignment: tuple[tuple[int, ...], ...]) -> None:
@@ -151,13 +141,17 @@ def active_members(state: State, replicas: tuple[int, ...]) -> tuple[int, ...]:
 
 def _new_partitions(state: State, topic_id: Uuid, placed: Sequence[tuple[int, ...]], first: int = 0) -> list[Record]:
     """New partitions, numbered from `first`. All active replicas are in sync, and the first of them leads."""
-    brokers = {broker_id: state.brokers.get(broker_id) for broker_id in {*chain.from_iterable(placed)}}
-    active = {broker_id for broker_id, row in brokers.items() if row is not None and row.active}
-    directory = {broker_id: default_directory(row) for broker_id, row in brokers.items()}.__getitem__
+    active: set[int] = set()
+    directory: dict[int, Uuid] = {}
+    for broker_id in set(chain.from_iterable(placed)):
+        row = state.brokers.get(broker_id)
+        directory[broker_id] = default_directory(row)
+        if row is not None and row.active:
+            active.add(broker_id)
     records: list[Record] = []
     for number, replicas in enumerate(placed, first):
-        isr = replicas if active.issuperset(replicas) else tuple([one for one in replicas if one in active])
-        directories = tuple(map(directory, replicas))
+        isr = replicas if active.issuperset(replicas) else active_members(state, replicas)
+        directories = tuple(map(directory.__getitem__, replicas))
         records.append(PartitionRecord(number, topic_id, replicas, isr, (), (), isr[0], 0, 0, directories))
     return records
 
@@ -186,7 +180,7 @@ def add_partitions(state: State, command: AddPartitions, context: DecisionContex
     _check_count(added)
     replication = row.replication or context.settings.default_replication
     if command.assignment is None:
-        placed = place(usable_brokers(state, replication), added, replication, context.random)
+        placed = context.place(state, added, replication)
     else:
         placed = list(command.assignment)
         if len(placed) != added:
