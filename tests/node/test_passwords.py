@@ -112,3 +112,12 @@ async def test_clients_with_the_same_password_share_a_check(node: Node) -> None:
             nursery.start_soon(log_in)
     assert found == ["User:alice"] * 100
     assert node.checks == 1
+
+
+async def test_a_host_at_its_limit_cannot_try_passwords_at_full_speed(node: Node) -> None:
+    await node.time("alice", "apple", "10.0.0.2")
+    async with trio.open_nursery() as nursery:
+        for number in range(HOST_CHECKS_MAX):
+            nursery.start_soon(node.time, "alice", f"guess {number}")
+        await trio.testing.wait_all_tasks_blocked()
+        assert await node.time("alice", "apple") == await node.time("alice", "pear") == ("OVERLOADED", 0.0)

@@ -4,14 +4,15 @@ Theory of operation. To check a password takes milliseconds of CPU time, so it i
 time, and after each the thread rests for three times as long: guesses never take more than a quarter of a CPU. A wrong
 answer comes after a delay that grows with each one that the client's host has got lately. A host has few checks at a
 time, so it cannot guess faster by asking more often. Whoever asks must let a check come to its end, even if the client
-is gone, as it counts until then. Many clients with the same user and password share one check. An unknown user is
-checked against a credential that nobody has, and so takes as long as a known one.
+is gone, as it counts until then. Clients of a host with the same user and password share one check. An unknown user
+is checked against a credential that nobody has, and so takes as long as a known one.
 
 A client that logs in with SCRAM proves that it knows the password without sending it. To check that takes microseconds,
 but a wrong proof is a wrong guess of the host, with the same delays and limits.
 
 What was right a moment ago is recognized by a keyed hash, which takes microseconds: an HTTP client sends its password
-with each request, and must not wait because others guess.
+with each request, and must not wait because others guess. It is recognized only from the host that sent it: a host at
+its limit is refused at once, and could otherwise try passwords at full speed until one is not refused.
 """
 
 import hmac
@@ -66,7 +67,7 @@ class Passwords:
         self._thread = trio.Lock()
         self._key = secrets.token_bytes(32)
         self._known: dict[bytes, bytes] = {}
-        """For keyed hashes of users with their passwords, the StoredKey that each was checked against."""
+        """For keyed hashes of a host, a user and a password, the StoredKey that each was checked against."""
         self._under_way: dict[bytes, trio.Event] = {}
         """By the same keyed hashes; set when the check is over."""
         self._has_caught_up = False
@@ -78,7 +79,8 @@ class Passwords:
 
     async def check(self, user: str, password: str, address: str) -> str:
         """See `MetadataService.authenticate`."""
-        text = f"{user}\0{password}".encode("utf-8", "surrogatepass")
+        host = host_of(address)
+        text = f"{host}\0{user}\0{password}".encode("utf-8", "surrogatepass")
         mark = hmac.digest(self._key, text, "sha256")
         if self._is_known(user, mark):
             return f"User:{user}"
@@ -87,7 +89,6 @@ class Passwords:
             if self._is_known(user, mark):
                 return f"User:{user}"
             raise _wrong()
-        host = host_of(address)
         with self._one_check(host):
             self._under_way[mark] = trio.Event()
             try:
