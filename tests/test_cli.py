@@ -88,3 +88,11 @@ def test_it_runs_as_a_module_and_imports_little() -> None:
     assert not {"trio", "attr", "yakt.config.settings", "prompt_toolkit"} & set(output.split())
     asked = subprocess.run([sys.executable, "-m", "yakt", "nothing"], cwd=ROOT, capture_output=True, text=True)
     assert asked.returncode == 2
+
+
+@pytest.mark.parametrize("words", [["--password", "hunter2"], ["--password=hunter2"]])
+def test_a_password_given_as_an_option_is_not_repeated(words: list[str], capsys: pytest.CaptureFixture[str]) -> None:
+    assert cli.main(["health", *words]) == 2
+    error = capsys.readouterr().err
+    assert "YAKT_PASSWORD" in error
+    assert "hunter2" not in error

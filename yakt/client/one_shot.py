@@ -106,6 +106,11 @@ def _unknown_option(word: str, following: str) -> str:
     from yakt.line.registry import find_similar
 
     key, equals, value = word.lstrip("-").partition("=")
+    if key == "password":
+        return (
+            "there is no option --password, because other users could see it in the list of processes; set "
+            "YAKT_PASSWORD to log in, or write password= without a value to be asked for a new one"
+        )
     if not word.startswith("--") or not key or find_similar(key, ("json", "server", "cert", "user")):
         return f"there is no option {word}; {_OPTIONS}"
     value = value if equals else "" if following.startswith("-") or "=" in following else following
