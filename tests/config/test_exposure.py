@@ -24,3 +24,10 @@ def test_brokers_that_cannot_say_who_they_are(text: str, warnings: int) -> None:
     found = [one for one in port_warnings(parse_config(local, "f")) if "open to all" not in one]
     assert len(found) == warnings
     assert all("Kafka's brokers and tools will be refused at 127.0.0.1:7401" in one for one in found)
+
+
+@pytest.mark.parametrize(("access", "warnings"), [("", 1), (KNOWN, 0)])
+def test_tls_alone_does_not_silence_the_warning_of_open_ports(access: str, warnings: int) -> None:
+    found = list(port_warnings(parse_config(TLS + access + '[line]\nlisten = "0.0.0.0:7201"\n', "f")))
+    assert len(found) == warnings
+    assert all("open to all: whoever reaches line 0.0.0.0:7201" in one for one in found)

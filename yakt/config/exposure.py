@@ -9,7 +9,7 @@ from yakt.net.address import Address
 
 def port_warnings(config: Config) -> Iterator[str]:
     """What is allowed but hardly wanted, a sentence each."""
-    for found in (_exposure(config), _kafka_refusal(config)):
+    for found in (_exposure(config), _no_login(config), _kafka_refusal(config)):
         if found is not None:
             yield found
 
@@ -37,6 +37,24 @@ def _exposure(config: Config) -> str | None:
     return (
         f"ports are open to all: whoever reaches {', '.join(exposed)} can read and change everything there, and "
         "nothing is encrypted; add a table [tls], or listen on 127.0.0.1 (docs/security.md)"
+    )
+
+
+def _no_login(config: Config) -> str | None:
+    """A sentence if the node serves clients beyond this machine with TLS, but does not ask who they are."""
+    exposed = [
+        f"{name} {listener.listen}"
+        for name, listener in config.listeners.items()
+        if name in ("line", "http") and listener.tls is True and not _is_loopback(listener.listen)
+    ]
+    kafka = config.kafka
+    if kafka is not None and kafka.tls and not kafka.has_sasl and not _is_loopback(kafka.listen):
+        exposed.append(f"kafka {kafka.listen}")
+    if config.access.required or not exposed:
+        return None
+    return (
+        f"ports are open to all: whoever reaches {', '.join(exposed)} can read and change everything there, as TLS "
+        "alone keeps no client out; set required = true in [access] (docs/security.md)"
     )
 
 
