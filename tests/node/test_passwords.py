@@ -87,7 +87,7 @@ async def test_guesses_leave_most_of_the_cpu_and_room_for_other_hosts(node: Node
     found: list[str] = []
 
     async def guess(number: int) -> None:
-        found.append((await node.time("alice", f"guess {number}"))[0])
+        found.append((await node.time("admin", f"guess {number}"))[0])
 
     async with trio.open_nursery() as nursery:
         for number in range(50):
@@ -114,10 +114,13 @@ async def test_clients_with_the_same_password_share_a_check(node: Node) -> None:
     assert node.checks == 1
 
 
-async def test_a_host_at_its_limit_cannot_try_passwords_at_full_speed(node: Node) -> None:
-    await node.time("alice", "apple", "10.0.0.2")
+@pytest.mark.parametrize("host_of_user", ["10.0.0.1", "10.0.0.2"])
+async def test_a_host_at_its_limit_cannot_try_passwords_at_full_speed(node: Node, host_of_user: str) -> None:
+    await node.time("alice", "apple", host_of_user)
+    await node.time("alice", "apple", "10.0.0.3")
     async with trio.open_nursery() as nursery:
         for number in range(HOST_CHECKS_MAX):
             nursery.start_soon(node.time, "alice", f"guess {number}")
         await trio.testing.wait_all_tasks_blocked()
-        assert await node.time("alice", "apple") == await node.time("alice", "pear") == ("OVERLOADED", 0.0)
+        assert await node.time("alice", "pear") == await node.time("alice", "apple") == ("OVERLOADED", 0.0)
+        assert await node.time("alice", "apple", "10.0.0.3") == ("User:alice", 0.0)

@@ -11,8 +11,9 @@ A client that logs in with SCRAM proves that it knows the password without sendi
 but a wrong proof is a wrong guess of the host, with the same delays and limits.
 
 What was right a moment ago is recognized by a keyed hash, which takes microseconds: an HTTP client sends its password
-with each request, and must not wait because others guess. It is recognized only from the host that sent it: a host at
-its limit is refused at once, and could otherwise try passwords at full speed until one is not refused.
+with each request, and must not wait because others guess. A host at its limit is refused at once, and could try
+passwords at full speed until one is recognized. So a password is recognized only from the host that sent it, and no
+longer after that host was refused for the same user.
 """
 
 import hmac
@@ -66,10 +67,10 @@ class Passwords:
         self._in_thread = in_thread
         self._thread = trio.Lock()
         self._key = secrets.token_bytes(32)
-        self._known: dict[bytes, bytes] = {}
-        """For keyed hashes of a host, a user and a password, the StoredKey that each was checked against."""
+        self._known: dict[tuple[str, bytes], bytes] = {}
+        """By host and StoredKey, the keyed hash of the host, the user and the password that was right."""
         self._under_way: dict[bytes, trio.Event] = {}
-        """By the same keyed hashes; set when the check is over."""
+        """By such keyed hashes; set when the check is over."""
         self._has_caught_up = False
         """Whether this node has had all credentials since its start."""
         self._checks: Counter[str] = Counter()
@@ -82,23 +83,25 @@ class Passwords:
         host = host_of(address)
         text = f"{host}\0{user}\0{password}".encode("utf-8", "surrogatepass")
         mark = hmac.digest(self._key, text, "sha256")
-        if self._is_known(user, mark):
+        if self._is_known(host, user, mark):
             return f"User:{user}"
         if (other := self._under_way.get(mark)) is not None:
             await other.wait()
-            if self._is_known(user, mark):
+            if self._is_known(host, user, mark):
                 return f"User:{user}"
             raise _wrong()
+        if self._is_overloaded(host):
+            for credential in scram_credentials(self._metadata.image, user):
+                self._known.pop((host, credential.stored_key), None)
         with self._one_check(host):
             self._under_way[mark] = trio.Event()
             try:
                 found = await self._find(user, password, host)
                 if found is None:
                     raise _wrong()
-                self._known.pop(mark, None)
                 if len(self._known) >= KNOWN_MAX:
                     del self._known[next(iter(self._known))]
-                self._known[mark] = found.stored_key
+                self._known[host, found.stored_key] = mark
             finally:
                 self._under_way.pop(mark).set()
         return f"User:{user}"
@@ -125,7 +128,7 @@ class Passwords:
     @contextmanager
     def _one_check(self, host: str) -> Iterator[None]:
         """Count a check of this host. Raises RefusedError (OVERLOADED) if there are too many."""
-        if self._checks[host] >= HOST_CHECKS_MAX or self._checks.total() >= CHECKS_MAX:
+        if self._is_overloaded(host):
             raise RefusedError("OVERLOADED", "too many passwords are being checked; try again", retry=True)
         self._checks[host] += 1
         try:
@@ -135,12 +138,13 @@ class Passwords:
             if not self._checks[host]:
                 del self._checks[host]
 
-    def _is_known(self, user: str, mark: bytes) -> bool:
+    def _is_overloaded(self, host: str) -> bool:
+        return self._checks[host] >= HOST_CHECKS_MAX or self._checks.total() >= CHECKS_MAX
+
+    def _is_known(self, host: str, user: str, mark: bytes) -> bool:
         """Whether this was right before, and the user still has that password."""
-        known = self._known.get(mark)
-        return known is not None and any(
-            one.stored_key == known for one in scram_credentials(self._metadata.image, user)
-        )
+        credentials = scram_credentials(self._metadata.image, user)
+        return any(self._known.get((host, one.stored_key)) == mark for one in credentials)
 
     async def _find(self, user: str, password: str, host: str) -> UserScramCredentialRecord | None:
         """The credential that has this password; None, later, if there is none."""
