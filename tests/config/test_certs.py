@@ -1,11 +1,14 @@
 """`yakt certs`: what it makes can be used, is not readable by others, and is never overwritten."""
 
+import ssl
 from pathlib import Path
 
 import pytest
 
 from yakt.cli import main
+from yakt.ids import NodeId
 from yakt.net.credentials import Credentials
+from yakt.peer.security import name_problem
 
 
 def credentials(directory: Path, name: str) -> Credentials:
@@ -54,3 +57,16 @@ def test_wrong_words_make_nothing(
     assert main(["certs", "new", str(tmp_path / "certs"), *words]) == 1
     assert message in capsys.readouterr().err
     assert not (tmp_path / "certs").exists()
+
+
+def test_the_certificate_of_a_broker_was_good_for_a_node(tmp_path: Path) -> None:
+    assert main(["certs", "new", str(tmp_path), "1=host1", "--broker", "11=host1", "--cluster", "abc"]) == 0
+
+    def speaks_for(name: str, node: int) -> bool:
+        certificate = ssl._ssl._test_decode_cert(str(tmp_path / f"{name}.pem"))
+        return name_problem(certificate, "abc", NodeId(node), {"host1"}) is None
+
+    assert speaks_for("node1", 1)
+    assert not speaks_for("broker11", 1)
+    assert not speaks_for("broker11", 11)
+    assert "host1" in credentials(tmp_path, "broker11").names

@@ -23,7 +23,9 @@ AUTHORITY = "ca"
 _KEY = ("-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:prime256v1", "-nodes")
 _CLUSTER_ID = re.compile(r"[A-Za-z0-9_-]{1,22}")
 _USER = re.compile(r"[A-Za-z0-9][A-Za-z0-9._@-]{0,63}")
-_NODE_FILE = re.compile(r"node[0-9]+")
+_SERVER_FILE = re.compile(r"(node|broker)([0-9]+)")
+_NO_CLUSTER = "kafka.broker"
+"""No cluster can have this id, so a certificate that names it speaks for no node, not even for one on the same host."""
 _AUTHORITY_EXTENSIONS = """\
 basicConstraints = critical, CA:TRUE
 keyUsage = critical, keyCertSign, cRLSign
@@ -53,6 +55,10 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
         )  # fmt: skip
         action.add_argument("--user", action="append", default=[], metavar="NAME", help="somebody who uses the cluster")
         action.add_argument(
+            "--broker", action="append", default=[], metavar="ID=HOST[,HOST…]",
+            help="a Kafka broker; no node takes its certificate for that of another node",
+        )  # fmt: skip
+        action.add_argument(
             "--cluster",
             metavar="ID",
             help="the cluster's id; needed to tell apart nodes on the same host, and for a node that joins later",
@@ -69,16 +75,21 @@ def run(arguments: argparse.Namespace) -> int:
             print(f"{directory / name}.pem: valid for {arguments.days} days")
         print("Copy each to its machine; a running node takes it at once, without a restart.")
         return 0
-    nodes = _parse_nodes(arguments.nodes)
-    if not nodes and not arguments.user:
+    nodes, brokers = _parse_servers("node", arguments.nodes), _parse_servers("broker", arguments.broker)
+    if not nodes and not brokers and not arguments.user:
         raise ConfigError(["yakt certs: no node is named; write for instance 1=host1 2=host2 3=host3"])
     _check_names(arguments.user, arguments.cluster)
     if arguments.action == "new":
-        make_authority(directory, [*map(_node_name, nodes), *arguments.user])
-    made = make_certificates(directory, nodes, arguments.user, cluster_id=arguments.cluster, days=arguments.days)
+        make_authority(
+            directory, [*(f"node{one}" for one in nodes), *(f"broker{one}" for one in brokers), *arguments.user]
+        )
+    made = make_certificates(
+        directory, nodes, arguments.user, brokers=brokers, cluster_id=arguments.cluster, days=arguments.days
+    )
     authority = directory / f"{AUTHORITY}.pem"
     for name in made:
-        print(f"{directory / name}.pem and .key: give them to {name.replace('node', 'node ', 1)}, with {authority}")
+        owner = " ".join(server.groups()) if (server := _SERVER_FILE.fullmatch(name)) else name
+        print(f"{directory / name}.pem and .key: give them to {owner}, with {authority}")
     print(f"{directory / AUTHORITY}.key makes further certificates: keep it where no node and no user can read it.")
     if arguments.action == "add" and nodes and arguments.cluster is None:
         print("A node that is to join a running cluster needs a certificate with its id: give --cluster ID as well.")
@@ -112,18 +123,20 @@ def make_certificates(
     nodes: Mapping[int, Sequence[str]],
     users: Sequence[str],
     *,
+    brokers: Mapping[int, Sequence[str]] | None = None,
     cluster_id: str | None = None,
     days: int = DAYS,
 ) -> list[str]:
-    """Certificates of nodes, given with all their hosts, and of users; the names of the files. Raises ConfigError."""
+    """Certificates of nodes and brokers, given with their hosts, and of users; their names. Raises ConfigError."""
     _authority(directory)
     _check_names(users, cluster_id)
     wanted: dict[str, str] = {}
-    for node, hosts in nodes.items():
-        names = [f"{'IP' if _is_ip(host) else 'DNS'}:{host}" for host in hosts]
-        names += [] if cluster_id is None else [f"URI:yakt://{cluster_id}/{node}"]
-        usage = "extendedKeyUsage = serverAuth, clientAuth\n"
-        wanted[_node_name(node)] = f"{_EXTENSIONS}{usage}subjectAltName = {', '.join(names)}\n"
+    for kind, servers, cluster in (("node", nodes, cluster_id), ("broker", brokers or {}, _NO_CLUSTER)):
+        for server, hosts in servers.items():
+            names = [f"{'IP' if _is_ip(host) else 'DNS'}:{host}" for host in hosts]
+            names += [] if cluster is None else [f"URI:yakt://{cluster}/{server}"]
+            usage = "extendedKeyUsage = serverAuth, clientAuth\n"
+            wanted[f"{kind}{server}"] = f"{_EXTENSIONS}{usage}subjectAltName = {', '.join(names)}\n"
     for user in users:
         wanted[user] = f"{_EXTENSIONS}extendedKeyUsage = clientAuth\n"
     for name in wanted:
@@ -140,7 +153,10 @@ def _check_names(users: Sequence[str], cluster_id: str | None) -> None:
             [f"yakt certs: --cluster {cluster_id} is no id: 1 to 22 characters of A-Z, a-z, 0-9, _ and -"]
         )
     for user in users:
-        if not _USER.fullmatch(user) or user == AUTHORITY or _NODE_FILE.fullmatch(user):
+        if user == AUTHORITY or _SERVER_FILE.fullmatch(user):
+            why = "the authority, nodes and brokers have such names; choose another"
+            raise ConfigError([f'yakt certs: "{user}" cannot be a user: {why}'])
+        if not _USER.fullmatch(user):
             raise ConfigError([f'yakt certs: "{user}" cannot be a user: use letters, digits, ".", "_", "@" and "-"'])
 
 
@@ -225,10 +241,6 @@ def _serial() -> str:
     return f"0x{secrets.randbits(127) + 1:x}"
 
 
-def _node_name(node: int) -> str:
-    return f"node{node}"
-
-
 def _is_ip(host: str) -> bool:
     try:
         ipaddress.ip_address(host)
@@ -237,8 +249,8 @@ def _is_ip(host: str) -> bool:
     return True
 
 
-def _parse_nodes(words: Sequence[str]) -> dict[int, list[str]]:
-    """Raises ConfigError for what is not ID=HOST."""
+def _parse_servers(kind: str, words: Sequence[str]) -> dict[int, list[str]]:
+    """The hosts of nodes or brokers, by id. Raises ConfigError for what is not ID=HOST."""
     nodes: dict[int, list[str]] = {}
     for word in words:
         node, _, text = word.partition("=")
@@ -251,6 +263,6 @@ def _parse_nodes(words: Sequence[str]) -> dict[int, list[str]]:
         except ValueError:
             raise ConfigError([f'yakt certs: "{word}" is not ID=HOST, such as 1=host1; leave out ports']) from None
         if int(node) in nodes:
-            raise ConfigError([f"yakt certs: node {int(node)} is named twice; write its hosts with commas between"])
+            raise ConfigError([f"yakt certs: {kind} {int(node)} is named twice; write its hosts with commas between"])
         nodes[int(node)] = hosts
     return nodes

@@ -36,10 +36,10 @@ def secured(configs: Sequence[Config], certs: Path, brokers: Iterable[int] = ())
     """
     if not (certs / "ca.pem").exists():
         make_authority(certs)
-    servers = (*(int(config.node.id) for config in configs), *brokers)
-    nodes = {server: _HOSTS for server in servers if not (certs / f"node{server}.pem").exists()}
+    nodes = {int(one.node.id): _HOSTS for one in configs if not (certs / f"node{one.node.id}.pem").exists()}
+    new_brokers = {broker: _HOSTS for broker in brokers if not (certs / f"broker{broker}.pem").exists()}
     users = [user for user in (ADMIN, SOMEBODY) if not (certs / f"{user}.pem").exists()]
-    make_certificates(certs, nodes, users, cluster_id=configs[0].cluster.id)
+    make_certificates(certs, nodes, users, brokers=new_brokers, cluster_id=configs[0].cluster.id)
     super_users = tuple(f"User:{user}" for user in (ADMIN, BROKERS))
 
     def secure(config: Config) -> Config:
@@ -81,7 +81,7 @@ def client_properties(certs: Path, user: str) -> Path:
 
 def broker_properties(certs: Path, broker_id: int, address: str) -> dict[str, str]:
     """What a broker at this address needs to log in at the nodes, and to have its clients log in."""
-    own = certs / f"node{broker_id}.keystore"
+    own = certs / f"broker{broker_id}.keystore"
     _write(own, "".join(own.with_suffix(suffix).read_text(encoding="ascii") for suffix in (".key", ".pem")))
     mechanism, login = _MECHANISM.lower(), _login_module(certs, BROKERS)
     return {

@@ -62,7 +62,7 @@ def filled_in(text: str, words: Mapping[str, str]) -> str:
 
 def secure_broker(broker: BrokerProcess, certs: Path, mechanism: str) -> None:
     """Have a broker follow the manual. It logs in at the nodes with this mechanism."""
-    store = certs / f"node{broker.id}.keystore"
+    store = certs / f"broker{broker.id}.keystore"
     store.touch(mode=0o600)
     store.write_text("".join(store.with_suffix(suffix).read_text() for suffix in (".key", ".pem")))
     words = {f"{HOST}:9092": broker.address, "certs/": f"{certs}/", "…": PASSWORDS["broker"]}
