@@ -392,7 +392,7 @@ async def test_a_client_certificate_says_who_asks(tmp_path: Path) -> None:
             with pytest.raises(RefusedError, match="topic t does not exist"):
                 await alice.ask("TOPIC SHOW", "t")
             [row] = (await admin.ask("BLAME", "user/CN=alice")).rows
-            assert row.pairs["principal"] == "User:CN=admin"
+            assert (row.pairs["principal"], row.pairs["by_principal"]) == ("User:CN=alice", "User:CN=admin")
         async with open_client(address, ca=ca) as nobody:
             with pytest.raises(RefusedError, match="known users only"):
                 await nobody.ask("TOPIC LIST")

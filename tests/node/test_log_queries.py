@@ -13,7 +13,9 @@ import trio.testing
 from tests.node.cluster import Cluster
 from tests.node.test_service import Client, make_client
 from yakt.errors import RefusedError
+from yakt.line import grammar
 from yakt.metadata.answers import Answer, Row
+from yakt.metadata.request import Origin
 from yakt.node import admin, history, log_queries, watch
 from yakt.storage.store import LogLimits
 
@@ -643,3 +645,10 @@ async def test_log_pages_begin_and_end_within_batches(client: Client, start: int
 def test_changes_of_one_offset_are_on_one_page() -> None:
     rows = [Row("partition", {"offset": offset}) for offset in (3, 7, 7, 7, 9)]
     assert [log_queries._end_of_page(rows, limit) for limit in (1, 2, 3, 4, 5, 6)] == [1, 4, 4, 4, 5, 5]
+
+
+async def test_the_history_of_an_acl_showed_its_author_as_the_one_it_permits(client: Living) -> None:
+    parsed = grammar.parse(b"ACL ADD topic/t principal=User:bob operation=READ", Origin(principal="User:alice"))
+    await client.service.submit(parsed.request)
+    rows = (await answer(client, "HISTORY user/bob")).rows
+    assert shown(rows, "principal", "by_principal") == ["acl User:bob User:alice"]

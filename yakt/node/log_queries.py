@@ -88,12 +88,9 @@ async def blame(history: History, command: Blame, end_offset: int) -> Answer:
 
 def _row(step: Step, change: Change, *, say: bool) -> Row:
     """A change as WATCH shows it, with its time, and who sent the command and why, as far as that is known."""
-    pairs: Pairs = {
-        "offset": change.offset,
-        "time": step.time_ms,
-        **describe(change),
-        **who(step.origin(change.offset)),
-    }
+    pairs: Pairs = {"offset": change.offset, "time": step.time_ms, **describe(change)}
+    for key, value in who(step.origin(change.offset)).items():
+        pairs[f"by_{key}" if key in pairs else key] = value  # an ACL has a principal of its own
     if say:
         pairs["say"] = in_words(change)
     return Row(change.kind, pairs)
