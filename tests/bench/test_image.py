@@ -37,8 +37,10 @@ def test_an_impossible_scale_is_refused(capsys: pytest.CaptureFixture[str]) -> N
     assert "--led 0" in said
 
 
-def cost(work: str, leader_us: float) -> image.Cost:
-    return image.Cost(work=work, partitions=10, leader_us=leader_us, follower_us=5.0, longest_ms=1.0, reference_us=10.0)
+def cost(work: str, leader_us: float) -> image.PartitionCost:
+    return image.PartitionCost(
+        work=work, partitions=10, leader_us=leader_us, follower_us=5.0, longest_ms=1.0, reference_us=10.0
+    )
 
 
 def test_what_is_over_the_budget_is_named() -> None:

@@ -20,8 +20,10 @@ def test_every_command_is_measured_at_leader_and_follower(capsys: pytest.Capture
         assert cost["all_us"] == cost["leader_us"] + 2 * cost["follower_us"]
 
 
-def cost(shape: str, all_us: float) -> loop.Cost:
-    return loop.Cost(command="CONFIG SET", shape=shape, cycles=1, leader_us=all_us, follower_us=0.0, reference_us=10.0)
+def cost(shape: str, all_us: float) -> loop.CommandCost:
+    return loop.CommandCost(
+        command="CONFIG SET", shape=shape, cycles=1, leader_us=all_us, follower_us=0.0, reference_us=10.0
+    )
 
 
 def test_what_is_over_the_budget_is_named() -> None:

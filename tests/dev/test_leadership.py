@@ -1,6 +1,6 @@
 """What `yakt dev` reports about the leader."""
 
-from yakt.dev.leadership import Leadership, NodeStatus
+from yakt.dev.leadership import LeadershipReports, NodeStatus
 from yakt.ids import Epoch, Instant, NodeId
 
 
@@ -8,7 +8,7 @@ class Observed:
     """A cluster of three nodes, and what is reported of it."""
 
     def __init__(self) -> None:
-        self.leadership = Leadership((NodeId(1), NodeId(2), NodeId(3)))
+        self.leadership = LeadershipReports((NodeId(1), NodeId(2), NodeId(3)))
 
     def hear(self, now: float, node: int, role: str, leader: int | None, epoch: int) -> list[str]:
         status = NodeStatus(role, None if leader is None else NodeId(leader), Epoch(epoch))

@@ -15,7 +15,7 @@ from yakt.raft.messages import BeginQuorumEpochRequest, FetchRequest, FetchRespo
 from yakt.sim import state_machine
 from yakt.sim.checker import Checker
 from yakt.sim.client_history import ClientHistory
-from yakt.sim.disk import QuorumState, SimulatedDisk, StoredSnapshot
+from yakt.sim.disk import SavedElection, SimulatedDisk, StoredSnapshot
 from yakt.sim.state_machine import WriteId
 
 
@@ -127,7 +127,7 @@ def test_s1_two_leaders_of_one_epoch(cluster: Cluster) -> None:
 
 def test_s1_a_response_names_another_leader(cluster: Cluster) -> None:
     cluster.elect(1, 1)
-    cluster[2].disk.quorum_state = QuorumState(Epoch(1), None, None)
+    cluster[2].disk.quorum_state = SavedElection(Epoch(1), None, None)
     with caught("S1 "):
         cluster.checker.sent(cluster[2], NodeId(3), FetchResponse(leader_id=NodeId(2), epoch=Epoch(1)), 1)
 
@@ -146,7 +146,7 @@ def test_s2_a_restart_forgets_the_epoch(cluster: Cluster) -> None:
 
 
 def test_s2_a_lower_epoch_is_stored(cluster: Cluster) -> None:
-    cluster[1].disk.quorum_state = QuorumState(Epoch(3), None, None)
+    cluster[1].disk.quorum_state = SavedElection(Epoch(3), None, None)
     with caught("S2 "):
         cluster.checker.saving_election(cluster[1], Epoch(2))
 
@@ -164,16 +164,16 @@ def grant(cluster: Cluster, voter: int, request: VoteRequest) -> None:
 
 
 def test_s3_two_votes_in_one_epoch(cluster: Cluster) -> None:
-    cluster[3].disk.quorum_state = QuorumState(Epoch(1), None, key(1))
+    cluster[3].disk.quorum_state = SavedElection(Epoch(1), None, key(1))
     grant(cluster, 3, vote_request(1, 1))
     grant(cluster, 3, vote_request(1, 1))
-    cluster[3].disk.quorum_state = QuorumState(Epoch(1), None, key(2))
+    cluster[3].disk.quorum_state = SavedElection(Epoch(1), None, key(2))
     with caught("S3 "):
         grant(cluster, 3, vote_request(2, 1))
 
 
 def test_s4_a_vote_is_sent_before_it_is_durable(cluster: Cluster) -> None:
-    cluster[3].disk.quorum_state = QuorumState(Epoch(1), None, None)
+    cluster[3].disk.quorum_state = SavedElection(Epoch(1), None, None)
     with caught("S4 "):
         grant(cluster, 3, vote_request(1, 1))
 
@@ -184,7 +184,7 @@ def test_a_pre_vote_need_not_be_durable(cluster: Cluster) -> None:
 
 
 def test_s4_a_candidate_asks_for_votes_before_its_own_is_durable(cluster: Cluster) -> None:
-    cluster[1].disk.quorum_state = QuorumState(Epoch(1), None, None)
+    cluster[1].disk.quorum_state = SavedElection(Epoch(1), None, None)
     with caught("S4 "):
         cluster.checker.sent(cluster[1], NodeId(2), vote_request(1, 1), 1)
 

@@ -17,7 +17,7 @@ from yakt.metadata.queries import ListPartitions
 from yakt.metadata.request import Request
 from yakt.metadata.rows import PartitionRow
 from yakt.queries.answer import answer
-from yakt.swarm.machine import MetadataChanged, Stage, Swarm, SwarmEvent, TimerFired
+from yakt.swarm.machine import MetadataChanged, Stage, Swarm, SwarmEvent, SwarmTimerFired
 from yakt.swarm.orders import Order, read_order
 from yakt.swarm.settings import Completed, Notice, SwarmRequest, SwarmSettings
 
@@ -66,7 +66,7 @@ class SimulatedSwarm:
                 self._answer_all()
             if self.machine.deadline > end:
                 return
-            self.step(TimerFired())
+            self.step(SwarmTimerFired())
 
     def until(self, stage: Stage, seconds: float = 60) -> None:
         """Run until the swarm has reached this stage."""

@@ -17,7 +17,7 @@ from statistics import mean
 import attrs
 
 from yakt.bench.loop import COLLECTOR
-from yakt.bench.scaled_cluster import EPOCH, LARGE, SESSION_MS, START_MS, Cost, Scale, ScaledCluster
+from yakt.bench.scaled_cluster import EPOCH, LARGE, SESSION_MS, START_MS, PartitionCost, Scale, ScaledCluster
 from yakt.errors import ConfigError
 from yakt.image import snapshot
 from yakt.image.image import MetadataImage
@@ -65,7 +65,7 @@ def bytes_of(data: bytes, partitions: int) -> int:
     return used
 
 
-def measure(scale: Scale, note: Callable[[str], None]) -> tuple[list[Cost], dict[str, float], bytes, bytes]:
+def measure(scale: Scale, note: Callable[[str], None]) -> tuple[list[PartitionCost], dict[str, float], bytes, bytes]:
     """Measure everything but the memory. Returns the costs, the time of each query in ms, and two snapshots: of the
     topics, and of the small ones."""
     one = ScaledCluster(scale)
@@ -92,12 +92,12 @@ def measure(scale: Scale, note: Callable[[str], None]) -> tuple[list[Cost], dict
     return costs, queries_ms, data, other.snapshot()[1]
 
 
-def median_cost(rounds: Sequence[Cost]) -> Cost:
+def median_cost(rounds: Sequence[PartitionCost]) -> PartitionCost:
     """The cost of the same work in the median round; of two, in the better one."""
     return sorted(rounds, key=lambda cost: cost.references)[(len(rounds) - 1) // 2]
 
 
-def over_budget(costs: Sequence[Cost], bytes_a_partition: float) -> list[str]:
+def over_budget(costs: Sequence[PartitionCost], bytes_a_partition: float) -> list[str]:
     """A line for each value that is over the budget."""
     lines = [
         f"{cost.work}: {cost.references:.2f} reference runs a partition, {BUDGET[cost.work]:g} allowed"
@@ -110,11 +110,11 @@ def over_budget(costs: Sequence[Cost], bytes_a_partition: float) -> list[str]:
 
 
 def sections(
-    scale: Scale, costs: Mapping[str, Cost], snapshot_size: int, small_bytes: int
+    scale: Scale, costs: Mapping[str, PartitionCost], snapshot_size: int, small_bytes: int
 ) -> dict[str, dict[str, float]]:
     """The costs of the whole work in seconds, as programs read them that were written before there was a list."""
 
-    def creation(cost: Cost, partitions: int) -> dict[str, float]:
+    def creation(cost: PartitionCost, partitions: int) -> dict[str, float]:
         return {
             "topics": scale.topics,
             "partitions": partitions,
@@ -123,7 +123,7 @@ def sections(
             "longest_ms": cost.longest_ms,
         }
 
-    def periodic(cost: Cost) -> dict[str, float]:
+    def periodic(cost: PartitionCost) -> dict[str, float]:
         return {
             "records": cost.records,
             "turns": cost.turns,
@@ -192,7 +192,7 @@ def run(arguments: argparse.Namespace) -> int:
     return FOUND_TROUBLE if arguments.check and over else 0
 
 
-def _print(costs: Sequence[Cost]) -> None:
+def _print(costs: Sequence[PartitionCost]) -> None:
     print(
         f"{'for each partition':22}{'partitions':>11}{'leader µs':>11}{'follower µs':>13}{'references':>12}"
         f"{'in all, s':>11}{'longest piece, ms':>19}"

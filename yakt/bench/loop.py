@@ -55,7 +55,7 @@ WORKLOADS: Mapping[str, tuple[str, Callable[[Ask], Workload]]] = {
 
 
 @attrs.frozen(kw_only=True)
-class Cost:
+class CommandCost:
     """µs of Python a command: the fast decile of all cycles. A cycle commits one command for each line in flight."""
 
     command: str
@@ -77,7 +77,7 @@ class Cost:
         return self.all_us / self.reference_us
 
 
-def measure(kind: str, shape: Shape, seconds: float = SECONDS) -> Cost:
+def measure(kind: str, shape: Shape, seconds: float = SECONDS) -> CommandCost:
     """Commit commands for that long, each cycle `shape.connections` x `shape.depth` of them."""
     command, prepare = WORKLOADS[kind]
     cluster = InProcessCluster()
@@ -96,7 +96,7 @@ def measure(kind: str, shape: Shape, seconds: float = SECONDS) -> Cost:
         leader_us.append(cluster.leader.spent_s / count * 1e6)
         follower_us.append(sum(node.spent_s for node in cluster.followers) / len(cluster.followers) / count * 1e6)
         reference.append(reference_us())
-    return Cost(
+    return CommandCost(
         command=command,
         shape=f"{shape.connections}x{shape.depth}",
         cycles=len(leader_us),
@@ -127,7 +127,7 @@ def _reference() -> None:
     assert sum(shape.depth for shape in found.values()) == 30
 
 
-def over_budget(costs: Sequence[Cost]) -> list[str]:
+def over_budget(costs: Sequence[CommandCost]) -> list[str]:
     """A line for each cost that is higher than BUDGET allows."""
     lines = []
     for cost in costs:

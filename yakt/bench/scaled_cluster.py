@@ -81,7 +81,7 @@ class WorkTime:
 
 
 @attrs.frozen(kw_only=True)
-class Cost:
+class PartitionCost:
     """What some work costs for each partition that it concerns, and its longest piece."""
 
     work: str
@@ -117,10 +117,10 @@ class Cost:
         return self.all_us / self.reference_us
 
 
-def cost_of(work: str, partitions: int, leader: WorkTime, follower: WorkTime | None = None) -> Cost:
+def cost_of(work: str, partitions: int, leader: WorkTime, follower: WorkTime | None = None) -> PartitionCost:
     """The cost of work that concerns so many partitions."""
     follower = follower or WorkTime()
-    return Cost(
+    return PartitionCost(
         work=work,
         partitions=partitions,
         leader_us=leader.seconds / partitions * 1e6,
@@ -221,7 +221,7 @@ class ScaledCluster:
             self.decide(c.RegisterBroker(number, f"broker{number}", 9092, rack=rack, session_ms=session_ms, alive=True))
         self.commit()
 
-    def fill(self, work: str) -> Cost:
+    def fill(self, work: str) -> PartitionCost:
         """Create all topics, one after the other."""
         scale, leader, follower = self.scale, WorkTime(), WorkTime()
         for number in range(scale.topics):
@@ -245,7 +245,7 @@ class ScaledCluster:
 
     # --- measurements
 
-    def work_off(self, work: str, is_done: Callable[[], bool]) -> Cost:
+    def work_off(self, work: str, is_done: Callable[[], bool]) -> PartitionCost:
         """Let time pass, and the controller do its periodic work, until it is done."""
         leader, follower = WorkTime(), WorkTime()
         start, turns, decide_s = self.log.end_offset, 0, 0.0
@@ -259,7 +259,7 @@ class ScaledCluster:
         cost = cost_of(work, self.scale.led, leader, follower)
         return attrs.evolve(cost, records=self.log.end_offset - start, turns=turns, decide_s=decide_s)
 
-    def create_large_topic(self) -> Iterator[Cost]:
+    def create_large_topic(self) -> Iterator[PartitionCost]:
         """Create the largest topic that one command can create, and delete it."""
         large = c.CreateTopic("large", LARGE, self.scale.replication)
         for work, command in (("create a large topic", large), ("delete it", c.DeleteTopic("large"))):
@@ -268,7 +268,7 @@ class ScaledCluster:
             self.commit(leader, follower)
             yield cost_of(work, LARGE, leader, follower)
 
-    def fence(self) -> Cost:
+    def fence(self) -> PartitionCost:
         """The busy broker sends no heartbeats until it is fenced."""
         return self.work_off("fence a broker", lambda: bool(self._busy().fenced))
 
@@ -277,7 +277,7 @@ class ScaledCluster:
         assert row is not None
         return row
 
-    def balance(self) -> Cost:
+    def balance(self) -> PartitionCost:
         """The busy broker returns, joins its ISRs again, and is then elected as the preferred leader."""
         back = c.RegisterBroker(BUSY, "broker0", 9092, rack="rack0", session_ms=FOREVER_MS, alive=True)
         self.decide(back)
@@ -297,7 +297,7 @@ class ScaledCluster:
         led = self.leader.image.partition_table.counts.led
         return self.work_off("elect it again", lambda: led[BUSY] >= self.scale.led)
 
-    def snapshot(self) -> tuple[Cost, bytes]:
+    def snapshot(self) -> tuple[PartitionCost, bytes]:
         """Encode a snapshot in pieces, as a node does."""
         image, work = self.leader.image, WorkTime()
         encoder = SnapshotEncoder(Epoch(EPOCH), image.timestamp_ms)
@@ -315,7 +315,7 @@ class ScaledCluster:
         pieces.append(encoder.footer())
         return cost_of("write a snapshot", self.scale.all_partitions, work), b"".join(pieces)
 
-    def install(self, data: bytes) -> Cost:
+    def install(self, data: bytes) -> PartitionCost:
         """Have the follower load a snapshot in place of its image, in slices as a node does."""
         follower, work = self.follower, WorkTime()
         end_offset = Offset(self.log.end_offset + 1)

@@ -13,7 +13,7 @@ from yakt.client.blocking_client import BlockingClient
 from yakt.client.completion import complete_line
 from yakt.client.exit_status import DONE
 from yakt.errors import YaktError
-from yakt.line.completion import Candidate
+from yakt.line.completion import Suggestion
 from yakt.metadata.answers import Row
 
 ANSWER_S = 0.5
@@ -76,20 +76,20 @@ def run(arguments: argparse.Namespace) -> int:
     return DONE
 
 
-def complete_arguments(text: str) -> list[Candidate]:
+def complete_arguments(text: str) -> list[Suggestion]:
     """What the last word after `yakt` can become."""
     words = text.split()
     last = "" if not words or text[-1].isspace() else words.pop()
     if not words:
         first = [*SUBCOMMANDS, "help", *(one.text.lower() for one in complete_line(last.upper(), _no_names))]
-        return [Candidate(f"{word.strip()} ", len(last)) for word in dict.fromkeys(first) if word.startswith(last)]
+        return [Suggestion(f"{word.strip()} ", len(last)) for word in dict.fromkeys(first) if word.startswith(last)]
     if words[0] in SUBCOMMANDS and not is_for_server([*words, last]):
         found = list(_options_of(words[0], words))
         if words == ["snapshot"]:  # some of its commands ask a server
             found += [one.text.strip().lower() for one in complete_line(f"SNAPSHOT {last.upper()}", _no_names)]
-        return [Candidate(f"{word} ", len(last)) for word in dict.fromkeys(found) if word.startswith(last)]
+        return [Suggestion(f"{word} ", len(last)) for word in dict.fromkeys(found) if word.startswith(last)]
     if last.startswith("-"):
-        return [Candidate(f"{word} ", len(last)) for word in ("--json", *VALUED) if word.startswith(last)]
+        return [Suggestion(f"{word} ", len(last)) for word in ("--json", *VALUED) if word.startswith(last)]
     if words[-1] in VALUED:
         return []
     options: dict[str, str] = {}
@@ -137,7 +137,7 @@ def _options_of(name: str, words: Sequence[str]) -> Iterator[str]:
         yield from map(str, before.choices)
 
 
-def _format(shell: str, line: str, candidate: Candidate) -> str:
+def _format(shell: str, line: str, candidate: Suggestion) -> str:
     """A candidate as the script of that shell needs it."""
     last = "" if line[-1:].isspace() else line.split()[-1]
     word = last[: len(last) - candidate.replaces] + candidate.text

@@ -4,7 +4,7 @@ from collections.abc import Callable, Iterator, Mapping, Sequence
 from typing import TypeAlias
 
 from yakt.line.arguments import EntityName
-from yakt.line.completion import Candidate, complete
+from yakt.line.completion import Suggestion, complete
 from yakt.line.declarations import COMMANDS
 from yakt.line.registry import CommandSpec
 from yakt.metadata.answers import Row
@@ -23,15 +23,15 @@ _CONFIG_KEYS: Mapping[str, Sequence[str]] = {
 }
 
 
-def complete_line(text: str, ask: Ask) -> list[Candidate]:
+def complete_line(text: str, ask: Ask) -> list[Suggestion]:
     """What the last word of `text`, which may be empty, can become. A candidate that completes it ends with a blank."""
     words, last = _split(text)
     is_command = _find_command(words) is None or words[0].upper() == "HELP"
     if words and is_command and text.islower():  # commands in the case in which they are typed
-        found = [Candidate(one.text.lower(), one.replaces, one.hint) for one in complete(text)]
+        found = [Suggestion(one.text.lower(), one.replaces, one.hint) for one in complete(text)]
     else:
         found = [*_names(text, ask), *complete(text)]
-    ended = [Candidate(_end(one.text), one.replaces, one.hint) for one in found]
+    ended = [Suggestion(_end(one.text), one.replaces, one.hint) for one in found]
     return [one for one in ended if one.text != last]
 
 
@@ -53,7 +53,7 @@ def _find_command(words: Sequence[str]) -> CommandSpec | None:
     return spec if spec is not None and len(words) >= len(spec.words) else None
 
 
-def _names(text: str, ask: Ask) -> Iterator[Candidate]:
+def _names(text: str, ask: Ask) -> Iterator[Suggestion]:
     """Topics, brokers, partitions, entities and configs, where the last word is to be one."""
     words, last = _split(text)
     spec = _find_command(words)
@@ -68,7 +68,7 @@ def _names(text: str, ask: Ask) -> Iterator[Candidate]:
         found = _arguments(spec, given, last, ask)
     for name in found:
         if name.startswith(last) and name not in given:
-            yield Candidate(name, len(last))
+            yield Suggestion(name, len(last))
 
 
 def _arguments(spec: CommandSpec, given: Sequence[str], last: str, ask: Ask) -> Iterator[str]:

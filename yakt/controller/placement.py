@@ -11,7 +11,7 @@ Random = Callable[[], float]
 """Returns a number in [0, 1)."""
 
 
-class Candidate(Protocol):
+class UsableBroker(Protocol):
     """A broker that may be given replicas. Brokers whose `rack` is None count as one rack."""
 
     @property
@@ -25,7 +25,7 @@ class Candidate(Protocol):
 class Racks:
     """The ids of brokers, by their racks. `brokers` are in the order of their ids."""
 
-    def __init__(self, brokers: Sequence[Candidate]) -> None:
+    def __init__(self, brokers: Sequence[UsableBroker]) -> None:
         self.ids = [broker.id for broker in brokers]
         by_rack: dict[str | None, tuple[list[int], list[int]]] = {}
         for broker in brokers:

@@ -11,7 +11,7 @@ from yakt.client.tls import find_tls
 from yakt.client.trio_client import open_client
 from yakt.client.trio_connection import TrioConnection
 from yakt.dev.cluster import Cluster, NodeProcess
-from yakt.dev.leadership import Leadership, NodeStatus
+from yakt.dev.leadership import LeadershipReports, NodeStatus
 from yakt.dev.processes import Report
 from yakt.errors import RefusedError
 from yakt.ids import Epoch, Instant, NodeId
@@ -29,11 +29,11 @@ class Feed:
 
     cluster: Cluster
     report: Report
-    leadership: Leadership = attrs.field(init=False)
+    leadership: LeadershipReports = attrs.field(init=False)
     _next_offset: int = 0
 
     def __attrs_post_init__(self) -> None:
-        self.leadership = Leadership(tuple(self.cluster.nodes))
+        self.leadership = LeadershipReports(tuple(self.cluster.nodes))
 
     async def run(self) -> None:
         """Follow the role of each node, and the changes of the metadata."""

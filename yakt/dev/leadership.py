@@ -22,7 +22,7 @@ class NodeStatus:
 
 
 @attrs.define
-class Leadership:
+class LeadershipReports:
     """The newest leader known of a cluster with these nodes. `heard` and `lost` return what is new, in lines."""
 
     nodes: tuple[NodeId, ...]

@@ -19,7 +19,7 @@ from yakt.http.api_request import ApiRequest
 from yakt.http.authentication import find_principal, user_with_password
 from yakt.http.crd.aliases import ALIASES
 from yakt.http.crd.fields import Fields, parse_body
-from yakt.http.crd.replies import Reply
+from yakt.http.crd.replies import RouteReply
 from yakt.http.crd.routes import ROUTES, RouteInput, RouteSpec
 from yakt.http.crd.schemas import field_names
 from yakt.http.event_stream import EventStreams
@@ -178,7 +178,7 @@ class Application:
         return stream or _problem_response(request, refusal)
 
     async def _status(self, request: Request) -> Response:
-        return _json_response(Reply(await self._monitoring.status(self._api_request(request))))
+        return _json_response(RouteReply(await self._monitoring.status(self._api_request(request))))
 
     async def _livez(self, request: Request) -> Response:
         return Response("ok\n", media_type="text/plain")
@@ -218,7 +218,7 @@ class Application:
         return Response(found.content, headers={**headers, "content-type": found.type})
 
 
-def _json_response(reply: Reply) -> Response:
+def _json_response(reply: RouteReply) -> Response:
     return Response(_to_json(reply.body), reply.status, dict(reply.headers), "application/json")
 
 

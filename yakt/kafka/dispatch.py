@@ -14,7 +14,7 @@ from yakt.kafka.authorization import Authorizer, authorize
 from yakt.kafka.codec import Header, encode_response
 from yakt.kafka.error_codes import ErrorCode
 from yakt.kafka.handlers import HANDLERS
-from yakt.kafka.login import Login, illegal_authenticate
+from yakt.kafka.login import SaslLogin, illegal_authenticate
 from yakt.kafka.messages import connections as wire
 from yakt.kafka.plan import Plan, attempt, error_of, error_response
 from yakt.kafka.request_context import Caller, FindAddress, IsAllowed, RequestContext, allow_all, allow_nothing
@@ -63,7 +63,7 @@ class Dispatcher:
         self._address = address
         self._warn = warn
         self._certificate_principal = certificate_principal
-        self.login = Login(service, address) if settings.has_sasl else None
+        self.login = SaslLogin(service, address) if settings.has_sasl else None
         self._observer: Observer | None = None
         self._last_high_watermark: Offset | None = None
 

@@ -31,7 +31,7 @@ def _nothing() -> None:
     """What has to be done where nobody is logged in."""
 
 
-class Login:
+class SaslLogin:
     """Who a client has proved to be. Call `close` when the connection ends."""
 
     def __init__(self, service: ControllerService, address: str) -> None:

@@ -9,7 +9,7 @@ from yakt.line.declarations import COMMANDS
 from yakt.line.registry import CommandSpec
 
 
-class Candidate(msgspec.Struct, frozen=True):
+class Suggestion(msgspec.Struct, frozen=True):
     """A word to put in place of the last `replaces` characters of the text; `hint` says what it is."""
 
     text: str
@@ -17,7 +17,7 @@ class Candidate(msgspec.Struct, frozen=True):
     hint: str = ""
 
 
-def complete(text: str) -> list[Candidate]:
+def complete(text: str) -> list[Suggestion]:
     """What the last word of `text`, which may be empty, can become; nothing inside quotes or after a comment."""
     stripped = text.lstrip()
     if stripped.startswith("#") or text.count('"') % 2:
@@ -31,7 +31,7 @@ def complete(text: str) -> list[Candidate]:
     return list(_candidates(words, last))
 
 
-def _candidates(words: list[str], last: str) -> Iterator[Candidate]:
+def _candidates(words: list[str], last: str) -> Iterator[Suggestion]:
     upper = tuple(word.upper() for word in words[:2])
     if upper[:1] in (("HELP",), ("?",)):
         yield from _command_words(tuple(word.upper() for word in words[1:]), last)
@@ -53,7 +53,7 @@ def _candidates(words: list[str], last: str) -> Iterator[Candidate]:
     yield from _keys(spec, last, {word.partition("=")[0] for word in given})
 
 
-def _command_words(words: tuple[str, ...], last: str) -> Iterator[Candidate]:
+def _command_words(words: tuple[str, ...], last: str) -> Iterator[Suggestion]:
     """The next words of commands that begin with these."""
     seen = set()
     for spec in COMMANDS.starting_with(words):
@@ -63,19 +63,21 @@ def _command_words(words: tuple[str, ...], last: str) -> Iterator[Candidate]:
         if word.startswith(last.upper()) and word not in seen:
             seen.add(word)
             is_whole = len(spec.words) == len(words) + 1
-            yield Candidate(word.lower() if last and last.islower() else word, len(last), spec.text if is_whole else "")
+            yield Suggestion(
+                word.lower() if last and last.islower() else word, len(last), spec.text if is_whole else ""
+            )
 
 
-def _choices(choices: tuple[str, ...], value: str) -> Iterator[Candidate]:
+def _choices(choices: tuple[str, ...], value: str) -> Iterator[Suggestion]:
     for choice in choices:
         if choice.startswith(value):
-            yield Candidate(choice, len(value))
+            yield Suggestion(choice, len(value))
 
 
-def _keys(spec: CommandSpec, last: str, given: set[str]) -> Iterator[Candidate]:
+def _keys(spec: CommandSpec, last: str, given: set[str]) -> Iterator[Suggestion]:
     for key in keys_of(spec):
         option = option_of(spec, key)
         if option is not None and key.startswith(last) and key not in given:
-            yield Candidate(f"{key}=", len(last), option.text)
+            yield Suggestion(f"{key}=", len(last), option.text)
     if spec.free is not None and spec.free.prefix and spec.free.prefix.startswith(last):
-        yield Candidate(spec.free.prefix, len(last), spec.free.text)
+        yield Suggestion(spec.free.prefix, len(last), spec.free.text)

@@ -21,7 +21,7 @@ EVENTS_SIZE_MAX = 64 * 1024
 """Bytes of events that may wait to be sent to a client."""
 
 
-class Phase(enum.Enum):
+class ConnectionPhase(enum.Enum):
     """The states of a connection, in their order."""
 
     OPEN = enum.auto()
@@ -30,7 +30,9 @@ class Phase(enum.Enum):
     CLOSED = enum.auto()
 
 
-OPEN, DRAINING, CLOSED = Phase  # An Enum's members are slow to look up, and these are compared for every request.
+OPEN, DRAINING, CLOSED = (
+    ConnectionPhase  # An Enum's members are slow to look up, and these are compared for every request.
+)
 
 
 class RunningWatch(msgspec.Struct, eq=False):

@@ -23,7 +23,7 @@ from yakt.net.log_limiter import LogLimiter
 from yakt.net.tls_socket import HANDSHAKE_S, TlsSocket, begins_tls
 
 
-class Welcome(Protocol):
+class OnSecured(Protocol):
     """Takes in a client. `principal` is whom its certificate names; "" if it has shown none."""
 
     def __call__(self, sock: TlsSocket, host: str, address: str, principal: str, /) -> None: ...
@@ -49,7 +49,7 @@ class Handshakes:
         self,
         epoll: select.epoll,
         credentials: Credentials,
-        welcome: Welcome,
+        welcome: OnSecured,
         left: Callable[[str], None],
     ) -> None:
         self._epoll = epoll

@@ -15,7 +15,7 @@ from yakt.metadata.records import UserScramCredentialRecord
 from yakt.metadata.rows import ScramRow
 
 
-class Metadata(Protocol):
+class ImageSource(Protocol):
     """Where the credentials are."""
 
     @property
@@ -33,7 +33,7 @@ class _User:
 class Logins:
     """All logins at one node. `review` must be called after each batch that was applied."""
 
-    def __init__(self, metadata: Metadata) -> None:
+    def __init__(self, metadata: ImageSource) -> None:
         self._metadata = metadata
         self._users: dict[str, _User] = {}
         self._reviewed: CountingTable[tuple[str, int], ScramRow] | None = None

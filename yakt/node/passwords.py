@@ -48,7 +48,7 @@ KNOWN_MAX = 4096
 CATCH_UP_S = 1.0
 
 
-class Metadata(Protocol):
+class CredentialSource(Protocol):
     """Where the credentials are."""
 
     @property
@@ -61,7 +61,9 @@ class Passwords:
     """There is one for each node. `in_thread` runs what takes long."""
 
     def __init__(
-        self, metadata: Metadata, in_thread: Callable[[Callable[[], bool]], Awaitable[bool]] = trio.to_thread.run_sync
+        self,
+        metadata: CredentialSource,
+        in_thread: Callable[[Callable[[], bool]], Awaitable[bool]] = trio.to_thread.run_sync,
     ) -> None:
         self._metadata = metadata
         self._in_thread = in_thread

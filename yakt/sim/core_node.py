@@ -41,7 +41,7 @@ from yakt.raft.events import (
 )
 from yakt.raft.messages import FetchResponse, FetchSnapshotResponse, LogRange, SnapshotRange
 from yakt.sim import state_machine
-from yakt.sim.disk import QuorumState, StoredSnapshot
+from yakt.sim.disk import SavedElection, StoredSnapshot
 from yakt.sim.node import ClientRead, ClientWrites, Committed, Refused, SimulatedNode, VoterChange
 from yakt.sim.parameters import Parameters
 from yakt.sim.scheduler import Scheduler
@@ -298,7 +298,7 @@ class CoreNode(SimulatedNode):
 
     def _save_election(self, effect: SaveElection) -> None:
         self.checker.saving_election(self, effect.epoch)
-        self.disk.quorum_state = QuorumState(effect.epoch, effect.leader_id, effect.voted)
+        self.disk.quorum_state = SavedElection(effect.epoch, effect.leader_id, effect.voted)
 
     def _remember_voter(self, effect: RememberVoter) -> None:
         self.disk.directories[effect.voter.id] = effect.voter.directory_id

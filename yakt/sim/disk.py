@@ -22,7 +22,7 @@ def hash_log(before: int, batch: RecordBatch) -> int:
 
 
 @attrs.frozen
-class QuorumState:
+class SavedElection:
     """The contents of the file `quorum-state`."""
 
     epoch: Epoch
@@ -45,7 +45,7 @@ class SimulatedDisk:
     """The log holds `[start_offset, end_offset)`. Everything below `durable_end` survives a crash."""
 
     def __init__(self) -> None:
-        self.quorum_state = QuorumState(Epoch(0), None, None)
+        self.quorum_state = SavedElection(Epoch(0), None, None)
         self.directories: dict[NodeId, Uuid] = {}
         self.batches: list[RecordBatch] = []
         self._control_batches: list[RecordBatch] = []

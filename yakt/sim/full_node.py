@@ -41,7 +41,7 @@ from yakt.raft import invariants
 from yakt.raft.core import RaftCore
 from yakt.raft.events import AddVoterRequested, Event, LinkLost, LogTrimmed, ObserverId, SnapshotCreated, Source
 from yakt.raft.messages import Message
-from yakt.sim.disk import QuorumState, SimulatedDisk, StoredSnapshot
+from yakt.sim.disk import SavedElection, SimulatedDisk, StoredSnapshot
 from yakt.sim.node import (
     CLUSTER_ID,
     ClientRead,
@@ -200,7 +200,7 @@ class DriverDisk:
         self._disk.truncate(end_offset)
 
     def save_election(self, epoch: Epoch, leader_id: NodeId | None, voted: ReplicaKey | None) -> None:
-        self._disk.quorum_state = QuorumState(epoch, leader_id, voted)
+        self._disk.quorum_state = SavedElection(epoch, leader_id, voted)
 
     def remember_voter(self, voter: ReplicaKey) -> None:
         self._disk.directories[voter.id] = voter.directory_id

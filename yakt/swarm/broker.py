@@ -28,7 +28,7 @@ FLAP_DOWN_SESSIONS = (1.1, 1.6)
 """How long it is silent after that, in session timeouts: long enough to be fenced."""
 
 
-class Phase(Enum):
+class BrokerPhase(Enum):
     """The phases of a broker's life."""
 
     DOWN = "down"
@@ -48,7 +48,7 @@ class SimulatedBroker:
     rack: str
     settings: SwarmSettings
     random: RandomFloat
-    phase: Phase = Phase.DOWN
+    phase: BrokerPhase = BrokerPhase.DOWN
     due: Instant = NEVER
     epoch: int = -1
     is_fenced: bool = True
@@ -74,7 +74,7 @@ class SimulatedBroker:
     @property
     def state(self) -> str:
         """One word for `status`."""
-        if self.phase is Phase.RUNNING:
+        if self.phase is BrokerPhase.RUNNING:
             if self.is_flapping:
                 return "flapping"
             if self.is_lagging:
@@ -85,40 +85,40 @@ class SimulatedBroker:
     @property
     def can_lead(self) -> bool:
         """Whether it can change the ISRs of the partitions that it leads."""
-        return self.phase in (Phase.RUNNING, Phase.STOPPING) and not self.is_fenced and not self.is_silent
+        return self.phase in (BrokerPhase.RUNNING, BrokerPhase.STOPPING) and not self.is_fenced and not self.is_silent
 
     @property
     def is_in_sync(self) -> bool:
         """Whether its replicas keep up with their leaders."""
-        return self.phase is Phase.RUNNING and not (self.is_fenced or self.is_silent or self.is_lagging)
+        return self.phase is BrokerPhase.RUNNING and not (self.is_fenced or self.is_silent or self.is_lagging)
 
     # --- orders -------------------------------------------------------------------------------------------------------
 
     def start(self, now: Instant) -> None:
         """Start it; a running one returns to normal."""
         self.recovers_at = NEVER
-        if self.phase is Phase.RUNNING:
+        if self.phase is BrokerPhase.RUNNING:
             self._return_to_normal(now)
-        elif self.phase is not Phase.REGISTERING:
-            self._become(Phase.REGISTERING, now)
+        elif self.phase is not BrokerPhase.REGISTERING:
+            self._become(BrokerPhase.REGISTERING, now)
             self.incarnation = _uuid(self.random)
 
     def kill(self) -> None:
         """Crash: it sends nothing more, and is fenced when its session times out."""
-        self._become(Phase.DOWN, NEVER)
+        self._become(BrokerPhase.DOWN, NEVER)
 
     def stop(self, now: Instant) -> None:
         """Begin a controlled shutdown: the controller first moves the leadership of its partitions."""
-        if self.phase is Phase.RUNNING:
-            self._become(Phase.STOPPING, now)
+        if self.phase is BrokerPhase.RUNNING:
+            self._become(BrokerPhase.STOPPING, now)
             self._gives_up_at = Instant(now + STOPPING_S)
-        elif self.phase is not Phase.STOPPING:
-            self._become(Phase.DOWN, NEVER)
+        elif self.phase is not BrokerPhase.STOPPING:
+            self._become(BrokerPhase.DOWN, NEVER)
 
     def leave(self, now: Instant) -> None:
         """Unregister it. It must be down."""
-        if self.phase is not Phase.GONE:
-            self._become(Phase.LEAVING, now)
+        if self.phase is not BrokerPhase.GONE:
+            self._become(BrokerPhase.LEAVING, now)
 
     def lag(self, seen_offset: int) -> None:
         """Heartbeat, but read the log no further than `seen_offset`: its replicas leave the ISRs."""
@@ -130,10 +130,10 @@ class SimulatedBroker:
         self._flaps_at = now
         self.due = min(self.due, now)
 
-    def _become(self, phase: Phase, due: Instant) -> None:
+    def _become(self, phase: BrokerPhase, due: Instant) -> None:
         self.phase, self.due = phase, due
         self.generation += 1
-        self.epoch, self.is_fenced = (self.epoch, self.is_fenced) if phase is Phase.STOPPING else (-1, True)
+        self.epoch, self.is_fenced = (self.epoch, self.is_fenced) if phase is BrokerPhase.STOPPING else (-1, True)
         self.is_lagging = self.is_flapping = self.is_silent = False
         self.recovers_at = self._flaps_at = self._gives_up_at = NEVER
         self.reason = ""
@@ -159,26 +159,26 @@ class SimulatedBroker:
             return None
         self.due = NEVER
         match self.phase:
-            case Phase.REGISTERING:
+            case BrokerPhase.REGISTERING:
                 return self._ask(
                     f"REGISTER {self.id} host=b{self.id}{self.settings.host_suffix} port=9092 rack={self.rack} "
                     f"session={self.settings.session_ms} incarnation={self.incarnation}"
                 )
-            case Phase.RUNNING:
+            case BrokerPhase.RUNNING:
                 if self.is_flapping and now >= self._flaps_at:
                     self._flap(now)
                 if self.is_silent:
                     self.due = self._flaps_at
                     return None
                 return self._ask(self._heartbeat(seen_offset))
-            case Phase.STOPPING if now < self._gives_up_at:
+            case BrokerPhase.STOPPING if now < self._gives_up_at:
                 return self._ask(f"{self._heartbeat(seen_offset)} shutdown=true")
-            case Phase.STOPPING:
-                self._become(Phase.DOWN, NEVER)
+            case BrokerPhase.STOPPING:
+                self._become(BrokerPhase.DOWN, NEVER)
                 return None
-            case Phase.LEAVING:
+            case BrokerPhase.LEAVING:
                 return self._ask(f"UNREGISTER {self.id}")
-            case Phase.DOWN | Phase.GONE:
+            case BrokerPhase.DOWN | BrokerPhase.GONE:
                 return None
 
     def _ask(self, words: str) -> SwarmRequest:
@@ -200,21 +200,21 @@ class SimulatedBroker:
     def complete(self, now: Instant, result: Result | None) -> None:
         """Take the result of the last request of this phase; None if the connection was lost."""
         match self.phase:
-            case Phase.REGISTERING:
+            case BrokerPhase.REGISTERING:
                 self._complete_registration(now, result)
-            case Phase.RUNNING:
+            case BrokerPhase.RUNNING:
                 self._complete_heartbeat(now, result)
-            case Phase.STOPPING:
+            case BrokerPhase.STOPPING:
                 if is_replaced(result) or (isinstance(result, Answer) and result.pairs.get("shutdown") is True):
-                    self._become(Phase.DOWN, NEVER)
+                    self._become(BrokerPhase.DOWN, NEVER)
                 else:
                     self.due = Instant(now + RETRY_S)
-            case Phase.LEAVING:
+            case BrokerPhase.LEAVING:
                 if is_replaced(result) or isinstance(result, Answer):
-                    self._become(Phase.GONE, NEVER)
+                    self._become(BrokerPhase.GONE, NEVER)
                 else:
                     self.due = Instant(now + RETRY_S)
-            case Phase.DOWN | Phase.GONE:
+            case BrokerPhase.DOWN | BrokerPhase.GONE:
                 pass
 
     def _complete_registration(self, now: Instant, result: Result | None) -> None:
@@ -222,7 +222,7 @@ class SimulatedBroker:
             epoch = result.pairs["epoch"]
             assert isinstance(epoch, int)
             recovers_at = self.recovers_at
-            self._become(Phase.RUNNING, now)
+            self._become(BrokerPhase.RUNNING, now)
             self.epoch, self.recovers_at = epoch, recovers_at
             return
         self.reason = "" if result is None else f"{result.code}: {result.message}"
@@ -249,7 +249,7 @@ class SimulatedBroker:
 
     def _fail(self) -> None:
         reason = self.reason
-        self._become(Phase.DOWN, NEVER)
+        self._become(BrokerPhase.DOWN, NEVER)
         self.reason = reason
 
 

@@ -14,7 +14,7 @@ from yakt.errors import RefusedError
 from yakt.ids import Instant
 from yakt.metadata.answers import Answer, Pairs, Result
 from yakt.swarm.broker import SimulatedBroker
-from yakt.swarm.settings import NEVER, IsrChange, RandomFloat, SwarmRequest
+from yakt.swarm.settings import NEVER, RandomFloat, SwarmRequest, WantedIsr
 
 REACT_S = (0.5, 3.0)
 """How long a replica takes to catch up, and a leader to notice that one has fallen behind; from and to."""
@@ -107,12 +107,12 @@ class IsrKeeper:
                     f"PARTITION ISR {partition.topic}:{partition.partition} broker={leader.id} epoch={leader.epoch} "
                     f"leader-epoch={partition.leader_epoch} partition-epoch={partition.partition_epoch} "
                     f"isr=[{','.join(map(str, isr))}]",
-                    IsrChange(partition.topic, partition.partition),
+                    WantedIsr(partition.topic, partition.partition),
                 )
             elif len(partition.isr) == len(partition.replicas):
                 del self._partitions[key]
 
-    def complete(self, now: Instant, change: IsrChange, result: Result | None) -> None:
+    def complete(self, now: Instant, change: WantedIsr, result: Result | None) -> None:
         """Take the result of a request. A change that succeeded appears in the log; another one is requested again."""
         self._requested -= 1
         if isinstance(result, RefusedError) and result.code == "UNKNOWN_COMMAND":

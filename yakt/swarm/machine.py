@@ -16,20 +16,20 @@ import attrs
 from yakt.client.replies import Event
 from yakt.ids import Instant
 from yakt.metadata.answers import Answer, Pairs, Result, Value
-from yakt.swarm.broker import Phase, SimulatedBroker
+from yakt.swarm.broker import BrokerPhase, SimulatedBroker
 from yakt.swarm.isr import IsrKeeper
 from yakt.swarm.orders import Action, Order
 from yakt.swarm.settings import (
     NEVER,
     BrokerStep,
     Completed,
-    IsrChange,
     Notice,
     PartitionListing,
     RandomByName,
     SwarmRequest,
     SwarmSettings,
     TopicChange,
+    WantedIsr,
 )
 from yakt.swarm.topics import SwarmTopics, rack_of
 
@@ -52,7 +52,7 @@ class Stage(Enum):
 
 
 @attrs.frozen
-class TimerFired:
+class SwarmTimerFired:
     """The deadline has come."""
 
 
@@ -74,7 +74,7 @@ class LeaveOrdered:
     """Remove topics and brokers."""
 
 
-SwarmEvent: TypeAlias = TimerFired | Completed | MetadataChanged | ChangesMissed | Order | LeaveOrdered
+SwarmEvent: TypeAlias = SwarmTimerFired | Completed | MetadataChanged | ChangesMissed | Order | LeaveOrdered
 SwarmEffect: TypeAlias = SwarmRequest | Notice
 
 
@@ -108,7 +108,7 @@ class Swarm:
 
     @property
     def deadline(self) -> Instant:
-        """When TimerFired is due."""
+        """When SwarmTimerFired is due."""
         wakes = self._wakes[0][0] if self._wakes else NEVER
         topics = self.topics.wakes_at if self.stage in (Stage.FILLING, Stage.LEAVING) else NEVER
         return min(wakes, self.isrs.wakes_at, topics, self._next_failure, self._gives_up_at)
@@ -116,7 +116,7 @@ class Swarm:
     def step(self, now: Instant, event: SwarmEvent) -> list[SwarmEffect]:
         """Take one event; the requests and notices that follow from it, in order."""
         match event:
-            case TimerFired():
+            case SwarmTimerFired():
                 pass
             case Completed(request=request, result=result):
                 self._complete(now, request, result)
@@ -180,10 +180,10 @@ class Swarm:
                     was_in_sync, earlier = broker.is_in_sync, broker.phase
                     broker.complete(now, result)
                     self._broker_changed(now, broker, was_in_sync)
-                    if broker.phase is Phase.DOWN and earlier is not Phase.STOPPING:
+                    if broker.phase is BrokerPhase.DOWN and earlier is not BrokerPhase.STOPPING:
                         text = f"broker {broker.id} is down: {broker.reason}"
                         self._notify("down", text, id=broker.id, why=broker.reason)
-            case IsrChange():
+            case WantedIsr():
                 earlier_problem = self.isrs.problem
                 self.isrs.complete(now, request.purpose, result)
                 if self.isrs.problem != earlier_problem:
@@ -257,7 +257,7 @@ class Swarm:
         self._awaited = set(self.brokers)
         self.topics.remove()
         for broker in self.brokers.values():
-            if broker.phase is Phase.RUNNING:
+            if broker.phase is BrokerPhase.RUNNING:
                 was_in_sync = broker.is_in_sync
                 broker.start(now)  # a lagging broker would delay the shutdown of the others
                 self._broker_changed(now, broker, was_in_sync)
@@ -312,11 +312,11 @@ class Swarm:
 
     def _broker_changed(self, now: Instant, broker: SimulatedBroker, was_in_sync: bool) -> None:
         """Do what follows from a broker's new state, and note when it has something to do next."""
-        if self._are_brokers_leaving and broker.phase is Phase.DOWN:
+        if self._are_brokers_leaving and broker.phase is BrokerPhase.DOWN:
             broker.leave(now)
-        if self.stage is Stage.STARTING and (not broker.is_fenced or broker.phase is Phase.DOWN):
+        if self.stage is Stage.STARTING and (not broker.is_fenced or broker.phase is BrokerPhase.DOWN):
             self._awaited.discard(broker.id)
-        if self.stage is Stage.LEAVING and broker.phase is Phase.GONE:
+        if self.stage is Stage.LEAVING and broker.phase is BrokerPhase.GONE:
             self._awaited.discard(broker.id)
             self._gives_up_at = Instant(now + LEAVING_S)
         if broker.is_in_sync is not was_in_sync:
@@ -333,7 +333,7 @@ class Swarm:
         self._effects.append(Notice(kind, text, pairs))
 
     def _describe_ready(self) -> str:
-        down = sum(broker.phase is Phase.DOWN for broker in self.brokers.values())
+        down = sum(broker.phase is BrokerPhase.DOWN for broker in self.brokers.values())
         but = f", {down} of them down" if down else ""
         return (
             f"ready: {self.settings.brokers} brokers{but}, {self.settings.topics} topics, {self.topics.made} partitions"

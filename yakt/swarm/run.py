@@ -21,7 +21,16 @@ from yakt.metadata.printable import printable
 from yakt.net.address import Address
 from yakt.swarm.cluster_connection import ClusterConnection
 from yakt.swarm.listener import open_control
-from yakt.swarm.machine import ChangesMissed, LeaveOrdered, MetadataChanged, Stage, Swarm, SwarmEvent, TimerFired, named
+from yakt.swarm.machine import (
+    ChangesMissed,
+    LeaveOrdered,
+    MetadataChanged,
+    Stage,
+    Swarm,
+    SwarmEvent,
+    SwarmTimerFired,
+    named,
+)
 from yakt.swarm.orders import HELP, Order, OrderError, Question, read_order
 from yakt.swarm.settings import Notice, SwarmRequest, SwarmSettings
 
@@ -198,7 +207,7 @@ class SwarmRun:
             if self._changes:
                 changes, self._changes = self._changes, []
                 self._step(MetadataChanged(changes, self._since))
-            self._step(TimerFired())
+            self._step(SwarmTimerFired())
 
     @staticmethod
     def _now() -> Instant:

@@ -60,7 +60,7 @@ class BrokerStep:
 
 
 @attrs.frozen
-class IsrChange:
+class WantedIsr:
     """The leader of a partition changes the ISR."""
 
     topic: str
@@ -82,7 +82,7 @@ class TopicChange:
     is_removal: bool = False
 
 
-Purpose: TypeAlias = BrokerStep | IsrChange | PartitionListing | TopicChange
+Purpose: TypeAlias = BrokerStep | WantedIsr | PartitionListing | TopicChange
 
 
 @attrs.frozen

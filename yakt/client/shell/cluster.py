@@ -25,7 +25,7 @@ class _AwaitedReply:
         self.is_over = trio.Event()
 
 
-class ClusterConnection:
+class ShellConnection:
     """Sends one line at a time; shows the lines of replies and events as they come, also while nothing is asked.
 
     `show` gets each line as it was sent, and what it says. `on_lost` is called when a server closes the connection.

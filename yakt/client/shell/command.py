@@ -15,7 +15,7 @@ from yakt.client.exit_status import DONE, NOT_REACHED, REFUSED, TROUBLE, UNKNOWN
 from yakt.client.login import Login, ask_login
 from yakt.client.output import Output, complain, escape_unknown_characters
 from yakt.client.servers import find_servers
-from yakt.client.shell.cluster import ClusterConnection
+from yakt.client.shell.cluster import ShellConnection
 from yakt.client.shell.script import ScriptError, ScriptReader, plain_line
 from yakt.client.tls import choose_for_process
 from yakt.errors import NotReachedError
@@ -79,7 +79,7 @@ def _has_reply(line: str) -> bool:
     return bool(line.strip()) and not line.lstrip().startswith("#")
 
 
-async def _ask(cluster: ClusterConnection, nursery: trio.Nursery, line: str) -> int:
+async def _ask(cluster: ShellConnection, nursery: trio.Nursery, line: str) -> int:
     """Send a line, and once more to another server if the first is lost and that does no harm; its exit status."""
     is_safe = is_safe_to_repeat(line)
     for is_last in (not is_safe, True):
@@ -104,7 +104,7 @@ async def _run_script(servers: Sequence[Address], as_json: bool, login: Login | 
     """Send every line, whatever became of those before it; the exit status of the first that failed."""
     status = DONE
     output = Output()
-    cluster = ClusterConnection(
+    cluster = ShellConnection(
         servers, "json" if as_json else "kv", lambda text, _line: output.write(f"{text}\n"), login=login
     )
     async with trio.open_nursery() as nursery:
@@ -168,7 +168,7 @@ async def _run_prompt(servers: Sequence[Address], as_json: bool, login: Login | 
         def tell_lost() -> None:
             console.print("[yellow]The connection was lost. The next line goes to a server that answers.[/yellow]")
 
-        cluster = ClusterConnection(servers, "json", show, tell_lost, login)
+        cluster = ShellConnection(servers, "json", show, tell_lost, login)
         async with trio.open_nursery() as nursery:
             try:
                 await cluster.connect(nursery)
@@ -210,7 +210,7 @@ def _restore_terminal_when_killed() -> None:
         signal.signal(number, end)
 
 
-async def _ask_interruptibly(cluster: ClusterConnection, nursery: trio.Nursery, line: str) -> None:
+async def _ask_interruptibly(cluster: ShellConnection, nursery: trio.Nursery, line: str) -> None:
     """As `_ask`. Ctrl-C stops waiting and closes the connection, because the reply may still come."""
     with trio.CancelScope() as scope, trio.open_signal_receiver(signal.SIGINT) as signals:
         async with trio.open_nursery() as waiting:

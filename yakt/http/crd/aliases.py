@@ -10,7 +10,7 @@ import attrs
 from yakt.http.api_request import ApiRequest
 from yakt.http.crd import brokers, metadata_fetch, partitions, producers, topics
 from yakt.http.crd.fields import Fields
-from yakt.http.crd.replies import Reply
+from yakt.http.crd.replies import RouteReply
 from yakt.http.crd.routes import ROUTES, Handler, RouteInput, RouteSpec, fetch_for_client
 
 _ROUTES = {f"{spec.method} {spec.path}": spec for spec in ROUTES}
@@ -21,16 +21,16 @@ def _broker_of(fields: Fields) -> object:
     return fields.get("brokerId", "internalUUID")
 
 
-def _fetch_for_broker(request: ApiRequest, given: RouteInput) -> Awaitable[Reply]:
+def _fetch_for_broker(request: ApiRequest, given: RouteInput) -> Awaitable[RouteReply]:
     is_heartbeat = _broker_of(given.fields) is not None
     return metadata_fetch.fetch(request, given.fields, view=False, heartbeat=is_heartbeat)
 
 
-def _unregister(request: ApiRequest, given: RouteInput) -> Awaitable[Reply]:
+def _unregister(request: ApiRequest, given: RouteInput) -> Awaitable[RouteReply]:
     return brokers.unregister(request, _broker_of(given.fields))
 
 
-def _show_topic(request: ApiRequest, given: RouteInput) -> Awaitable[Reply]:
+def _show_topic(request: ApiRequest, given: RouteInput) -> Awaitable[RouteReply]:
     return topics.show(request, given.fields.required_text("topic_name", "name", "topicUUID"))
 
 

@@ -7,7 +7,7 @@ from yakt.http.api_request import ApiRequest
 from yakt.http.crd.fields import Fields
 from yakt.http.crd.lookup import find_broker, uuids_now
 from yakt.http.crd.records import CHANGE_RECORD, change_fields, envelope, integer_of, with_top_level_ids
-from yakt.http.crd.replies import Reply, dry_run_reply, list_reply, read_times, record_reply
+from yakt.http.crd.replies import RouteReply, dry_run_reply, list_reply, read_times, record_reply
 from yakt.http.problems import bad_field
 from yakt.metadata.answers import Answer, Row
 from yakt.metadata.commands import ChangeBroker, FenceBroker, HeartbeatBroker, RegisterBroker, UnregisterBroker
@@ -19,7 +19,7 @@ HISTORY_ROWS_MAX = 10_000
 _STATUSES = ("INIT", "ALIVE", "FENCED", "UNFENCED", "CLOSED")
 
 
-async def register(request: ApiRequest, fields: Fields) -> Reply:
+async def register(request: ApiRequest, fields: Fields) -> RouteReply:
     """Register a broker. The registration counts as its first heartbeat, so it is ALIVE at once."""
     broker_id = fields.required_number("brokerId")
     _read_status(fields)
@@ -40,7 +40,7 @@ async def register(request: ApiRequest, fields: Fields) -> Reply:
     return await record_reply(request, Answer({"offset": answer.pairs["offset"]}, (row,)), 201)
 
 
-async def list_all(request: ApiRequest, *, only_active: bool = False) -> Reply:
+async def list_all(request: ApiRequest, *, only_active: bool = False) -> RouteReply:
     """The registered brokers; with `active=true` only those that are ALIVE, with `active=false` only the others."""
     active = "true" if only_active else request.take_parameter("active")
     if active not in (None, "true", "false"):
@@ -49,13 +49,13 @@ async def list_all(request: ApiRequest, *, only_active: bool = False) -> Reply:
     return await list_reply(request, await request.run(ListBrokers(fenced=fenced, full=True)), "/v1/brokers")
 
 
-async def show(request: ApiRequest, given: object) -> Reply:
+async def show(request: ApiRequest, given: object) -> RouteReply:
     """One broker by its id or uuid. Its status is CLOSED once it is unregistered."""
     broker_id = await find_broker(request, given, with_closed=True)
     return await record_reply(request, await request.run(ShowBroker(broker_id, full=True)))
 
 
-async def change(request: ApiRequest, given: object, fields: Fields) -> Reply:
+async def change(request: ApiRequest, given: object, fields: Fields) -> RouteReply:
     """Change the given fields of a broker, which raises its `epoch` by one. A `rackId` of null removes the rack."""
     status = _read_status(fields)
     if status == "CLOSED":
@@ -79,10 +79,10 @@ async def change(request: ApiRequest, given: object, fields: Fields) -> Reply:
     row = await _read_back(request, broker_id, answer)
     (time_ms,) = await read_times(request, (row,))
     found = envelope(CHANGE_RECORD, change_fields(row.pairs), integer_of(row.pairs, "offset"), time_ms)
-    return Reply({**with_top_level_ids(found), "internalUUID": row.pairs["uuid"], "brokerId": str(broker_id)})
+    return RouteReply({**with_top_level_ids(found), "internalUUID": row.pairs["uuid"], "brokerId": str(broker_id)})
 
 
-async def unregister(request: ApiRequest, given: object) -> Reply:
+async def unregister(request: ApiRequest, given: object) -> RouteReply:
     """Unregister a broker and answer with its uuid. Its id may register again."""
     broker_id = await find_broker(request, given)
     uuid = uuids_now(request).broker_uuid(broker_id)
@@ -90,10 +90,10 @@ async def unregister(request: ApiRequest, given: object) -> Reply:
     dry_run = dry_run_reply(answer)
     if dry_run is not None:
         return dry_run
-    return Reply({"internalUUID": uuid, "brokerId": broker_id, "offset": answer.pairs["offset"]})
+    return RouteReply({"internalUUID": uuid, "brokerId": broker_id, "offset": answer.pairs["offset"]})
 
 
-async def list_changes(request: ApiRequest, given: object) -> Reply:
+async def list_changes(request: ApiRequest, given: object) -> RouteReply:
     """The changes of all registrations of this id that the log still has, oldest first."""
     broker_id = await find_broker(request, given, with_closed=True)
     changes: list[Row] = []
@@ -111,7 +111,7 @@ async def list_changes(request: ApiRequest, given: object) -> Reply:
         ):
             changes.append(row)
         previous = row
-    return Reply(
+    return RouteReply(
         [
             envelope(
                 CHANGE_RECORD,

@@ -9,7 +9,7 @@ from yakt.http.api_request import ApiRequest
 from yakt.http.crd.fields import Fields, read_number
 from yakt.http.crd.lookup import find_broker, uuids_now
 from yakt.http.crd.records import RECORD_OF, Envelope, envelope, fields_of, integer_of, key_of
-from yakt.http.crd.replies import Reply, read_times
+from yakt.http.crd.replies import RouteReply, read_times
 from yakt.http.problems import bad_value
 from yakt.http.timestamps import parse_timestamp
 from yakt.metadata.answers import Answer
@@ -32,7 +32,7 @@ def is_old(now_ms: int, time_ms: int) -> bool:
     return now_ms - time_ms > AGE_MAX_MS
 
 
-async def fetch(request: ApiRequest, fields: Fields, *, view: bool, heartbeat: bool) -> Reply:
+async def fetch(request: ApiRequest, fields: Fields, *, view: bool, heartbeat: bool) -> RouteReply:
     """Answer with the changes since the `offset` or `timestamp` in `fields`, or with the whole state.
 
     `view`: brokers, topics and partitions only. `heartbeat`: the request is also a heartbeat of the broker in
@@ -98,20 +98,20 @@ async def _is_too_old(request: ApiRequest, since: int, given_ms: int | None) -> 
     return is_old(integer_of((await request.run_for_node(ShowQuorum())).pairs, "time"), given_ms)
 
 
-async def _state_reply(request: ApiRequest, answer: Answer, reason: object) -> Reply:
+async def _state_reply(request: ApiRequest, answer: Answer, reason: object) -> RouteReply:
     body: dict[str, object] = {"kind": "snapshot", "offset": answer.pairs["next"]}
     if reason is not None:
         body["reason"] = reason
     upserted, _ = await _by_record(request, answer)
-    return Reply({**body, "state": upserted})
+    return RouteReply({**body, "state": upserted})
 
 
-async def _changes_reply(request: ApiRequest, answer: Answer) -> Reply:
+async def _changes_reply(request: ApiRequest, answer: Answer) -> RouteReply:
     upserted, deleted = await _by_record(request, answer)
     body: dict[str, object] = {"kind": "diff", "offset": answer.pairs["next"]}
     if answer.pairs["next"] != answer.pairs["high_watermark"]:
         body["more"] = True
-    return Reply({**body, "upserted": upserted, "deleted": deleted})
+    return RouteReply({**body, "upserted": upserted, "deleted": deleted})
 
 
 async def _by_record(

@@ -7,7 +7,7 @@ from yakt.http.api_request import ApiRequest
 from yakt.http.crd.fields import Fields, read_number
 from yakt.http.crd.lookup import find_broker, find_brokers, find_topic, uuids_now
 from yakt.http.crd.records import integer_of
-from yakt.http.crd.replies import Reply, dry_run_reply, list_reply, record_reply
+from yakt.http.crd.replies import RouteReply, dry_run_reply, list_reply, record_reply
 from yakt.http.problems import bad_field
 from yakt.metadata.answers import Answer, Row
 from yakt.metadata.commands import CreatePartition, DeletePartition, ReassignPartition
@@ -18,7 +18,7 @@ REASSIGNMENT_TRIES = 8
 _TOPIC_FIELDS = ("topicUUID", "topicName", "topic_name", "topic")
 
 
-async def create(request: ApiRequest, given: str | None, fields: Fields) -> Reply:
+async def create(request: ApiRequest, given: str | None, fields: Fields) -> RouteReply:
     """Create a topic's next partition, or one that was deleted. `given` None: the body names the topic."""
     name = await find_topic(request, given if given is not None else fields.required_text(*_TOPIC_FIELDS))
     replicas, isr, leader = fields.items("replicas"), fields.items("ISR"), fields.get("leader")
@@ -36,7 +36,7 @@ async def create(request: ApiRequest, given: str | None, fields: Fields) -> Repl
     return await _read_back(request, name, integer_of(answer.pairs, "partition"), answer, 201)
 
 
-async def list_all(request: ApiRequest, given: str | None = None) -> Reply:
+async def list_all(request: ApiRequest, given: str | None = None) -> RouteReply:
     """The partitions of all topics, or of the one given in the path, in `topicUUID=` or in `topic=`.
 
     With `partitionId=` that partition alone.
@@ -52,7 +52,7 @@ async def list_all(request: ApiRequest, given: str | None = None) -> Reply:
     return await list_reply(request, await request.run(ListPartitions(topic=name, full=True)), path)
 
 
-async def show(request: ApiRequest, given: str, number: object) -> Reply:
+async def show(request: ApiRequest, given: str, number: object) -> RouteReply:
     """One partition."""
     name = await find_topic(request, given)
     partition = _read_partition_id(number)
@@ -60,7 +60,7 @@ async def show(request: ApiRequest, given: str, number: object) -> Reply:
     return await record_reply(request, _only(answer, name, partition))
 
 
-async def delete(request: ApiRequest, given: str | None, number: object) -> Reply:
+async def delete(request: ApiRequest, given: str | None, number: object) -> RouteReply:
     """Take a partition's replicas and leader away, which removes it from all lists.
 
     `given` and `number` None: the query parameters name the topic and the partition.
@@ -75,22 +75,22 @@ async def delete(request: ApiRequest, given: str | None, number: object) -> Repl
     dry_run = dry_run_reply(answer)
     if dry_run is not None:
         return dry_run
-    return Reply({"topicUUID": uuid, "partitionId": partition, "offset": answer.pairs["offset"]})
+    return RouteReply({"topicUUID": uuid, "partitionId": partition, "offset": answer.pairs["offset"]})
 
 
-async def add_replica(request: ApiRequest, given: str, number: object, broker: object) -> Reply:
+async def add_replica(request: ApiRequest, given: str, number: object, broker: object) -> RouteReply:
     """Add a broker to the replicas. It is in `addingReplicas` until the leader has taken it into the ISR."""
     broker_id = await find_broker(request, broker)
     return await _reassign(request, await find_topic(request, given), _read_partition_id(number), add=broker_id)
 
 
-async def remove_replica(request: ApiRequest, given: str, number: object, broker: object) -> Reply:
+async def remove_replica(request: ApiRequest, given: str, number: object, broker: object) -> RouteReply:
     """Remove a broker from the replicas. 404 if it is none of them."""
     broker_id = await find_broker(request, broker, with_closed=True)
     return await _reassign(request, await find_topic(request, given), _read_partition_id(number), remove=broker_id)
 
 
-async def change_replicas(request: ApiRequest, fields: Fields, key: str) -> Reply:
+async def change_replicas(request: ApiRequest, fields: Fields, key: str) -> RouteReply:
     """Add the one broker in `addingReplicas`, or remove the one in `removingReplicas`; `key` says which field it is.
 
     The body may leave out the topic if only one topic has a partition of that number.
@@ -126,7 +126,7 @@ async def _only_topic_with(request: ApiRequest, partition: int) -> str:
 
 async def _reassign(
     request: ApiRequest, name: str, partition: int, *, add: int | None = None, remove: int | None = None
-) -> Reply:
+) -> RouteReply:
     """Read the replicas, and write the changed ones unless the topic has changed since (`if-offset`); then try again.
 
     A client that sends `if-offset` itself wants no second try.
@@ -159,7 +159,7 @@ async def _reassign(
     raise AssertionError
 
 
-async def _read_back(request: ApiRequest, name: str, partition: int, written: Answer, status: int) -> Reply:
+async def _read_back(request: ApiRequest, name: str, partition: int, written: Answer, status: int) -> RouteReply:
     """The partition after the write whose answer is `written`. Waits until this node has applied that."""
     offset = integer_of(written.pairs, "offset")
     answer = await request.run_related(_query_of(name, partition), min_offset=offset)

@@ -4,12 +4,12 @@ from yakt.http.api_request import ApiRequest
 from yakt.http.crd.fields import Fields, read_number
 from yakt.http.crd.lookup import find_broker
 from yakt.http.crd.records import integer_of
-from yakt.http.crd.replies import Reply, dry_run_reply, list_reply, record_reply
+from yakt.http.crd.replies import RouteReply, dry_run_reply, list_reply, record_reply
 from yakt.metadata.commands import DeleteProducer, RegisterProducer
 from yakt.metadata.queries import ListProducers, ShowProducer
 
 
-async def register(request: ApiRequest, fields: Fields) -> Reply:
+async def register(request: ApiRequest, fields: Fields) -> RouteReply:
     """Register a producer, with the given id or the first one of a new block.
 
     `brokerEpoch` may be Kafka's broker epoch or the `epoch` that this API counts.
@@ -30,19 +30,19 @@ async def register(request: ApiRequest, fields: Fields) -> Reply:
     return await record_reply(request, written, 201)
 
 
-async def list_all(request: ApiRequest) -> Reply:
+async def list_all(request: ApiRequest) -> RouteReply:
     """All registered producers."""
     return await list_reply(request, await request.run(ListProducers(full=True)), "/v1/producers")
 
 
-async def show(request: ApiRequest, given: object) -> Reply:
+async def show(request: ApiRequest, given: object) -> RouteReply:
     """One producer by its id."""
     producer_id = read_number(given, "producerId")
     return await record_reply(request, await request.run(ShowProducer(producer_id, full=True)))
 
 
-async def delete(request: ApiRequest, given: object) -> Reply:
+async def delete(request: ApiRequest, given: object) -> RouteReply:
     """Delete a producer. Its id is not assigned again, but a client may register it."""
     producer_id = read_number(given, "producerId")
     answer = await request.run(DeleteProducer(producer_id))
-    return dry_run_reply(answer) or Reply({"producerId": producer_id, "offset": answer.pairs["offset"]})
+    return dry_run_reply(answer) or RouteReply({"producerId": producer_id, "offset": answer.pairs["offset"]})

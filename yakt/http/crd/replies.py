@@ -13,7 +13,7 @@ from yakt.metadata.queries import FindTimes
 
 
 @attrs.frozen
-class Reply:
+class RouteReply:
     """`body` is sent as JSON."""
 
     body: object
@@ -21,7 +21,7 @@ class Reply:
     headers: Mapping[str, str] = attrs.Factory(dict)
 
 
-async def list_reply(request: ApiRequest, answer: Answer, path: str) -> Reply:
+async def list_reply(request: ApiRequest, answer: Answer, path: str) -> RouteReply:
     """An array of envelopes. If there are more, a Link header leads to the next page."""
     headers = {"YAKt-Offset": str(answer.pairs.get("offset", ""))}
     following = answer.pairs.get("next")
@@ -29,25 +29,25 @@ async def list_reply(request: ApiRequest, answer: Answer, path: str) -> Reply:
         headers["YAKt-Next"] = str(following)
         query = urlencode({**request.route_parameters, **request.parameters, "after": str(following)})
         headers["Link"] = f'<{path}?{query}>; rel="next"'
-    return Reply(await read_envelopes(request, answer.rows), headers=headers)
+    return RouteReply(await read_envelopes(request, answer.rows), headers=headers)
 
 
-async def record_reply(request: ApiRequest, answer: Answer, status: int = 200) -> Reply:
+async def record_reply(request: ApiRequest, answer: Answer, status: int = 200) -> RouteReply:
     """The envelope of an answer that has one row."""
     (found,) = await read_envelopes(request, answer.rows)
     return envelope_reply(found, answer, status)
 
 
-def envelope_reply(found: Envelope, answer: Answer, status: int = 200) -> Reply:
+def envelope_reply(found: Envelope, answer: Answer, status: int = 200) -> RouteReply:
     """One envelope, with the record's ids also at the top level."""
-    return Reply(with_top_level_ids(found), status, {"YAKt-Offset": str(answer.pairs.get("offset", ""))})
+    return RouteReply(with_top_level_ids(found), status, {"YAKt-Offset": str(answer.pairs.get("offset", ""))})
 
 
-def dry_run_reply(answer: Answer) -> Reply | None:
+def dry_run_reply(answer: Answer) -> RouteReply | None:
     """For a request with `check=true`, the records that it would write; None for any other."""
     if answer.pairs.get("check") is not True:
         return None
-    return Reply({**answer.pairs, "records": [row.pairs for row in answer.rows]})
+    return RouteReply({**answer.pairs, "records": [row.pairs for row in answer.rows]})
 
 
 async def read_envelopes(request: ApiRequest, rows: Sequence[Row]) -> list[Envelope]:

@@ -9,7 +9,7 @@ from yakt.errors import RefusedError
 from yakt.http.api_request import ApiRequest
 from yakt.http.crd import brokers, metadata_fetch, partitions, producers, topics
 from yakt.http.crd.fields import Fields
-from yakt.http.crd.replies import Reply
+from yakt.http.crd.replies import RouteReply
 from yakt.http.crd.schemas import field_names
 from yakt.http.problems import unknown_name
 from yakt.line.common_options import PAGING, SHARED
@@ -25,7 +25,7 @@ class RouteInput:
     fields: Fields
 
 
-Handler: TypeAlias = Callable[[ApiRequest, RouteInput], Awaitable[Reply]]
+Handler: TypeAlias = Callable[[ApiRequest, RouteInput], Awaitable[RouteReply]]
 
 
 @attrs.frozen(kw_only=True)
@@ -71,11 +71,11 @@ class RouteSpec:
             raise unknown_name(name, known, "parameter", "put it into the body" if is_field else "")
 
 
-async def _refuse_deletion(request: ApiRequest, given: RouteInput) -> Reply:
+async def _refuse_deletion(request: ApiRequest, given: RouteInput) -> RouteReply:
     raise RefusedError("METHOD_NOT_ALLOWED", "a change of a broker cannot be deleted: the log keeps it")
 
 
-async def fetch_for_client(request: ApiRequest, given: RouteInput) -> Reply:
+async def fetch_for_client(request: ApiRequest, given: RouteInput) -> RouteReply:
     """A client's MetadataFetch. The position is in the query, or else in the body."""
     given.fields.check_names(field_names("MetadataFetch"))
     position = {key: given.fields.get(key) for key in ("offset", "timestamp") if given.fields.get(key) is not None}

@@ -6,7 +6,7 @@ from yakt.http.crd.fields import Fields
 from yakt.http.crd.lookup import find_topic
 from yakt.http.crd.records import integer_of
 from yakt.http.crd.replies import (
-    Reply,
+    RouteReply,
     dry_run_reply,
     envelope_reply,
     list_reply,
@@ -18,7 +18,7 @@ from yakt.metadata.commands import CreateTopic, DeleteTopic
 from yakt.metadata.queries import ListTopics, ShowTopic
 
 
-async def create(request: ApiRequest, fields: Fields) -> Reply:
+async def create(request: ApiRequest, fields: Fields) -> RouteReply:
     """Create a topic. Without `partitions` it has none, and needs no broker."""
     name = fields.required_text("name", "topic_name")
     partitions = fields.number("partitions")
@@ -33,13 +33,13 @@ async def create(request: ApiRequest, fields: Fields) -> Reply:
     return await record_reply(request, Answer({"offset": offset}, (row,)), 201)
 
 
-async def list_all(request: ApiRequest) -> Reply:
+async def list_all(request: ApiRequest) -> RouteReply:
     """All topics; with `name=` or `match=` those whose name matches the glob."""
     name = request.take_parameter("name")
     return await list_reply(request, await request.run(ListTopics(match=name, full=True)), "/v1/topics")
 
 
-async def show(request: ApiRequest, given: str) -> Reply:
+async def show(request: ApiRequest, given: str) -> RouteReply:
     """One topic by its name or uuid, with its partitions."""
     name = await find_topic(request, given)
     partitions = await request.run(ShowTopic(name, full=True))
@@ -47,14 +47,14 @@ async def show(request: ApiRequest, given: str) -> Reply:
     return envelope_reply({**topic, "partitions": others}, partitions)
 
 
-async def delete(request: ApiRequest, given: str) -> Reply:
+async def delete(request: ApiRequest, given: str) -> RouteReply:
     """Delete a topic with its partitions and configs."""
     name = await find_topic(request, given)
     answer = await request.run(DeleteTopic(name))
     dry_run = dry_run_reply(answer)
     if dry_run is not None:
         return dry_run
-    return Reply({"topicUUID": answer.pairs["id"], "name": name, "offset": answer.pairs["offset"]})
+    return RouteReply({"topicUUID": answer.pairs["id"], "name": name, "offset": answer.pairs["offset"]})
 
 
 async def _read_topic(request: ApiRequest, name: str, *, min_offset: int | None = None) -> Row:
