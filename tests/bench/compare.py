@@ -18,16 +18,21 @@ import sys
 import tempfile
 import time
 import urllib.request
+from collections import defaultdict
 from collections.abc import Callable, Iterator, Sequence
-from contextlib import ExitStack, contextmanager
+from contextlib import AbstractContextManager, ExitStack, contextmanager, nullcontext
 from functools import partial
+from itertools import product
 from pathlib import Path
 from typing import Any
+
+import attrs
 
 ROOT = Path(__file__).resolve().parents[2]
 sys.path.insert(0, str(ROOT))
 
-from yakt.bench.cluster import find_leader, own_cluster, sync_ms  # noqa: E402
+from yakt.bench.cluster import Nodes, ask, find_leader, own_cluster, sync_ms  # noqa: E402
+from yakt.bench.workloads import Brokers  # noqa: E402
 
 HERE = Path(__file__).resolve().parent
 ZK_JARS = (
@@ -36,7 +41,7 @@ ZK_JARS = (
     *("jackson-annotations", "audience-annotations"),
 )
 DISTURBED = 0.15
-"""Of a core: a run in which other processes took more does not count."""
+"""Of a core: a run in which other processes took more is reported."""
 DEPTHS = {16: 8, 128: 16, 1000: 100}
 """Lines in flight on each connection, where they are pipelined."""
 Run = Callable[[int], dict[str, Any]]
@@ -49,6 +54,7 @@ def main() -> int:
     parser.add_argument("--seconds", type=float, default=3.0)
     parser.add_argument("--in-flight", default="1,16,128,1000")
     parser.add_argument("--reads", action="store_true", help="linearizable reads too")
+    parser.add_argument("--topics", action="store_true", help="YAKt creates topics too")
     parser.add_argument("--json", type=Path)
     arguments = parser.parse_args()
     in_flight = [int(text) for text in arguments.in_flight.split(",")]
@@ -58,55 +64,78 @@ def main() -> int:
         if load is None:
             print("all left out: the load is a Go program, and could not be built here")
             return 0
-        runs: dict[str, Run] = {}
-        seconds = arguments.seconds
-        nodes = stack.enter_context(own_cluster(3, scratch))
-
-        def yakt_leader() -> str:
-            return str(find_leader(nodes.addresses))
-
-        ours = list(nodes.processes.values())
-        runs["yakt"] = load_of(load, "yakt-set", yakt_leader, ours, seconds)
-        runs["yakt pipelined"] = load_of(load, "yakt-set", yakt_leader, ours, seconds, pipelined=True)
-        if arguments.reads:
-            runs["yakt get"] = load_of(load, "yakt-get", yakt_leader, ours, seconds)
-            runs["yakt get pipelined"] = load_of(load, "yakt-get", yakt_leader, ours, seconds, pipelined=True)
+        loads = Loads(load, scratch, arguments.seconds, arguments.reads)
+        systems: list[Callable[[], AbstractContextManager[dict[str, Run]]]] = [loads.of_configs]
         if shutil.which("etcd"):
-            leader, theirs = stack.enter_context(etcd(scratch))
-            runs["etcd put"] = load_of(load, "etcd-put", leader, theirs, seconds)
-            if arguments.reads:
-                runs["etcd get"] = load_of(load, "etcd-get", leader, theirs, seconds)
+            systems.append(loads.of_etcd)
         else:
             print("etcd: left out, it is not here (apt-get install etcd-server)")
+        if arguments.topics:
+            systems.append(loads.of_topics)
         if shutil.which("java") and Path("/usr/share/java/zookeeper.jar").exists():
-            leader, theirs = stack.enter_context(zookeeper(scratch))
-            runs["zk create"] = load_of(load, "zk-create", leader, theirs, seconds)
-            runs["zk set"] = load_of(load, "zk-set", leader, theirs, seconds)
-            if arguments.reads:
-                runs["zk sync+get"] = load_of(load, "zk-sync-get", leader, theirs, seconds)
+            systems.append(partial(nullcontext, stack.enter_context(loads.of_zookeeper())))  # its JVMs stay warm
         else:
             print("ZooKeeper: left out, no Java or no ZooKeeper here (apt-get install zookeeper)")
-        measured: dict[str, dict[int, list[dict[str, Any]]]] = {
-            name: {count: [] for count in in_flight} for name in runs
-        }
+        measured: dict[str, dict[int, list[dict[str, Any]]]] = defaultdict(lambda: defaultdict(list))
         disk: list[float] = []
-        signal.signal(
-            signal.SIGTERM, lambda *_: sys.exit(143)
-        )  # so that servers are ended and what is measured is told
+        # So that the servers are ended, and what was measured is told.
+        signal.signal(signal.SIGTERM, lambda *_: sys.exit(143))
         try:
             for turn in range(arguments.rounds):
                 disk.append(sync_ms(scratch))
-                for count in in_flight:
-                    for name, run in runs.items():
-                        print(f"round {turn + 1}: {name}, {count} in flight …", file=sys.stderr, flush=True)
-                        measured[name][count].append(run(count))
+                for system in systems:
+                    with system() as runs:
+                        for (name, run), count in product(runs.items(), in_flight):
+                            print(f"round {turn + 1}: {name}, {count} in flight …", file=sys.stderr, flush=True)
+                            measured[name][count].append(run(count))
         finally:
             whole = [count for count in in_flight if all(cells[count] for cells in measured.values())]
-            if whole:
+            if measured and whole:
                 report(measured, whole, disk)
             if arguments.json:
                 arguments.json.write_text(json.dumps({"disk_ms": disk, "measured": measured}), encoding="utf-8")
     return 0
+
+
+@attrs.frozen
+class Loads:
+    """Each method starts three new servers, and names what is measured at them. Reads come first: after many writes,
+    servers are busy with snapshots for a while."""
+
+    program: Path
+    scratch: Path
+    seconds: float
+    has_reads: bool
+
+    @contextmanager
+    def of_configs(self) -> Iterator[dict[str, Run]]:
+        with own_cluster(3, self.scratch) as nodes:
+            reads = self._of_yakt(nodes, "yakt get", "yakt-get") if self.has_reads else {}
+            yield reads | self._of_yakt(nodes, "yakt", "yakt-set")
+
+    @contextmanager
+    def of_topics(self) -> Iterator[dict[str, Run]]:
+        with own_cluster(3, self.scratch) as nodes:
+            Brokers(first_id=101).register(partial(ask, find_leader(nodes.addresses)))
+            yield self._of_yakt(nodes, "topics", "yakt-topic")
+
+    @contextmanager
+    def of_etcd(self) -> Iterator[dict[str, Run]]:
+        with tempfile.TemporaryDirectory(dir=self.scratch) as data, etcd(Path(data)) as (leader, servers):
+            kinds = ({"etcd get": "etcd-get"} if self.has_reads else {}) | {"etcd put": "etcd-put"}
+            yield {name: load_of(self.program, kind, leader, servers, self.seconds) for name, kind in kinds.items()}
+
+    @contextmanager
+    def of_zookeeper(self) -> Iterator[dict[str, Run]]:
+        with zookeeper(self.scratch) as (leader, servers):
+            kinds = {"zk sync+get": "zk-sync-get"} if self.has_reads else {}
+            kinds |= {"zk create": "zk-create", "zk set": "zk-set"}
+            yield {name: load_of(self.program, kind, leader, servers, self.seconds) for name, kind in kinds.items()}
+
+    def _of_yakt(self, nodes: Nodes, name: str, kind: str) -> dict[str, Run]:
+        servers = list(nodes.processes.values())
+        load = partial(load_of, self.program, kind, lambda: str(find_leader(nodes.addresses)), servers, self.seconds)
+        return {name: load(), f"{name} pipelined": load(pipelined=True)}
 
 
 def report(measured: dict[str, dict[int, list[dict[str, Any]]]], in_flight: list[int], disk: list[float]) -> None:
@@ -131,6 +160,8 @@ def report(measured: dict[str, dict[int, list[dict[str, Any]]]], in_flight: list
         ("yakt pipelined", "zk create"),
         ("yakt", "zk set"),
         ("yakt pipelined", "zk set"),
+        ("topics", "yakt"),
+        ("topics pipelined", "yakt pipelined"),
         ("yakt get", "etcd get"),
         ("yakt get pipelined", "etcd get"),
         ("yakt get", "zk sync+get"),
@@ -149,7 +180,7 @@ def report(measured: dict[str, dict[int, list[dict[str, Any]]]], in_flight: list
     others = [run["others_cpu"] for run in every]
     print(
         f"others' CPU: median {statistics.median(others):.2f}, at most {max(others):.2f} of a core; "
-        f"{sum(each > DISTURBED for each in others)} of {len(others)} runs had more than {DISTURBED:g} and do not count"
+        f"{sum(each > DISTURBED for each in others)} of {len(others)} runs had more than {DISTURBED:g}"
     )
     print(f"the load's own CPU: at most {max(run['cpu'] for run in every):.2f} of a core")
     errors = {name: sum(run["errors"] for runs in cells.values() for run in runs) for name, cells in measured.items()}

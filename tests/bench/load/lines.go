@@ -30,6 +30,15 @@ func dialLines(kind, server, run, value string, conns, depth int, serial *atomic
 	if kind == "yakt-get" {
 		request = func(count int) []byte { return bytes.Repeat([]byte("CONFIG GET client-metrics/bench\n"), count) }
 	}
+	if kind == "yakt-topic" {
+		request = func(count int) []byte {
+			var out []byte
+			for ; count > 0; count-- {
+				out = fmt.Appendf(out, "TOPIC CREATE %s-%x partitions=3 replication=3\n", run[8:], serial.Add(1))
+			}
+			return out
+		}
+	}
 	var all []*lines
 	for i := 0; i < conns; i++ {
 		conn, err := net.DialTimeout("tcp", server, patience)

@@ -23,7 +23,7 @@ import (
 type operation func(client, serial int64) error
 
 func main() {
-	kind := flag.String("kind", "etcd-put", "yakt-set, yakt-get, etcd-put, etcd-get, zk-create, zk-set or zk-sync-get")
+	kind := flag.String("kind", "etcd-put", "yakt-set, yakt-get, yakt-topic, etcd-put, etcd-get, zk-create, zk-set or zk-sync-get")
 	servers := flag.String("servers", "127.0.0.1:2379", "host:port of the leader")
 	inFlight := flag.Int("in-flight", 1, "operations at a time")
 	conns := flag.Int("conns", 16, "connections; of etcd and ZooKeeper at most as many as operations")
