@@ -94,7 +94,7 @@ class MeasuredQuorum:
 
     def memory_mb(self) -> float:
         """The mean resident memory of the voters."""
-        return round(statistics.mean(_resident_kb(process) for process in self.quorum.values()) / 1024, 1)
+        return round(statistics.mean(resident_kb(process) for process in self.quorum.values()) / 1024, 1)
 
     def cpu_s(self) -> float:
         """The CPU time that all voters have used."""
@@ -250,7 +250,7 @@ async def _registered_to_unfenced(broker: BrokerProcess) -> float:
     return (moments[1] - moments[0]).total_seconds()
 
 
-def _resident_kb(process: Process) -> int:
+def resident_kb(process: Process) -> int:
     assert process.process is not None
     status = Path(f"/proc/{process.process.pid}/status").read_text()
     found = re.search(r"VmRSS:\s+(\d+)", status)
