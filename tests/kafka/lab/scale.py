@@ -42,7 +42,7 @@ LARGE = 9999
 ROUNDS = 3
 PATIENCE_S = 300.0
 POLL_S = 0.01
-NOT_CONTROLLER = 41
+REQUEST_TIMED_OUT, NOT_CONTROLLER = 7, 41
 TOPIC_ALREADY_EXISTS = 36
 
 
@@ -61,7 +61,7 @@ class LeaderClient:
                     self.client = self.client or Client(await trio.open_tcp_stream("127.0.0.1", self.ports[0]))
                     response = await self.client.ask(api, version, body)
                     first = response.topics[0] if api is apis.CREATE_TOPICS else response
-                    if first.error_code != NOT_CONTROLLER:
+                    if first.error_code not in (REQUEST_TIMED_OUT, NOT_CONTROLLER):
                         assert first.error_code in (0, TOPIC_ALREADY_EXISTS), first
                         return first
                 if self.client is not None:
