@@ -256,7 +256,7 @@ def test_batches_that_are_refused(data: bytes, complaint: str) -> None:
         (record(START, NO_KEY, VALUE, b"\x02"), "1 headers"),
         (record(START, NO_KEY, VALUE, b"\0", b"?"), "its length is wrong by 1 bytes"),
         (record(START, NO_KEY, encode_varint(9), b"v", b"\0"), "a length of 9, but 2 bytes are left"),
-        (record(START, NO_KEY, VALUE, b"\0") + b"?", "1 bytes after the last record"),
+        (record(START, NO_KEY, VALUE, b"\0") + b"?", "1 bytes left over after the last record"),
         (encode_varint(100) + b"\0" * 10, "a length of 100, but 10 bytes are left"),
         (encode_varint(-3) + b"\0" * 10, "a length of -3"),
     ],
@@ -313,3 +313,21 @@ def test_head_size() -> None:
     batch = sealed([b"x"])
     assert len(wire.head(batch)) == HEAD_SIZE
     assert batch.size == len(wire.encode(batch))
+
+
+@pytest.mark.parametrize("size", [1, 57, 58, 63, 64, 300])
+def test_a_record_of_a_size_that_was_met_before_is_checked_like_the_first(size: int) -> None:
+    _, body = wire.seal([b"v" * size], 0)
+    assert wire.values(body) == [b"v" * size]
+    for position in (*range(wire.RECORDS_START, len(body) - size - 1), len(body) - 1):
+        for byte in range(256):
+            changed = body[:position] + bytes([byte]) + body[position + 1 :]
+            try:
+                start, end, after = wire.value_range(changed, wire.RECORDS_START, 0)
+            except CodecError:
+                after = 0
+            if after == len(changed):
+                assert wire.values(changed) == [changed[start:end]]
+            else:
+                with pytest.raises(CodecError):
+                    wire.values(changed)

@@ -37,7 +37,7 @@ from yakt.wire.schema import (
     field,
     struct_of,
 )
-from yakt.wire.varint import encode_uvarint, read_uvarint, varint_table
+from yakt.wire.varint import encode_uvarint, read_uvarint
 
 _FRAME_VERSION: Final = 1
 _FEATURE_LEVEL: Final = bytes((_FRAME_VERSION, 12, 0))
@@ -355,51 +355,25 @@ def feature_levels_in(body: bytes) -> dict[str, int]:
     return {record.name: record.feature_level for record in records if isinstance(record, r.FeatureLevelRecord)}
 
 
-_SHORT_SIZE_MAX = 8192
-"""A size of fewer bytes is encoded in one or two."""
-
-
 def _decode_some(body: bytes, start: int, end: int, count: int, position: int) -> tuple[list[Record], list[bytes], int]:
     """The records from `start` up to `end`, exclusive, with their values, and the position after them.
 
     `count` is the number of records in the batch, and `position` is where the first of these begins.
     """
+    values, end_position = batch.some_values(body, start, end, count, position)
     records: list[Record] = []
-    values: list[bytes] = []
-    add, keep, readers = records.append, values.append, _READERS
-    sizes = varint_table(_SHORT_SIZE_MAX)
-    prefixes = batch.prefixes(count)
-    for delta, prefix in zip(range(start, end), prefixes[start:end] if start else prefixes, strict=False):
-        # This reads records of less than 8 KiB whose type and version were met before. All others, and all faults, are
-        # left to `batch.value_range` and `_decode`, which check everything and say what is wrong.
-        try:
-            length, begin = body[position], position + 1
-            if length > 127:
-                length, begin = body[begin] << 7 | length & 127, begin + 1
-            if length & 1 or length > 16_383:  # a zigzag varint: negative, or of a third byte
+    try:
+        for value in values:
+            record, after = _READERS[value[:3]](value, 3, len(value))
+            if after != len(value):
                 raise LookupError
-            stop = begin + (length >> 1) - 1
-            # Between the length of the record and its value are the prefix and the size of the value, in one or two
-            # bytes; after it is a zero.
-            size = stop - begin - len(prefix) - 1
-            if size > 63:
-                size -= 1
-            value = body[stop - size : stop]
-            if body[begin : stop - size] != prefix + sizes[size] or body[stop]:
-                raise LookupError
-            record, after = readers[value[:3]](value, 3, size)
-            if after != size:
-                raise LookupError
-            position = stop + 1
-        except (LookupError, CodecError):
+            records.append(record)
+    except (LookupError, CodecError):  # a type or version that was not met before, or a fault: `_decode` says which
+        records.clear()
+        for delta in range(start, end):
             begin, stop, position = batch.value_range(body, position, delta)
-            value = body[begin:stop]
-            record, _ = _decode(body, begin, stop)
-        add(record)
-        keep(value)
-    if end == count and position != len(body):
-        raise CodecError(f"{len(body) - position} bytes left over after the last record", position)
-    return records, values, position
+            records.append(_decode(body, begin, stop)[0])
+    return records, values, end_position
 
 
 def kind_of(record: Record) -> str:

@@ -7,6 +7,7 @@ known.
 
 import struct
 from collections.abc import Callable, Iterator, Sequence
+from typing import Any
 
 import google_crc32c
 
@@ -37,6 +38,9 @@ _COMPRESSIONS = {1: "gzip", 2: "snappy", 3: "lz4", 4: "zstd"}
 _VARINTS = varint_table(2048)
 # The bytes between a record's length and the length of its value: attributes, timestamp delta, offset delta, no key.
 _PREFIXES: list[bytes] = []
+_LAYOUTS: list[dict[bytes, tuple[Callable[[bytes, int], tuple[Any, ...]], bytes, int]]] = [{} for _ in range(9)]
+"""By the size of its prefix and its first two bytes, which tell its length: what unpacks a record of less than 8 KiB,
+the encoded length of its value, and its whole size."""
 
 
 def seal(values: Sequence[bytes], now_ms: int) -> tuple[int, bytes]:
@@ -199,14 +203,42 @@ def values(body: bytes) -> list[bytes]:
     Raises CodecError, with the position in the body, for records with a key, without a value, with headers, or with a
     timestamp of their own. Kafka's readers of the metadata log refuse these, too.
     """
-    found = []
-    position = RECORDS_START
-    for delta in range(count_of(body)):
-        start, end, position = value_range(body, position, delta)
-        found.append(body[start:end])
-    if position != len(body):
-        raise CodecError(f"{len(body) - position} bytes after the last record", position)
-    return found
+    count = count_of(body)
+    return some_values(body, 0, count, count, RECORDS_START)[0]
+
+
+def some_values(body: bytes, start: int, end: int, count: int, position: int) -> tuple[list[bytes], int]:
+    """The values of records `[start, end)` of the `count` in a body, and the position after them.
+
+    `position` is where the first of them begins. Raises CodecError like `values`.
+    """
+    if len(_PREFIXES) < end:
+        _grow_prefixes(end)
+    found: list[bytes] = []
+    for prefix in _PREFIXES[start:end]:
+        try:
+            unpack, value_length, size = _LAYOUTS[len(prefix)][body[position : position + 2]]
+            found_prefix, found_length, value, headers = unpack(body, position)
+            if found_prefix != prefix or found_length != value_length or headers:
+                raise LookupError
+            position += size
+        except (LookupError, struct.error):  # a new size or a fault: check everything, and say what is wrong
+            begin, stop, position = value_range(body, position, start + len(found))
+            value = body[begin:stop]
+            _note_layout(len(prefix), len(value))
+        found.append(value)
+    if end == count and position != len(body):
+        raise CodecError(f"{len(body) - position} bytes left over after the last record", position)
+    return found, position
+
+
+def _note_layout(prefix_size: int, value_size: int) -> None:
+    """Prepare to read further records of this size with one call, as `seal` writes them."""
+    value_length = encode_varint(value_size)
+    length = encode_varint(prefix_size + len(value_length) + value_size + 1)
+    if len(length) <= 2:
+        layout = struct.Struct(f"{len(length)}x{prefix_size}s{len(value_length)}s{value_size}sB")
+        _LAYOUTS[prefix_size][length.ljust(2, b"\0")] = layout.unpack_from, value_length, layout.size
 
 
 def value_range(body: bytes, position: int, delta: int) -> tuple[int, int, int]:
@@ -220,13 +252,6 @@ def value_range(body: bytes, position: int, delta: int) -> tuple[int, int, int]:
     if value is None or value[0] == value[1]:
         raise CodecError("a data record without a value", position)
     return *value, after
-
-
-def prefixes(count: int) -> Sequence[bytes]:
-    """For each index in a batch, the bytes between a data record's length and the length of its value."""
-    if len(_PREFIXES) < count:
-        _grow_prefixes(count)
-    return _PREFIXES
 
 
 def _finish(parts: list[bytes], count: int) -> tuple[int, bytes]:

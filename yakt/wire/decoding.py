@@ -211,7 +211,14 @@ class _ReaderSource(FunctionSource):
     def _array(self, kind: Array, local: str) -> None:
         size = self.name("size")
         if self.flexible:
-            self.line(f"if data[p] == 1: {local} = (); p += 1")
+            self.line(f"{size} = data[p]")
+            self.line(f"if {size} == 1: {local} = (); p += 1")
+            if isinstance(kind.of, Fixed) and (self.element_limit is None or not interpreter.is_counted(kind)):
+                layouts = {count + 1: struct.Struct(">x" + kind.of.code * count) for count in range(1, FEW)}
+                few = self.name("few", {byte: (one.unpack_from, one.size) for byte, one in layouts.items()})
+                self.line(
+                    f"elif {size} in {few}: unpack, {size} = {few}[{size}]; {local} = unpack(data, p); p += {size}"
+                )
             self.line("else:")
             self.indent += 1
         self._size(size, "i")
@@ -223,13 +230,10 @@ class _ReaderSource(FunctionSource):
             stop = self.name("stop")
             self.line(f"{stop} = p + {size} * 16")
             self.line(f"if {stop} > end: raise ValueError")
-            few = self.name("unpack", [struct.Struct("16s" * count).unpack_from for count in range(FEW)])
-            self.line(f"{local} = {few}[{size}](data, p) if {size} < {FEW} else read_uuids(data, p, {stop})")
+            self.line(f"{local} = read_uuids(data, p, {stop})")
             self.line(f"p = {stop}")
         elif isinstance(kind.of, Fixed):
-            few = self.name("unpack", [struct.Struct(f">{count}{kind.of.code}").unpack_from for count in range(FEW)])
-            many = f"unpack_from('>%d{kind.of.code}' % {size}, data, p)"
-            self.line(f"{local} = {few}[{size}](data, p) if {size} < {FEW} else {many}")
+            self.line(f"{local} = unpack_from('>%d{kind.of.code}' % {size}, data, p)")
             self.line(f"p += {size} * {kind.of.size}")
         else:
             read = self.name("read", _reader_of(kind.of, self.version, self.flexible, self.element_limit))
