@@ -45,7 +45,7 @@ def cost(work: str, leader_us: float) -> image.PartitionCost:
 
 def test_what_is_over_the_budget_is_named() -> None:
     costs = [cost("fence a broker", 5.0), cost("load a snapshot", 95.0)]
-    assert image.over_budget(costs, 400.0) == ["load a snapshot: 10.00 reference runs a partition, 1.57 allowed"]
+    assert image.over_budget(costs, 400.0) == ["load a snapshot: 10.00 reference runs a partition, 1.1 allowed"]
     assert image.over_budget(costs[:1], 600.0) == ["memory: 600 bytes a partition, 530 allowed"]
 
 

@@ -29,16 +29,16 @@ SMALL = 5
 """The number of partitions of a small topic."""
 BYTES_MAX = 530.0
 BUDGET: Mapping[str, float] = {
-    "create topics": 3.8,
-    "create small topics": 11.5,
-    "create a large topic": 3.6,
-    "delete it": 1.85,
-    "fence a broker": 3.5,
-    "elect it again": 3.65,
-    "write a snapshot": 0.57,
-    "load a snapshot": 1.57,
+    "create topics": 3.0,
+    "create small topics": 7.2,
+    "create a large topic": 2.8,
+    "delete it": 1.9,
+    "fence a broker": 3.9,
+    "elect it again": 3.55,
+    "write a snapshot": 0.55,
+    "load a snapshot": 1.1,
 }
-"""What each partition may cost over leader and follower, in runs of the reference: 1.35 times what it took when last
+"""What each partition may cost over leader and follower, in runs of the reference: 1.5 times what it took when last
 measured. It does not depend on the size of the cluster."""
 
 

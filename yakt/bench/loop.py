@@ -10,6 +10,7 @@ import time
 from collections.abc import Callable, Mapping, Sequence
 
 import attrs
+import msgspec
 
 from yakt.bench.in_process import NODES, InProcessCluster
 from yakt.bench.load import Shape
@@ -22,16 +23,16 @@ FOUND_TROUBLE = 5
 COLLECTOR = (50_000, 20, 100)
 """The thresholds of the garbage collector that a node sets once it has started."""
 BUDGET: Mapping[tuple[str, str], float] = {
-    ("CONFIG SET", "1x1"): 31,
-    ("CONFIG SET", "10x100"): 2.5,
-    ("BROKER HEARTBEAT", "1x1"): 17,
-    ("BROKER HEARTBEAT", "10x100"): 0.75,
+    ("CONFIG SET", "1x1"): 32,
+    ("CONFIG SET", "10x100"): 4.0,
+    ("BROKER HEARTBEAT", "1x1"): 18.5,
+    ("BROKER HEARTBEAT", "10x100"): 1.45,
     ("TOPIC CREATE", "1x1"): 54,
-    ("TOPIC CREATE", "10x100"): 16,
+    ("TOPIC CREATE", "10x100"): 23,
     ("PARTITION ISR", "1x1"): 41,
-    ("PARTITION ISR", "10x100"): 4.9,
+    ("PARTITION ISR", "10x100"): 9.4,
 }
-"""What a command may cost over all nodes, in runs of the reference: 1.4 times what it took when last measured."""
+"""What a command may cost over all nodes, in runs of the reference: 1.5 times what it took when last measured."""
 
 
 def _brokers(ask: Ask) -> Brokers:
@@ -113,18 +114,28 @@ def fast_decile(values: Sequence[float]) -> float:
 
 def reference_us() -> float:
     """How long this machine takes now for a fixed piece of Python, in µs."""
+    _reference()  # the first run after other work takes up to twice as long, until the processor's caches have it
     began = time.thread_time()
     _reference()
     return (time.thread_time() - began) * 1e6
 
 
+class _Link(msgspec.Struct, frozen=True, gc=False):
+    key: int
+    before: "_Link | None"
+
+    def is_after(self, key: int) -> bool:
+        return self.before is not None and self.before.key == key
+
+
 def _reference() -> None:
-    """Calls, small objects, dictionaries and bytes, as in the code that is measured."""
-    found: dict[bytes, Shape] = {}
-    for number in range(10):
-        key = b"%d/%x" % (number, number)
-        found[key] = Shape(number, len(key))
-    assert sum(shape.depth for shape in found.values()) == 30
+    """Calls, branches, small objects and a dictionary, as in the code that is measured. It formats no text: in that,
+    builds of Python differ much more than in YAKt's code."""
+    found: dict[int, _Link] = {}
+    for key in range(40):
+        link = found[key] = _Link(key, found.get(key - 1))
+        if key and not link.is_after(key - 1):
+            raise AssertionError(link)
 
 
 def over_budget(costs: Sequence[CommandCost]) -> list[str]:

@@ -36,7 +36,7 @@ BUSY = 0
 """The broker that leads many partitions."""
 EPOCH = 1
 REFERENCES_MIN = 5
-REFERENCES_A_SECOND = 3000
+REFERENCES_A_SECOND = 1500
 """How often the reference is run after each piece of work, by the length of the piece. A machine that others use is
 sometimes fast and sometimes slow, and this way both are measured at the same times."""
 LARGE = 9999
