@@ -267,7 +267,7 @@ MUTANTS = (
         edits=(
             (
                 "yakt/node/driver.py",
-                "        elif group.wait_end > self.loader.end_offset:\n"
+                "        elif group.wait_end > self.loader.image.end_offset:\n"
                 "            self._pending.wait_for_offset(group, group.wait_end)\n"
                 "        elif state is UNCONFIRMED:",
                 "        elif state is UNCONFIRMED:",

@@ -92,7 +92,6 @@ def _change(
     context: DecisionContext,
     entity: Entity,
     given: dict[str, str | None],
-    *,
     replace: bool = False,
     is_forwarded: bool = False,
 ) -> Decision:
@@ -103,10 +102,9 @@ def _change(
     """
     resource = resource_type, name = config_resource(entity)
     before = state.configs_set(resource_type, name)
-    least = given.get(MIN_INSYNC_REPLICAS)
     sets_least = MIN_INSYNC_REPLICAS in given or (replace and MIN_INSYNC_REPLICAS in before)
     if sets_least:
-        eligible_leaders.check_config(state, resource, least)
+        eligible_leaders.check_config(state, resource, given.get(MIN_INSYNC_REPLICAS))
     _check_resource(state, context, resource_type, name)
     if resource_type == BROKER_CONFIG and CORDONED_LOG_DIRS in given:
         was, will_be = before.get(CORDONED_LOG_DIRS), given[CORDONED_LOG_DIRS]
@@ -123,8 +121,10 @@ def _change(
     may_delete = replace or len(records) < len(given)
     if may_delete or resource_type == BROKER_CONFIG or not RELATED_KEYS.isdisjoint(given):
         after = _check_all(context, entity.kind, before, given, replace=replace)
-        records += [ConfigRecord(resource_type, name, key, None) for key in before if key not in after]
-    if sets_least and least != before.get(MIN_INSYNC_REPLICAS):
+        for key in before:
+            if key not in after:
+                records.append(ConfigRecord(resource_type, name, key, None))
+    if sets_least and given.get(MIN_INSYNC_REPLICAS) != before.get(MIN_INSYNC_REPLICAS):
         records += eligible_leaders.records_after_change(state, resource)
     return Decision(records, {})
 

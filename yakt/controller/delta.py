@@ -30,12 +30,12 @@ class MetadataDelta(State):
         self.hash = image.hash
         """The hash that the image will have once everything is committed."""
         self._pending: deque[Change] = deque()
-        self._overlays: dict[int, Overlay[Any, Any]] = {}
+        self._overlays: dict[Table[Any, Any], Overlay[Any, Any]] = {}
         for name, table in list(vars(image).items()):
-            if isinstance(table, Table) and id(table) not in self._overlays:
+            if isinstance(table, Table) and table not in self._overlays:
                 made = PartitionOverlay if isinstance(table, PartitionTable) else Overlay
                 overlay: Overlay[Any, Any] = made(table, self._keep)
-                self._overlays[id(table)] = overlay
+                self._overlays[table] = overlay
                 setattr(self, name, overlay)
 
     def __len__(self) -> int:
@@ -52,7 +52,6 @@ class MetadataDelta(State):
         base_offset: int,
         records: Sequence[Record],
         values: Sequence[bytes | None] = (),
-        *,
         is_continued: bool = False,
     ) -> None:
         """Apply the records of one decision, or none of them if one does not fit; then it raises ReplayError.
@@ -97,14 +96,14 @@ class MetadataDelta(State):
         for overlay in self._overlays.values():
             overlay.over.clear()
         for change in pending:
-            self._overlays[id(change.table)].over[change.key] = change
+            self._overlays[change.table].over[change.key] = change
 
     def commit(self, end_offset: int) -> None:
         """Move the changes below `end_offset` into the image, in order."""
         pending, apply, overlays = self._pending, self.image.apply, self._overlays
         while pending and pending[0].offset < end_offset:
             change = pending.popleft()
-            over = overlays[id(change.table)].over
+            over = overlays[change.table].over
             if over.get(change.key) is change:
                 del over[change.key]
             apply(change)

@@ -5,6 +5,7 @@ the decision, and must not reach the log.
 """
 
 from collections.abc import Generator, Iterable, Sequence
+from itertools import repeat
 
 from yakt.batch import BATCH_SIZE_MAX
 from yakt.controller.decision import NO_OPERATION, DecisionContext, QuorumRecords
@@ -64,8 +65,7 @@ class RecordWriter:
                 values = [codec.encode(with_tags(first, origin.tags), self._delta.metadata_version)]
             size = len(values[0]) + RECORD_OVERHEAD
             if count > 1:
-                level = self._delta.metadata_version
-                values += encoded[1:] or [codec.encode(record, level) for record in records[1:]]
+                values += encoded[1:] or map(codec.encode, records[1:], repeat(self._delta.metadata_version))
                 size = sum(map(len, values)) + RECORD_OVERHEAD * count
             if size > OPERATION_SIZE_MAX:
                 raise errors.policy_violation(f"the operation has {size} bytes, at most {BATCH_SIZE_MAX} are allowed")

@@ -5,8 +5,7 @@ be split at their blanks. All others, with quotes or characters beyond ASCII, ar
 """
 
 import re
-from collections import deque
-from collections.abc import Iterable, Sequence
+from collections.abc import Iterable, MutableSequence, Sequence
 from typing import TypeAlias
 
 import msgspec
@@ -43,7 +42,7 @@ def parse(line: bytes, origin: Origin = NO_ORIGIN) -> ParsedLine | None:
     """
     if len(line) <= LINE_SIZE_MAX:
         if line.translate(_PLAIN) == line:
-            parsed: deque[ParsedLine] = deque()
+            parsed: list[ParsedLine] = []
             if parse_plain((line.decode(),), origin, parsed)[1] is None:
                 return parsed[0]
         elif line.translate(_PLAIN_OR_LIST) == line:
@@ -59,7 +58,7 @@ def are_plain(lines: bytes) -> bool:
     return len(lines) <= LINE_SIZE_MAX and lines.translate(_PLAIN_LINES) == lines
 
 
-def parse_plain(lines: Iterable[str], origin: Origin, parsed: deque[ParsedLine]) -> tuple[int, str | None]:
+def parse_plain(lines: Iterable[str], origin: Origin, parsed: MutableSequence[ParsedLine]) -> tuple[int, str | None]:
     """Parse plain lines and add them to `parsed`. Returns their size, and the line at which this has stopped, if any.
 
     `parse` must read that one. It is wrong, or the first of its command since the process started, or changes how the

@@ -159,10 +159,10 @@ def format_few(tags: Sequence[str], replies: Sequence[Reply], reply_format: Repl
     if len(replies) > FEW:
         return None
     text = ""
-    for tag, reply in zip(tags, replies, strict=True):
+    for place, reply in enumerate(replies):
         if type(reply) is Answer and len(reply.rows) > FEW:
             return None
-        text += reply if type(reply) is str else format_reply(reply, tag, reply_format)  # type: ignore[arg-type]
+        text += reply if type(reply) is str else format_reply(reply, tags[place], reply_format)  # type: ignore[arg-type]
     return text.encode()
 
 

@@ -59,6 +59,7 @@ class FlushState(Enum):
 # An Enum's members are slow to look up, and these are compared for every command.
 FLUSHED, APPENDED, FLUSHING, FLUSHING_OLDER = FlushState
 DECIDED, UNCONFIRMED, ANSWERED = GroupState.DECIDED, GroupState.UNCONFIRMED, GroupState.ANSWERED
+DECIDING = GroupState.DECIDING
 
 
 class Driver:
@@ -322,7 +323,7 @@ class Driver:
     def _has_begun_group(self) -> bool:
         """Whether a part of the first group in the queue is decided."""
         groups, active = self._queue.groups, self.loader.active
-        return bool(groups) and (groups[0].state is GroupState.DECIDING or (active is not None and active.is_deciding))
+        return bool(groups) and (groups[0].state is DECIDING or (active is not None and active.is_deciding))
 
     def _take_half_decided(self) -> WriteGroup:
         """The group that was being decided: what is left of it was not applied."""
@@ -375,13 +376,14 @@ class Driver:
         """Decide what is queued, in order, and append it. A large command takes several turns, and so do many commands
         that write much together. Their group stays the first in the queue meanwhile."""
         now, now_ms = self.environment.now(), self.environment.wall_ms()
-        queue, groups, decided = self._queue, self._queue.groups, list[WriteGroup]()
-        was_deciding = active.is_deciding
+        queue, groups = self._queue, self._queue.groups
+        decided: list[WriteGroup] = []
+        was_deciding, epoch = active.is_deciding, self.core.epoch
         stop_at = self.core.log_end_offset + TURN_RECORDS
         while groups:
             group = groups[0]
             if group.state is not ANSWERED or active.is_deciding:
-                group.epoch = self.core.epoch
+                group.epoch = epoch
                 if not self._decide_group(active, group, stop_at, now, now_ms):
                     break
                 decided.append(group)
@@ -407,7 +409,7 @@ class Driver:
             decision = active.submit(request, now, now_ms) if end_offset < stop_at else None
             if decision is None:
                 if group.state is not ANSWERED:
-                    group.state = GroupState.DECIDING
+                    group.state = DECIDING
                 return False
             results.append(decision.result)
             if decision.wrote:
@@ -432,7 +434,7 @@ class Driver:
         if state is DECIDED and group.on_decided is not None:
             group.state = ANSWERED
             group.on_decided(group)
-        elif group.wait_end > self.loader.end_offset:
+        elif group.wait_end > self.loader.image.end_offset:
             self._pending.wait_for_offset(group, group.wait_end)
         elif state is UNCONFIRMED:
             self._pending.wait_for_confirmation(group, group.ticket)
@@ -476,7 +478,7 @@ class Driver:
         applied, and is refused."""
         if group.state is ANSWERED:
             return
-        if group.epoch == self.loader.epoch:
+        if group.epoch == self.loader.image.epoch:
             # No later epoch has begun where the records are, so all of them are committed.
             group.finish(group.results)
             return

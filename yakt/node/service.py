@@ -4,6 +4,7 @@ It knows no text, socket or frame: adapters bring `Request` values and take `Res
 """
 
 from collections.abc import Callable, Sequence
+from functools import partial
 
 import attrs
 import msgspec
@@ -26,6 +27,7 @@ from yakt.node.observers import LogObserver, Observers
 from yakt.node.passwords import Passwords
 from yakt.node.request_groups import (
     QUERIES,
+    WRITES,
     GroupKind,
     GroupState,
     ReadGroup,
@@ -75,21 +77,42 @@ class NodeService:
 
     def submit_nowait(self, submission: Submission) -> None:
         """See `MetadataService.submit_nowait`."""
-        if not self._submit_reads(submission):
-            SubmissionProgress(self, submission).go_on()
+        requests = submission.requests
+        # Most submissions are a single group, and need nothing that keeps several in order.
+        if len(requests) == 1 or next_group(requests, 0, self.oldest_in_memory)[1] == len(requests):
+            kind = type(requests[0].command)
+            if kind in WRITES and self._submit_writes(submission):
+                return
+            if kind in QUERIES and self._submit_reads(submission):
+                return
+        SubmissionProgress(self, submission).go_on()
+
+    def _submit_writes(self, submission: Submission) -> bool:
+        """Take a submission that is one group of writes. False: its permissions have to be looked up first."""
+        requests, driver = submission.requests, self.driver
+        if self.access is not None and not self.checks_when_deciding(requests[0]):
+            return False
+        deadline = Instant(driver.environment.now() + requests[0].options.timeout_ms / 1000)
+        driver.submit_writes(WriteGroup(requests, deadline, partial(self.deliver, submission), None, self.check))
+        return True
+
+    def checks_when_deciding(self, write: Request) -> bool:
+        """An active leader looks up permissions only when it decides; but it answers at once who has not logged in."""
+        return self.driver.loader.active is not None and bool(write.origin.principal)
+
+    def deliver(self, submission: Submission, results: Sequence[Result]) -> None:
+        """Answer a submission with what its sender may see of these results."""
+        _deliver(submission, results if self.access is None else self.shown(submission.requests, results))
 
     def _submit_reads(self, submission: Submission) -> bool:
-        """Take a submission that has only linearizable reads with the same options, as most have. False: it has not.
+        """Take a submission that is one group of queries. False: they need more than a confirmation, or less.
 
         All of them that come in one turn wait together, as one group.
         """
         requests = submission.requests
         first = requests[0]
         options = first.options
-        if type(first.command) not in QUERIES or options.read != "fresh" or options.min_offset is not None:
-            return False
-        oldest = self.oldest_in_memory
-        if is_slow(first, oldest) or next_group(requests, 0, oldest)[1] < len(requests):
+        if options.read != "fresh" or options.min_offset is not None or is_slow(first, self.oldest_in_memory):
             return False
         if self.access is not None:
             image = self.driver.loader.image
@@ -333,8 +356,11 @@ class NodeService:
     @property
     def check(self) -> Callable[[Request], RefusedError | None] | None:
         """Tells why a request must not be carried out, by the ACLs that this node has now. None: all may be."""
-        access, loader = self.access, self.driver.loader
-        return None if access is None else lambda request: access.refusal(loader.image, request)
+        return None if self.access is None else self._refusal
+
+    def _refusal(self, request: Request) -> RefusedError | None:
+        assert self.access is not None
+        return self.access.refusal(self.driver.loader.image, request)
 
 
 @attrs.define(eq=False)
@@ -386,8 +412,7 @@ class _TurnReads:
         service = self.service
         image = service.driver.loader.image
         for submission in self._take_submissions():
-            requests = submission.requests
-            _deliver(submission, service.shown(requests, service.answers(image, requests)))
+            service.deliver(submission, service.answers(image, submission.requests))
 
     def _take_submissions(self) -> list[Submission]:
         """All of them. None is kept in memory once it is answered."""
@@ -397,8 +422,7 @@ class _TurnReads:
     def refuse(self, results: Sequence[Result]) -> None:
         """The reads could not be confirmed: all results are the same refusal."""
         for submission in self._take_submissions():
-            requests = submission.requests
-            _deliver(submission, self.service.shown(requests, [results[0]] * len(requests)))
+            self.service.deliver(submission, [results[0]] * len(submission.requests))
 
 
 @attrs.define(eq=False)
@@ -451,9 +475,7 @@ class SubmissionProgress:
         first = requests[0]
         options = first.options
         deadline = Instant(driver.environment.now() + options.timeout_ms / 1000)
-        # An active leader asks only when it decides; but it answers at once who has not logged in.
-        is_checked_later = kind == "write" and driver.loader.active is not None and first.origin.principal
-        if service.access is not None and not is_checked_later:
+        if service.access is not None and not (kind == "write" and service.checks_when_deciding(first)):
             image, refusal, count = driver.loader.image, None, 0
             for request in requests:
                 refusal = service.access.refusal(image, request)

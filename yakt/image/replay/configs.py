@@ -5,7 +5,7 @@ from yakt.image.replay.function import put_record
 from yakt.image.row_records import hash_record, hash_value
 from yakt.image.state import State
 from yakt.metadata import records as r
-from yakt.metadata.rows import TOPIC_CONFIG, ConfigValue, FeatureRow, quota_entity
+from yakt.metadata.rows import TOPIC_CONFIG, ConfigKey, ConfigsRow, ConfigValue, FeatureRow, quota_entity
 
 
 def config(state: State, record: r.ConfigRecord, offset: int, value: bytes | None) -> None:
@@ -18,10 +18,7 @@ def config(state: State, record: r.ConfigRecord, offset: int, value: bytes | Non
         if row is None and text is not None and state.topics.get(resource_name) is None:
             raise ReplayError(f"a config is set for topic {resource_name}, which does not exist")
     if text is None:
-        # Kafka's controllers also write deletions of configs that are not set.
-        left = tuple([other for other in row or () if other.key != name])
-        if row is not None and len(left) != len(row):
-            state.configs.put(resource, left or None, offset, part=name, removed=True)
+        _delete_config(state, resource, row or (), name, offset)
         return
     hashed = hash_record(r.ConfigRecord(*resource, name, text)) if value is None else hash_value(value)
     new = ConfigValue(name, text, offset)
@@ -36,6 +33,12 @@ def config(state: State, record: r.ConfigRecord, offset: int, value: bytes | Non
         if others:
             values = tuple(sorted([*others, new], key=lambda one: one.key))
     state.configs.put(resource, values, offset, hashed, name, len(text))
+
+
+def _delete_config(state: State, resource: ConfigKey, row: ConfigsRow, name: str, offset: int) -> None:
+    left = tuple([other for other in row if other.key != name])
+    if len(left) != len(row):  # Kafka's controllers also write deletions of configs that are not set
+        state.configs.put(resource, left or None, offset, part=name, removed=True)
 
 
 def client_quota(state: State, record: r.ClientQuotaRecord, offset: int, value: bytes | None) -> None:
