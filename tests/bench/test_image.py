@@ -16,12 +16,13 @@ def test_everything_is_measured(capsys: pytest.CaptureFixture[str]) -> None:
     assert costs.keys() == image.BUDGET.keys()
     assert all(cost["references"] > 0 for cost in costs.values())
     assert costs["create a large topic"]["partitions"] == image.LARGE
-    assert costs["fence a broker"]["partitions"] == 1500
+    assert costs["elect it again"]["partitions"] == 1500
+    assert costs["fence a broker"]["partitions"] == 1650  # it also has a replica of half of the other 300
     assert report["memory"]["bytes_a_partition"] > 0
     # What programs read before there was a list of costs
     assert report["fence"].keys() == report["balance"].keys()
     assert report["fence"]["records"] >= 1500
-    assert report["fence"]["leader_s"] == pytest.approx(costs["fence a broker"]["leader_us"] * 1500 / 1e6)
+    assert report["fence"]["leader_s"] == pytest.approx(costs["fence a broker"]["leader_us"] * 1650 / 1e6)
     assert 0 < report["fence"]["decide_s"] < report["fence"]["leader_s"]
     for name in ("create", "small_topics"):
         assert report[name]["topics_a_second"] > 0

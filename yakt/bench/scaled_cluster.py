@@ -245,8 +245,8 @@ class ScaledCluster:
 
     # --- measurements
 
-    def work_off(self, work: str, is_done: Callable[[], bool]) -> PartitionCost:
-        """Let time pass, and the controller do its periodic work, until it is done."""
+    def work_off(self, work: str, partitions: int, is_done: Callable[[], bool]) -> PartitionCost:
+        """Let time pass, and the controller do its periodic work on so many partitions, until it is done."""
         leader, follower = WorkTime(), WorkTime()
         start, turns, decide_s = self.log.end_offset, 0, 0.0
         while not is_done():
@@ -256,7 +256,7 @@ class ScaledCluster:
             decide_s += leader.seconds - before_s
             self.commit(leader, follower)
             turns += 1
-        cost = cost_of(work, self.scale.led, leader, follower)
+        cost = cost_of(work, partitions, leader, follower)
         return attrs.evolve(cost, records=self.log.end_offset - start, turns=turns, decide_s=decide_s)
 
     def create_large_topic(self) -> Iterator[PartitionCost]:
@@ -269,8 +269,9 @@ class ScaledCluster:
             yield cost_of(work, LARGE, leader, follower)
 
     def fence(self) -> PartitionCost:
-        """The busy broker sends no heartbeats until it is fenced."""
-        return self.work_off("fence a broker", lambda: bool(self._busy().fenced))
+        """The busy broker sends no heartbeats until it is fenced. It leaves the ISR of all its partitions."""
+        partitions = self.leader.image.partition_table.count_of(BUSY)
+        return self.work_off("fence a broker", partitions, lambda: bool(self._busy().fenced))
 
     def _busy(self) -> BrokerRow:
         row = self.leader.image.brokers.get(BUSY)
@@ -295,7 +296,7 @@ class ScaledCluster:
             self.decide(c.AlterPartitions(leader_id, broker.epoch, tuple(changes)))
         self.commit()
         led = self.leader.image.partition_table.counts.led
-        return self.work_off("elect it again", lambda: led[BUSY] >= self.scale.led)
+        return self.work_off("elect it again", self.scale.led, lambda: led[BUSY] >= self.scale.led)
 
     def snapshot(self) -> tuple[PartitionCost, bytes]:
         """Encode a snapshot in pieces, as a node does."""
