@@ -16,7 +16,8 @@ import attrs
 from yakt.bench.connections import connect
 from yakt.net.address import Address
 
-RECEIVE_BYTES = 256 * 1024
+RECEIVE_BYTES = 64 * 1024
+"""For 128 KiB or more, the C library may map and unmap memory at each read, which doubles the cost of the load."""
 STALL_S = 10.0
 DRAIN_S = 5.0
 """How long to wait, after a run, for replies to the lines that are still under way."""
