@@ -4,7 +4,7 @@ from concurrent.futures import ThreadPoolExecutor
 
 import confluent_kafka
 import pytest
-from confluent_kafka import TopicPartition
+from confluent_kafka import OFFSET_BEGINNING, TopicPartition
 from confluent_kafka.admin import AdminClient
 from confluent_kafka.cimpl import NewTopic
 
@@ -91,7 +91,7 @@ def test_transactions_of_kafkas_own_producer(cluster: KafkaCluster, version: str
     cluster.ask(f"TOPIC CREATE {name} partitions=2 replication=3")
     consumer = open_consumer(cluster.bootstrap, name)
     # Without a group: if its coordinator does not know the topic yet, librdkafka gets no partition and does not retry.
-    consumer.assign([TopicPartition(name, 0), TopicPartition(name, 1)])
+    consumer.assign([TopicPartition(name, number, OFFSET_BEGINNING) for number in (0, 1)])
     values: list[int] = []
     with ThreadPoolExecutor(1) as pool:
         producing = pool.submit(
