@@ -4,6 +4,7 @@ permit."""
 import base64
 import re
 import ssl
+import time
 import urllib.error
 import urllib.request
 from collections.abc import Callable, Mapping
@@ -167,8 +168,10 @@ def test_brokers_and_users_log_in_and_do_what_they_may(
             User(name, at_nodes, certs, cluster.tools(), "SCRAM-SHA-256") for name in ("admin", "alice")
         )
         limits = "request.timeout.ms=5000\ndefault.api.timeout.ms=5000\n"  # the tools of 3.9 try again until then
-        assert alice_at_nodes.run("configs", *setting, "payments", more=limits).status == 1
-        assert "User:alice has no permission to ALTER the cluster" in logs_of_nodes(cluster)
+        give_up_at = time.monotonic() + 60  # a node logs one refusal of a host in ten seconds, and the broker had one
+        while "User:alice has no permission to ALTER the cluster" not in logs_of_nodes(cluster):
+            assert time.monotonic() < give_up_at, "no node has logged why alice is refused"
+            assert alice_at_nodes.run("configs", *setting, "payments", more=limits).status == 1
         assert not cluster.ask("CONFIG GET topic/payments").rows
         assert admin_at_nodes.run("configs", *setting, "payments").status == 0
         assert cluster.ask("BLAME topic/payments").rows[0].pairs["principal"] == "User:admin"
