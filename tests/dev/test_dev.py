@@ -78,7 +78,9 @@ def test_commands_at_a_terminal(command: list[str], tmp_path: Path) -> None:
             dev.expect(r"\r\nOK leader=(\d) epoch=\d+\r\n")
             leader = int(dev.match[1])
         dev.sendline(f"kill {second}")
-        elected = rf"node [^{second}] leads, epoch \d+: (elected after \d+\.\d\d s without a leader|it has taken over)"
+        # The nodes are asked ten times a second, so `yakt dev` may never see the killed node lead.
+        ways = (r"elected after \d+\.\d\d s without a leader", "it has taken over", "it was elected again")
+        elected = rf"node [^{second}] leads, epoch \d+: ({'|'.join(ways)})"
         expect_all(dev, rf"node {second} was killed \(SIGKILL\)", elected)
         dev.sendline(f"start {second}")
         dev.expect(rf"node {second} starts")

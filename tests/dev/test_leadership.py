@@ -76,3 +76,12 @@ def test_a_new_cluster_whose_nodes_all_answer_waits_for_none() -> None:
     for node in (1, 2, 3):
         assert cluster.hear(node, node, "unattached", None, 0) == []
     assert cluster.hear(9, 1, "unattached", None, 0) == []
+
+
+def test_a_leader_whose_successor_came_and_went_unseen_was_elected_again() -> None:
+    cluster = Observed()
+    cluster.hear(0, 1, "leader", 1, 1)
+    cluster.hear(0, 2, "follower", 1, 1)
+    cluster.hear(0, 3, "follower", 1, 1)
+    assert cluster.lose(0.06, 2) == []
+    assert cluster.hear(0.1, 1, "leader", 1, 3) == ["node 1 leads, epoch 3: it was elected again"]

@@ -75,8 +75,10 @@ class LeadershipReports:
         return len(self.nodes) // 2 + 1
 
     def _describe_election(self, leader: NodeId, epoch: Epoch, now: Instant) -> str:
-        if leader == self.leader or self.epoch == 0:
+        if self.epoch == 0:
             return f"node {leader} leads, epoch {epoch}"
+        if leader == self.leader:
+            return f"node {leader} leads, epoch {epoch}: it was elected again"
         if epoch == self.epoch:  # an epoch has one leader: this one was only slow to answer
             return f"node {leader} leads, epoch {epoch}: it answers again"
         if self._leaderless_since is None:
