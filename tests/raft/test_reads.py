@@ -11,6 +11,7 @@ from yakt.raft.messages import (
     BeginQuorumEpochRequest,
     Error,
     FetchRequest,
+    FetchResponse,
     ReadIndexRequest,
     ReadIndexResponse,
 )
@@ -209,3 +210,32 @@ def test_a_confirmation_has_the_high_watermark_at_the_end_of_the_round() -> None
     replica.fetched_by(2, 2, read_round=1)
     replica.fetched_by(3, 2, read_round=1)
     assert replica.sent(ReadIndexResponse).offset == 2 == replica.core.high_watermark
+
+
+def asked(effects: list[Effect]) -> list[object]:
+    return [effect.to for effect in effects if isinstance(effect, Send) and isinstance(effect.message, FetchResponse)]
+
+
+def after_a_round_that_node_3_confirmed() -> Replica:
+    replica = leading(3)
+    assert asked(replica.step(ReadRequested(1))) == [2, 3]
+    assert confirmed(replica.fetched_by(3, 1, read_round=1)) == [1]
+    return replica
+
+
+def test_rounds_that_follow_closely_go_only_to_the_fastest_voters() -> None:
+    replica = after_a_round_that_node_3_confirmed()
+    assert asked(replica.step(ReadRequested(2))) == [3]
+    assert replica.fetched_by(2, 1, read_round=1) == []
+    assert confirmed(replica.fetched_by(3, 1, read_round=2)) == [2]
+    replica.wait(replica.core.quorum.config.spare_time)
+    assert asked(replica.step(ReadRequested(3))) == [2, 3]
+
+
+def test_a_read_does_not_wait_long_for_the_fastest_voter_when_that_hangs() -> None:
+    replica = after_a_round_that_node_3_confirmed()
+    replica.fetched_by(2, 1, read_round=1)
+    assert asked(replica.step(ReadRequested(2))) == [3]
+    assert asked(replica.wait(replica.core.quorum.config.spare_time)) == [2]
+    assert confirmed(replica.fetched_by(2, 1, read_round=2)) == [2]
+    assert asked(replica.step(ReadRequested(3))) == [2]

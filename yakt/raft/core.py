@@ -300,6 +300,8 @@ class RaftCore:
                     transitions.become_resigned(quorum, effects)
                     return
                 parked_fetches.on_timer(quorum, effects, leader)
+                if now >= leader.spared_until and leader.open_read_round is not None:
+                    reads.send_round(quorum, effects, leader)
                 if now >= leader.begin_at:
                     quorum_epoch.send_begin_requests(quorum, effects, leader)
                 leadership_transfer.on_timer(quorum, effects, leader)
@@ -413,8 +415,10 @@ class RaftCore:
         role = self.quorum.role
         if isinstance(role, Leader):
             first = role.begin_at if role.followers else NEVER
-            if self.quorum.needs_others:
-                first = min(first, role.check_quorum_deadline)
+            if role.check_quorum_deadline < first and self.quorum.needs_others:
+                first = role.check_quorum_deadline
+            if role.spared_until < first and role.open_read_round is not None:
+                first = role.spared_until
             if role.transfer is not None:
                 first = min(first, leadership_transfer.next_deadline(role.transfer))
             return min(first, role.parked_until, role.high_watermark_at)

@@ -34,7 +34,10 @@ def respond_or_park(
     known = quorum.current_high_watermark(leader)
     has_old_high_watermark = known is not None and request.high_watermark is not None and known > request.high_watermark
     if (is_outside and has_old_high_watermark) or (
-        is_voter and leader.open_read_round is not None and request.read_round < leader.read_round
+        is_voter
+        and leader.open_read_round is not None
+        and request.read_round < leader.read_round
+        and source not in leader.spared
     ):
         effects.add(Send(source, response_to(quorum, leader, request), correlation))
     elif is_outside and len(leader.parked) >= quorum.config.observer_fetches_max + len(leader.followers):

@@ -40,6 +40,8 @@ class RaftConfig:
     """How many observers the leader remembers for its statistics."""
     high_watermark_delay: float = 0.005
     """A new high watermark waits this long for records that are sent to the voters anyway."""
+    spare_time: float = 0.005
+    """For so long after a read round that went to all voters, further rounds go only to those that confirmed it."""
     fast_election_backoff: float = 0.01
     """The longest first wait in a fast election (see `yakt.raft.vote`)."""
     retry_backoff: float = 0.02

@@ -6,6 +6,8 @@ This is the ReadIndex of Ongaro's Raft dissertation (6.4), with Fetch in place o
   a majority has returned the number, the leader still led when the round began. So all that was committed by then lies
   below its high watermark, and any node that has applied all records below that offset may serve the reads that waited
   when the round began. Reads that arrive during a round wait for the next one.
+- When rounds follow each other closely, they go only to the voters that were fastest, and the others are **spared**.
+  That ends after `RaftConfig.spare_time`, so a voter that hangs delays a read by no more than this.
 - A follower sends ReadIndex to have its own reads confirmed. It is answered with the high watermark after a whole
   round.
 - A **ticket** is a number that the driver gives to the reads that it received together. Tickets only increase, so the
@@ -43,9 +45,21 @@ def start_round(quorum: Quorum, effects: Effects, leader: Leader) -> None:
     leader.read_round += 1
     leader.open_read_round = ReadRound(quorum.reads.asked, leader.next_read_indexes)
     leader.next_read_indexes = {}
-    waiting: list[Source] = [source for source in leader.parked if source in leader.followers]
+    send_round(quorum, effects, leader)
+    if not quorum.needs_others:
+        confirm(quorum, effects, leader)
+
+
+def send_round(quorum: Quorum, effects: Effects, leader: Leader) -> None:
+    """Send the open round to the voters that wait in a fetch, do not have it, and are not spared (any more)."""
+    if effects.now >= leader.spared_until:
+        leader.spared, leader.spared_until = (), NEVER
+    waiting: list[Source] = [
+        source
+        for source, fetch in leader.parked.items()
+        if source in leader.followers and source not in leader.spared and fetch.request.read_round < leader.read_round
+    ]
     parked_fetches.release(quorum, effects, leader, waiting)
-    confirm(quorum, effects, leader)
 
 
 def confirm(quorum: Quorum, effects: Effects, leader: Leader) -> None:
@@ -56,6 +70,9 @@ def confirm(quorum: Quorum, effects: Effects, leader: Leader) -> None:
     if not quorum.has_majority({*returned, quorum.me.id}):
         return
     leader.open_read_round = None
+    if not leader.spared:
+        leader.spared = leader.followers.keys() - returned
+        leader.spared_until = Instant(effects.now + quorum.config.spare_time)
     if finished.ticket > quorum.reads.confirmed:
         quorum.reads.confirmed = finished.ticket
         effects.add(ConfirmReads(finished.ticket, quorum.high_watermark))

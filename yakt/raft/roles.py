@@ -3,6 +3,7 @@
 Every role has a `deadline`, at which its timer ends, and a `request_at`, at which it sends its requests (again).
 """
 
+from collections.abc import Collection
 from enum import Enum, auto
 from math import inf
 from typing import ClassVar, TypeAlias
@@ -186,6 +187,9 @@ class Leader:
     """The number of the last read round in this epoch; 0: there was none."""
     open_read_round: ReadRound | None = None
     """The read round that waits for a majority."""
+    spared: Collection[NodeId] = ()
+    """The voters that read rounds are not sent to, because others have been faster."""
+    spared_until: Instant = NEVER
     next_read_indexes: dict[NodeId, int] = attrs.Factory(dict)
     """ReadIndex requests (correlations, by sender) that arrived too late for the open round."""
     transfer: LeadershipTransfer | None = None
