@@ -35,7 +35,7 @@ def create(state: State, command: CreatePartition, context: DecisionContext) -> 
         )  # fmt: skip
     if command.replicas is None:
         count = topic.replication or context.settings.default_replication
-        replicas = context.place(state, 1, count)[0]
+        replicas = context.brokers_of(state).place(1, count, context.random)[0]
     else:
         replicas = command.replicas
         check_new_assignment(state, (replicas,))

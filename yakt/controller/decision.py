@@ -8,7 +8,7 @@ import msgspec
 
 from yakt.controller.mutation_quotas import MutationQuotas
 from yakt.controller.partition_jobs import PartitionJobs
-from yakt.controller.placement import UsableBrokers, place
+from yakt.controller.placement import UsableBrokers
 from yakt.controller.sessions import BrokerSessions
 from yakt.ids import ZERO_UUID, Instant, ReplicaKey, Uuid
 from yakt.image.state import State
@@ -93,9 +93,12 @@ class DecisionContext(msgspec.Struct, gc=False):
     """Whether records are decided that the core has not written yet. Until then, it knows nothing of them."""
     usable_brokers: UsableBrokers = msgspec.field(default_factory=UsableBrokers)
 
-    def place(self, state: State, partitions: int, replication: int) -> list[tuple[int, ...]]:
-        """Choose the replicas of new partitions. Raises RefusedError if too few brokers can take them."""
-        return place(self.usable_brokers.find(state.brokers.rows(), replication), partitions, replication, self.random)
+    def brokers_of(self, state: State) -> UsableBrokers:
+        """What new partitions need to know of the brokers. It is worked out again only after a broker has changed."""
+        registered = list(state.brokers.rows())
+        if registered != self.usable_brokers.registered:
+            self.usable_brokers = UsableBrokers(registered)
+        return self.usable_brokers
 
     def charge_partitions(self, state: State, count: int) -> Pairs:
         """Count partitions that a command creates or deletes, if its sender has a quota for them.

@@ -39,16 +39,12 @@ def min_insync_replicas(state: State, topic: str, replicas: int) -> int:
 # --- one partition ----------------------------------------------------------------------------------------------------
 
 
-def find(
-    state: State, row: PartitionRow, replicas: tuple[int, ...], isr: tuple[int, ...], failed: int | None
-) -> tuple[int, ...]:
-    """The eligible leader replicas that `row` has once it has these replicas and this ISR.
+def find(row: PartitionRow, replicas: tuple[int, ...], isr: tuple[int, ...], failed: int | None) -> tuple[int, ...]:
+    """The eligible leader replicas that `row` has once it has these replicas and this ISR, which is too small.
 
     `failed` is a broker that may have lost records. A replica that is removed is not eligible any more: its log is
     deleted, and empty if it is added again. Kafka's PartitionChangeBuilder does not check that.
     """
-    if len(isr) >= min_insync_replicas(state, row.topic, len(replicas)):
-        return ()
     found = {
         member
         for member in (*row.elr, *row.isr)

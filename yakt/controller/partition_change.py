@@ -3,6 +3,7 @@
 from collections.abc import Callable, Iterable
 from enum import Enum
 from functools import cache
+from operator import attrgetter
 
 import msgspec
 
@@ -28,6 +29,9 @@ class ElectionType(Enum):
     ONLINE = "online"
     UNCLEAN = "unclean"
     PREFERRED = "preferred"
+
+
+_PREFERRED = ElectionType.PREFERRED  # An Enum's members are slow to look up, and this is compared for every partition.
 
 
 class PartitionTarget(msgspec.Struct, frozen=True, gc=False):
@@ -79,6 +83,8 @@ class PartitionChangeBuilder:
         self._has_elr = eligible_leaders.is_enabled(state)
         self._may_lead: dict[tuple[int, Uuid], bool] = {}
         """Whether a replica on this broker, in this directory, is available; for those that were looked up."""
+        self._least_of, self._least = ("", 0), 0
+        """The last topic with its number of replicas, and how many of these must be in sync."""
 
     def build(self, row: PartitionRow, target: PartitionTarget, election: ElectionType) -> PartitionChangeRecord | None:
         """The record that turns `row` into `target` and elects a leader; None if nothing changes."""
@@ -92,7 +98,11 @@ class PartitionChangeBuilder:
         has_elr, last_known_elr = self._has_elr, row.last_known_elr
         elr: tuple[int, ...] = ()
         if has_elr:
-            elr = eligible_leaders.find(self._state, row, replicas, isr, self._failed)
+            if (row.topic, len(replicas)) != self._least_of:
+                self._least_of = row.topic, len(replicas)
+                self._least = eligible_leaders.min_insync_replicas(self._state, *self._least_of)
+            if len(isr) < self._least:
+                elr = eligible_leaders.find(row, replicas, isr, self._failed)
         elif not row.isr:
             elr = row.elr  # the feature was turned off while nobody led, and nothing has been written since
         last_leader = last_known_elr[0] if has_elr and len(last_known_elr) == 1 else NO_LEADER
@@ -125,7 +135,7 @@ class PartitionChangeBuilder:
             None if elr == row.elr else elr,
             None if last_known_elr == row.last_known_elr else last_known_elr,
         )
-        if begins_epoch or has_moved or change != PartitionChangeRecord(row.partition, row.topic_id):
+        if begins_epoch or has_moved or isr != row.isr or change != PartitionChangeRecord(row.partition, row.topic_id):
             return change
         return None
 
@@ -144,8 +154,11 @@ class PartitionChangeBuilder:
         `candidates` lack none. If there are none, `last_leader` lacks fewer than others, and is elected in any case.
         """
         known = self._may_lead
+        stays = wanted is None and election is not _PREFERRED and leader in candidates and leader in replicas
+        if stays and known.get((leader, directories[replicas.index(leader)])):
+            return leader, False
         available = []
-        for replica in zip(replicas, directories, strict=True):
+        for replica in zip(replicas, directories):  # noqa: B905  # with a keyword the call is much slower
             may_lead = known.get(replica)
             if may_lead is None:
                 may_lead = known[replica] = self._is_available(*replica)
@@ -153,7 +166,7 @@ class PartitionChangeBuilder:
                 available.append(replica[0])
         if wanted is not None and wanted in available and (wanted in candidates or election is ElectionType.UNCLEAN):
             return wanted, wanted not in candidates
-        preferred = replicas[0] if replicas and election is ElectionType.PREFERRED else NO_LEADER
+        preferred = replicas[0] if replicas and election is _PREFERRED else NO_LEADER
         for broker_id in (preferred, leader, *available):
             if broker_id in candidates and broker_id in available:
                 return broker_id, False
@@ -234,7 +247,7 @@ def leaderless_on(state: State, broker_id: int) -> list[PartitionRow]:
 
 def _sorted(rows: Iterable[PartitionRow]) -> list[PartitionRow]:
     # The same decision must give the same records in every run, so that a simulated failure can be replayed.
-    return sorted(rows, key=lambda row: (row.topic, row.partition))
+    return sorted(rows, key=attrgetter("topic", "partition"))
 
 
 def remove_broker(

@@ -3,6 +3,7 @@
 from collections.abc import Callable, Iterable, MutableSequence, Sequence
 from typing import Protocol, TypeVar
 
+from yakt.controller.partition_change import default_directory
 from yakt.metadata import errors
 from yakt.metadata.rows import BrokerRow
 
@@ -37,26 +38,24 @@ class Racks:
 
 
 class UsableBrokers:
-    """Finds the brokers that new replicas may be placed on: fenced ones too, but none that is shutting down, or whose
-    log directories are all cordoned. They are sorted into racks again only after a broker has changed."""
+    """The brokers that new replicas may be placed on: fenced ones too, but none that is shutting down, or whose log
+    directories are all cordoned. `registered` are all brokers, in the order of their ids."""
 
-    def __init__(self) -> None:
-        self._registered: list[BrokerRow] = []
-        self._racks = Racks(())
-        self._cordoned: list[int] = []
+    def __init__(self, registered: Iterable[BrokerRow] = ()) -> None:
+        self.registered = list(registered)
+        self.active = {row.id for row in self.registered if row.active}
+        self.directories = {row.id: default_directory(row) for row in self.registered}
+        """For each broker, the directory of a new replica."""
+        running = [row for row in self.registered if not row.shutting_down]
+        self.racks = Racks([row for row in running if not row.is_cordoned])
+        self._cordoned = [row.id for row in running if row.is_cordoned]
 
-    def find(self, registered: Iterable[BrokerRow], replication: int) -> Racks:
-        """Those of all brokers, which are given by id. Raises RefusedError if cordons leave too few."""
-        rows = list(registered)
-        if rows != self._registered:
-            running = [row for row in rows if not row.shutting_down]
-            self._registered = rows
-            self._racks = Racks([row for row in running if not row.is_cordoned])
-            self._cordoned = [row.id for row in running if row.is_cordoned]
-        usable = len(self._racks.ids)
+    def place(self, partitions: int, replication: int, random: Random) -> list[tuple[int, ...]]:
+        """Choose the replicas of new partitions. Raises RefusedError if too few brokers can take them."""
+        usable = len(self.racks.ids)
         if usable < replication <= usable + len(self._cordoned):
             raise errors.brokers_cordoned(replication, usable, self._cordoned)
-        return self._racks
+        return place(self.racks, partitions, replication, random)
 
 
 class _Rack:
@@ -65,28 +64,12 @@ class _Rack:
     Which broker is the first moves on by one with each partition.
     """
 
-    __slots__ = ("fenced", "fenced_start", "taken", "unfenced", "unfenced_start")
+    __slots__ = ("fenced", "fenced_start", "unfenced", "unfenced_start")
 
     def __init__(self, unfenced: list[int], fenced: list[int], random: Random) -> None:
         self.unfenced, self.fenced = unfenced.copy(), fenced.copy()  # they are shuffled
         self.unfenced_start = int(random() * len(self.unfenced)) if self.unfenced else 0
         self.fenced_start = int(random() * len(self.fenced)) if self.fenced else 0
-        self.taken = 0
-
-    def take(self) -> int | None:
-        """The rack's next broker for the present partition; None if it has no other."""
-        place, ids, start = self.taken, self.unfenced, self.unfenced_start
-        if place >= len(ids):
-            place, ids, start = place - len(ids), self.fenced, self.fenced_start
-            if place >= len(ids):
-                return None
-        self.taken += 1
-        return ids[(start + place) % len(ids)]
-
-    def begin_partition(self) -> None:
-        self.taken = 0
-        self.unfenced_start += 1
-        self.fenced_start += 1
 
 
 def _shuffle(values: MutableSequence[T], random: Random) -> None:
@@ -110,35 +93,37 @@ def place(brokers: Racks, partitions: int, replication: int, random: Random) -> 
     racks = [_Rack(unfenced, fenced, random) for unfenced, fenced in brokers.members]
     start = int(random() * len(racks))
     placed: list[tuple[int, ...]] = []
-    for number in range(partitions):
-        if number:
-            if unfenced_count > 1 and number % unfenced_count == 0:
-                _shuffle(racks, random)
-                for rack in racks:
-                    _shuffle(rack.unfenced, random)
-                    _shuffle(rack.fenced, random)
+    round_size = unfenced_count if unfenced_count > 1 else max(partitions, 1)
+    for first in range(0, partitions, round_size):
+        if first:
+            _shuffle(racks, random)
             for rack in racks:
-                rack.begin_partition()
-        placed.append(_place_one(racks, start, replication))
-        start = (start + 1) % len(racks)
+                _shuffle(rack.unfenced, random)
+                _shuffle(rack.fenced, random)
+        for number in range(first, min(first + round_size, partitions)):
+            placed.append(_place_one(racks, (start + number) % len(racks), number, replication))
     return placed
 
 
-def _place_one(racks: list[_Rack], start: int, replication: int) -> tuple[int, ...]:
-    """One partition: the first replica on an unfenced broker, the others on one rack after another.
+def _place_one(racks: list[_Rack], start: int, number: int, replication: int) -> tuple[int, ...]:
+    """Partition `number`: the first replica on an unfenced broker, the others on one rack after another.
 
-    In the first round, the rack of the first replica is passed over.
+    In the first round over the racks, that of the first replica is passed over.
     """
-    count = len(racks)
-    first = start
-    while not racks[first].unfenced:
-        first = (first + 1) % count
-    replicas = [racks[first].take()]
-    index, is_passed_over = start, count == 1
-    while len(replicas) < replication:
-        if index == first and not is_passed_over:
-            is_passed_over = True
-        elif (broker_id := racks[index].take()) is not None:
-            replicas.append(broker_id)
-        index = (index + 1) % count
-    return tuple(replicas)  # type: ignore[arg-type]
+    order = racks[start:] + racks[:start]
+    for first in order:
+        if first.unfenced:
+            break
+    replicas = [first.unfenced[(first.unfenced_start + number) % len(first.unfenced)]]
+    taken = 0
+    while True:
+        for rack in order:
+            if len(replicas) == replication:
+                return tuple(replicas)
+            unfenced = len(rack.unfenced)
+            if taken < unfenced:
+                if taken or rack is not first:
+                    replicas.append(rack.unfenced[(rack.unfenced_start + number + taken) % unfenced])
+            elif taken - unfenced < len(rack.fenced):
+                replicas.append(rack.fenced[(rack.fenced_start + number + taken - unfenced) % len(rack.fenced)])
+        taken += 1

@@ -1,10 +1,9 @@
 """Decides about topics: creating and deleting them, and adding partitions."""
 
 from collections.abc import Sequence
-from itertools import chain
 
 from yakt.controller.decision import Decision, DecisionContext, make_uuid
-from yakt.controller.partition_change import default_directory
+from yakt.controller.placement import UsableBrokers
 from yakt.ids import Uuid, format_uuid
 from yakt.image.lookups import find_topic
 from yakt.image.state import State
@@ -37,11 +36,13 @@ def create(state: State, command: CreateTopic, context: DecisionContext) -> Deci
     if configs:
         check_configs("topic", {}, configs, has_tiered_storage=context.settings.tiered_storage)
     topic_id = make_uuid(context.new_uuid)
-    placed = _place(state, command, context)
+    brokers = context.brokers_of(state)
+    placed = _place(state, brokers, command, context)
     throttled = context.charge_partitions(state, len(placed))
     records: list[Record] = [TopicRecord(name, topic_id)]
-    records += [ConfigRecord(TOPIC_CONFIG, name, key, value) for key, value in sorted(configs.items())]
-    records += _new_partitions(state, topic_id, placed)
+    if configs:
+        records += [ConfigRecord(TOPIC_CONFIG, name, key, value) for key, value in sorted(configs.items())]
+    records += _new_partitions(state, brokers, topic_id, placed)
     replication = len(placed[0]) if placed else 0
     return Decision(
         records, {"id": format_uuid(topic_id), "partitions": len(placed), "replication": replication, **throttled}
@@ -57,7 +58,9 @@ def _is_created_with(state: State, name: str, context: DecisionContext) -> bool:
     return row is not None and row.created_offset >= context.operation_offset
 
 
-def _place(state: State, command: CreateTopic, context: DecisionContext) -> list[tuple[int, ...]]:
+def _place(
+    state: State, brokers: UsableBrokers, command: CreateTopic, context: DecisionContext
+) -> list[tuple[int, ...]]:
     """The replicas of each partition, as the command assigns them or as they are placed."""
     if command.assignment is not None:
         if command.partitions is not None or command.replication is not None:
@@ -81,7 +84,7 @@ def _place(state: State, command: CreateTopic, context: DecisionContext) -> list
         raise errors.invalid_replication_factor(replication)
     if count == 0:
         return []
-    return context.place(state, count, replication)
+    return brokers.place(count, replication, context.random)
 
 
 def _check_count(count: int) -> None:
@@ -139,15 +142,11 @@ def active_members(state: State, replicas: tuple[int, ...]) -> tuple[int, ...]:
     return tuple([broker_id for broker_id in replicas if (row := get(broker_id)) is not None and row.active])
 
 
-def _new_partitions(state: State, topic_id: Uuid, placed: Sequence[tuple[int, ...]], first: int = 0) -> list[Record]:
+def _new_partitions(
+    state: State, brokers: UsableBrokers, topic_id: Uuid, placed: Sequence[tuple[int, ...]], first: int = 0
+) -> list[Record]:
     """New partitions, numbered from `first`. All active replicas are in sync, and the first of them leads."""
-    active: set[int] = set()
-    directory: dict[int, Uuid] = {}
-    for broker_id in set(chain.from_iterable(placed)):
-        row = state.brokers.get(broker_id)
-        directory[broker_id] = default_directory(row)
-        if row is not None and row.active:
-            active.add(broker_id)
+    active, directory = brokers.active, brokers.directories
     records: list[Record] = []
     for number, replicas in enumerate(placed, first):
         isr = replicas if active.issuperset(replicas) else active_members(state, replicas)
@@ -179,8 +178,9 @@ def add_partitions(state: State, command: AddPartitions, context: DecisionContex
     added = command.count - row.partitions
     _check_count(added)
     replication = row.replication or context.settings.default_replication
+    brokers = context.brokers_of(state)
     if command.assignment is None:
-        placed = context.place(state, added, replication)
+        placed = brokers.place(added, replication, context.random)
     else:
         placed = list(command.assignment)
         if len(placed) != added:
@@ -192,4 +192,4 @@ def add_partitions(state: State, command: AddPartitions, context: DecisionContex
             raise errors.invalid_assignment(f"each partition of topic {row.name} must have {replication} replicas")
         check_new_assignment(state, command.assignment)
     throttled = context.charge_partitions(state, added)
-    return Decision(_new_partitions(state, row.id, placed, row.partitions), throttled)
+    return Decision(_new_partitions(state, brokers, row.id, placed, row.partitions), throttled)
