@@ -108,7 +108,7 @@ class RecordBatch(msgspec.Struct, frozen=True, gc=False):
     @property
     def end_offset(self) -> Offset:
         """The offset after the last record."""
-        return Offset(self.base_offset + self.count)
+        return self.base_offset + self.count  # type: ignore[return-value]  # Offset() is a call
 
     @property
     def size(self) -> int:

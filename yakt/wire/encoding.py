@@ -79,18 +79,26 @@ class _EncoderSource(FunctionSource):
             self.part("zero")
 
     def _tagged(self, tagged: list[tuple[int, Field, str]], tags: str | None) -> None:
-        found = self.name("tagged")
-        self.line(f"{found} = []")
+        found, count = self.name("tagged"), self.name("count")
+        self.line(f"{found} = empty; {count} = 0")
         for tag, one, access in sorted(tagged, key=lambda entry: entry[0]):
-            encode = self.name("encode", _encoder_of(one.type, self.version, self.flexible))
             differs = "is not None" if one.default is None else f"!= {self.name('default', one.default)}"
             self.line(f"if {access} {differs}:")
-            self.line(f"    {found}.append(({tag}, {encode}({access})))")
-        if tags:
+            if isinstance(one.type, Fixed) and one.type is not UUID:
+                pack = self.name("pack", struct.Struct(f">{one.type.code}").pack)
+                encoded = f"{encode_uvarint(tag) + encode_uvarint(one.type.size)!r} + {pack}({access})"
+            else:
+                encode = self.name("encode", _encoder_of(one.type, self.version, self.flexible))
+                self.line(f"    field = {encode}({access}); size = len(field)")
+                encoded = f"{encode_uvarint(tag)!r} + (lengths[size] if size < 128 else uvarint(size)) + field"
+            self.line(f"    {found} += {encoded}; {count} += 1")
+        if tags:  # The interpreter sorts them in, unless they all come last.
             self.line(f"if {tags}:")
-            self.line(f"    {found} += {tags}")
-            self.line(f"    {found}.sort()")
-        self.part(f"encode_tags({found}) if {found} else zero")
+            self.line(
+                f"    if {tags}[0][0] <= {max(tag for tag, _, _ in tagged)} or len({tags}) > 127: raise ValueError"
+            )
+            self.line(f"    {found} += encode_tags({tags})[1:]; {count} += len({tags})")
+        self.part(f"lengths[{count}] + {found}")
 
     def value(self, kind: Type, access: str) -> None:
         match kind:
