@@ -3,7 +3,7 @@
 import pytest
 
 from tests.controller.cluster import SESSION_S, Cluster
-from yakt.controller import partition_jobs, periodic_elections
+from yakt.controller import background, partition_jobs, periodic_elections
 from yakt.ids import Instant
 from yakt.image.partition_table import LEADERLESS
 from yakt.metadata import commands as c
@@ -61,7 +61,11 @@ CHANGE, FENCE = "PartitionChangeRecord", "BrokerRegistrationChangeRecord"
 # --- fencing
 
 
-def test_a_fence_of_many_partitions_is_cut_into_slices_and_others_are_served_between_them() -> None:
+@pytest.mark.parametrize("lookup_max", [SLICE, background.LOOKUP_MAX])
+def test_a_fence_of_many_partitions_is_cut_into_slices_and_others_are_served_between_them(
+    lookup_max: int, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(background, "LOOKUP_MAX", lookup_max)
     cluster = large(None, FOREVER_MS)
     cluster.wait(SESSION_S - 0.01)
     while not kinds(written := turn(cluster)):

@@ -88,5 +88,5 @@ def test_a_producer_that_a_snapshot_of_kafkas_left_out_stops_nobody(cluster: Clu
     for order in ((first, second), (removal, second), (first, removal), (removal,)):
         image = MetadataImage()
         for offset, record in order:
-            replay.REPLAY[type(record)](image, record, offset, None)
+            replay.REPLAY[type(record)](image, [(record, offset, None)])
         assert [row.id for row in image.producers.rows()] == ([] if order[-1] is removal else [5])

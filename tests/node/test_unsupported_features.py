@@ -108,4 +108,4 @@ def test_a_follower_stops_when_its_leader_raises_a_level_that_it_does_not_know()
     loader.deactivate()
     crc, body = seal([encode(LEVEL_33)], 1_700_000_000_000)
     with pytest.raises(StorageError, match=AT_LEVEL_33):
-        loader._replay(RecordBatch(loader.end_offset, Epoch(2), 1, crc, body), None)
+        loader._replay(RecordBatch(loader.end_offset, Epoch(2), 1, crc, body))

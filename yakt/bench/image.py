@@ -72,8 +72,7 @@ def measure(scale: Scale, note: Callable[[str], None]) -> tuple[list[PartitionCo
     note(f"{scale.topics} topics of {scale.partitions} partitions on {scale.brokers} brokers …")
     one.register(busy_session_ms=SESSION_MS)
     costs = [one.fill("create topics")]
-    gc.collect()
-    gc.freeze()
+    gc.freeze()  # as a node does when it has loaded its image
     note(f"fencing a broker that leads {scale.led} partitions, and electing it again …")
     costs.append(one.fence())
     queries_ms = one.queries()

@@ -20,7 +20,7 @@ SHAPES = (Shape(1, 1), Shape(16, 1), Shape(128, 1), Shape(8, 16), Shape(10, 100)
 SECONDS = 1.0
 CYCLES_MIN = 50
 FOUND_TROUBLE = 5
-COLLECTOR = (50_000, 20, 100)
+COLLECTOR = (50_000, 2, 500)
 """The thresholds of the garbage collector that a node sets once it has started."""
 BUDGET: Mapping[tuple[str, str], float] = {
     ("CONFIG SET", "1x1"): 32,

@@ -324,6 +324,8 @@ class ScaledCluster:
         follower.load_snapshot(OffsetAndEpoch(Epoch(EPOCH), end_offset))
         while work.measure(lambda: follower.advance(end_offset)):
             pass
+        while work.measure(follower.old_images.free_slice):
+            pass
         assert len(follower.image.partitions) == self.scale.all_partitions
         return cost_of("load a snapshot", self.scale.all_partitions, WorkTime(), work)
 

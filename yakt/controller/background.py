@@ -21,6 +21,8 @@ from yakt.image.state import State
 from yakt.metadata.records import NO_LEADER, Record
 from yakt.metadata.rows import BrokerRow, PartitionKey, PartitionRow
 
+LOOKUP_MAX = 5000
+"""If a broker has more partitions, even the search for those in which it is in sync is done in slices."""
 JOB_COST = 20
 """The work that a job takes beside its partitions, expressed in partitions."""
 
@@ -103,6 +105,8 @@ class BackgroundWork:
 
     def _fence(self, state: State, job: PartitionJob, broker: BrokerRow) -> tuple[int, OwnOperation | None]:
         settings = self._context.settings
+        if job.keys is None and not job.is_repeated and len(keys := state.partitions.keys_of(broker.id)) > LOOKUP_MAX:
+            job.keys = list(keys)[::-1]
         if job.keys is None:
             rows = in_sync_on(state, broker.id)
             if job.is_repeated:

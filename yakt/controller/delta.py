@@ -4,17 +4,22 @@ A delta lives for one leadership, and keeps its changes in the order of their of
 ones to the image as they are, and removes them from the overlays unless the same row was changed again since.
 """
 
-from collections import deque
+from bisect import bisect_left
 from collections.abc import Sequence
+from itertools import count, groupby
+from operator import attrgetter
 from typing import Any
 
 from yakt.errors import ReplayError
 from yakt.image.image import MetadataImage
 from yakt.image.partition_table import PartitionOverlay, PartitionTable
-from yakt.image.replay import REPLAY, topics
+from yakt.image.replay import REPLAY
+from yakt.image.replay.function import runs, untagged_values
 from yakt.image.state import NO_TOPIC, State
-from yakt.image.tables import HASH_MASK, Change, Overlay, Table
-from yakt.metadata.records import AbortTransactionRecord, PartitionRecord, Record
+from yakt.image.tables import HASH_MASK, Journal, Overlay, Table
+from yakt.metadata.records import AbortTransactionRecord, Record
+
+_OFFSET, _TABLE = attrgetter("offset"), attrgetter("table")
 
 
 class MetadataDelta(State):
@@ -23,18 +28,17 @@ class MetadataDelta(State):
     def __init__(self, image: MetadataImage) -> None:
         self.image = image
         self.end_offset = image.end_offset
-        self.shared_brokers, self.shared_directories = image.shared_brokers, image.shared_directories
+        self.shared = image.shared
         self.kraft_version = image.kraft_version
         self.voters = image.voters
         self.transaction = None  # a new controller aborts an open transaction before it decides anything
-        self.hash = image.hash
-        """The hash that the image will have once everything is committed."""
-        self._pending: deque[Change] = deque()
+        self._journal = Journal(image.hash)
+        self._pending = self._journal.changes
         self._overlays: dict[Table[Any, Any], Overlay[Any, Any]] = {}
         for name, table in list(vars(image).items()):
             if isinstance(table, Table) and table not in self._overlays:
                 made = PartitionOverlay if isinstance(table, PartitionTable) else Overlay
-                overlay: Overlay[Any, Any] = made(table, self._keep)
+                overlay: Overlay[Any, Any] = made(table, self._journal)
                 self._overlays[table] = overlay
                 setattr(self, name, overlay)
 
@@ -42,10 +46,10 @@ class MetadataDelta(State):
         """The number of changes that are not committed."""
         return len(self._pending)
 
-    def _keep(self, change: Change) -> None:
-        self._pending.append(change)
-        if change.hashed:
-            self.hash = self.hash + change.hashed & HASH_MASK
+    @property
+    def hash(self) -> int:
+        """The hash that the image will have once everything is committed."""
+        return self._journal.hash
 
     def replay(
         self,
@@ -61,24 +65,24 @@ class MetadataDelta(State):
         """
         if not is_continued:
             self.filling_topic = NO_TOPIC
-        place, count = 0, len(records)
         try:
-            while place < count:
-                record = records[place]
-                replay = REPLAY.get(record.__class__)
-                if replay is not None:
-                    value = values[place] if values and not record.tags else None
-                    replay(self, record, base_offset + place, value)
-                elif type(record) is PartitionRecord:
-                    place = topics.partitions(self, records, values, place, base_offset + place)
-                    continue
-                elif type(record) is not AbortTransactionRecord:  # the delta never held the aborted transaction
-                    raise ReplayError(f"{type(record).__name__} must not be the result of a decision")
-                place += 1
+            if len(records) == 1 and (kind := type(records[0])) in REPLAY and values and not records[0].tags:
+                REPLAY[kind](self, ((records[0], base_offset, values[0]),))  # as most decisions are
+            else:
+                self._replay_runs(base_offset, records, values)
         except BaseException:
             self.take_back(base_offset)
             raise
-        self.end_offset = base_offset + count
+        self.end_offset = base_offset + len(records)
+
+    def _replay_runs(self, base_offset: int, records: Sequence[Record], values: Sequence[bytes | None]) -> None:
+        for kind, run in runs(records, count(base_offset), untagged_values(records, values)):
+            if kind in REPLAY:
+                REPLAY[kind](self, run)
+            elif kind is AbortTransactionRecord:
+                list(run)  # the delta never held the aborted transaction
+            else:
+                raise ReplayError(f"{kind.__name__} must not be the result of a decision")
 
     def skip(self, count: int, kraft_version: int) -> None:
         """Pass over the offsets of `count` control records, after which kraft.version has this level."""
@@ -91,8 +95,7 @@ class MetadataDelta(State):
         pending = self._pending
         if not pending or pending[-1].offset < end_offset:
             return
-        while pending and pending[-1].offset >= end_offset:
-            self.hash = self.hash - pending.pop().hashed & HASH_MASK
+        self._journal.undo(bisect_left(pending, end_offset, key=_OFFSET))
         for overlay in self._overlays.values():
             overlay.over.clear()
         for change in pending:
@@ -100,13 +103,23 @@ class MetadataDelta(State):
 
     def commit(self, end_offset: int) -> None:
         """Move the changes below `end_offset` into the image, in order."""
-        pending, apply, overlays = self._pending, self.image.apply, self._overlays
-        while pending and pending[0].offset < end_offset:
-            change = pending.popleft()
+        pending, overlays = self._pending, self._overlays
+        if not pending or pending[-1].offset < end_offset:
+            self.commit_all()
+            return
+        committed = self._journal.take(bisect_left(pending, end_offset, key=_OFFSET))
+        for table, changes in groupby(committed, _TABLE):
+            table.apply(changes)
+        for change in committed:
             over = overlays[change.table].over
             if over.get(change.key) is change:
                 del over[change.key]
-            apply(change)
+
+    def commit_all(self) -> None:
+        """Move all changes into the image, in order."""
+        for table, changes in groupby(self._journal.take(len(self._pending)), _TABLE):
+            table.apply(changes)
+            self._overlays[table].over.clear()
 
     def check(self) -> None:
         """Check what must hold between two turns; for tests and the simulator. Raises ReplayError."""

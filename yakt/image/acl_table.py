@@ -1,10 +1,10 @@
 """The table of ACLs, which also knows what they permit each principal."""
 
-from collections.abc import Callable
+from collections.abc import Iterable
 from itertools import chain
 
 from yakt.ids import Uuid
-from yakt.image.tables import Change, RowHash, Table
+from yakt.image.tables import Change, Journal, RowHash, Table
 from yakt.metadata.acls import EVERYBODY, Rights
 from yakt.metadata.records import AccessControlEntryRecord
 from yakt.metadata.rows import AclRow
@@ -22,14 +22,18 @@ class AclTable(Table[Uuid, AclRow]):
 
     __slots__ = ("_by_principal", "_rights", "_rights_size")
 
-    def __init__(self, on_change: Callable[[Change], None], hash_of: RowHash) -> None:
-        super().__init__("acl", on_change, hash_of=hash_of, watched=True)
+    def __init__(self, journal: Journal, hash_of: RowHash) -> None:
+        super().__init__("acl", journal, hash_of=hash_of, watched=True)
         self._by_principal: dict[str, dict[Uuid, AccessControlEntryRecord]] | None = None
         self._rights: dict[tuple[str, str], Rights] = {}
         self._rights_size = 0
 
-    def apply(self, change: Change) -> None:
-        super().apply(change)
+    def apply(self, changes: Iterable[Change]) -> None:
+        for change in changes:
+            super().apply((change,))
+            self._index(change)
+
+    def _index(self, change: Change) -> None:
         if self._by_principal is None:
             return
         self._forget_rights()

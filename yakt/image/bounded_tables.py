@@ -1,10 +1,10 @@
 """Tables that forget their oldest rows, and so stay bounded: remembered requests and unregistered brokers."""
 
 from collections import OrderedDict, deque
-from collections.abc import Callable
+from collections.abc import Iterable
 from typing import TypeAlias
 
-from yakt.image.tables import Change, Table
+from yakt.image.tables import Change, Journal, Table
 from yakt.metadata.rows import ClosedBroker, RememberedRequest
 
 REQUEST_AGE_MAX_MS = 600_000
@@ -25,14 +25,18 @@ class RequestTable(Table[RequestKey, RememberedRequest]):
 
     __slots__ = ("_by_client", "_in_order", "clock_ms")
 
-    def __init__(self, on_change: Callable[[Change], None]) -> None:
-        super().__init__("request", on_change)
+    def __init__(self, journal: Journal) -> None:
+        super().__init__("request", journal)
         self._in_order: OrderedDict[RequestKey, int] = OrderedDict()
         self._by_client: dict[str, deque[str]] = {}
         self.clock_ms = 0
         """The image's clock; the image sets it before it applies a batch."""
 
-    def apply(self, change: Change) -> None:
+    def apply(self, changes: Iterable[Change]) -> None:
+        for change in changes:
+            self._apply(change)
+
+    def _apply(self, change: Change) -> None:
         key: RequestKey = change.key
         row: RememberedRequest = change.row
         if key in self.items:  # the request was repeated after the leader had forgotten it
@@ -76,12 +80,16 @@ class ClosedBrokerTable(Table[int, ClosedBroker]):
 
     __slots__ = ("timestamp_ms",)
 
-    def __init__(self, on_change: Callable[[Change], None]) -> None:
-        super().__init__("closed", on_change)
+    def __init__(self, journal: Journal) -> None:
+        super().__init__("closed", journal)
         self.timestamp_ms = 0
         """The timestamp of the batch that is being applied; set by the image."""
 
-    def apply(self, change: Change) -> None:
+    def apply(self, changes: Iterable[Change]) -> None:
+        for change in changes:
+            self._apply(change)
+
+    def _apply(self, change: Change) -> None:
         row: ClosedBroker | None = change.row
         self.items.pop(change.key, None)  # a broker that is unregistered again moves to the end
         if row is None:

@@ -7,11 +7,13 @@ list is stale. Partitions are listed in the order in which they were added, whic
 
 from abc import abstractmethod
 from collections import defaultdict
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Collection, Iterable, Iterator
+from itertools import chain
+from typing import Any
 
 from yakt.image.partition_counts import PartitionCounts
 from yakt.image.row_records import hash_partition
-from yakt.image.tables import Change, Overlay, PinnedRows, Rows, Table
+from yakt.image.tables import Change, Journal, Overlay, PinnedRows, Rows, Table
 from yakt.metadata.records import NO_LEADER
 from yakt.metadata.rows import BrokerRow, PartitionKey, PartitionRow
 
@@ -44,8 +46,13 @@ class Partitions(Rows[PartitionKey, PartitionRow]):
     __slots__ = ()
 
     @abstractmethod
-    def of_broker(self, broker_id: int) -> Iterable[PartitionRow]:
+    def keys_of(self, broker_id: int) -> Collection[PartitionKey]:
+        """The keys of all partitions in `of_broker`, each once, and possibly others. Do not keep it."""
+
+    def of_broker(self, broker_id: int) -> list[PartitionRow]:
         """A new list of the partitions with a replica on the broker."""
+        rows = map(self.get, self.keys_of(broker_id))
+        return [row for row in rows if row is not None and broker_id in row.replicas]
 
     @abstractmethod
     def having(self, condition: int) -> Iterable[PartitionRow]:
@@ -55,8 +62,8 @@ class Partitions(Rows[PartitionKey, PartitionRow]):
 class PartitionTable(Table[PartitionKey, PartitionRow], Partitions):
     __slots__ = ("_by_broker", "_by_condition", "_stale", "brokers", "counts")
 
-    def __init__(self, on_change: Callable[[Change], None], brokers: Table[int, BrokerRow]) -> None:
-        super().__init__("partition", on_change, hash_of=hash_partition, watched=True)
+    def __init__(self, journal: Journal, brokers: Table[int, BrokerRow]) -> None:
+        super().__init__("partition", journal, hash_of=hash_partition, watched=True)
         self._by_broker: defaultdict[int, list[PartitionKey]] = defaultdict(list)
         self._stale: dict[int, int] = {}
         """By broker, how many of its keys are stale or occur twice."""
@@ -65,26 +72,35 @@ class PartitionTable(Table[PartitionKey, PartitionRow], Partitions):
         self.brokers = brokers
         """The image's brokers, which explain why a leader or an ISR changed."""
 
-    def apply(self, change: Change) -> None:
-        Table.apply(self, change)  # much faster than `super()` before Python 3.12
-        old: PartitionRow | None = change.old
-        row: PartitionRow | None = change.row
-        if old is None:
-            assert row is not None
-            self.counts.add(row)
-            if conditions := conditions_of(row):
-                self._index(change.key, 0, conditions)
-            for broker_id in row.replicas:
-                self._by_broker[broker_id].append(change.key)
-        elif row is None:
-            self.counts.subtract(old)
-            self._index(change.key, conditions_of(old), 0)
-            self._move(change.key, old.replicas, ())
-        else:
-            self.counts.replace(old, row)
-            self._index(change.key, conditions_of(old), conditions_of(row))
-            if old.replicas != row.replicas:
-                self._move(change.key, old.replicas, row.replicas)
+    def apply(self, changes: Iterable[Change]) -> None:
+        Table.apply(self, self._indexed(changes))  # much faster than `super()` before Python 3.12
+
+    def contents(self) -> list[dict[Any, Any]]:
+        return [self._by_broker, self.items]
+
+    def _indexed(self, changes: Iterable[Change]) -> Iterator[Change]:
+        """Pass on each change, and update the indexes once it is carried out."""
+        counts, by_broker = self.counts, self._by_broker
+        for change in changes:
+            yield change
+            key, old, row = change.key, change.old, change.row
+            if old is None:
+                counts.add(row)
+                if conditions := conditions_of(row):
+                    self._index(key, 0, conditions)
+                for broker_id in row.replicas:
+                    by_broker[broker_id].append(key)
+            elif row is None:
+                counts.subtract(old)
+                if conditions := conditions_of(old):
+                    self._index(key, conditions, 0)
+                for broker_id in old.replicas:
+                    self._count_stale(broker_id)
+            else:
+                counts.replace(old, row)
+                self._index(key, conditions_of(old), conditions_of(row))
+                if old.replicas != row.replicas:
+                    self._move(key, old.replicas, row.replicas)
 
     def _index(self, key: PartitionKey, before: int, after: int) -> None:
         """List the partition by the conditions that it meets after a change."""
@@ -116,18 +132,13 @@ class PartitionTable(Table[PartitionKey, PartitionRow], Partitions):
             else:
                 del self._by_broker[broker_id]
 
-    def keys_of(self, broker_id: int) -> Iterable[PartitionKey]:
-        """The keys of all partitions in `of_broker`, each once, and possibly some stale ones."""
+    def keys_of(self, broker_id: int) -> Collection[PartitionKey]:
         keys = self._by_broker.get(broker_id, ())
         return dict.fromkeys(keys) if broker_id in self._stale else keys
 
     def count_of(self, broker_id: int) -> int:
         """The length of `of_broker`, without making the list."""
         return len(self._by_broker.get(broker_id, ())) - self._stale.get(broker_id, 0)
-
-    def of_broker(self, broker_id: int) -> list[PartitionRow]:
-        get = self.items.get
-        return [row for key in self.keys_of(broker_id) if (row := get(key)) is not None and broker_id in row.replicas]
 
     def keys_having(self, condition: int) -> dict[PartitionKey, None]:
         """The index itself: do not change it, or keep it while the table changes."""
@@ -137,13 +148,9 @@ class PartitionTable(Table[PartitionKey, PartitionRow], Partitions):
         return [self.items[key] for key in self._by_condition[condition]]
 
 
-def _of_broker(
-    base: PartitionTable, get: Callable[[PartitionKey], PartitionRow | None], differing: Iterable[PartitionKey],
-    broker_id: int,
-) -> list[PartitionRow]:  # fmt: skip
-    keys = dict.fromkeys(base.keys_of(broker_id))
-    keys.update(dict.fromkeys(differing))
-    return [row for key in keys if (row := get(key)) is not None and broker_id in row.replicas]
+def _keys_of(base: PartitionTable, differing: Collection[PartitionKey], broker_id: int) -> Collection[PartitionKey]:
+    keys = base.keys_of(broker_id)
+    return dict.fromkeys(chain(keys, differing)) if differing else keys
 
 
 def _having(
@@ -160,8 +167,11 @@ class PartitionOverlay(Overlay[PartitionKey, PartitionRow], Partitions):
 
     base: PartitionTable
 
+    def keys_of(self, broker_id: int) -> Collection[PartitionKey]:
+        return _keys_of(self.base, self.over, broker_id)
+
     def of_broker(self, broker_id: int) -> list[PartitionRow]:
-        return _of_broker(self.base, self.get, self.over, broker_id) if self.over else self.base.of_broker(broker_id)
+        return super().of_broker(broker_id) if self.over else self.base.of_broker(broker_id)
 
     def having(self, condition: int) -> list[PartitionRow]:
         return _having(self.base, self.get, self.over, condition) if self.over else self.base.having(condition)
@@ -172,8 +182,8 @@ class PinnedPartitions(PinnedRows[PartitionKey, PartitionRow], Partitions):
 
     base: PartitionTable
 
-    def of_broker(self, broker_id: int) -> list[PartitionRow]:
-        return _of_broker(self.base, self.get, self.saved, broker_id)
+    def keys_of(self, broker_id: int) -> Collection[PartitionKey]:
+        return _keys_of(self.base, self.saved, broker_id)
 
     def having(self, condition: int) -> list[PartitionRow]:
         return _having(self.base, self.get, self.saved, condition)

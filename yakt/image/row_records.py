@@ -79,10 +79,10 @@ def partition_record(row: PartitionRow) -> PartitionRecord:
         row.leader,
         row.leader_epoch,
         row.partition_epoch,
-        directories=row.directories,
-        leader_recovery_state=row.recovery,
-        eligible_leader_replicas=row.elr or None,
-        last_known_elr=row.last_known_elr or None,
+        row.directories,
+        row.recovery,
+        row.elr or None,
+        row.last_known_elr or None,
     )
 
 

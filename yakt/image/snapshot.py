@@ -6,6 +6,8 @@ that Kafka has no record for follow in tagged fields of NoOpRecords.
 """
 
 from collections.abc import Callable, Iterable, Iterator, Sequence
+from itertools import repeat
+from operator import length_hint
 from typing import TypeVar
 
 import msgspec
@@ -14,13 +16,14 @@ from yakt.batch import ControlRecord
 from yakt.errors import CodecError, ReplayError
 from yakt.image import row_records as rr
 from yakt.image.image import MetadataImage, PinnedImage
-from yakt.image.replay import REPLAY, producers, topics
+from yakt.image.replay import REPLAY, producers
+from yakt.image.replay.function import runs, untagged_values
 from yakt.metadata import codec
 from yakt.metadata.features import METADATA_VERSION
-from yakt.metadata.records import NoOpRecord, PartitionRecord, Record
+from yakt.metadata.records import ConfigRecord, NoOpRecord, Record
 from yakt.metadata.tags import ProducerState, RegistrationTag, StateTag, state_record, state_tag_of, with_registration
 
-BATCH_RECORDS_MAX = 1024
+BATCH_RECORDS_MAX = 250
 BATCH_SIZE = 1 << 20
 """Roughly the bytes of one batch. Other work gets its turn between two batches."""
 STATE_ROWS_SIZE = 512 << 10
@@ -41,13 +44,12 @@ def records(state: MetadataImage | PinnedImage) -> Iterator[Record]:
         )
     for controller in state.controllers.rows():
         yield controller.record
-    for name in state.topics.all_keys():
-        topic = state.topics.get(name)
-        assert topic is not None
+    for _, topic in state.topics.each():
         yield rr.topic_record(topic)
         yield from map(rr.partition_record, state.partitions_of(topic))
-    for key in state.configs.all_keys():
-        yield from rr.config_records(key, state.configs.get(key) or ())
+    for (resource_type, name), values in state.configs.each():
+        for value in values:
+            yield ConfigRecord(resource_type, name, value.key, value.value)
     for quota in state.quotas.rows():
         yield quota.record
     yield from map(rr.next_producer_id_record, state.next_producer_id.rows())
@@ -123,10 +125,11 @@ class SnapshotLoader:
     def __init__(
         self, end_offset: int, epoch: int, timestamp_ms: int = 0, control: Iterable[ControlRecord] = ()
     ) -> None:
-        self._image = MetadataImage()
-        self._image.take_control(control)
-        self._image.recent_changes.recording = False
-        self._image.begin_batch(timestamp_ms)
+        self.image = MetadataImage()
+        """It is not complete before `finish`."""
+        self.image.take_control(control)
+        self.image.recent_changes.recording = False
+        self.image.begin_batch(timestamp_ms)
         self._offset = end_offset - 1
         self._epoch = epoch
         self._count = 0
@@ -136,30 +139,27 @@ class SnapshotLoader:
 
         Raises ReplayError for a record that does not fit those before it.
         """
-        image, offset = self._image, self._offset
-        partitions_end = 0
-        for place, record in enumerate(loaded):
-            if place < partitions_end:
-                continue
-            replay = REPLAY.get(type(record))
+        image, offset = self.image, self._offset
+        offsets = repeat(offset, len(loaded))
+        for kind, run in runs(loaded, offsets, untagged_values(loaded, values)):
             try:
-                if type(record) is NoOpRecord:
-                    self._restore(state_tag_of(record) or StateTag())
-                elif replay is not None:
-                    replay(image, record, offset, values[place] if values and not record.tags else None)
-                elif type(record) is PartitionRecord:
-                    partitions_end = topics.partitions(image, loaded, values, place, offset, step=0)
+                if kind is NoOpRecord:
+                    for record, _, _ in run:
+                        self._restore(state_tag_of(record) or StateTag())
+                elif kind in REPLAY:
+                    REPLAY[kind](image, run)
                 else:
+                    next(offsets)
                     raise ReplayError("records of this type have no place in a snapshot")
             except (ReplayError, CodecError) as exc:
-                number = self._count + place
-                raise ReplayError(f"record {number} of the snapshot, {type(record).__name__}: {exc}") from exc
+                number = self._count + len(loaded) - length_hint(offsets) - 1
+                raise ReplayError(f"record {number} of the snapshot, {kind.__name__}: {exc}") from exc
         self._count += len(loaded)
         image.end_batch(offset + 1, self._epoch)  # or the changes of the whole snapshot would be kept until the end
 
     def _restore(self, tag: StateTag) -> None:
         """Take over rows that Kafka has no record for; the reverse of `_state_tags`."""
-        image = self._image
+        image = self.image
         if tag.clock_ms:
             image.set_clock(tag.clock_ms)
         producers.registrations(image, tag.producers, self._offset)
@@ -172,7 +172,7 @@ class SnapshotLoader:
 
     def finish(self) -> MetadataImage:
         """The complete image, ready for the records after the snapshot."""
-        image = self._image
+        image = self.image
         image.end_batch(self._offset + 1, self._epoch)
         image.exact_from = self._offset + 1
         image.recent_changes.recording = True

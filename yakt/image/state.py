@@ -7,7 +7,7 @@ from yakt.batch import KRaftVersion, Voters
 from yakt.ids import Uuid
 from yakt.image.bounded_tables import RequestKey
 from yakt.image.partition_table import Partitions
-from yakt.image.shared_values import SharedDirectories, SharedValues
+from yakt.image.shared_values import SharedValues
 from yakt.image.tables import Rows
 from yakt.metadata.acls import Acl
 from yakt.metadata.features import METADATA_LEVEL, METADATA_VERSION
@@ -45,7 +45,8 @@ class State:
     topic_names: Rows[Uuid, str]
     """Names of the topics by id."""
     topics_by_metric_name: Rows[str, tuple[str, ...]]
-    """Names of the topics by the name that their metrics have, in which `.` is written `_`."""
+    """Names of the topics by the name that their metrics have, in which `.` is written `_`. Names with neither
+    character cannot collide, and are not here."""
     partitions: Partitions
     directories: Rows[Uuid, int]
     """For each log directory, the broker that registered it."""
@@ -71,10 +72,14 @@ class State:
     """How many more unknown names may be compared with all existing ones to suggest the right name."""
     filling_topic: tuple[str, int] = NO_TOPIC
     """The topic whose partitions the current operation creates, and the offset at which its next record would be."""
-    shared_brokers: SharedValues[tuple[int, ...]]
-    shared_directories: SharedDirectories
+    shared: SharedValues
     transaction: list[tuple[int, Record]] | None
     """The records of an open transaction with their offsets, which have no effect yet; None if none is open."""
+
+    @property
+    def hash(self) -> int:
+        """See `yakt.image.row_records`."""
+        raise NotImplementedError
 
     @property
     def metadata_version(self) -> int:

@@ -2,12 +2,14 @@
 
 A `put` on either of the first two makes a `Change`. An image's table applies the change at once. An overlay keeps it
 until the record's offset is committed; then the same change is applied to the image, so that nothing is decoded or
-worked out twice. A pinned version cannot be changed.
+worked out twice. A pinned version cannot be changed. All tables of one state note their changes in one `Journal`.
 """
 
 from abc import ABC, abstractmethod
 from bisect import bisect_left, insort
-from collections.abc import Callable, Collection, Iterable
+from collections.abc import Callable, Collection, Iterable, Iterator
+from itertools import chain, islice
+from operator import attrgetter
 from typing import Any, Generic, TypeVar
 
 import msgspec
@@ -68,10 +70,50 @@ class Change(msgspec.Struct, gc=False):
                 return str(key)
 
 
+class Journal:
+    """The changes of a state that were not taken yet, in order, and the hash of the state with all of them."""
+
+    __slots__ = ("_hash", "_hashed_count", "changes")
+
+    def __init__(self, first_hash: int = 0) -> None:
+        self.changes: list[Change] = []
+        """Tables append to this list."""
+        self._hash = first_hash
+        self._hashed_count = 0
+
+    @property
+    def hash(self) -> int:
+        """See `yakt.image.row_records`."""
+        if self._hashed_count < len(self.changes):
+            self._hash = self._hash + sum(map(_HASHED, self.changes[self._hashed_count :])) & HASH_MASK
+            self._hashed_count = len(self.changes)
+        return self._hash
+
+    def take(self, count: int) -> list[Change]:
+        """Remove and return the oldest changes. They still count for the hash."""
+        self._hash = self.hash
+        taken = self.changes[:count]
+        del self.changes[:count]
+        self._hashed_count = len(self.changes)
+        return taken
+
+    def undo(self, kept: int) -> None:
+        """Forget all but so many of the oldest changes, in the hash too."""
+        self._hash = self.hash - sum(map(_HASHED, self.changes[kept:])) & HASH_MASK
+        del self.changes[kept:]
+        self._hashed_count = len(self.changes)
+
+
+_HASHED = attrgetter("hashed")
+
+
 class Rows(ABC, Generic[K, R]):
     """A table in any of its three forms, as decisions, replay and queries see it."""
 
     __slots__ = ()
+
+    base: "Table[K, R]"
+    """The image's own form of this table, which changes name."""
 
     @abstractmethod
     def get(self, key: K) -> R | None: ...
@@ -81,6 +123,9 @@ class Rows(ABC, Generic[K, R]):
         """The keys in no particular order. This may be a live view, so do not keep it while the table changes."""
 
     @abstractmethod
+    def apply(self, changes: Iterable[Change]) -> None:
+        """Carry out changes. Each is done before the next is asked for, so a generator of them may read the table."""
+
     def put(
         self,
         key: K,
@@ -88,7 +133,6 @@ class Rows(ABC, Generic[K, R]):
         offset: int,
         hashed: int | None = None,
         part: str | None = None,
-        weight: int = 0,
         implied: bool = False,
         removed: bool = False,
     ) -> None:
@@ -97,6 +141,10 @@ class Rows(ABC, Generic[K, R]):
         `removed` says that only `part` of the row is removed. The other arguments are fields of Change; `hashed` is
         computed where it is not given.
         """
+        base, old = self.base, self.get(key)
+        if hashed is None:
+            hashed = 0 if base.hash_of is None else _hash_difference(base.hash_of, key, old, row, part)
+        self.apply((Change(offset, base, key, row, old, part, hashed, implied, removed or row is None),))
 
     @abstractmethod
     def changed_offset(self, key: K) -> int | None:
@@ -108,6 +156,13 @@ class Rows(ABC, Generic[K, R]):
 
     def __len__(self) -> int:
         return len(self.all_keys())
+
+    def each(self) -> Iterator[tuple[K, R]]:
+        """The keys with their rows, in no particular order. Only a pinned version may be read while rows change."""
+        for key in self.all_keys():
+            row = self.get(key)
+            assert row is not None
+            yield key, row
 
     def sorted_keys(self) -> list[K]:
         """The keys in order. This may be the table's own list: do not change it, or keep it while the table changes."""
@@ -130,20 +185,19 @@ REMOVALS_MAX = 65_536
 class Table(Rows[K, R]):
     """One table of an image. `noun` is what data lines call its rows; changes of `watched` tables are reported."""
 
-    __slots__ = ("_order", "_removals", "get", "hash_of", "items", "noun", "on_change", "watched")
+    __slots__ = ("__weakref__", "_order", "_removals", "get", "hash_of", "items", "journal", "noun", "pins", "watched")
 
     # This attribute replaces the abstract method with the dict's own `get`, which saves a call on the hot path.
     get: Callable[[K], R | None]  # type: ignore[assignment]
 
-    def __init__(
-        self, noun: str, on_change: Callable[[Change], None], *, hash_of: RowHash | None = None, watched: bool = False
-    ) -> None:
+    def __init__(self, noun: str, journal: Journal, *, hash_of: RowHash | None = None, watched: bool = False) -> None:
         self.noun = noun
         self.items: dict[K, R] = {}
         self.get = self.items.get
-        self.on_change = on_change
+        self.journal = journal
         self.hash_of = hash_of
         self.watched = watched
+        self.pins: list[PinnedRows[K, R]] = []
         self._order: list[Any] | None = None
         self._removals: dict[tuple[K, str | None], int] = {}
         """Offsets at which keys, or parts of their rows, were removed: the newest REMOVALS_MAX at most."""
@@ -154,40 +208,37 @@ class Table(Rows[K, R]):
     def __len__(self) -> int:
         return len(self.items)
 
-    def put(
-        self,
-        key: K,
-        row: R | None,
-        offset: int,
-        hashed: int | None = None,
-        part: str | None = None,
-        weight: int = 0,
-        implied: bool = False,
-        removed: bool = False,
-    ) -> None:
-        old = self.items.get(key)
-        if hashed is None:
-            hashed = 0 if self.hash_of is None else _hash_difference(self.hash_of, key, old, row, part)
-        self.on_change(Change(offset, self, key, row, old, part, hashed, implied, removed or row is None, weight))
+    @property
+    def base(self) -> "Table[K, R]":  # type: ignore[override]  # as an attribute it would be a reference cycle
+        return self
 
-    def apply(self, change: Change) -> None:
-        """Carry out a change that was made by this table or by an overlay of it."""
-        key, row = change.key, change.row
-        if row is not None:
-            self.items[key] = row
-            if self._order is not None and change.old is None:
-                insort(self._order, key)
-        elif self.items.pop(key, None) is not None and self._order is not None:
-            del self._order[bisect_left(self._order, key)]
-        if change.removed:
-            self._note_removal(key, change.part, change.offset)
-        elif self._removals:
-            self._removals.pop((key, change.part), None)
+    def apply(self, changes: Iterable[Change]) -> None:
+        items, journal = self.items, self.journal.changes
+        for change in changes:
+            key, row = change.key, change.row
+            if self.pins:
+                for pinned in self.pins:
+                    pinned.saved.setdefault(key, change.old)
+            if row is not None:
+                items[key] = row
+                if self._order is not None and change.old is None:
+                    insort(self._order, key)
+            elif items.pop(key, None) is not None and self._order is not None:
+                del self._order[bisect_left(self._order, key)]
+            if change.removed:
+                self._note_removal(key, change.part, change.offset)
+            elif self._removals:
+                self._removals.pop((key, change.part), None)
+            journal.append(change)
+
+    def contents(self) -> list[dict[Any, Any]]:
+        """The dicts that grow with the number of rows."""
+        return [self.items]
 
     def _note_removal(self, key: K, part: str | None, offset: int) -> None:
         removals = self._removals
         if len(removals) >= REMOVALS_MAX:
-            removals = self._removals = dict(list(removals.items())[REMOVALS_MAX // 2 :])
+            removals = self._removals = dict(islice(removals.items(), REMOVALS_MAX // 2, None))
         removals[key, part] = offset
         if part is not None:
             removals[key, None] = offset
@@ -220,12 +271,12 @@ class CountingTable(Table[K, R]):
 
     __slots__ = ("changes",)
 
-    def __init__(self, noun: str, on_change: Callable[[Change], None], hash_of: RowHash) -> None:
-        super().__init__(noun, on_change, hash_of=hash_of, watched=True)
+    def __init__(self, noun: str, journal: Journal, hash_of: RowHash) -> None:
+        super().__init__(noun, journal, hash_of=hash_of, watched=True)
         self.changes = 0
 
-    def apply(self, change: Change) -> None:
-        super().apply(change)
+    def apply(self, changes: Iterable[Change]) -> None:
+        super().apply(changes)
         self.changes += 1
 
 
@@ -244,14 +295,14 @@ def _offset_of(row: Any) -> int:
 
 
 class Overlay(Rows[K, R]):
-    """Changes that are not committed yet, over a table of the image. `on_change` receives them in order."""
+    """Changes that are not committed yet, over a table of the image."""
 
-    __slots__ = ("base", "on_change", "over")
+    __slots__ = ("base", "journal", "over")
 
-    def __init__(self, base: Table[K, R], on_change: Callable[[Change], None]) -> None:
+    def __init__(self, base: Table[K, R], journal: Journal) -> None:
         self.base = base
         self.over: dict[K, Change] = {}
-        self.on_change = on_change
+        self.journal = journal
 
     def get(self, key: K) -> R | None:
         change = self.over.get(key)
@@ -268,25 +319,10 @@ class Overlay(Rows[K, R]):
         present.update(key for key in self.base.items if key not in over)
         return present
 
-    def put(
-        self,
-        key: K,
-        row: R | None,
-        offset: int,
-        hashed: int | None = None,
-        part: str | None = None,
-        weight: int = 0,
-        implied: bool = False,
-        removed: bool = False,
-    ) -> None:
-        base = self.base
-        known = self.over.get(key)
-        old = base.items.get(key) if known is None else known.row
-        if hashed is None:
-            hashed = 0 if base.hash_of is None else _hash_difference(base.hash_of, key, old, row, part)
-        change = Change(offset, base, key, row, old, part, hashed, implied, removed or row is None, weight)
-        self.over[key] = change
-        self.on_change(change)
+    def apply(self, changes: Iterable[Change]) -> None:
+        for change in changes:
+            self.over[change.key] = change
+            self.journal.changes.append(change)
 
     def changed_offset(self, key: K) -> int | None:
         change = self.over.get(key)
@@ -307,7 +343,7 @@ class ReadOnlyRows(Rows[K, R]):
 
     __slots__ = ()
 
-    def put(self, key: K, row: R | None, offset: int, *_: Any, **__: Any) -> None:
+    def apply(self, changes: Iterable[Change]) -> None:
         raise TypeError("a pinned version of the image cannot be changed")
 
     def changed_offset(self, key: K) -> int | None:
@@ -319,7 +355,7 @@ class ReadOnlyRows(Rows[K, R]):
 
 
 class PinnedRows(ReadOnlyRows[K, R]):
-    """A table as it was when it was pinned: before a row changes for the first time, the image saves it here."""
+    """A table as it was when it was pinned: before a row changes for the first time, the table saves it here."""
 
     __slots__ = ("base", "saved")
 
@@ -338,13 +374,22 @@ class PinnedRows(ReadOnlyRows[K, R]):
         present.extend(key for key, row in saved.items() if row is not None)
         return present
 
+    def each(self) -> Iterator[tuple[K, R]]:
+        # To copy a million keys takes much less time than `all_keys` needs to choose among them.
+        items, saved = self.base.items, self.saved
+        for key in chain(list(items), [key for key in saved if key not in items]):
+            row = saved[key] if key in saved else items[key]
+            if row is not None:
+                yield key, row
+
 
 class CopiedRows(ReadOnlyRows[K, R]):
     """A pinned version of a small table, made by copying it."""
 
-    __slots__ = ("items",)
+    __slots__ = ("base", "items")
 
     def __init__(self, base: Table[K, R]) -> None:
+        self.base = base
         self.items = dict(base.items)
 
     def get(self, key: K) -> R | None:

@@ -18,6 +18,7 @@ from yakt.metadata.records import ConfigRecord, Record
 from yakt.metadata.redaction import REDACTED, SECRET_FIELDS, shown_value
 from yakt.wire import batch
 from yakt.wire.codec import Codec, codec_of
+from yakt.wire.layouts import LayoutDecoders
 from yakt.wire.plain import plain
 from yakt.wire.schema import (
     ARRAY,
@@ -301,12 +302,9 @@ def encode_quickly(record: Record) -> bytes | None:
     return None if encoder is None or record.tags else encoder(record)
 
 
-def without_tags(record: Record, value: bytes, section_size: int) -> bytes | None:
-    """The value of a record as it would be without any tagged fields, or None if this takes encoding it again.
-
-    `value` is the record's value, and `section_size` the size of its encoded tagged fields.
-    """
-    return value[:-section_size] + b"\0" if record.__class__ in _UNTAGGED else None
+def has_own_tags(kind: type) -> bool:
+    """Whether Kafka defines tagged fields for this class of records."""
+    return kind not in _UNTAGGED
 
 
 def decode(value: bytes) -> Record:
@@ -361,19 +359,28 @@ def _decode_some(body: bytes, start: int, end: int, count: int, position: int) -
     `count` is the number of records in the batch, and `position` is where the first of these begins.
     """
     values, end_position = batch.some_values(body, start, end, count, position)
-    records: list[Record] = []
+    known = _DECODERS.by_size.get
     try:
-        for value in values:
-            record, after = _READERS[value[:3]](value, 3, len(value))
-            if after != len(value):
-                raise LookupError
-            records.append(record)
-    except (LookupError, CodecError):  # a type or version that was not met before, or a fault: `_decode` says which
-        records.clear()
+        records = [known(len(value), _decode_new_layout)(value) for value in values]
+    except (CodecError, UnicodeDecodeError):  # `_decode` says what is wrong, and where in the body
+        records = []
         for delta in range(start, end):
             begin, stop, position = batch.value_range(body, position, delta)
             records.append(_decode(body, begin, stop)[0])
     return records, values, end_position
+
+
+def _decode_new_layout(value: bytes) -> Record:
+    """Decode a value field by field. Now and then its layout is learned, so the frequent ones soon are."""
+    read = _READERS.get(value[:3])
+    if read is not None and not _DECODERS.is_due():
+        record, after = read(value, 3, len(value))
+        if after == len(value):
+            return record
+    record, version = decode_versioned(value)
+    if read is not None:
+        _DECODERS.learn(value, 3, record_type(record).declared, version)
+    return record
 
 
 def kind_of(record: Record) -> str:
@@ -405,8 +412,9 @@ _ENCODERS: defaultdict[int, dict[type[Any], Callable[[Any], bytes]]] = defaultdi
 used."""
 _UNTAGGED_ENCODERS: dict[type[Any], Callable[[Any], bytes]] = {}
 """Those of types without tagged fields of Kafka's own, which have the same version at every level."""
-_READERS: dict[bytes, Callable[[bytes, int, int], tuple[Any, int]]] = {}
+_READERS: dict[bytes, Callable[[bytes, int, int], tuple[Record, int]]] = {}
 """By the first three bytes of a value, the readers of the types and versions that were met before."""
+_DECODERS = LayoutDecoders(_decode_new_layout)
 
 
 def _codec(found: RecordType, version: int) -> Codec[Any]:
@@ -430,5 +438,6 @@ def _decode(data: bytes, position: int, end: int) -> tuple[Record, int]:
     record, after = codec.read(data, position, end)
     if after != end:
         raise CodecError(f"{end - after} bytes left over after {found.declared.cls.__name__}", after)
-    _READERS.setdefault(data[start : start + 3], codec.read)
+    if position == start + 3:
+        _READERS.setdefault(data[start:position], codec.read)
     return record, version

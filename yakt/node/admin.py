@@ -79,7 +79,7 @@ async def answer(node: LocalNode, request: Request) -> Result:
             return read_part(node.store, snapshot_id, start)
         case queries.VerifySnapshot(id=name):
             snapshot_id, size = find_snapshot(node.store.snapshots, name)
-            records, _ = await verify_snapshot(node.store, snapshot_id)
+            records, _ = await verify_snapshot(node.store, snapshot_id, node.driver.loader.old_images)
             return Answer(pairs=snapshot_row(snapshot_id, size, records).pairs)
     raise AssertionError(request.command)
 

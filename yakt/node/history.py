@@ -188,7 +188,11 @@ class History:
             image = kept
         else:
             del kept
-            image = MetadataImage() if base is None else await self._load(base, about)
+            if base is None:
+                image = MetadataImage()
+                self._loader.old_images.add(image)
+            else:
+                image = await self._load(base, about)
             image.recent_changes.recording = False
         async for _ in self._replay(image, at, about, whole=True):
             pass
@@ -202,7 +206,7 @@ class History:
     async def _load(self, snapshot_id: OffsetAndEpoch, about: HistoryFilter | None) -> MetadataImage:
         """The image of a snapshot. Raises StorageError if the snapshot is damaged."""
         batches = self._store.snapshot_batches(snapshot_id)
-        loading = SnapshotImage(snapshot_id, batches, None if about is None else about.needs)
+        loading = SnapshotImage(snapshot_id, batches, None if about is None else about.needs, self._loader.old_images)
         while loading.load_slice():
             await self.pause()
         return loading.image

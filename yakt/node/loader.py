@@ -1,27 +1,32 @@
 """Replays committed batches into the metadata image, a slice at a time, and holds the controller while this node leads.
 
 A follower decodes the records that it replays. The active controller has made them itself, so it applies its own
-decisions without decoding them.
+decisions without decoding them. Readers must not see half of a batch, so a follower replays a large one on a delta, in
+slices, and then applies the delta as the leader does.
 """
 
+from collections import deque
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from typing import Protocol
 
 from yakt.batch import KRaftVersion, RecordBatch
 from yakt.controller.active import ActiveController
+from yakt.controller.delta import MetadataDelta
 from yakt.errors import CodecError, ReplayError, StorageError
 from yakt.ids import Epoch, Instant, Offset, OffsetAndEpoch
 from yakt.image.image import MetadataImage
+from yakt.image.old_images import OldImages
 from yakt.image.unsupported_features import feature_levels, unsupported_features
 from yakt.metadata.codec import decode_pieces, decode_values, feature_levels_in
 from yakt.metadata.features import KRAFT_VERSION
-from yakt.metadata.records import Record
 from yakt.metadata.rows import FeatureRow
 from yakt.node.snapshot_image import SnapshotImage
 from yakt.wire.batch import timestamp_ms
 
 SLICE_RECORDS = 2000
-"""How many records are replayed before other events are handled: about 10 ms of work."""
+"""How many records are replayed before other events are handled: 10 to 25 ms of work."""
+WHOLE_RECORDS_MAX = 2500
+"""Larger batches are replayed in slices. It is a little more than a busy leader puts into a batch of small commands."""
 READ_BYTES = 1024 * 1024
 
 
@@ -38,23 +43,6 @@ class ReplaySource(Protocol):
         ...
 
 
-class _Decoding:
-    """The next batch to be applied, which is large, and so is decoded in slices. Its replay must be one piece."""
-
-    def __init__(self, batch: RecordBatch) -> None:
-        self.records: list[Record] = []
-        self.values: list[bytes] = []
-        self._pieces = decode_pieces(batch.body, SLICE_RECORDS)
-
-    def go_on(self) -> bool:
-        """Decode the next slice; True if there was none."""
-        for records, values in self._pieces:
-            self.records += records
-            self.values += values
-            return False
-        return True
-
-
 class Loader:
     """The image of this node and, while it leads, its active controller."""
 
@@ -69,7 +57,11 @@ class Loader:
         self.on_applied: Callable[[], None] = lambda: None
         """Called after each batch of data."""
         self._loading: SnapshotImage | None = None
-        self._decoding: _Decoding | None = None
+        self.old_images = OldImages()
+        self._unapplied: deque[RecordBatch] = deque()
+        """The next committed batches, as far as they were read."""
+        self._slices: Iterator[bool] | None = None
+        """What is left to do for a large batch."""
         self._checked_features: dict[str, FeatureRow] = {}
         self._checked_end_offset = Offset(0)
         """The levels at this offset are supported, whatever they were before it."""
@@ -117,9 +109,11 @@ class Loader:
         done."""
         assert self.active is None
         self._loading = SnapshotImage(snapshot_id, self._log.snapshot_batches(snapshot_id))
-        self._decoding = None
+        self._slices = None
+        self._unapplied.clear()
 
     def _replace_image(self, image: MetadataImage) -> None:
+        self.old_images.add(self.image)
         self.image = image
         self._check_features()
         self.on_applied()
@@ -135,42 +129,60 @@ class Loader:
                 return True
             image, self._loading = self._loading.image, None
             self._replace_image(image)
-        budget, image = SLICE_RECORDS, self.image
+        if self._slices is not None:
+            if not next(self._slices, False):
+                self._slices = None
+            return self.image.end_offset < end_offset
+        budget, image, unapplied = SLICE_RECORDS, self.image, self._unapplied
         while image.end_offset < end_offset and budget > 0:
-            if self._decoding is not None and not self._decoding.go_on():
-                return True
-            for batch in self._log.read(self.end_offset, end_offset, READ_BYTES):
-                if batch.count > SLICE_RECORDS and self.active is None and self._decoding is None:
-                    self._decoding = _Decoding(batch)
-                    return True
-                self._apply(batch)
-                budget -= batch.count
+            if not unapplied:
+                unapplied += self._log.read(self.end_offset, end_offset, READ_BYTES)
+            batch = unapplied.popleft()
+            budget -= batch.count
+            if self.active is not None and not batch.control:
+                self.active.commit(batch.end_offset, batch.leader_epoch, timestamp_ms(batch.body))
+                self.on_applied()
+            elif batch.count > WHOLE_RECORDS_MAX and not batch.control and batch.base_offset == image.end_offset:
+                self._slices = self._replay_in_slices(batch)
+                break
+            else:
+                self._replay(batch)
         return image.end_offset < end_offset
 
-    def _apply(self, batch: RecordBatch) -> None:
-        decoded, self._decoding = self._decoding, None
-        if self.active is not None and not batch.control:
-            self.active.commit(batch.end_offset, batch.leader_epoch, timestamp_ms(batch.body))
-        else:
-            self._replay(batch, decoded)
-        if not batch.control:
-            self.on_applied()
-
-    def _replay(self, batch: RecordBatch, decoded: _Decoding | None) -> None:
-        image = self.image
+    def _replay(self, batch: RecordBatch) -> None:
         try:
-            if decoded is None:
-                replay(image, batch)
-            else:
-                time_ms = timestamp_ms(batch.body)
-                image.replay(batch.base_offset, batch.leader_epoch, time_ms, decoded.records, decoded.values)
+            replay(self.image, batch)
         except (CodecError, ReplayError):
             self._check_features()  # a level that is not supported explains records that are not known
             raise
+        self._note_replayed(batch)
+
+    def _replay_in_slices(self, batch: RecordBatch) -> Iterator[bool]:
+        image, offset = self.image, int(batch.base_offset)
+        delta = MetadataDelta(image)
+        delta.transaction = None if image.transaction is None else list(image.transaction)
+        try:
+            for records, values in decode_pieces(batch.body, SLICE_RECORDS):
+                image.replay_on(delta, offset, records, values)
+                offset += len(records)
+                yield True
+        except (CodecError, ReplayError):
+            _check_levels(feature_levels(delta))  # as in `_replay`
+            raise
+        image.begin_batch(timestamp_ms(batch.body))
+        image.transaction = delta.transaction
+        delta.commit_all()
+        image.end_batch(batch.end_offset, batch.leader_epoch)
+        self._note_replayed(batch)
+
+    def _note_replayed(self, batch: RecordBatch) -> None:
+        image = self.image
         if image.end_offset > self._checked_end_offset and (
             batch.control or image.feature_table.items != self._checked_features
         ):
             self._check_features()
+        if not batch.control:
+            self.on_applied()
 
     def _check_features(self) -> None:
         """Raise StorageError if the log needs a newer release, which would read its records differently."""

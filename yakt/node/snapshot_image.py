@@ -7,6 +7,7 @@ from yakt.batch import RecordBatch, SnapshotHeader
 from yakt.errors import CodecError, ReplayError, StorageError
 from yakt.ids import OffsetAndEpoch
 from yakt.image.image import MetadataImage
+from yakt.image.old_images import OldImages
 from yakt.image.snapshot import SnapshotLoader
 from yakt.metadata.codec import decode_pieces
 from yakt.metadata.records import Record
@@ -19,21 +20,30 @@ class SnapshotImage:
     """The image of one snapshot, while it is being made.
 
     `batches` are those of the snapshot, and `needs` selects records: without it, all of them are loaded.
+    `old_images` frees the image after its use, even if it was never finished.
     """
 
     def __init__(
-        self, snapshot_id: OffsetAndEpoch, batches: Iterable[RecordBatch], needs: Callable[[Record], bool] | None = None
+        self,
+        snapshot_id: OffsetAndEpoch,
+        batches: Iterable[RecordBatch],
+        needs: Callable[[Record], bool] | None = None,
+        old_images: OldImages | None = None,
     ) -> None:
+        self._old_images = old_images
         self.snapshot_id = snapshot_id
         self.record_count = 0
         """Of the batches that were read so far, control records included."""
         self._image: MetadataImage | None = None
-        self._slices = self._load(batches, needs)
+        self._batches, self._needs = iter(batches), needs
+        self._loader: SnapshotLoader | None = None
+        self._pieces: Iterator[tuple[list[Record], list[bytes]]] = iter(())
+        """The rest of the batch that was read last."""
 
     def load_slice(self) -> bool:
         """Load some records. Returns whether there may be more. Raises StorageError if the snapshot is damaged."""
         try:
-            return next(self._slices, None) is not None
+            return self._image is None and self._load_slice()
         except (CodecError, ReplayError) as exc:
             raise StorageError(f"snapshot {snapshot_name(self.snapshot_id)}: {exc}") from exc
 
@@ -43,24 +53,28 @@ class SnapshotImage:
         assert self._image is not None
         return self._image
 
-    def _load(self, batches: Iterable[RecordBatch], needs: Callable[[Record], bool] | None) -> Iterator[bool]:
-        loader: SnapshotLoader | None = None
-        for batch in batches:
-            self.record_count += batch.count
-            if loader is None:
-                header = batch.control[0]
-                time_ms = header.last_contained_log_timestamp if isinstance(header, SnapshotHeader) else 0
-                loader = SnapshotLoader(self.snapshot_id.offset, self.snapshot_id.epoch, time_ms, batch.control)
-            if batch.control:
-                continue
-            for records, values in decode_pieces(batch.body, SLICE_RECORDS):
-                if needs is None:
-                    loader.add(records, values)
-                else:
-                    loader.add([record for record in records if needs(record)])
-                yield True
-        assert loader is not None, "every snapshot has a header"
-        self._image = loader.finish()
+    def _load_slice(self) -> bool:
+        while (piece := next(self._pieces, None)) is None and (batch := next(self._batches, None)) is not None:
+            self._begin(batch)
+        assert self._loader is not None, "every snapshot has a header"
+        if piece is None:
+            self._image = self._loader.finish()
+        elif self._needs is None:
+            self._loader.add(*piece)
+        else:
+            self._loader.add([record for record in piece[0] if self._needs(record)])
+        return piece is not None
+
+    def _begin(self, batch: RecordBatch) -> None:
+        self.record_count += batch.count
+        if self._loader is None:
+            header = batch.control[0]
+            time_ms = header.last_contained_log_timestamp if isinstance(header, SnapshotHeader) else 0
+            self._loader = SnapshotLoader(self.snapshot_id.offset, self.snapshot_id.epoch, time_ms, batch.control)
+            if self._old_images is not None:
+                self._old_images.add(self._loader.image)
+        if not batch.control:
+            self._pieces = decode_pieces(batch.body, SLICE_RECORDS)
 
 
 def load_image(snapshot_id: OffsetAndEpoch, batches: Iterable[RecordBatch]) -> MetadataImage:

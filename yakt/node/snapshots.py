@@ -15,6 +15,7 @@ from yakt.errors import RefusedError, StorageError
 from yakt.ids import Epoch, Offset, OffsetAndEpoch
 from yakt.image import snapshot
 from yakt.image.image import PinnedImage
+from yakt.image.old_images import OldImages
 from yakt.logger import logger
 from yakt.metadata.answers import Answer, Pairs, Row
 from yakt.metadata.printable import printable
@@ -282,12 +283,12 @@ def snapshot_row(snapshot_id: OffsetAndEpoch, size: int | None, records: int | N
     )
 
 
-async def verify_snapshot(store: Store, snapshot_id: OffsetAndEpoch) -> tuple[int, int]:
+async def verify_snapshot(store: Store, snapshot_id: OffsetAndEpoch, old_images: OldImages) -> tuple[int, int]:
     """Read a whole snapshot, check it, and make its image. Returns the number of records and the image's hash.
 
     Raises RefusedError (CORRUPT_SNAPSHOT) that names the fault.
     """
-    loading = SnapshotImage(snapshot_id, store.snapshot_batches(snapshot_id))
+    loading = SnapshotImage(snapshot_id, store.snapshot_batches(snapshot_id), old_images=old_images)
     try:
         while loading.load_slice():
             await trio.lowlevel.checkpoint()

@@ -1,6 +1,5 @@
 """Runs one node: opens its data and its listeners, starts all its parts in one nursery, and stops them in order."""
 
-import gc
 import math
 import random
 import secrets
@@ -36,7 +35,7 @@ from yakt.peer.messages import Identity
 from yakt.peer.security import PeerSecurity
 from yakt.raft import events
 from yakt.raft.core import RaftConfig
-from yakt.server import open_files, service_manager
+from yakt.server import memory, open_files, service_manager
 from yakt.server.certificates import CertificateKeeper, load_credentials
 from yakt.server.environment import ServerEnvironment
 from yakt.server.http_packages import install_command
@@ -64,7 +63,7 @@ def new_uuid() -> Uuid:
 
 async def run(config: Config, *, stop: trio.Event | None = None) -> None:
     """Run a node until SIGTERM, SIGINT or `stop`. Raises ConfigError or StorageError if it cannot start or go on."""
-    _tune_interpreter()
+    sys.setswitchinterval(0.0005)  # so that a worker thread continues soon after it has synced the log
     if config.http is not None and (install := install_command()):
         raise ConfigError([f"HTTP needs further packages: {install}; or remove the table [http] @ $.http"])
     store = open_store(
@@ -195,6 +194,7 @@ async def _run(config: Config, store: Store, stop: trio.Event) -> None:
         nursery.start_soon(links.run, peer.sockets)
         nursery.start_soon(service.node.snapshots.run)
         nursery.start_soon(service.node.history.run)
+        nursery.start_soon(memory.free_old_images, driver.loader.old_images)
         nursery.start_soon(service.node.figure_history.run)
         nursery.start_soon(LeaderLog(driver, service.node.explainer).run)
         traffic = {name: Traffic() for name in ("line", "http", "kafka")}
@@ -216,8 +216,7 @@ async def _run(config: Config, store: Store, stop: trio.Event) -> None:
             http_done.set()
         else:
             nursery.start_soon(_serve_http, further["http"], running, http, connections["http"], http_done)
-        gc.collect()
-        gc.freeze()
+        memory.begin_serving()
         _announce(config, line, opened)
         nursery.start_soon(service_manager.report, driver, stop)
         await stop.wait()
@@ -292,12 +291,6 @@ async def _serve_http(
 ) -> None:
     await http.serve(running, listener, connections)
     done.set()
-
-
-def _tune_interpreter() -> None:
-    """Make garbage collections rare, and let a worker thread continue soon after it has synced the log."""
-    gc.set_threshold(50_000, 20, 100)
-    sys.setswitchinterval(0.0005)
 
 
 def _announce(config: Config, line: OpenListener, further: Mapping[str, OpenListener]) -> None:

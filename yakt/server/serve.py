@@ -2,6 +2,7 @@
 
 import argparse
 import faulthandler
+import gc
 import signal
 import sys
 from pathlib import Path
@@ -29,6 +30,7 @@ def run(arguments: argparse.Namespace) -> int:
     signal.signal(signal.SIGQUIT, _show_threads)
     config = load_config(arguments.config)
     logger.write = LogLines(sys.stderr.fileno(), arguments.log_format, arguments.log_level, colors=sys.stderr.isatty())
+    gc.disable()  # until the node serves: nearly all that it makes before then stays
     trio.run(node.run, config)
     return 0
 

@@ -16,7 +16,7 @@ _COUNT = struct.Struct(">i")
 _COUNT_AT = 57
 HEADER_SIZE = 61
 """The size of a batch before its first record."""
-WINDOW = 1 << 20
+WINDOW = 1 << 16
 _SEARCH_WINDOW = 4 << 20
 _NO_PRODUCER = b"\xff" * 14
 """The fields producerId, producerEpoch and baseSequence, which have these values in all batches of a metadata log."""
@@ -88,7 +88,7 @@ def walk(file: Readable, position: int = 0) -> Iterator[tuple[int, RecordBatch]]
             zeros = _only_zeros(file, position)
             raise Damage(position, "only zeros" if zeros else f"a batch cannot have {size} bytes", incomplete=zeros)
         if len(window) - at < size:
-            window, window_at, at = file.read(position, max(size, WINDOW)), position, 0
+            window, window_at, at = file.read(position, max(size + HEADER_SIZE, WINDOW)), position, 0
         try:
             batch = wire.read_batch(window, at, data_position=window_at)
         except CodecError as exc:

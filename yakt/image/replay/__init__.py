@@ -2,13 +2,14 @@
 
 The leader replays its decisions on the delta, and every node replays committed records on its image, with the same
 functions. Each is a function of the state, the record and its offset alone: no ids are made here and no clock is read.
+A function takes a run of records of its type, so that those which come by the thousand need no call each.
 
 `value` is the record's value without the tagged fields that Kafka does not define, or None if those bytes are not at
 hand. A new row whose snapshot record is this very record takes its hash from them, which saves encoding it again.
 """
 
 from yakt.image.replay import brokers, configs, producers, security, topics
-from yakt.image.replay.function import Replay
+from yakt.image.replay.function import Replay, each
 from yakt.image.state import State
 from yakt.metadata import records as r
 from yakt.metadata.tags import state_tag_of
@@ -26,29 +27,29 @@ def nothing(state: State, record: object, offset: int, value: bytes | None) -> N
 
 
 REPLAY: dict[type, Replay] = {
-    r.ConfigRecord: configs.config,
-    r.PartitionChangeRecord: topics.change_partition,
-    r.TopicRecord: topics.topic,
-    r.RemoveTopicRecord: topics.remove_topic,
-    r.RegisterBrokerRecord: brokers.register,
-    r.UnregisterBrokerRecord: brokers.unregister,
-    r.BrokerRegistrationChangeRecord: brokers.change,
-    r.FenceBrokerRecord: brokers.fence,
-    r.UnfenceBrokerRecord: brokers.unfence,
-    r.ProducerIdsRecord: producers.producer_ids,
-    r.FeatureLevelRecord: configs.feature_level,
-    r.RegisterControllerRecord: brokers.register_controller,
-    r.UnregisterControllerRecord: brokers.unregister_controller,
-    r.ClientQuotaRecord: configs.client_quota,
-    r.AccessControlEntryRecord: security.acl,
-    r.RemoveAccessControlEntryRecord: security.remove_acl,
-    r.UserScramCredentialRecord: security.scram,
-    r.RemoveUserScramCredentialRecord: security.remove_scram,
-    r.DelegationTokenRecord: security.token,
-    r.RemoveDelegationTokenRecord: security.remove_token,
-    r.NoOpRecord: no_op,
-    r.ZkMigrationStateRecord: nothing,
-    r.ClearElrRecord: topics.clear_elr,
+    r.ConfigRecord: configs.configs,
+    r.PartitionChangeRecord: topics.change_partitions,
+    r.PartitionRecord: topics.partitions,
+    r.TopicRecord: each(topics.topic),
+    r.RemoveTopicRecord: each(topics.remove_topic),
+    r.RegisterBrokerRecord: each(brokers.register),
+    r.UnregisterBrokerRecord: each(brokers.unregister),
+    r.BrokerRegistrationChangeRecord: each(brokers.change),
+    r.FenceBrokerRecord: each(brokers.fence),
+    r.UnfenceBrokerRecord: each(brokers.unfence),
+    r.ProducerIdsRecord: each(producers.producer_ids),
+    r.FeatureLevelRecord: each(configs.feature_level),
+    r.RegisterControllerRecord: each(brokers.register_controller),
+    r.UnregisterControllerRecord: each(brokers.unregister_controller),
+    r.ClientQuotaRecord: each(configs.client_quota),
+    r.AccessControlEntryRecord: each(security.acl),
+    r.RemoveAccessControlEntryRecord: each(security.remove_acl),
+    r.UserScramCredentialRecord: each(security.scram),
+    r.RemoveUserScramCredentialRecord: each(security.remove_scram),
+    r.DelegationTokenRecord: each(security.token),
+    r.RemoveDelegationTokenRecord: each(security.remove_token),
+    r.NoOpRecord: each(no_op),
+    r.ZkMigrationStateRecord: each(nothing),
+    r.ClearElrRecord: each(topics.clear_elr),
 }
-"""By record class. Transaction records are missing: they only decide when the records between them take effect.
-So is PartitionRecord: `topics.partitions` replays all new partitions of a topic together."""
+"""By record class. Transaction records are missing: they only decide when the records between them take effect."""

@@ -1,38 +1,49 @@
 """Replays configs, client quotas and feature levels."""
 
+from collections.abc import Iterator
+
 from yakt.errors import ReplayError
-from yakt.image.replay.function import put_record
-from yakt.image.row_records import hash_record, hash_value
+from yakt.image.replay.function import Run, put_record
+from yakt.image.row_records import hash_config, hash_record, hash_value
 from yakt.image.state import State
+from yakt.image.tables import Change
 from yakt.metadata import records as r
 from yakt.metadata.rows import TOPIC_CONFIG, ConfigKey, ConfigsRow, ConfigValue, FeatureRow, quota_entity
 
 
-def config(state: State, record: r.ConfigRecord, offset: int, value: bytes | None) -> None:
-    resource = resource_type, resource_name = record.resource_type, record.resource_name
-    name, text = record.name, record.value
-    row = state.configs.get(resource)
-    if resource_type == TOPIC_CONFIG:
-        if state.filling_topic == (resource_name, offset):
-            state.filling_topic = (resource_name, offset + 1)
-        if row is None and text is not None and state.topics.get(resource_name) is None:
-            raise ReplayError(f"a config is set for topic {resource_name}, which does not exist")
-    if text is None:
-        _delete_config(state, resource, row or (), name, offset)
-        return
-    hashed = hash_record(r.ConfigRecord(*resource, name, text)) if value is None else hash_value(value)
-    new = ConfigValue(name, text, offset)
-    values: tuple[ConfigValue, ...] = (new,)
-    if row is not None:
-        others = []
-        for other in row:
-            if other.key == name:
-                hashed -= hash_record(r.ConfigRecord(*resource, name, other.value))
-            else:
-                others.append(other)
-        if others:
-            values = tuple(sorted([*others, new], key=lambda one: one.key))
-    state.configs.put(resource, values, offset, hashed, name, len(text))
+def configs(state: State, run: Run) -> None:
+    state.configs.apply(_config_changes(state, run))
+
+
+def _config_changes(state: State, run: Run) -> Iterator[Change]:
+    table, get = state.configs.base, state.configs.get
+    record: r.ConfigRecord
+    name = ""
+    for record, offset, value in run:
+        resource, text = (record.resource_type, record.resource_name), record.value
+        if record.name != name:  # so that rows share the string
+            name = record.name
+        old = get(resource)
+        if record.resource_type == TOPIC_CONFIG:
+            topic = record.resource_name
+            if state.filling_topic == (topic, offset):
+                state.filling_topic = (topic, offset + 1)
+            if old is None and text is not None and state.topics.get(topic) is None:
+                raise ReplayError(f"a config is set for topic {topic}, which does not exist")
+        if text is None:
+            _delete_config(state, resource, old or (), name, offset)
+            continue
+        hashed = hash_record(r.ConfigRecord(*resource, name, text)) if value is None else hash_value(value)
+        row: ConfigsRow = (ConfigValue(name, text, offset),)
+        if old is not None:
+            hashed -= hash_config(resource, old, name)
+            row = _with_value(old, row[0])
+        yield Change(offset, table, resource, row, old, name, hashed, False, False, len(text))
+
+
+def _with_value(row: ConfigsRow, new: ConfigValue) -> ConfigsRow:
+    others = [other for other in row if other.key != new.key]
+    return tuple(sorted([*others, new], key=lambda one: one.key)) if others else (new,)
 
 
 def _delete_config(state: State, resource: ConfigKey, row: ConfigsRow, name: str, offset: int) -> None:

@@ -1,6 +1,8 @@
 """The form of a replay function, and what the functions for several record types share."""
 
-from collections.abc import Callable
+from collections.abc import Callable, Iterable, Iterator, Sequence
+from itertools import groupby, islice, repeat
+from operator import attrgetter
 from typing import Any, TypeVar
 
 import msgspec
@@ -12,10 +14,42 @@ from yakt.image.tables import Rows
 from yakt.metadata.records import Record
 from yakt.metadata.rows import RecordRow
 
-Replay = Callable[[State, Any, int, bytes | None], None]
+Run = Iterable[tuple[Any, int, bytes | None]]
+"""Consecutive records of one type, each with its offset and its value. It can be read only once."""
+Replay = Callable[[State, Run], None]
 K = TypeVar("K")
 R = TypeVar("R", bound=Record)
 T = TypeVar("T")
+_TAGS = attrgetter("tags")
+
+
+def runs(
+    records: Sequence[Record], offsets: Iterator[int], values: Sequence[bytes | None]
+) -> Iterator[tuple[type, Run]]:
+    """The records in runs, with their type. Each must be read to its end before the next. `values` may be empty.
+
+    An offset is taken when its record is read, so after an error `offsets` tells how far the replay has come.
+    """
+    entries = zip(records, offsets, values or repeat(None))  # noqa: B905  # with a keyword the call is much slower
+    for kind, same in groupby(records, type):
+        yield kind, islice(entries, len(list(same)))
+
+
+def untagged_values(records: Sequence[Record], values: Sequence[bytes | None]) -> Sequence[bytes | None]:
+    """The values, with None for those of records that have foreign tagged fields."""
+    if not any(map(_TAGS, records)):
+        return values
+    return [None if record.tags else value for record, value in zip(records, values, strict=False)]
+
+
+def each(replay: Callable[[State, Any, int, bytes | None], None]) -> Replay:
+    """The replay function that calls this one for each record of a run."""
+
+    def replay_run(state: State, run: Run) -> None:
+        for record, offset, value in run:
+            replay(state, record, offset, value)
+
+    return replay_run
 
 
 def untagged(value: T) -> T:

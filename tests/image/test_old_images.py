@@ -1,0 +1,35 @@
+"""The memory of images that are no longer used."""
+
+import gc
+import weakref
+
+from yakt.image.image import MetadataImage
+from yakt.image.old_images import SLICE_ROWS, OldImages
+from yakt.metadata.records import ConfigRecord
+
+
+def image_of(count: int) -> MetadataImage:
+    image = MetadataImage()
+    image.replay(0, 1, 1, [ConfigRecord(16, f"r{number}", "metrics", "") for number in range(count)])
+    return image
+
+
+def test_an_image_that_was_replaced_does_not_stay_in_memory_for_ever() -> None:
+    gc.disable()  # as for all that a node has made before it serves
+    try:
+        image = weakref.ref(image_of(1))
+        assert image() is None
+    finally:
+        gc.enable()
+
+
+def test_rows_are_freed_in_slices_once_nobody_can_read_them() -> None:
+    image, old = image_of(2 * SLICE_ROWS + 1), OldImages()
+    rows, pinned = image.configs.base.items, image.pin()
+    old.add(image)
+    del image
+    assert not old.free_slice()
+    assert len(pinned.configs) == 2 * SLICE_ROWS + 1
+    pinned.close()
+    del pinned
+    assert [(old.free_slice(), len(rows)) for _ in range(3)] == [(True, SLICE_ROWS + 1), (True, 1), (False, 0)]

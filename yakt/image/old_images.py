@@ -1,0 +1,30 @@
+"""Frees the rows of images that nobody uses any more, a slice at a time: a million at once would take half a second."""
+
+from typing import Any
+from weakref import ref
+
+from yakt.image.image import MetadataImage
+
+SLICE_ROWS = 5000
+
+
+class OldImages:
+    """Keeps the contents of tables beyond the life of the tables themselves, so no reader can see one being emptied."""
+
+    def __init__(self) -> None:
+        self._kept: list[tuple[ref[Any], dict[Any, Any]]] = []
+
+    def add(self, image: MetadataImage) -> None:
+        """Leave it to `free_slice` to free the rows of this image, which may still be used and changed."""
+        self._kept += [(ref(table), contents) for table in image.tables for contents in table.contents()]
+
+    def free_slice(self) -> bool:
+        """Free some rows. Returns whether there may be more to free."""
+        room = SLICE_ROWS
+        for table, contents in self._kept:
+            if table() is None:
+                while contents and room > 0:
+                    _, value = contents.popitem()
+                    room -= len(value) if type(value) is list else 1
+        self._kept = [(table, contents) for table, contents in self._kept if contents or table() is not None]
+        return room <= 0
