@@ -321,8 +321,8 @@ class ActiveController:
         if self._sliced is not None:
             return Instant(0.0)  # at once, to continue the command
         deadline = min(self._background.deadline, self._hashes.deadline)
-        idle_until = Instant(self._writer.wrote_at + IDLE_S)
-        return min(deadline, idle_until) if idle_until <= self._observed_until else deadline
+        idle_until = self._writer.wrote_at + IDLE_S
+        return min(deadline, Instant(idle_until)) if idle_until <= self._observed_until else deadline
 
     def on_deadline(self, now: Instant, now_ms: int) -> None:
         """Do what is due, or a slice of it."""

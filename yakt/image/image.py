@@ -154,9 +154,10 @@ class MetadataImage(State):
         if not self._last_timestamp_ms:
             self.clock_ms = timestamp_ms
         elif passed_ms > 0:
-            self.clock_ms += min(passed_ms, CLOCK_STEP_MAX_MS)
+            self.clock_ms += passed_ms if passed_ms < CLOCK_STEP_MAX_MS else CLOCK_STEP_MAX_MS
         self._last_timestamp_ms = timestamp_ms
-        self.timestamp_ms = max(self.timestamp_ms, timestamp_ms)
+        if timestamp_ms > self.timestamp_ms:
+            self.timestamp_ms = timestamp_ms
         self.closed_table.timestamp_ms = timestamp_ms
         requests = self.request_table
         requests.clock_ms = self.clock_ms
@@ -170,8 +171,7 @@ class MetadataImage(State):
     def end_batch(self, end_offset: int, leader_epoch: int) -> Sequence[Change]:
         """Everything below `end_offset` is applied. Return the changes of watched tables since the last batch."""
         self.end_offset, self.epoch = end_offset, leader_epoch
-        journal = self._journal
-        changed = [change for change in journal.take(len(journal.changes)) if change.table.watched]
+        changed = self._journal.take_watched()
         self.recent_changes.extend(changed)
         return changed
 

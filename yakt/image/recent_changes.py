@@ -2,7 +2,6 @@
 
 from bisect import bisect_left
 from collections.abc import Sequence
-from operator import attrgetter
 
 from yakt.image.tables import Change
 from yakt.metadata import errors
@@ -10,7 +9,6 @@ from yakt.metadata import errors
 CHANGES_MAX = 65_536
 WEIGHT_MAX = 64 << 20
 """Roughly the bytes of old values that these changes may keep in memory."""
-_WEIGHT = attrgetter("weight")
 
 
 class RecentChanges:
@@ -29,14 +27,15 @@ class RecentChanges:
         if not self.recording:
             return
         self.changes += changes
-        self._weight += sum(map(_WEIGHT, changes))
+        for change in changes:
+            self._weight += change.weight
         while len(self.changes) > CHANGES_MAX or self._weight > WEIGHT_MAX:
             self._drop(max(1, len(self.changes) // 4))
 
     def _drop(self, count: int) -> None:
         dropped = self.changes[:count]
         del self.changes[:count]
-        self._weight -= sum(map(_WEIGHT, dropped))
+        self._weight -= sum([change.weight for change in dropped])
         # Some changes of the last dropped offset may remain, so this offset is no longer complete either.
         self.start_offset = dropped[-1].offset + 1
 

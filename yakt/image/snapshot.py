@@ -149,7 +149,7 @@ class SnapshotLoader:
                 elif kind in REPLAY:
                     REPLAY[kind](image, run)
                 else:
-                    next(offsets)
+                    next(iter(run))  # so that the error names this record
                     raise ReplayError("records of this type have no place in a snapshot")
             except (ReplayError, CodecError) as exc:
                 number = self._count + len(loaded) - length_hint(offsets) - 1

@@ -9,7 +9,6 @@ from abc import ABC, abstractmethod
 from bisect import bisect_left, insort
 from collections.abc import Callable, Collection, Iterable, Iterator
 from itertools import chain, islice
-from operator import attrgetter
 from typing import Any, Generic, TypeVar
 
 import msgspec
@@ -85,8 +84,10 @@ class Journal:
     def hash(self) -> int:
         """See `yakt.image.row_records`."""
         if self._hashed_count < len(self.changes):
-            self._hash = self._hash + sum(map(_HASHED, self.changes[self._hashed_count :])) & HASH_MASK
-            self._hashed_count = len(self.changes)
+            added = 0
+            for change in self.changes[self._hashed_count :]:
+                added += change.hashed
+            self._hash, self._hashed_count = self._hash + added & HASH_MASK, len(self.changes)
         return self._hash
 
     def take(self, count: int) -> list[Change]:
@@ -97,14 +98,18 @@ class Journal:
         self._hashed_count = len(self.changes)
         return taken
 
+    def take_watched(self) -> list[Change]:
+        """Remove all changes, and return those of watched tables."""
+        self._hash, self._hashed_count = self.hash, 0
+        watched = [change for change in self.changes if change.table.watched]
+        self.changes.clear()
+        return watched
+
     def undo(self, kept: int) -> None:
         """Forget all but so many of the oldest changes, in the hash too."""
-        self._hash = self.hash - sum(map(_HASHED, self.changes[kept:])) & HASH_MASK
+        self._hash = self.hash - sum(change.hashed for change in self.changes[kept:]) & HASH_MASK
         del self.changes[kept:]
         self._hashed_count = len(self.changes)
-
-
-_HASHED = attrgetter("hashed")
 
 
 class Rows(ABC, Generic[K, R]):

@@ -205,14 +205,14 @@ class Driver:
         """When `on_time` must be called, unless something else happens first."""
         if self._has_more_to_apply:
             return Instant(0.0)
-        deadline = min(self.core.deadline, self._next_timeout)
-        if self.loader.active is not None and self._flush is None:
-            if self._queue.groups:
-                return Instant(0.0)  # the last turn has left them for the next one
-            deadline = min(deadline, self.loader.active.deadline)
-        if self._queue.groups and self.loader.active is None and self.forwarding.retry_at:
-            deadline = min(deadline, self.forwarding.retry_at)
-        return deadline
+        active = self.loader.active
+        other = NEVER
+        if active is None:
+            if self._queue.groups and self.forwarding.retry_at:
+                other = self.forwarding.retry_at
+        elif self._flush is None:
+            other = Instant(0.0) if self._queue.groups else active.deadline  # the last turn has left them for the next
+        return min(self.core.deadline, self._next_timeout, other)
 
     def end_turn(self) -> None:
         """The turn's work is in: decide, replicate, flush, replay, answer. Raises as `take` does."""

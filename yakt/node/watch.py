@@ -33,15 +33,19 @@ class WatchHub:
 
     def __init__(self, history: History) -> None:
         self._history = history
-        self._applied = trio.Event()
+        self._applied: trio.Event | None = None
+        """None while nobody waits."""
 
     def wake(self) -> None:
         """New records were applied."""
-        self._applied.set()
-        self._applied = trio.Event()
+        if self._applied is not None:
+            self._applied.set()
+            self._applied = None
 
     async def wait_applied(self) -> None:
         """Wait until new records are applied."""
+        if self._applied is None:
+            self._applied = trio.Event()
         await self._applied.wait()
 
     def watch(

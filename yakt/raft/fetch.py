@@ -82,7 +82,7 @@ def _random_node(quorum: Quorum) -> NodeId | None:
 def take_inflight(quorum: Quorum, source: Source, correlation: int) -> InflightFetch | None:
     """The request that this response answers, which is then no longer in flight. None: ignore the response."""
     role = quorum.role
-    if not isinstance(role, Follower | Unattached):
+    if not isinstance(role, (Follower, Unattached)):  # a union would be made anew for each response
         return None
     inflight = role.inflight
     if inflight is None or inflight.to != source or inflight.correlation != correlation:
@@ -111,7 +111,7 @@ def on_response(quorum: Quorum, effects: Effects, source: Source, response: Fetc
         return
     request = inflight.request
     role = quorum.role
-    assert isinstance(role, Follower | Unattached)
+    assert isinstance(role, (Follower, Unattached))
     if transitions.learn_leader(quorum, effects, response.epoch, response.leader_id):
         return
     if (

@@ -31,6 +31,7 @@ _LENGTH = struct.Struct(">i")
 _BODY = struct.Struct(">hiqqqhii")
 _COUNTS = struct.Struct(">hi30xi")
 """The fields of `_BODY` that tell the number of records: attributes, last offset delta, count."""
+_TIMESTAMP = struct.Struct(">14xq")
 _SIZE_MIN = HEAD_SIZE + RECORDS_START
 _ATTRIBUTES = {0: False, _CONTROL: True}
 _COMPRESSIONS = {1: "gzip", 2: "snappy", 3: "lz4", 4: "zstd"}
@@ -53,7 +54,7 @@ def seal(values: Sequence[bytes], now_ms: int) -> tuple[int, bytes]:
     if len(_PREFIXES) < count:
         _grow_prefixes(count)
     parts = [_BODY.pack(0, count - 1, now_ms, now_ms, -1, -1, -1, count)]
-    for prefix, value in zip(_PREFIXES, values, strict=False):
+    for prefix, value in zip(_PREFIXES, values):  # noqa: B905  # with a keyword the call is much slower
         size = len(value)
         try:
             length = _VARINTS[size]
@@ -194,7 +195,8 @@ def is_control(body: bytes) -> bool:
 
 def timestamp_ms(body: bytes) -> int:
     """When the batch was appended, in milliseconds since 1970."""
-    return int.from_bytes(body[14:22], "big", signed=True)
+    found: int = _TIMESTAMP.unpack_from(body)[0]
+    return found
 
 
 def values(body: bytes) -> list[bytes]:

@@ -2,7 +2,6 @@
 
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from itertools import groupby, islice, repeat
-from operator import attrgetter
 from typing import Any, TypeVar
 
 import msgspec
@@ -20,26 +19,27 @@ Replay = Callable[[State, Run], None]
 K = TypeVar("K")
 R = TypeVar("R", bound=Record)
 T = TypeVar("T")
-_TAGS = attrgetter("tags")
 
 
 def runs(
     records: Sequence[Record], offsets: Iterator[int], values: Sequence[bytes | None]
-) -> Iterator[tuple[type, Run]]:
+) -> Iterable[tuple[type, Run]]:
     """The records in runs, with their type. Each must be read to its end before the next. `values` may be empty.
 
     An offset is taken when its record is read, so after an error `offsets` tells how far the replay has come.
     """
+    if len(records) == 1:
+        return ((type(records[0]), ((records[0], next(offsets), values[0] if values else None),)),)
     entries = zip(records, offsets, values or repeat(None))  # noqa: B905  # with a keyword the call is much slower
-    for kind, same in groupby(records, type):
-        yield kind, islice(entries, len(list(same)))
+    return [(kind, islice(entries, len(list(same)))) for kind, same in groupby(records, type)]
 
 
 def untagged_values(records: Sequence[Record], values: Sequence[bytes | None]) -> Sequence[bytes | None]:
     """The values, with None for those of records that have foreign tagged fields."""
-    if not any(map(_TAGS, records)):
-        return values
-    return [None if record.tags else value for record, value in zip(records, values, strict=False)]
+    for first in records:
+        if first.tags:
+            return [None if record.tags else value for record, value in zip(records, values, strict=False)]
+    return values
 
 
 def each(replay: Callable[[State, Any, int, bytes | None], None]) -> Replay:
