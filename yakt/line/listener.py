@@ -446,15 +446,17 @@ class _Listener:
         """Update the counters, in one call for a submission of a thousand requests."""
         self._statistics.answer(monotonic() - submission.started_at)
         here = submission.answered_here
-        if len(replies) == 1 and type(replies[0]) is Answer and here is None:
-            done, kind = self._traffic.done, type(submission.requests[0].command)
-            done[kind] = done.get(kind, 0) + 1
-        elif submission.combine is None:
-            if here is not None:
-                replies = [reply for place, reply in enumerate(replies) if place not in here]
-            outcomes = ["OK" if type(reply) is Answer else getattr(reply, "code", "OK") for reply in replies]
-            kinds = [type(request.command) for request in submission.requests]
-            self._traffic.requests.update(zip(kinds, outcomes, strict=True))
+        if submission.combine is not None and type(replies[0]) is not Answer:
+            return
+        if here is not None:
+            replies = [reply for place, reply in enumerate(replies) if place not in here]
+        done, requests = self._traffic.done, submission.requests
+        for place, reply in enumerate(replies):
+            kind = type(requests[place].command)
+            if type(reply) is Answer:
+                done[kind] = done.get(kind, 0) + 1
+            else:
+                self._traffic.requests[kind, getattr(reply, "code", "OK")] += 1
 
     def _send(self, connection: LineConnection, text: bytes) -> None:
         """Send text after all that was sent before."""

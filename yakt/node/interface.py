@@ -25,7 +25,7 @@ class Traffic:
         """Answered requests, by command (its type, or a name) and outcome ("OK", or the code of the refusal)."""
         self.done: dict[object, int] = {}
         """Requests with the outcome OK that are not in `requests`, by command. Counting here makes no tuple, which is
-        faster for requests that come alone."""
+        faster."""
 
 
 SUBMISSION_SIZE_MAX = 512 * 1024

@@ -24,7 +24,7 @@ from collections.abc import Callable, Sequence
 from enum import Enum, auto
 from typing import Literal, TypeAlias
 
-import attrs
+import msgspec
 
 from yakt.errors import RefusedError
 from yakt.ids import Epoch, Instant
@@ -64,8 +64,7 @@ class GroupState(Enum):
     """Its results were delivered: the answer, or that its time was over. No state follows."""
 
 
-@attrs.define(eq=False)
-class WriteGroup:
+class WriteGroup(msgspec.Struct, eq=False):
     """Commands that are decided together, at this node or at the leader that they are forwarded to.
 
     `ends[i]` is one past the last record that command i wrote, or 0 if it wrote none. The command stands if, once
@@ -81,8 +80,8 @@ class WriteGroup:
     The other node waits for the commit itself."""
     check: Callable[[Request], RefusedError | None] | None = None
     """Why a command must not be carried out, asked when it is decided: only then has the leader all permissions."""
-    results: list[Result] = attrs.Factory(list)
-    ends: list[int] = attrs.Factory(list)
+    results: list[Result] = msgspec.field(default_factory=list)
+    ends: list[int] = msgspec.field(default_factory=list)
     epoch: Epoch = Epoch(-1)
     wait_end: int = 0
     ticket: int = 0
@@ -96,8 +95,7 @@ class WriteGroup:
             self.deliver(results)
 
 
-@attrs.define(eq=False)
-class ReadGroup:
+class ReadGroup(msgspec.Struct, eq=False):
     """Queries with the same options, answered together from the image once `wait_end` is applied."""
 
     requests: Sequence[Request]
