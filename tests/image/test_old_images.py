@@ -3,8 +3,12 @@
 import gc
 import weakref
 
+import pytest
+
+from yakt.errors import ReplayError
 from yakt.image.image import MetadataImage
 from yakt.image.old_images import SLICE_ROWS, OldImages
+from yakt.image.snapshot import SnapshotLoader
 from yakt.metadata.records import ConfigRecord
 
 
@@ -33,3 +37,16 @@ def test_rows_are_freed_in_slices_once_nobody_can_read_them() -> None:
     pinned.close()
     del pinned
     assert [(old.free_slice(), len(rows)) for _ in range(3)] == [(True, SLICE_ROWS + 1), (True, 1), (False, 0)]
+
+
+def test_an_image_whose_replay_failed_does_not_stay_in_memory_for_ever() -> None:
+    records = [ConfigRecord(16, "fine", "metrics", ""), ConfigRecord(2, "no such topic", "retention.ms", "1")]
+    image, loader = MetadataImage(), SnapshotLoader(2, 1)
+    tables = [weakref.ref(one.configs) for one in (image, loader.image)]
+    with pytest.raises(ReplayError, match="offset 1,"):
+        image.replay(0, 1, 1, records)
+    with pytest.raises(ReplayError, match="record 1 of"):
+        loader.add(records)
+    del image, loader
+    gc.collect()
+    assert [table() for table in tables] == [None, None]

@@ -57,6 +57,7 @@ def test_nothing_of_a_large_batch_is_seen_before_its_last_slice() -> None:
     "batches",
     [
         [LARGE],
+        [[r.BeginTransactionRecord(tags=ORIGIN), r.TopicRecord("large", ID), *LARGE[1:], r.EndTransactionRecord()]],
         [[*LARGE, r.PartitionChangeRecord(0, ID, leader=-1), r.ConfigRecord(2, "large", "retention.ms", "1")]],
         [[*LARGE, r.RemoveTopicRecord(ID)], LARGE],
         [[r.BeginTransactionRecord(), *LARGE], [r.EndTransactionRecord()]],

@@ -129,7 +129,11 @@ class MetadataImage(State):
         self.begin_batch(timestamp_ms)
         if not goes_on:
             self.filling_topic = NO_TOPIC
-        self.replay_on(self, base_offset, records, values)
+        try:
+            self.replay_on(self, base_offset, records, values)
+        except ReplayError:
+            self.abandon_batch()
+            raise
         return self.end_batch(base_offset + len(records), leader_epoch)
 
     def skip(self, end_offset: int, leader_epoch: int, control: Iterable[ControlRecord] = ()) -> None:
@@ -175,6 +179,10 @@ class MetadataImage(State):
         self.recent_changes.extend(changed)
         return changed
 
+    def abandon_batch(self) -> None:
+        """A record did not fit. Forget the changes before it, which would keep their tables in memory for ever."""
+        self._journal.undo(0)
+
     def replay_on(self, state: State, base_offset: int, records: Sequence[Record], values: Sequence[bytes]) -> None:
         """Apply committed records to `state`: this image, or a delta over it, which keeps a large batch from readers
         until it is whole. The first record is at `base_offset`. Raises ReplayError, which names the offset."""
@@ -188,6 +196,7 @@ class MetadataImage(State):
                     if state.transaction is not None:
                         self._replay_in_transaction(state, state.transaction, offset, record)
                     elif kind is r.BeginTransactionRecord:
+                        self._take_tags(state, offset, record)
                         state.transaction = []
                     else:
                         raise ReplayError("no transaction is open")

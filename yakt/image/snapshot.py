@@ -152,6 +152,7 @@ class SnapshotLoader:
                     next(iter(run))  # so that the error names this record
                     raise ReplayError("records of this type have no place in a snapshot")
             except (ReplayError, CodecError) as exc:
+                image.abandon_batch()
                 number = self._count + len(loaded) - length_hint(offsets) - 1
                 raise ReplayError(f"record {number} of the snapshot, {kind.__name__}: {exc}") from exc
         self._count += len(loaded)

@@ -92,7 +92,7 @@ class Journal:
 
     def take(self, count: int) -> list[Change]:
         """Remove and return the oldest changes. They still count for the hash."""
-        self._hash = self.hash
+        self._hash = self.hash  # adds them up while they are still here
         taken = self.changes[:count]
         del self.changes[:count]
         self._hashed_count = len(self.changes)
@@ -118,7 +118,7 @@ class Rows(ABC, Generic[K, R]):
     __slots__ = ()
 
     base: "Table[K, R]"
-    """The image's own form of this table, which changes name."""
+    """The image's own form of this table: the one that a `Change` refers to."""
 
     @abstractmethod
     def get(self, key: K) -> R | None: ...

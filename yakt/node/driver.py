@@ -211,7 +211,8 @@ class Driver:
             if self._queue.groups and self.forwarding.retry_at:
                 other = self.forwarding.retry_at
         elif self._flush is None:
-            other = Instant(0.0) if self._queue.groups else active.deadline  # the last turn has left them for the next
+            # Groups that the last turn has left in the queue are decided at once.
+            other = Instant(0.0) if self._queue.groups else active.deadline
         return min(self.core.deadline, self._next_timeout, other)
 
     def end_turn(self) -> None:

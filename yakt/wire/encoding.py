@@ -92,7 +92,7 @@ class _EncoderSource(FunctionSource):
                 self.line(f"    field = {encode}({access}); size = len(field)")
                 encoded = f"{encode_uvarint(tag)!r} + (lengths[size] if size < 128 else uvarint(size)) + field"
             self.line(f"    {found} += {encoded}; {count} += 1")
-        if tags:  # The interpreter sorts them in, unless they all come last.
+        if tags:  # Unless they all come last, the ValueError leaves it to the interpreter to sort them in.
             self.line(f"if {tags}:")
             self.line(
                 f"    if {tags}[0][0] <= {max(tag for tag, _, _ in tagged)} or len({tags}) > 127: raise ValueError"
