@@ -6,7 +6,7 @@ from yakt.config.settings import Config
 from yakt.http import listener as http
 from yakt.node.figures import NodeFigures
 from yakt.server.listeners import OpenListener
-from yakt.server.optional_listeners import RunningNode
+from yakt.server.running_node import RunningNode
 
 
 def connections_max() -> int:

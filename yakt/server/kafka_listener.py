@@ -6,7 +6,7 @@ from yakt.kafka.authorization import Authorizer
 from yakt.kafka.dispatch import DispatcherSettings
 from yakt.net.address import Address
 from yakt.server.listeners import OpenListener
-from yakt.server.optional_listeners import RunningNode
+from yakt.server.running_node import RunningNode
 
 
 def connections_max() -> int:

@@ -40,9 +40,10 @@ from yakt.server.certificates import CertificateKeeper, load_credentials
 from yakt.server.environment import ServerEnvironment
 from yakt.server.http_packages import install_command
 from yakt.server.listeners import OpenListener, open_listener
-from yakt.server.optional_listeners import OptionalListener, RunningNode, optional_listeners
+from yakt.server.optional_listeners import OptionalListener, optional_listeners
 from yakt.server.peer_requests import PeerEventHandler
 from yakt.server.registration import FEATURES, endpoints_of, registration_of, security_settings, settings_hash
+from yakt.server.running_node import RunningNode
 from yakt.server.signals import handle_signals
 from yakt.storage.store import LogLimits, Store, open_store
 

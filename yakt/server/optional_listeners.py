@@ -6,26 +6,9 @@ What HTTP and Kafka's protocol need is a third of what a node would import other
 from collections.abc import Mapping
 from typing import Protocol
 
-import msgspec
-import trio
-
 from yakt.config.settings import Config
-from yakt.net.credentials import Credentials
-from yakt.node.interface import Traffic
-from yakt.node.service import NodeService
-from yakt.server.environment import ServerEnvironment
 from yakt.server.listeners import OpenListener
-
-
-class RunningNode(msgspec.Struct, frozen=True, kw_only=True):
-    """What such a listener needs of its node. `stop` is set when the node is about to end."""
-
-    config: Config
-    service: NodeService
-    environment: ServerEnvironment
-    credentials: Credentials | None
-    traffic: Mapping[str, Traffic]
-    stop: trio.Event
+from yakt.server.running_node import RunningNode
 
 
 class OptionalListener(Protocol):
