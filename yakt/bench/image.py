@@ -29,12 +29,12 @@ SMALL = 5
 """The number of partitions of a small topic."""
 BYTES_MAX = 530.0
 BUDGET: Mapping[str, float] = {
-    "create topics": 3.0,
-    "create small topics": 7.2,
-    "create a large topic": 2.8,
+    "create topics": 2.5,
+    "create small topics": 6.3,
+    "create a large topic": 2.4,
     "delete it": 1.9,
-    "fence a broker": 3.9,
-    "elect it again": 3.55,
+    "fence a broker": 3.3,
+    "elect it again": 2.9,
     "write a snapshot": 0.55,
     "load a snapshot": 1.1,
 }
