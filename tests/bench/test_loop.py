@@ -28,7 +28,7 @@ def cost(shape: str, all_us: float) -> loop.CommandCost:
 
 def test_what_is_over_the_budget_is_named() -> None:
     assert loop.over_budget([cost("10x100", 10.0), cost("16x1", 9999.0)]) == []
-    assert loop.over_budget([cost("10x100", 990.0)]) == ["CONFIG SET at 10x100: 99.0 reference runs, 4 allowed"]
+    assert loop.over_budget([cost("10x100", 990.0)]) == ["CONFIG SET at 10x100: 99.0 reference runs, 3.7 allowed"]
 
 
 def test_the_same_shape_costs_a_multiple_of_the_reference() -> None:

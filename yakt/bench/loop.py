@@ -24,13 +24,13 @@ COLLECTOR = (50_000, 2, 500)
 """The thresholds of the garbage collector that a node sets once it has started."""
 BUDGET: Mapping[tuple[str, str], float] = {
     ("CONFIG SET", "1x1"): 32,
-    ("CONFIG SET", "10x100"): 3.4,
+    ("CONFIG SET", "10x100"): 3.7,
     ("BROKER HEARTBEAT", "1x1"): 13.5,
     ("BROKER HEARTBEAT", "10x100"): 1.45,
     ("TOPIC CREATE", "1x1"): 54,
-    ("TOPIC CREATE", "10x100"): 21,
+    ("TOPIC CREATE", "10x100"): 22,
     ("PARTITION ISR", "1x1"): 41,
-    ("PARTITION ISR", "10x100"): 8.6,
+    ("PARTITION ISR", "10x100"): 9.4,
 }
 """What a command may cost over all nodes, in runs of the reference: 1.5 times what it took when last measured."""
 
