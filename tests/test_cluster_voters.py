@@ -275,7 +275,8 @@ async def test_voters_change_under_load_and_nothing_is_lost(tmp_path: Path) -> N
         await check_round(running, load)
     assert len(await trio.to_thread.run_sync(lambda: image_hashes([node.config.node.data for node in running]))) == 1
     for node in cluster.nodes.values():
-        assert "Traceback" not in node.log_path.read_text()
+        if node.log_path.exists():  # some seeds never start the fourth or fifth node
+            assert "Traceback" not in node.log_path.read_text()
     assert not [line for line in told if "unexpectedly" in line]
 
 

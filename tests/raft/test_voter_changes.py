@@ -168,3 +168,17 @@ def test_random_changes_amid_failures(seed: int) -> None:
     assert leader.core is not None
     cluster.run(f"propose {leader.id}\nrun 100ms")
     assert leader.core.high_watermark == leader.core.log_end_offset, state
+
+
+def test_the_old_disk_of_a_node_that_was_just_wiped_does_not_become_a_voter() -> None:
+    replica, old, new = leading(), key(4), key(4, "b")
+    core = replica.core
+    replica.step(PeerMet(old, (), (0, 1)))
+    fetch_as_observer(replica, old, 3)
+    replica.step(LinkLost(old.id))
+    assert core.obstacle_to_adding(old, replica.now) is Obstacle.NOT_CAUGHT_UP
+    replica.step(PeerMet(new, (), (0, 1)))
+    assert core.find_newcomer(new.id) == new
+    fetch_as_observer(replica, new, 3)
+    assert core.obstacle_to_adding(old, replica.now) is Obstacle.NOT_CAUGHT_UP
+    assert core.obstacle_to_adding(new, replica.now) is None

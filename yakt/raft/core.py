@@ -203,6 +203,8 @@ class RaftCore:
                     quorum.admit_voter(effects, replica)
                     info = VoterInfo(event.endpoints, event.kraft_versions, event.peer_address)
                     voter_records.on_peer_info(quorum, replica, info)
+                    if isinstance(quorum.role, Leader):
+                        voter_changes.forget_other_disks(quorum.role, replica)
             case VoterRecordsRequested(kraft_version=kraft_version):
                 if isinstance(quorum.role, Leader):
                     voter_records.append(quorum, effects, quorum.role, kraft_version)

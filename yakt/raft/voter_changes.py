@@ -64,7 +64,7 @@ def obstacle_to_adding(quorum: Quorum, voter: ReplicaKey, now: Instant) -> Obsta
         return Obstacle.UNSUPPORTED
     if _has_unknown_voter(quorum, except_for=None):
         return Obstacle.VOTER_UNKNOWN
-    progress = leader.observers.get(voter)
+    progress = None if voter.id in quorum.unreachable else leader.observers.get(voter)
     if progress is None or progress.last_caught_up < now - quorum.config.check_quorum_timeout:
         return Obstacle.NOT_CAUGHT_UP
     return None
@@ -127,6 +127,12 @@ def find_newcomer(quorum: Quorum, node: NodeId) -> ReplicaKey | None:
         key=lambda one: observers[one].last_fetch if one in observers else -math.inf,
         default=None,
     )
+
+
+def forget_other_disks(leader: Leader, replica: ReplicaKey) -> None:
+    """A node has connected. What it has fetched as an observer with another directory may be gone."""
+    for other in [one for one in leader.observers if one.id == replica.id and one != replica]:
+        del leader.observers[other]
 
 
 def record_count(quorum: Quorum) -> int:
