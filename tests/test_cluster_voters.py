@@ -190,7 +190,11 @@ class Operator:
         victim = await self.choose_victim("move")
         await self.stop(victim, at_once=False)
         self.history.append(f"move node {victim}")
-        move(self.cluster.node(victim))
+        node, voters = self.cluster.node(victim), [self.cluster.node(voter) for voter in self.voters]
+        move(node)
+        configured = {voter.address for voter in node.config.cluster.voters}
+        if not any(other.config.peer.listen in configured for other in voters if other is not node):
+            name_voters(node, voters)  # all have moved: at kraft.version 0, neither side could find the other
         await self.start(victim)
 
     async def choose_casualty(self) -> int | None:
