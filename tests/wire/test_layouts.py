@@ -1,7 +1,7 @@
 """Decoding by layout gives what decoding field by field gives, and accepts nothing else."""
 
 import pytest
-from hypothesis import given, settings
+from hypothesis import given, reject, settings
 
 from tests.metadata.record_values import versioned_records
 from yakt.errors import CodecError
@@ -19,7 +19,7 @@ def test_a_value_with_any_byte_changed_is_read_right_or_passed_on(drawn: tuple[R
     value = encode_version(*drawn)
     by_layout = decoder_like(value, 3, record_type(drawn[0]).declared, drawn[1], lambda _: None)
     if by_layout is None:
-        return
+        reject()
     assert repr(by_layout(value)) == repr(decode(value))  # a NaN equals nothing
     for place in range(min(len(value), 200)):
         for bit in (1, 0x80):

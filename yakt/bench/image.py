@@ -16,12 +16,12 @@ from statistics import mean
 
 import attrs
 
-from yakt.bench.loop import COLLECTOR
 from yakt.bench.scaled_cluster import EPOCH, LARGE, SESSION_MS, START_MS, PartitionCost, Scale, ScaledCluster
 from yakt.errors import ConfigError
 from yakt.image import snapshot
 from yakt.image.image import MetadataImage
 from yakt.metadata.codec import decode_batch
+from yakt.server.memory import THRESHOLDS
 from yakt.wire.batch import read_batches
 
 FOUND_TROUBLE = 5
@@ -160,7 +160,7 @@ def run(arguments: argparse.Namespace) -> int:
         problems.append(f"--led {scale.led}: must be 1 to {scale.all_partitions}, the number of partitions")
     if problems:
         raise ConfigError(problems)
-    gc.set_threshold(*COLLECTOR)
+    gc.set_threshold(*THRESHOLDS)
 
     def note(text: str) -> None:
         print(text, file=sys.stderr, flush=True)

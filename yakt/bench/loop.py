@@ -15,13 +15,12 @@ import msgspec
 from yakt.bench.in_process import NODES, InProcessCluster
 from yakt.bench.load import Shape
 from yakt.bench.workloads import Ask, Brokers, ConfigSet, Heartbeat, PartitionIsr, TopicCreate, Workload
+from yakt.server.memory import THRESHOLDS
 
 SHAPES = (Shape(1, 1), Shape(16, 1), Shape(128, 1), Shape(8, 16), Shape(10, 100))
 SECONDS = 1.0
 CYCLES_MIN = 50
 FOUND_TROUBLE = 5
-COLLECTOR = (50_000, 2, 500)
-"""The thresholds of the garbage collector that a node sets once it has started."""
 BUDGET: Mapping[tuple[str, str], float] = {
     ("CONFIG SET", "1x1"): 32,
     ("CONFIG SET", "10x100"): 3.7,
@@ -152,7 +151,7 @@ def run(kinds: Sequence[str], shapes: Sequence[Shape], seconds: float, *, check:
     """Measure and print; the exit status: with `check`, 5 when a command is over its budget."""
     gc.collect()
     gc.freeze()
-    gc.set_threshold(*COLLECTOR)
+    gc.set_threshold(*THRESHOLDS)
     costs = []
     if not as_json:
         print(f"{'':18}{'clients':>8}{'leader µs':>11}{'follower µs':>13}{'all nodes':>11}{'references':>12}")

@@ -158,7 +158,7 @@ class PartitionChangeBuilder:
         if stays and known.get((leader, directories[replicas.index(leader)])):
             return leader, False
         available = []
-        for replica in zip(replicas, directories):  # noqa: B905  # with a keyword the call is much slower
+        for replica in zip(replicas, directories, strict=True):
             may_lead = known.get(replica)
             if may_lead is None:
                 may_lead = known[replica] = self._is_available(*replica)

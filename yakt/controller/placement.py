@@ -93,15 +93,13 @@ def place(brokers: Racks, partitions: int, replication: int, random: Random) -> 
     racks = [_Rack(unfenced, fenced, random) for unfenced, fenced in brokers.members]
     start = int(random() * len(racks))
     placed: list[tuple[int, ...]] = []
-    round_size = unfenced_count if unfenced_count > 1 else max(partitions, 1)
-    for first in range(0, partitions, round_size):
-        if first:
+    for number in range(partitions):
+        if number and unfenced_count > 1 and number % unfenced_count == 0:
             _shuffle(racks, random)
             for rack in racks:
                 _shuffle(rack.unfenced, random)
                 _shuffle(rack.fenced, random)
-        for number in range(first, min(first + round_size, partitions)):
-            placed.append(_place_one(racks, (start + number) % len(racks), number, replication))
+        placed.append(_place_one(racks, (start + number) % len(racks), number, replication))
     return placed
 
 

@@ -1,5 +1,6 @@
 """State: the tables of one version of the metadata. The image, the leader's delta and pinned versions all have them."""
 
+from abc import ABC, abstractmethod
 from collections.abc import Iterator
 from math import inf
 
@@ -34,7 +35,7 @@ from yakt.metadata.rows import (
 NO_TOPIC = ("", -1)
 
 
-class State:
+class State(ABC):
     """One version of the metadata. It holds the effects of all records below `end_offset`."""
 
     brokers: Rows[int, BrokerRow]
@@ -77,9 +78,9 @@ class State:
     """The records of an open transaction with their offsets, which have no effect yet; None if none is open."""
 
     @property
+    @abstractmethod
     def hash(self) -> int:
         """See `yakt.image.row_records`."""
-        raise NotImplementedError
 
     @property
     def metadata_version(self) -> int:

@@ -149,7 +149,7 @@ def format_reply(result: Result, tag: str = "", form: ReplyFormat = "kv") -> str
     text = ""
     for row in result.rows:
         text += format_row(row, tag, form)
-    return text + format_end(result, tag, form) if tag or form == "json" else f"{text}OK{_words(result.pairs)}\n"
+    return text + format_end(result, tag, form)
 
 
 def format_event(kind: str, pairs: Pairs, tag: str = "", form: ReplyFormat = "kv") -> str:

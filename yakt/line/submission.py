@@ -1,7 +1,7 @@
 """Which requests of a client are answered together, and their replies as pieces of text."""
 
 from collections import deque
-from collections.abc import Callable, Iterable, Iterator, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from typing import Generic, TypeAlias, TypeVar
 
 from yakt.errors import RefusedError
@@ -170,23 +170,23 @@ def format_pieces(tags: Sequence[str], replies: Sequence[Reply], reply_format: R
     """The text of all replies in pieces of about `PIECE_SIZE`. Each is made when it is asked for."""
     parts: list[str] = []
     size = 0
-    for tag, reply in zip(tags, replies, strict=True):
-        texts: Iterable[str]
-        if type(reply) is Answer and len(reply.rows) > FEW:
-            texts = _lines_of(reply, tag, reply_format)
-        else:
-            texts = (reply if type(reply) is str else format_reply(reply, tag, reply_format),)  # type: ignore[arg-type]
-        for text in texts:
-            parts.append(text)
-            size += len(text)
-            if size >= PIECE_SIZE:
-                yield "".join(parts).encode()
-                parts, size = [], 0
+    for part in _parts(tags, replies, reply_format):
+        parts.append(part)
+        size += len(part)
+        if size >= PIECE_SIZE:
+            yield "".join(parts).encode()
+            parts, size = [], 0
     if parts:
         yield "".join(parts).encode()
 
 
-def _lines_of(answer: Answer, tag: str, reply_format: ReplyFormat) -> Iterator[str]:
-    for row in answer.rows:
-        yield format_row(row, tag, reply_format)
-    yield format_end(answer, tag, reply_format)
+def _parts(tags: Sequence[str], replies: Sequence[Reply], reply_format: ReplyFormat) -> Iterator[str]:
+    for tag, reply in zip(tags, replies, strict=True):
+        if isinstance(reply, str):
+            yield reply
+        elif isinstance(reply, Answer) and len(reply.rows) > FEW:
+            for row in reply.rows:
+                yield format_row(row, tag, reply_format)
+            yield format_end(reply, tag, reply_format)
+        else:
+            yield format_reply(reply, tag, reply_format)

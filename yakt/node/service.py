@@ -112,9 +112,7 @@ class NodeService:
         requests = submission.requests
         first = requests[0]
         options = first.options
-        if options.read != "fresh" or options.min_offset is not None or options.at_offset is not None:
-            return False
-        if type(first.command) is queries.FetchChanges and is_slow(first, self.oldest_in_memory):
+        if options.read != "fresh" or options.min_offset is not None or is_slow(first, self.oldest_in_memory):
             return False
         if self.access is not None:
             image = self.driver.loader.image

@@ -168,6 +168,7 @@ def test_brokers_and_users_log_in_and_do_what_they_may(
             User(name, at_nodes, certs, cluster.tools(), "SCRAM-SHA-256") for name in ("admin", "alice")
         )
         limits = "request.timeout.ms=5000\ndefault.api.timeout.ms=5000\n"  # the tools of 3.9 try again until then
+        assert alice_at_nodes.run("configs", *setting, "payments", more=limits).status == 1
         give_up_at = time.monotonic() + 60  # a node logs one refusal of a host in ten seconds, and the broker had one
         while "User:alice has no permission to ALTER the cluster" not in logs_of_nodes(cluster):
             assert time.monotonic() < give_up_at, "no node has logged why alice is refused"

@@ -105,8 +105,8 @@ def _new_partitions(state: State, run: Run) -> Iterator[Change]:
             record.partition_epoch,
             state.shared[directories],
             offset,
-            elr or (),
-            last_known_elr or (),
+            share(elr, elr) if elr else (),
+            share(last_known_elr, last_known_elr) if last_known_elr else (),
         )
         key, last_offset = (topic.id, number), offset
         if value is not None and value[:PREFIX_SIZE] == PARTITION_PREFIX:
