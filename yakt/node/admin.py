@@ -8,12 +8,13 @@ from yakt.metadata import queries
 from yakt.metadata.answers import Answer, Pairs, Result, Row
 from yakt.metadata.entities import Entity, TopicPartition
 from yakt.metadata.request import Options, Request
-from yakt.node import log_queries, quorum_commands
 from yakt.node.errors import failed_to_answer
 from yakt.node.local_node import LocalNode
-from yakt.node.log_rows import rows_of
+from yakt.node.past import log_queries
+from yakt.node.past.log_rows import rows_of
+from yakt.node.quorum import commands as quorum_commands
+from yakt.node.quorum.voter_replacement import replace_voter
 from yakt.node.snapshots import find_snapshot, parse_snapshot_id, read_part, snapshot_row, verify_snapshot
-from yakt.node.voter_replacement import replace_voter
 from yakt.queries.pages import MaySeeTopic
 
 LOG_READ_BYTES = 64 * 1024

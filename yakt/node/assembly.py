@@ -16,16 +16,16 @@ from yakt.metadata.settings import ControllerSettings
 from yakt.node.driver import Driver
 from yakt.node.environment import Disk, Environment
 from yakt.node.explain import Explainer
-from yakt.node.history import History
 from yakt.node.leadership import Leadership
 from yakt.node.loader import Loader
 from yakt.node.local_node import LocalNode
 from yakt.node.observers import Observers
+from yakt.node.past.history import History
+from yakt.node.quorum.voter_plans import VoterPlanner
 from yakt.node.service import NodeService
 from yakt.node.snapshot_image import load_image
 from yakt.node.snapshots import Snapshots, SnapshotSettings
 from yakt.node.timer import Timer
-from yakt.node.voter_plans import VoterPlanner
 from yakt.raft.core import ElectionState, LogState, RaftConfig, RaftCore
 from yakt.storage.store import Recovered, Store
 from yakt.wire.batch import seal_control

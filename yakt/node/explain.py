@@ -11,8 +11,8 @@ from yakt.ids import NodeId, Offset
 from yakt.metadata.entities import Entity, TopicPartition
 from yakt.metadata.settings import ControllerSettings
 from yakt.node.driver import Driver
-from yakt.node.log_rows import origin_pairs
-from yakt.node.quorum_health import QuorumHealth, name_of, other_directory
+from yakt.node.past.log_rows import origin_pairs
+from yakt.node.quorum.health import QuorumHealth, name_of, other_directory
 from yakt.queries import explain
 from yakt.queries.explain import ExplainContext, duration, type_
 from yakt.queries.in_words import numbers

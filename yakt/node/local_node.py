@@ -9,9 +9,9 @@ from yakt.ids import NodeId
 from yakt.node.driver import Driver
 from yakt.node.explain import Explainer
 from yakt.node.figure_history import FigureHistory
-from yakt.node.history import History
 from yakt.node.leadership import Leadership
-from yakt.node.record_times import RecordTimes
+from yakt.node.past.history import History
+from yakt.node.past.record_times import RecordTimes
 from yakt.node.snapshots import Snapshots
 from yakt.storage.store import Store
 

@@ -18,13 +18,14 @@ from yakt.metadata import commands, queries
 from yakt.metadata.answers import Answer, Result
 from yakt.metadata.records import UserScramCredentialRecord
 from yakt.metadata.request import NO_ORIGIN, Options, Origin, Request
-from yakt.node import admin, log_queries
+from yakt.node import admin
 from yakt.node.errors import failed_to_answer, no_leader, timed_out
 from yakt.node.interface import ScramChallenge, Submission, Watcher
 from yakt.node.local_node import LocalNode
 from yakt.node.logins import Logins
 from yakt.node.observers import LogObserver, Observers
 from yakt.node.passwords import Passwords
+from yakt.node.past import log_queries
 from yakt.node.request_groups import (
     QUERIES,
     WRITES,

@@ -18,8 +18,8 @@ from yakt.image.describe import describe_change
 from yakt.image.tables import Change
 from yakt.metadata.answers import Pairs, Row
 from yakt.node.errors import failed_to_answer
-from yakt.node.history import History
 from yakt.node.interface import WatchEvent
+from yakt.node.past.history import History
 from yakt.queries.in_words import in_words
 
 SLICE_CHANGES = 500

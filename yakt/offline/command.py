@@ -13,7 +13,7 @@ from yakt.batch import RecordBatch
 from yakt.errors import CodecError, StorageError
 from yakt.line.replies import format_value
 from yakt.metadata.answers import Row
-from yakt.node.log_rows import SAY, WHO, rows_of
+from yakt.node.past.log_rows import SAY, WHO, rows_of
 from yakt.offline.files import LogFiles, find_logs, open_file
 from yakt.offline.log_reader import LogFileError, LogFileReader
 from yakt.offline.verify import verify

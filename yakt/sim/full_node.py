@@ -33,9 +33,9 @@ from yakt.metadata.settings import ControllerSettings
 from yakt.node.driver import Driver
 from yakt.node.environment import Flush
 from yakt.node.loader import Loader
+from yakt.node.quorum.voter_plans import VoterPlanner
 from yakt.node.request_groups import ReadGroup, WriteGroup
 from yakt.node.snapshot_image import load_image
-from yakt.node.voter_plans import VoterPlanner
 from yakt.raft import effects as do
 from yakt.raft import invariants
 from yakt.raft.core import RaftCore

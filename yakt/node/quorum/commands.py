@@ -11,7 +11,7 @@ from yakt.metadata.answers import Answer, Pairs, Result, Row
 from yakt.metadata.queries import ShowQuorum
 from yakt.metadata.request import THIS_NODE, Options, Request
 from yakt.node.local_node import LocalNode
-from yakt.node.quorum_health import QuorumHealth, assess
+from yakt.node.quorum.health import QuorumHealth, assess
 from yakt.raft import events
 from yakt.raft.statistics import ReplicaStatistics, Statistics
 

@@ -15,8 +15,8 @@ from yakt.metadata.answers import Answer, Pairs, Row
 from yakt.metadata.entities import Entity, TopicPartition
 from yakt.metadata.queries import Blame, Compare, FetchChanges, ReadHistory
 from yakt.metadata.request import Options
-from yakt.node.history import History, Step
-from yakt.node.log_rows import who
+from yakt.node.past.history import History, Step
+from yakt.node.past.log_rows import who
 from yakt.queries import changes
 from yakt.queries.difference import LastChange, NetChanges
 from yakt.queries.history_filter import HistoryFilter

@@ -12,7 +12,7 @@ from tests.node.cluster import parse
 from tests.storage.fake_files import FakeFiles
 from yakt.metadata.answers import Answer, Row
 from yakt.node.leader_log import LeaderLog
-from yakt.node.quorum_health import assess
+from yakt.node.quorum.health import assess
 
 
 def voter(node_id: int, silent_ms: int | None = 100, role: str | None = "follower", **more: object) -> Row:
@@ -99,7 +99,7 @@ async def test_every_node_says_how_many_losses_the_quorum_bears(quorum: Quorum) 
 async def test_a_leader_without_a_majority_names_the_missing_voters(
     quorum: Quorum, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr("yakt.node.quorum_commands.HEALTH_S", 0.8)  # it resigns after 0.9 s
+    monkeypatch.setattr("yakt.node.quorum.commands.HEALTH_S", 0.8)  # it resigns after 0.9 s
     quorum.cluster.cut = {(2, 1), (3, 1)}
     health = await ask(quorum, 1, "HEALTH")
     assert (health.pairs["ready"], health.pairs["tolerates"]) == (False, 0)

@@ -8,7 +8,7 @@ from tests.raft.test_voter_changes import fetch_as_observer, leading
 from yakt.errors import RefusedError
 from yakt.ids import Instant, NodeId, Uuid
 from yakt.metadata.commands import AddVoter, RemoveVoter
-from yakt.node.voter_plans import VoterPlanner
+from yakt.node.quorum.voter_plans import VoterPlanner
 from yakt.raft.events import AddVoterRequested, PeerMet
 
 

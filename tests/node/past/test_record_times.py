@@ -7,7 +7,7 @@ import pytest
 from yakt.batch import RecordBatch
 from yakt.ids import Epoch, Offset
 from yakt.image.image import MetadataImage
-from yakt.node.record_times import RecordTimes
+from yakt.node.past.record_times import RecordTimes
 from yakt.wire.batch import seal
 
 

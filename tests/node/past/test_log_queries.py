@@ -16,7 +16,8 @@ from yakt.errors import RefusedError
 from yakt.line import grammar
 from yakt.metadata.answers import Answer, Row
 from yakt.metadata.request import Origin
-from yakt.node import admin, history, log_queries, watch
+from yakt.node import admin, watch
+from yakt.node.past import history, log_queries
 from yakt.storage.store import LogLimits
 
 SMALL = LogLimits(segment_bytes=4096, retention_bytes=4096)

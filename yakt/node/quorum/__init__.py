@@ -1,0 +1,1 @@
+"""The administration of the quorum: its health, its leadership and changes of its voters."""
