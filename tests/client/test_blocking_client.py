@@ -10,11 +10,14 @@ import pytest
 
 from tests.client.listening_node import HANGS_S, ListeningNode
 from yakt.client import BlockingClient, Reply
+from yakt.client.blocking_connection import BlockingConnection
 from yakt.errors import NotLeaderError, NotReachedError, RefusedError
 from yakt.ids import NodeId
 from yakt.metadata.answers import Answer, Result
+from yakt.metadata.commands import DeleteTopic
 from yakt.metadata.queries import ShowStatus
 from yakt.metadata.request import Request
+from yakt.net.address import Address
 
 pytestmark = pytest.mark.processes
 
@@ -45,6 +48,31 @@ def answer_with(node: ListeningNode, reply: Callable[[Request], Result]) -> None
 
 def requests(node: ListeningNode) -> list[Request]:
     return [request for turn in node.service.seen for request in turn if not isinstance(request.command, ShowStatus)]
+
+
+@pytest.mark.parametrize("key", ["a=1\nTOPIC DELETE orders\nPING b", "a=1 check=true b", "a\r", "a b", "é"])
+def test_a_key_cannot_add_a_command_or_an_option(node: ListeningNode, key: str) -> None:
+    with BlockingClient(node.address) as client:
+        for command, word, keys in (
+            ("CONFIG SET", "topic/x", {"values": {key: 1}}),
+            ("TOPIC CREATE", "x", {"config": {key: 1}}),
+            ("TOPIC CREATE", "x", {key: 1}),
+        ):
+            with pytest.raises(RefusedError, match="cannot be a key; nothing was sent") as refused:
+                client.ask(command, word, **keys)
+            assert refused.value.code == "BAD_ARGUMENT"
+        with pytest.raises(RefusedError, match="check is an option of CONFIG SET"):
+            client.ask("CONFIG SET", "topic/x", values={"retention.ms": 1, "check": "true"})
+        client.ask("TOPIC DELETE", key + "\n")
+    assert [request.command for request in requests(node)] == [DeleteTopic(key + "\n")]
+
+
+def test_a_connection_sends_no_line_with_a_line_feed_in_it(node: ListeningNode) -> None:
+    with BlockingConnection(Address.parse(node.address)) as connection:
+        with pytest.raises(ValueError, match="line feed"):
+            connection.send("PING", "TOPIC SHOW x\nTOPIC DELETE orders")
+        connection.send("@only PING")
+        assert connection.receive_lines() == [b"@only OK"]
 
 
 def test_replies_have_typed_values(node: ListeningNode) -> None:

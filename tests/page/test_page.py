@@ -141,6 +141,13 @@ def test_a_fenced_broker_is_told_in_words_and_explained_on_click(cluster: Nodes,
     expect(page.locator("#problems li").filter(has_text="Broker 12")).to_have_count(0)
 
 
+def test_a_link_to_the_page_cannot_run_a_command(cluster: Nodes, show: Any) -> None:
+    assert cluster.leader().lines("TOPIC CREATE linked")[-1]["_"] == "ok"
+    page = show(cluster[0], "/#broker/11%0ATOPIC%20DELETE%20linked%0A%23")
+    expect(page.locator("#topics tbody tr").first).to_be_visible()  # the page has had its answers
+    assert cluster.leader().lines("TOPIC DELETE linked")[-1]["_"] == "ok"
+
+
 def test_the_slider_shows_the_past_and_now_comes_back(cluster: Nodes, show: Any) -> None:
     page = show(cluster[0])
     number = page.get_by_label("Offset to show, as a number")

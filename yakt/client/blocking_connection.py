@@ -6,7 +6,7 @@ import socket
 import time
 from typing import TYPE_CHECKING, Any, Self
 
-from yakt.client.lines import LineReader, LineTooLongError
+from yakt.client.lines import LineReader, LineTooLongError, encode_lines
 from yakt.net.address import Address
 
 if TYPE_CHECKING:
@@ -57,7 +57,7 @@ class BlockingConnection:
     def send(self, *lines: str, deadline: float | None = None) -> None:
         """Send these lines together."""
         self._socket.settimeout(None if deadline is None else _left_s(deadline))
-        self._socket.sendall("".join([f"{line}\n" for line in lines]).encode())
+        self._socket.sendall(encode_lines(lines))
 
     def receive_lines(self, deadline: float | None = None) -> list[bytes]:
         """At least one line, without its line feed. Raises TimeoutError at the deadline."""

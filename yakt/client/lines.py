@@ -1,6 +1,7 @@
-"""Cuts what a node sends into lines, and finds where a reply ends; imports little, for a quick start of commands."""
+"""Lines to bytes and back, and where a reply ends. Imports little, for a quick start of commands."""
 
 import json
+from collections.abc import Sequence
 from typing import Literal
 
 LINE_SIZE_MAX = 1 << 20
@@ -9,6 +10,14 @@ LINE_SIZE_MAX = 1 << 20
 
 class LineTooLongError(ValueError):
     """More than LINE_SIZE_MAX bytes came without a line feed: this is not the line protocol."""
+
+
+def encode_lines(lines: Sequence[str]) -> bytes:
+    """The bytes to send. Raises ValueError if a line has a line feed in it, which would begin another command."""
+    text = "".join([f"{line}\n" for line in lines])
+    if text.count("\n") != len(lines):
+        raise ValueError("a line to send has a line feed in it; nothing was sent")
+    return text.encode()
 
 
 class LineReader:

@@ -4,7 +4,7 @@ import os
 import sys
 from typing import NamedTuple
 
-from yakt.line.requests import format_argument
+from yakt.line.requests import format_line
 
 
 class Login(NamedTuple):
@@ -19,7 +19,7 @@ class Login(NamedTuple):
     @property
     def line(self) -> str:
         """The line that logs in on a connection."""
-        return f"AUTH {format_argument(self.user)} password={format_argument(self.password)}"
+        return format_line("AUTH", [self.user], [("password", self.password)])
 
 
 def choose_login(user: str | None, password: str | None) -> Login | None:

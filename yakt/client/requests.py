@@ -7,10 +7,11 @@ import attrs
 
 from yakt.client.replies import Result
 from yakt.errors import RefusedError
+from yakt.line.common_options import option_of
 from yakt.line.declarations import COMMANDS
 from yakt.line.grammar import unknown_command
 from yakt.line.registry import CommandSpec
-from yakt.line.requests import Argument, format_argument
+from yakt.line.requests import Argument, format_line
 
 ANSWER_MARGIN_S = 1.0
 ANSWER_S = 5.0 + ANSWER_MARGIN_S
@@ -42,7 +43,7 @@ def command_request(
 ) -> ClientRequest:
     """The request for a command of the protocol; a write without `request=` gets an id made by `make_id`.
 
-    Raises RefusedError UNKNOWN_COMMAND.
+    Raises RefusedError: UNKNOWN_COMMAND, or BAD_ARGUMENT for a key that no line can have.
     """
     spec = find_command(command)
     keys = dict(keys)
@@ -62,9 +63,9 @@ def typed_request(line: str) -> ClientRequest:
     return ClientRequest(line, is_write=True, is_for_leader=False, is_repeatable=False, answer_s=math.inf)
 
 
-def hello_line(name: str) -> str:
-    """What a client says first: its name, if it has one, and that it reads JSON."""
-    return f"HELLO 1 client={format_argument(name)} format=json" if name else "HELLO 1 format=json"
+def hello_line(name: str, form: str = "json") -> str:
+    """What a client says first: its name, if it has one, and the form of replies that it reads."""
+    return format_line("HELLO", [1], [("client", name), ("format", form)] if name else [("format", form)])
 
 
 def check_login(result: Result) -> None:
@@ -94,13 +95,21 @@ def format_command(spec: CommandSpec, words: Sequence[Argument], keys: Mapping[s
     """The line for a command with these arguments. Keys have `_` for `-`, and one at the end is dropped: `from_=5`.
 
     `config={…}` stands for the `config.KEY=` of TOPIC CREATE, `values={…}` for the pairs of CONFIG SET. Keys that are
-    None are left out.
+    None are left out. Raises RefusedError BAD_ARGUMENT for a key that no line can have.
     """
-    parts = [spec.name, *(format_argument(word) for word in words)]
+    pairs: list[tuple[str, Argument]] = []
     for key, value in keys.items():
         name = key.rstrip("_").replace("_", "-")
-        if isinstance(value, dict) and spec.free is not None and name == (spec.free.prefix.rstrip(".") or "values"):
-            parts += [f"{spec.free.prefix}{inner}={format_argument(item)}" for inner, item in value.items()]
+        if isinstance(value, Mapping) and spec.free is not None and name == (spec.free.prefix.rstrip(".") or "values"):
+            pairs += [(_free_key(spec, f"{spec.free.prefix}{inner}"), item) for inner, item in value.items()]
         elif value is not None:
-            parts.append(f"{name}={format_argument(value)}")
-    return " ".join(parts)
+            pairs.append((name, value))
+    return format_line(spec.name, words, pairs)
+
+
+def _free_key(spec: CommandSpec, key: str) -> str:
+    """The key of a config, which must not be read as an option: `check` would make the command change nothing."""
+    if option_of(spec, key) is not None:
+        message = f"{key} is an option of {spec.name}, and not a key that can be set; nothing was sent"
+        raise RefusedError("BAD_ARGUMENT", message, hint=f"HELP {spec.name}", details={"key": key})
+    return key

@@ -4,7 +4,7 @@ from typing import TYPE_CHECKING, Self
 
 import trio
 
-from yakt.client.lines import LineReader, LineTooLongError
+from yakt.client.lines import LineReader, LineTooLongError, encode_lines
 from yakt.client.login import Login
 from yakt.client.replies import Event, ReplyReader, Result
 from yakt.client.requests import ANSWER_S, LOGIN_S, check_login
@@ -93,7 +93,7 @@ class TrioConnection:
     async def send(self, *lines: str) -> None:
         """Send these lines together."""
         try:
-            await self._stream.send_all("".join([f"{line}\n" for line in lines]).encode())
+            await self._stream.send_all(encode_lines(lines))
         except (trio.BrokenResourceError, trio.ClosedResourceError):
             raise _lost() from None
 

@@ -2,7 +2,7 @@
 
 import json
 import re
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from typing import TypeAlias
 
 from yakt.metadata.printable import printable
@@ -11,6 +11,26 @@ Argument: TypeAlias = "str | int | float | bool | Sequence[Argument] | Mapping[s
 
 _KEYED = re.compile(r"[A-Za-z][A-Za-z0-9._-]*=")
 _BARE = re.compile(r'[^\s\x00-\x20"{}\[\]\x7f-\x9f@#][^\s\x00-\x20"{}\[\]\x7f-\x9f]*')
+
+
+def format_line(command: str, words: Iterable[Argument] = (), pairs: Iterable[tuple[str, Argument]] = ()) -> str:
+    """The line for a command, in which no word, key or value can end the line or add to it.
+
+    Values are quoted where they must be. Keys cannot be, so a wrong one raises RefusedError BAD_ARGUMENT.
+    """
+    items = [command, *map(format_argument, words)]
+    for key, value in pairs:
+        if not _KEYED.fullmatch(f"{key}="):
+            from yakt.errors import RefusedError
+
+            raise RefusedError(
+                "BAD_ARGUMENT",
+                f"{json.dumps(key[:64])} cannot be a key; nothing was sent",
+                hint="a key begins with a letter, and has only letters, digits and . _ -",
+                details={"key": key[:64]},
+            )
+        items.append(f"{key}={format_argument(value)}")
+    return " ".join(items)
 
 
 def format_argument(value: Argument) -> str:

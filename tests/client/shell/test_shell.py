@@ -204,6 +204,14 @@ def test_events_are_shown_while_the_prompt_waits(node: ListeningNode, terminal: 
     assert terminal.end() == 0
 
 
+def test_pasted_lines_are_sent_one_by_one(node: ListeningNode, terminal: Terminal) -> None:
+    terminal.type_at_prompt("\x1b[200~topic delete x\ntopic delete y\x1b[201~\r")
+    node.wait_asked(c.DeleteTopic("y"))
+    terminal.see("OK offset=2")
+    terminal.type_at_prompt("quit\r")
+    assert terminal.end() == 0
+
+
 def test_ctrl_c_stops_waiting_for_a_reply(node: ListeningNode, terminal: Terminal) -> None:
     node.do(lambda: setattr(node.service, "held", True))
     terminal.type_at_prompt("topic delete x\r")

@@ -8,6 +8,7 @@ import trio
 from yakt.client.login import Login
 from yakt.client.output import printable_line
 from yakt.client.replies import Reply, parse_line
+from yakt.client.requests import hello_line
 from yakt.client.tls import find_tls
 from yakt.client.trio_connection import TrioConnection
 from yakt.errors import NotReachedError, RefusedError, RemoteProtocolError
@@ -66,7 +67,7 @@ class ShellConnection:
             try:
                 connection = await TrioConnection.open(
                     server,
-                    hello=f"HELLO 1 client={CLIENT_NAME} format={self._form}",
+                    hello=hello_line(CLIENT_NAME, self._form),
                     tls=self._tls,
                     login=self._login,
                 )

@@ -176,10 +176,14 @@ async def _run_prompt(servers: Sequence[Address], as_json: bool, login: Login | 
             except NotReachedError as exc:
                 _complain(exc)
             signal.signal(signal.SIGINT, signal.SIG_IGN)  # the prompt reads Ctrl-C as a key
+            typed: list[str] = []  # several, if they were pasted
             while True:
                 node = f" node {cluster.node}" if cluster.is_connected else ""
                 try:
-                    line = plain_line(await trio.to_thread.run_sync(prompt, f"yakt{node}> ", abandon_on_cancel=True))
+                    if not typed:
+                        text = await trio.to_thread.run_sync(prompt, f"yakt{node}> ", abandon_on_cancel=True)
+                        typed = text.split("\n")
+                    line = plain_line(typed.pop(0))
                 except KeyboardInterrupt:
                     continue
                 except ScriptError as exc:

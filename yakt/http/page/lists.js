@@ -47,8 +47,8 @@ function wantedOf(open, when) {
       ];
     case "broker":
       return [
-        [`BROKER SHOW ${open.name} counts=true ${when}`, keep("row")],
-        [`PARTITION LIST broker=${open.name} limit=${PAGE} ${after}${when}`, keep("partitions")],
+        [`BROKER SHOW ${name} counts=true ${when}`, keep("row")],
+        [`PARTITION LIST broker=${name} limit=${PAGE} ${after}${when}`, keep("partitions")],
       ];
     case "partition": {
       const [, topic, partition] = open.name.match(/^(.*):(\d+)$/s) ?? [];
