@@ -38,6 +38,7 @@ from yakt.raft.statistics import Statistics
 from yakt.server.node import hand_over
 from yakt.wire.codec import codec_of
 from yakt.wire.frame import FrameDecoder, encode_frame
+from yakt.wire.schema import schema_of
 
 CALLER = Caller("tool", "10.0.0.1")
 
@@ -118,7 +119,7 @@ class Client:
 
     async def forward(self, user: str, api: Api, version: int, body: Any, host: str = "10.0.0.7") -> Any:
         """Send the request of a user in an Envelope, as a broker does, and return the body of the user's response."""
-        principal = codec_of(connections.PRINCIPAL, 0).encode(connections.Principal("User", user))
+        principal = codec_of(schema_of(connections.Principal), 0).encode(connections.Principal("User", user))
         inside = codec.encode_request(api, version, 5, "tool", body)
         envelope = connections.EnvelopeRequest(inside, bytes(2) + principal, ipaddress.ip_address(host).packed)
         answer = await self.ask(ENVELOPE, 0, envelope)

@@ -24,10 +24,10 @@ from yakt.metadata.acls import OPERATIONS, PATTERNS, PERMISSIONS, RESOURCE_TYPES
 from yakt.metadata.records import AccessControlEntryRecord
 from yakt.metadata.request import Request
 from yakt.wire.codec import codec_of
-from yakt.wire.schema import Array, Bytes, Fixed, String, Struct
+from yakt.wire.schema import Array, Bytes, Fixed, String, Struct, schema_of
 
 HOST = "10.0.0.1"
-PRINCIPAL = bytes(2) + codec_of(connections.PRINCIPAL, 0).encode(connections.Principal("User", "a"))
+PRINCIPAL = bytes(2) + codec_of(schema_of(connections.Principal), 0).encode(connections.Principal("User", "a"))
 
 
 def record(resource: str, operation: str, **parts: str) -> AccessControlEntryRecord:

@@ -6,8 +6,9 @@ from yakt.errors import RefusedError
 from yakt.kafka import apis, codec, envelope
 from yakt.kafka.messages import connections, topics
 from yakt.wire.codec import codec_of
+from yakt.wire.schema import schema_of
 
-PRINCIPAL = codec_of(connections.PRINCIPAL, 0).encode(connections.Principal("User", "ann"))
+PRINCIPAL = codec_of(schema_of(connections.Principal), 0).encode(connections.Principal("User", "ann"))
 INSIDE = codec.encode_request(apis.CREATE_TOPICS, 7, 5, "tool", topics.CreateTopicsRequest())
 LATER = INSIDE[:2] + b"\0\x63" + INSIDE[4:]
 NOT_FORWARDED = codec.encode_request(apis.API_VERSIONS, 0, 5, "tool", connections.ApiVersionsRequest())

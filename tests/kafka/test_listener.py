@@ -24,6 +24,7 @@ from yakt.metadata.answers import Answer
 from yakt.node.interface import Traffic
 from yakt.node.observers import OBSERVERS_MAX
 from yakt.wire.codec import codec_of
+from yakt.wire.schema import schema_of
 from yakt.wire.varint import encode_uvarint
 
 OVER_MEMORY = "the requests and responses of all clients exceed {} bytes, and this client has the largest part"
@@ -192,7 +193,7 @@ async def test_a_request_with_a_million_elements_is_not_decoded(server: KafkaSer
     assert await is_alive(server)
 
 
-PRINCIPAL = bytes(2) + codec_of(connections.PRINCIPAL, 0).encode(connections.Principal("User", "a"))
+PRINCIPAL = bytes(2) + codec_of(schema_of(connections.Principal), 0).encode(connections.Principal("User", "a"))
 
 
 async def test_an_envelope_with_a_million_elements_is_not_decoded(server: KafkaServer) -> None:

@@ -25,6 +25,7 @@ from yakt.metadata.request import Request
 from yakt.node.quorum.voter_plans import VoterPlanner
 from yakt.raft import events
 from yakt.wire.codec import codec_of
+from yakt.wire.schema import schema_of
 
 OTHER_DIRECTORY = Uuid(b"o" * 16)
 
@@ -265,7 +266,7 @@ async def test_a_broker_cannot_vote(tool: Tool) -> None:
     assert (code, why.partition(",")[0]) == (42, "id 11 is taken by a broker")
 
 
-PRINCIPAL = bytes(2) + codec_of(connections.PRINCIPAL, 0).encode(connections.Principal("User", "ann"))
+PRINCIPAL = bytes(2) + codec_of(schema_of(connections.Principal), 0).encode(connections.Principal("User", "ann"))
 
 
 @pytest.mark.parametrize(

@@ -1,6 +1,6 @@
 """Declared types: their bytes, and that generated code and interpreter agree, also on errors."""
 
-from typing import Any
+from typing import Annotated, Any
 
 import attrs
 import msgspec
@@ -9,6 +9,7 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from yakt.errors import CodecError
+from yakt.ids import ZERO_UUID, Uuid
 from yakt.wire import decoding, encoding, interpreter
 from yakt.wire.codec import codec_of
 from yakt.wire.plain import plain
@@ -32,9 +33,13 @@ from yakt.wire.schema import (
     UINT32,
     UINT64,
     UUID,
+    Int32,
     Type,
+    UInt16,
     field,
+    schema_of,
     struct_of,
+    wire,
 )
 
 
@@ -461,3 +466,32 @@ class _Numbers(msgspec.Struct, frozen=True):
 
 
 _NUMBERS = struct_of(_Numbers, them=ARRAY(INT32))
+
+
+class Endpoint(msgspec.Struct, frozen=True):
+    port: UInt16 = 0
+
+
+class Annotations(msgspec.Struct, frozen=True):
+    name: str | None = None
+    id: Annotated[Uuid, wire(since=2, tag=1)] = ZERO_UUID
+    replicas: Annotated[tuple[Int32, ...] | None, wire(until=3, repeats=True)] = None
+    inner: Endpoint | None = None
+
+
+def test_a_schema_is_derived_from_annotations() -> None:
+    declared = struct_of(
+        Annotations,
+        name=NULLABLE_STRING,
+        id=field(UUID, since=2, tag=1),
+        replicas=field(NULLABLE_ARRAY(INT32, repeats=True), until=3),
+        inner=NULLABLE(schema_of(Endpoint)),
+    )
+    assert schema_of(Annotations).fields == declared.fields
+    assert schema_of(Endpoint).fields == struct_of(Endpoint, port=UINT16).fields
+
+
+@pytest.mark.parametrize("hint", [int, Int32 | None, list[str], tuple[str, str], str | bytes])
+def test_an_annotation_without_a_type_on_the_wire_is_named(hint: Any) -> None:
+    with pytest.raises(TypeError, match=r"Wrong\.size: .* has no type on the wire"):
+        schema_of(msgspec.defstruct("Wrong", [("size", hint)]))

@@ -1,7 +1,7 @@
 """The APIs of the Kafka listener: keys, supported versions and messages. ApiVersions responses list these, and
 those of SASL where clients log in."""
 
-import re
+from functools import cached_property
 from types import ModuleType
 from typing import Any
 
@@ -9,7 +9,7 @@ import attrs
 
 from yakt.kafka.messages import brokers, cluster, configs, connections, fetch, security, tokens, topics, voters
 from yakt.wire.codec import Codec, codec_of
-from yakt.wire.schema import Struct
+from yakt.wire.schema import Struct, schema_of
 
 ELEMENTS_MAX = 25_000
 """The elements that a request may have in all its arrays together, those of numbers not counted. It is more than a
@@ -30,12 +30,22 @@ class Api:
     min_version: int
     max_version: int
     flexible_since: int
-    request: Struct[Any]
-    response: Struct[Any]
+    messages: ModuleType
+    """The module with the messages: for CreateTopics, `CreateTopicsRequest` and `CreateTopicsResponse`."""
     is_forwardable: bool = False
     """Whether brokers forward requests of their clients, in an Envelope."""
     elements_max: int = ELEMENTS_MAX
     """See `ELEMENTS_MAX`."""
+
+    @cached_property
+    def request(self) -> Struct[Any]:
+        """The format of requests. It is derived at its first use, which keeps the start of a node short."""
+        return schema_of(getattr(self.messages, f"{self.name}Request"))
+
+    @cached_property
+    def response(self) -> Struct[Any]:
+        """The format of responses."""
+        return schema_of(getattr(self.messages, f"{self.name}Response"))
 
     def is_flexible(self, version: int) -> bool:
         """Whether `version` has compact lengths and tagged fields."""
@@ -48,21 +58,24 @@ class Api:
         return codec_of(self.response, version, flexible=self.is_flexible(version))
 
 
+APIS: dict[int, Api] = {}
+"""By key, in the order of ApiVersions responses."""
+
+
 def _api(
     key: int,
     name: str,
     min_version: int,
     max_version: int,
     flexible_since: int,
-    module: ModuleType,
+    messages: ModuleType,
     *,
     is_forwardable: bool = False,
     elements_max: int = ELEMENTS_MAX,
 ) -> Api:
-    """`module` has the messages: for CreateTopics, `CREATE_TOPICS_REQUEST` and `CREATE_TOPICS_RESPONSE`."""
-    constant = re.sub("(?<=[a-z])(?=[A-Z])", "_", name).upper()
-    request, response = getattr(module, f"{constant}_REQUEST"), getattr(module, f"{constant}_RESPONSE")
-    return Api(key, name, min_version, max_version, flexible_since, request, response, is_forwardable, elements_max)
+    """Declare an API, and enter it in `APIS`."""
+    APIS[key] = Api(key, name, min_version, max_version, flexible_since, messages, is_forwardable, elements_max)
+    return APIS[key]
 
 
 FETCH = _api(1, "Fetch", 13, 18, 12, fetch)
@@ -106,49 +119,5 @@ REMOVE_RAFT_VOTER = _api(81, "RemoveRaftVoter", 0, 0, 0, voters, is_forwardable=
 UPDATE_RAFT_VOTER = _api(82, "UpdateRaftVoter", 0, 0, 0, voters)
 UNREGISTER_CONTROLLER = _api(94, "UnregisterController", 0, 0, 0, cluster, is_forwardable=True)
 
-APIS = {
-    api.key: api
-    for api in (
-        FETCH,
-        SASL_HANDSHAKE,
-        API_VERSIONS,
-        CREATE_TOPICS,
-        DELETE_TOPICS,
-        DESCRIBE_ACLS,
-        CREATE_ACLS,
-        DELETE_ACLS,
-        DESCRIBE_CONFIGS,
-        ALTER_CONFIGS,
-        SASL_AUTHENTICATE,
-        CREATE_PARTITIONS,
-        CREATE_DELEGATION_TOKEN,
-        RENEW_DELEGATION_TOKEN,
-        EXPIRE_DELEGATION_TOKEN,
-        DESCRIBE_DELEGATION_TOKEN,
-        ELECT_LEADERS,
-        INCREMENTAL_ALTER_CONFIGS,
-        ALTER_PARTITION_REASSIGNMENTS,
-        LIST_PARTITION_REASSIGNMENTS,
-        ALTER_CLIENT_QUOTAS,
-        ALTER_USER_SCRAM_CREDENTIALS,
-        DESCRIBE_QUORUM,
-        ALTER_PARTITION,
-        UPDATE_FEATURES,
-        ENVELOPE,
-        FETCH_SNAPSHOT,
-        DESCRIBE_CLUSTER,
-        BROKER_REGISTRATION,
-        BROKER_HEARTBEAT,
-        UNREGISTER_BROKER,
-        ALLOCATE_PRODUCER_IDS,
-        CONTROLLER_REGISTRATION,
-        ASSIGN_REPLICAS_TO_DIRS,
-        ADD_RAFT_VOTER,
-        REMOVE_RAFT_VOTER,
-        UPDATE_RAFT_VOTER,
-        UNREGISTER_CONTROLLER,
-    )
-}
-"""By key, in the order of ApiVersions responses."""
 BEFORE_LOGIN = (API_VERSIONS, SASL_HANDSHAKE, SASL_AUTHENTICATE)
 """What a client may ask before it has said who it is."""

@@ -14,9 +14,10 @@ from yakt.kafka.messages import connections as wire
 from yakt.kafka.plan import refusal
 from yakt.kafka.request_context import Caller
 from yakt.wire.codec import codec_of
+from yakt.wire.schema import schema_of
 
 _VERSION = struct.Struct(">h")
-_PRINCIPAL = codec_of(wire.PRINCIPAL, 0, elements_max=ELEMENTS_MAX)
+_PRINCIPAL = codec_of(schema_of(wire.Principal), 0, elements_max=ELEMENTS_MAX)
 
 
 @attrs.frozen

@@ -6,6 +6,12 @@ A message is a class with plain fields and one declaration beside it:
     codec = codec_of(VOTE_REQUEST, version=0)
     codec.decode(codec.encode(request)) == request
 
+A class that is only ever a message says the same in its annotations, and `schema_of` derives the declaration:
+
+    class Listener(msgspec.Struct):
+        port: UInt16 = 0
+        rack: Annotated[str | None, wire(since=2)] = None
+
 Types are those of Kafka's protocol guide, big-endian. Whether strings, bytes and arrays have compact lengths, and
 whether a struct ends with tagged fields, depends on the message's version. So it is not part of the declaration, but
 the codec's argument `flexible`. Two implementations work from a declaration: `yakt.wire.interpreter` walks it field by
@@ -14,10 +20,14 @@ field and explains every error; `yakt.wire.encoding` and `yakt.wire.decoding` co
 """
 
 from collections.abc import Callable, Mapping
-from typing import Any, Generic, TypeAlias, TypeVar
+from functools import cache
+from types import NoneType, UnionType
+from typing import Annotated, Any, Generic, TypeAlias, TypeVar, Union, get_args, get_origin, get_type_hints
 
 import attrs
 import msgspec
+
+from yakt.ids import Uuid
 
 T = TypeVar("T")
 
@@ -89,6 +99,12 @@ STRING = String()
 NULLABLE_STRING = String(nullable=True)
 BYTES = Bytes()
 NULLABLE_BYTES = Bytes(nullable=True)
+
+Int8: TypeAlias = Annotated[int, INT8]
+Int16: TypeAlias = Annotated[int, INT16]
+Int32: TypeAlias = Annotated[int, INT32]
+Int64: TypeAlias = Annotated[int, INT64]
+UInt16: TypeAlias = Annotated[int, UINT16]
 
 
 def ARRAY(of: "Type") -> Array:  # noqa: N802
@@ -199,6 +215,61 @@ def struct_of(cls: type[T], /, **fields: Type | FieldDeclaration) -> Struct[T]:
     if forgotten := defaults.keys() - fields.keys() - ({"tags"} if keeps_tags else set()):
         raise TypeError(f"{cls.__name__}: undeclared fields {', '.join(sorted(forgotten))}")
     return Struct(cls, tuple(declared), keeps_tags)
+
+
+class Placement(msgspec.Struct, frozen=True):
+    """The result of `wire`."""
+
+    since: int = 0
+    until: int | None = None
+    tag: int | None = None
+    repeats: bool = False
+
+
+def wire(*, since: int = 0, until: int | None = None, tag: int | None = None, repeats: bool = False) -> Placement:
+    """Annotates a field that is not in all versions, or is tagged. Versions are inclusive. `Array` has `repeats`."""
+    return Placement(since, until, tag, repeats)
+
+
+_PLAIN_TYPES: Mapping[object, Type] = {bool: BOOL, float: FLOAT64, str: STRING, bytes: BYTES, Uuid: UUID}
+
+
+@cache
+def schema_of(cls: type[T]) -> Struct[T]:
+    """The format of a class whose fields are in the order on the wire, and whose annotations give their types.
+
+    These are `Int32` and its kind, bool, float, str, bytes, Uuid, other such classes, `tuple[X, ...]` and `X | None`.
+    Raises TypeError for any other.
+    """
+    fields = {}
+    for name, hint in get_type_hints(cls, include_extras=True).items():
+        notes = getattr(hint, "__metadata__", ())
+        place = next((note for note in notes if isinstance(note, Placement)), Placement())
+        try:
+            kind = _type_of(hint, place.repeats)
+        except TypeError as error:
+            raise TypeError(f"{cls.__name__}.{name}: {error}") from None
+        fields[name] = FieldDeclaration(kind, place.since, place.until, place.tag)
+    return struct_of(cls, **fields)
+
+
+def _type_of(hint: Any, repeats: bool = False) -> Type:
+    origin, arguments = get_origin(hint), get_args(hint)
+    if origin is Annotated:
+        return next((note for note in arguments if isinstance(note, Fixed)), None) or _type_of(arguments[0], repeats)
+    if origin is tuple and arguments[1:] == (...,):
+        return Array(_type_of(arguments[0]), repeats=repeats)
+    if origin in (Union, UnionType) and arguments[1:] == (NoneType,):
+        match _type_of(arguments[0], repeats):
+            case String() | Bytes() | Array() as kind:
+                return msgspec.structs.replace(kind, nullable=True)
+            case Struct() as struct:
+                return Nullable(struct)
+    elif hint in _PLAIN_TYPES:
+        return _PLAIN_TYPES[hint]
+    elif isinstance(hint, type) and issubclass(hint, msgspec.Struct):
+        return schema_of(hint)
+    raise TypeError(f"{hint} has no type on the wire; see `schema_of` for those that have")
 
 
 def _defaults(cls: type[Any]) -> Mapping[str, object]:
