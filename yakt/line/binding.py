@@ -6,6 +6,7 @@ This also serves commands that did not come as lines. `read_options` reads `key=
 
 import json
 from collections.abc import Iterator, Mapping, Sequence
+from functools import cache
 from typing import TypeAlias, TypeVar
 
 import msgspec
@@ -14,7 +15,7 @@ from yakt.errors import RefusedError
 from yakt.line.common_options import ORIGIN_KEYS, PAGING, SHARED, keys_of, option_of
 from yakt.line.connection_commands import ConnectionCommand
 from yakt.line.declarations import COMMANDS
-from yakt.line.registry import WORD_SIZE_MAX, Argument, CommandSpec, FreeOptions, Option, find_similar
+from yakt.line.registry import WORD_SIZE_MAX, Argument, CommandSpec, FreeOptions, JointField, Option, find_similar
 from yakt.line.words import KEY
 from yakt.metadata.answers import Value
 from yakt.metadata.printable import printable
@@ -184,17 +185,31 @@ def arguments_of(command: msgspec.Struct) -> tuple[CommandSpec, list[GivenArgume
     raise ValueError(f"no line stands for {command}")
 
 
+@cache
+def _declared_fields(spec: CommandSpec) -> tuple[tuple[str, object, JointField | None], ...]:
+    """Each field of a command with its default, and with its parts if it has any."""
+    joints = {joint.field: joint for joint in spec.joint}
+    return tuple(
+        (field.name, spec.defaults.get(field.name, field.default), joints.get(field.name))
+        for field in msgspec.structs.fields(spec.command)
+    )
+
+
+@cache
+def _options_by_field(spec: CommandSpec) -> Mapping[str, Option]:
+    """The options of a command, each by the first field that it fills."""
+    return {option.fields[0]: option for option in (*spec.options, *(PAGING.values() if spec.paged else ()))}
+
+
 def _fields_of(spec: CommandSpec, command: msgspec.Struct) -> dict[str, object]:
     """The reverse of `_make_command`, without the fields that have their default."""
-    joint_fields = {joint.field: joint for joint in spec.joint}
     fields: dict[str, object] = {}
-    for field in msgspec.structs.fields(spec.command):
-        value = getattr(command, field.name)
-        joint = joint_fields.get(field.name)
-        if value == spec.defaults.get(field.name, field.default):
+    for name, default, joint in _declared_fields(spec):
+        value = getattr(command, name)
+        if value == default:
             continue
         if joint is None:
-            fields[field.name] = value
+            fields[name] = value
             continue
         parts = joint.split(value)
         if joint.join(**parts) != value:
@@ -205,10 +220,9 @@ def _fields_of(spec: CommandSpec, command: msgspec.Struct) -> dict[str, object]:
 
 def _take_arguments(spec: CommandSpec, fields: dict[str, object]) -> Iterator[GivenArgument]:
     """Take the fields that arguments fill out of `fields`: the words first, then the pairs in the order of `fields`."""
-    places = {field: place for place, field in enumerate(fields)}
-    options = [*spec.options, *(PAGING.values() if spec.paged else ())]
-    options.sort(key=lambda option: places.get(option.fields[0], 0))
-    for declared in (*spec.arguments, *options):
+    options = _options_by_field(spec)
+    given: list[Argument | Option] = [*spec.arguments, *[options[field] for field in fields if field in options]]
+    for declared in given:
         if not declared.fields or declared.fields[0] not in fields:
             continue
         name = declared.name if isinstance(declared, Argument) else declared.key

@@ -1,10 +1,12 @@
 """Commands as lines: the reverse of `grammar.parse`, from the same declarations."""
 
 import json
+from functools import cache
+from typing import Any
 
 from yakt.line.binding import arguments_of
-from yakt.line.common_options import ORIGIN_KEYS, SHARED
-from yakt.line.registry import Argument, CommandSpec
+from yakt.line.common_options import ORIGIN_KEYS, SHARED, TIMEOUT_MS_MAX
+from yakt.line.registry import Argument, CommandSpec, Kind, Option
 from yakt.line.words import BARE, KEYED
 from yakt.metadata.answers import Value
 from yakt.metadata.request import DEFAULT_OPTIONS, NO_ORIGIN, Request
@@ -23,17 +25,24 @@ def format_request(request: Request) -> bytes:
     return " ".join(words).encode()
 
 
+@cache
+def _shared_options(kind: Kind) -> tuple[tuple[Option, bool, Any], ...]:
+    """Each option that commands of this kind share, whether it belongs to the origin, and its default."""
+    return tuple(
+        (option, key in ORIGIN_KEYS, getattr(NO_ORIGIN if key in ORIGIN_KEYS else DEFAULT_OPTIONS, option.fields[0]))
+        for key, option in SHARED[kind].items()
+    )
+
+
 def _common_options(spec: CommandSpec, request: Request) -> list[str]:
     words = []
-    for key, option in SHARED[spec.kind].items():
-        [field] = option.fields
-        is_origin = key in ORIGIN_KEYS
-        value = getattr(request.origin if is_origin else request.options, field)
-        default = getattr(NO_ORIGIN if is_origin else DEFAULT_OPTIONS, field)
-        if key == "timeout":  # a time to wait for something is added where timeout= is left out
-            default += sum(getattr(request.command, own.fields[0]) for own in spec.options if own.waits)
-        if value != default:
-            words.append(f"{key}={_format_value(option.type.write(value))}")
+    for option, is_origin, default in _shared_options(spec.kind):
+        value = getattr(request.origin if is_origin else request.options, option.fields[0])
+        if option.key == "timeout":  # a time to wait for something is added where timeout= is left out
+            if value != default + sum(getattr(request.command, own.fields[0]) for own in spec.options if own.waits):
+                words.append(f"timeout={min(value, TIMEOUT_MS_MAX)}")
+        elif value != default:
+            words.append(f"{option.key}={_format_value(option.type.write(value))}")
     return words
 
 
@@ -45,4 +54,6 @@ def _format_value(value: Value) -> str:
 
 
 def _format_word(value: Value) -> str:
-    return json.dumps(value) if value == "" or (isinstance(value, str) and KEYED.match(value)) else _format_value(value)
+    if value == "" or (isinstance(value, str) and KEYED.match(value)):
+        return json.dumps(value, ensure_ascii=False)
+    return _format_value(value)

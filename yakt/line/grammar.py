@@ -82,11 +82,25 @@ def parse_plain(lines: Iterable[str], origin: Origin, parsed: MutableSequence[Pa
 
 
 def parse_forwarded(line: bytes, *, client: str, address: str, principal: str = "") -> Request | RefusedError:
-    """Parse a command that another node forwarded for that client. Lines that nodes do not forward are refused."""
-    parsed = parse(line, Origin(client, address, principal=principal))
-    if parsed is None or not isinstance(parsed.request, Request | RefusedError):
+    """Parse a command that another node forwarded for that client. Lines that nodes do not forward are refused.
+
+    It may be longer and have more words than a client's line, as it may have come by HTTP.
+    """
+    origin = Origin(client, address, principal=principal)
+    parsed = parse(line, origin)
+    request = None if parsed is None else parsed.request
+    if isinstance(request, RefusedError) and request.code in ("LINE_TOO_LONG", "BAD_SYNTAX"):
+        try:
+            found = split(decode(line), items_max=len(line))
+            spec, count = find_command(found.words)
+            request = read_by_declaration(spec, found.words[count:], found.columns[count:], found.pairs, origin)
+        except SplitError as exc:
+            return exc.refusal
+        except RefusedError as refusal:
+            return refusal
+    if not isinstance(request, Request | RefusedError):
         return RefusedError("INVALID_REQUEST", f"this cannot be forwarded: {line[:80]!r}", kafka=42)
-    return parsed.request
+    return request
 
 
 def format_result(result: Result) -> bytes:

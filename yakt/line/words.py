@@ -69,7 +69,7 @@ def decode(line: bytes) -> str:
         raise syntax_error(len(good) + 1, message, hint="save or send the text as UTF-8") from None
 
 
-def split(text: str) -> SplitLine:
+def split(text: str, items_max: int = ITEMS_MAX) -> SplitLine:
     """Split a line, in linear time. Raises SplitError, whose refusal is a BAD_SYNTAX with `col=`."""
     tag = ""
     position = _end_of_blanks(text, 0)
@@ -82,17 +82,17 @@ def split(text: str) -> SplitLine:
         tag = found.group()
         position = _end_of_blanks(text, end)
     try:
-        return _split_items(text, position, tag)
+        return _split_items(text, position, tag, items_max)
     except RefusedError as exc:
         raise SplitError(tag, exc) from None
 
 
-def _split_items(text: str, position: int, tag: str) -> SplitLine:
+def _split_items(text: str, position: int, tag: str, items_max: int) -> SplitLine:
     found = SplitLine(tag, [], [], {})
     end = len(text)
     while position < end:
-        if len(found.words) + len(found.pairs) == ITEMS_MAX:
-            raise syntax_error(position + 1, f"a line may have at most {ITEMS_MAX} words")
+        if len(found.words) + len(found.pairs) == items_max:
+            raise syntax_error(position + 1, f"a line may have at most {items_max} words")
         start = position
         keyed = KEYED.match(text, position)
         if keyed:

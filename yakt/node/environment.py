@@ -7,10 +7,19 @@ from collections.abc import Iterator, Sequence
 from typing import Any, Protocol
 
 from yakt.batch import ControlRecord, RecordBatch
+from yakt.errors import RefusedError
 from yakt.ids import Epoch, Instant, NodeId, Offset, OffsetAndEpoch, ReplicaKey
 from yakt.node.request_groups import WriteGroup
 from yakt.raft import events
 from yakt.raft.messages import Message
+
+
+class CannotForwardError(Exception):
+    """A group cannot be sent to the leader as a whole. `outcome` is how many of its first commands can be, or the
+    refusal of the first one."""
+
+    def __init__(self, outcome: int | RefusedError) -> None:
+        self.outcome = outcome
 
 
 class Flush(Protocol):
@@ -59,7 +68,7 @@ class Environment(Protocol):
 
     def send(self, to: events.Source, message: Message, correlation: int) -> None: ...
     def forward(self, to: NodeId, correlation: int, group: WriteGroup) -> bool:
-        """Send commands to the leader; False if there is no connection to it."""
+        """Send commands to the leader; False if there is no connection to it. Raises CannotForwardError."""
         ...
 
     def start_flush(self, flush: Flush) -> bool:

@@ -11,7 +11,7 @@ from collections.abc import Callable, Iterator, Sequence
 from yakt.errors import NotLeaderError, RefusedError
 from yakt.ids import Epoch, Instant, NodeId
 from yakt.metadata.answers import Result
-from yakt.node.environment import Environment
+from yakt.node.environment import CannotForwardError, Environment
 from yakt.node.errors import timed_out
 from yakt.node.request_groups import GroupState, WriteGroup
 from yakt.node.write_queue import WriteQueue
@@ -78,12 +78,35 @@ class Forwarding:
 
     def _send(self, leader: NodeId, group: WriteGroup) -> bool:
         correlation = self.next_correlation()
-        if not self._environment.forward(leader, correlation, group):
-            return False
+        try:
+            if not self._environment.forward(leader, correlation, group):
+                return False
+        except CannotForwardError as exc:
+            if isinstance(exc.outcome, int):
+                self._split(group, exc.outcome)
+                return self._send(leader, group)
+            self._split(group, 1)
+            group.finish([exc.outcome])
+            return True
         was_lost = group.state is GroupState.QUEUED_AGAIN
         group.state = GroupState.FORWARDED_AGAIN if was_lost else GroupState.FORWARDED
         self._sent[correlation] = (leader, group)
         return True
+
+    def _split(self, group: WriteGroup, count: int) -> None:
+        """Keep the first commands in a group. The others are queued when these are answered, so their order holds."""
+        rest, deliver = group.requests[count:], group.deliver
+        if not rest:
+            return
+
+        def go_on(first: Sequence[Result]) -> None:
+            later = WriteGroup(rest, group.deadline, lambda results: deliver([*first, *results]), check=group.check)
+            if self._environment.now() < group.deadline:
+                self._queue.append(later)
+            else:
+                later.finish([timed_out(maybe=False, message="not sent to the leader in time")] * len(rest))
+
+        group.requests, group.deliver = group.requests[:count], go_on
 
     def take_answer(
         self, correlation: int, results: Sequence[Result], ends: Sequence[int], epoch: Epoch

@@ -350,9 +350,11 @@ class NodeService:
         elif not self.node.leadership.is_ours:
             on_answer([NotLeaderError(self.driver.leader_id)] * len(requests))
         elif self.check is not None and (refusal := self.check(requests[0])) is not None:
-            on_answer([refusal])
+            on_answer([refusal] * len(requests))
+        elif len(requests) > 1:
+            on_answer([RefusedError("INVALID_REQUEST", "only writes are forwarded together", kafka=42)] * len(requests))
         else:
-            self.start_slow(requests[:1], on_answer)
+            self.start_slow(requests, on_answer)
 
     @property
     def check(self) -> Callable[[Request], RefusedError | None] | None:

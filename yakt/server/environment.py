@@ -8,18 +8,17 @@ import attrs
 import trio
 
 from yakt.ids import Instant, NodeId
-from yakt.line.formatting import format_request
 from yakt.net.address import Address
 from yakt.node.environment import Flush
 from yakt.node.flusher import Flusher
 from yakt.node.observers import Observers
 from yakt.node.request_groups import WriteGroup
 from yakt.peer.links import Links
-from yakt.peer.messages import ForwardRequest
 from yakt.raft import events
 from yakt.raft.events import ObserverId
 from yakt.raft.messages import Message
 from yakt.raft.voters import VoterSet
+from yakt.server.forwarded import request_of
 from yakt.server.registration import LISTENER
 from yakt.storage.store import Store
 
@@ -57,15 +56,7 @@ class ServerEnvironment:
 
     def forward(self, to: NodeId, correlation: int, group: WriteGroup) -> bool:
         assert self.links is not None
-        origin = group.requests[0].origin
-        request = ForwardRequest(
-            client=origin.client,
-            address=origin.address,
-            timeout_ms=max(1, int((group.deadline - trio.current_time()) * 1000)),
-            lines=tuple(format_request(request) for request in group.requests),
-            principal=origin.principal,
-        )
-        return self.links.forward(to, request, correlation)
+        return self.links.forward(to, request_of(group, to, self.now()), correlation)
 
     def start_flush(self, flush: Flush) -> bool:
         assert self.flusher is not None

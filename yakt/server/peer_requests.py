@@ -1,32 +1,19 @@
 """Handles what the links to the other nodes report: Raft's messages, and commands that nodes forward for their
 clients."""
 
-from collections.abc import Callable, Sequence
+from collections.abc import Callable
 
 import attrs
 
-from yakt.errors import RefusedError
-from yakt.ids import Epoch, NodeId, Offset
-from yakt.line import grammar
+from yakt.ids import NodeId
 from yakt.logger import logger
-from yakt.metadata.answers import Result
-from yakt.metadata.request import Request
 from yakt.node.driver import Driver
-from yakt.node.errors import failed_to_answer
-from yakt.node.request_groups import WriteGroup
 from yakt.node.service import NodeService
-from yakt.peer.messages import ForwardRequest, ForwardResponse, ForwardResult, Identity
+from yakt.peer.messages import ForwardRequest, ForwardResponse, Identity
 from yakt.raft import events
 from yakt.raft.messages import Message
+from yakt.server import forwarded
 from yakt.server.registration import differences, peer_met_event, registration_of
-
-
-def _format(result: Result) -> bytes:
-    """A result as text. If this fails, the client gets an error, and the node goes on."""
-    try:
-        return grammar.format_result(result)
-    except Exception as exc:
-        return grammar.format_result(failed_to_answer(exc, result))
 
 
 @attrs.define(eq=False)
@@ -63,52 +50,10 @@ class PeerEventHandler:
         self.driver.take(events.Received(source, message, correlation))
 
     def forwarded(self, source: NodeId, request: ForwardRequest, reply: Callable[[ForwardResponse], None]) -> None:
-        """Writes are answered as soon as they are decided; the node that forwarded them waits for the commit."""
-        requests: list[Request] = []
-        for line in request.lines:
-            parsed = grammar.parse_forwarded(
-                line, client=request.client, address=request.address, principal=request.principal
-            )
-            if isinstance(parsed, RefusedError):
-                reply(ForwardResponse((ForwardResult(_format(parsed)),) * len(request.lines)))
-                return
-            requests.append(parsed)
-
-        def decided(group: WriteGroup) -> None:
-            reply(
-                ForwardResponse(
-                    tuple(
-                        ForwardResult(_format(result), Offset(end - 1), group.epoch)
-                        if end
-                        else ForwardResult(_format(result))
-                        for result, end in zip(group.results, group.ends, strict=True)
-                    )
-                )
-            )
-
-        def answered(results: Sequence[Result]) -> None:
-            reply(ForwardResponse(tuple(ForwardResult(_format(result)) for result in results)))
-
-        self.service.submit_forwarded(requests, request.timeout_ms, decided, answered)
+        forwarded.take_request(self.service, request, reply)
 
     def forward_answered(self, source: NodeId, response: ForwardResponse, correlation: int) -> None:
-        results = [self._explain(source, grammar.parse_result(result.text)) for result in response.results]
-        if self.service.node.leadership.answered(correlation, results):
-            return
-        ends = [0 if result.offset is None else result.offset + 1 for result in response.results]
-        epochs = [result.epoch for result in response.results if result.epoch is not None]
-        self.driver.forward_answered(correlation, results, ends, epochs[0] if epochs else Epoch(-1))
-
-    def _explain(self, leader: NodeId, result: Result) -> Result:
-        """This node knew the command that it forwarded. If the leader does not, it runs an earlier release."""
-        if not isinstance(result, RefusedError) or result.code != "UNKNOWN_COMMAND":
-            return result
-        return RefusedError(
-            result.code,
-            f"node {leader} leads, and its release does not have this command: upgrade it, or let another node lead",
-            hint=f"QUORUM TRANSFER to={self.me.node_id}",
-            details=result.details,
-        )
+        forwarded.take_response(self.service, source, response, correlation)
 
     def turn_ended(self) -> None:
         self.service.end_turn()

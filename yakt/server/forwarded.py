@@ -1,0 +1,123 @@
+"""Commands that a node forwards to the leader for its clients. Both ends are here: commands become lines for the frame
+between the nodes, and results become replies.
+
+This runs inside the driver's turn, where an exception ends the node. So whatever cannot be written, or does not fit
+into a frame, becomes the refusal of one command.
+"""
+
+from collections.abc import Callable, Sequence
+
+from yakt.errors import RefusedError
+from yakt.ids import Epoch, Instant, NodeId, Offset
+from yakt.line import grammar
+from yakt.line.arguments import INT32_MAX
+from yakt.line.formatting import format_request
+from yakt.line.words import LINE_SIZE_MAX
+from yakt.metadata.answers import Answer, Result
+from yakt.metadata.request import Request
+from yakt.node.environment import CannotForwardError
+from yakt.node.errors import failed_to_answer
+from yakt.node.request_groups import WriteGroup
+from yakt.node.service import NodeService
+from yakt.peer.codec import FORWARD_LINES_MAX, FORWARD_SIZE_MAX, RESPONSE_SIZE_MAX
+from yakt.peer.messages import ForwardRequest, ForwardResponse, ForwardResult
+
+REPLIES_SIZE_MAX = RESPONSE_SIZE_MAX // 2
+"""Bytes of data lines in one response. The rest of the frame is left for the last line of each reply."""
+
+
+def request_of(group: WriteGroup, leader: NodeId, now: Instant) -> ForwardRequest:
+    """The frame for a group. Raises CannotForwardError if one frame cannot carry all of it."""
+    origin = group.requests[0].origin
+    lines: list[bytes] = []
+    try:
+        size = len(f"{origin.client}{origin.address}{origin.principal}".encode())
+        for request in group.requests[:FORWARD_LINES_MAX]:
+            line = format_request(request)
+            size += len(line) + 4
+            # A leader of release 0.1 refuses all lines of a frame if one of them is longer than a client's may be.
+            if size > FORWARD_SIZE_MAX or (lines and max(len(line), len(lines[0])) > LINE_SIZE_MAX):
+                break
+            lines.append(line)
+    except Exception as exc:
+        raise CannotForwardError(len(lines) or failed_to_answer(exc, group.requests[0].command)) from None
+    if len(lines) < len(group.requests):
+        raise CannotForwardError(len(lines) or _too_large(size, leader))
+    return ForwardRequest(
+        client=origin.client,
+        address=origin.address,
+        timeout_ms=max(1, min(int((group.deadline - now) * 1000), INT32_MAX)),
+        lines=tuple(lines),
+        principal=origin.principal,
+    )
+
+
+def _too_large(size: int, leader: NodeId) -> RefusedError:
+    return RefusedError(
+        "TOO_LARGE",
+        f"a node forwards at most {FORWARD_SIZE_MAX} bytes to the leader, and this command has {size}",
+        hint=f"divide it, or send it to node {leader}, which leads",
+        details={"leader": leader},
+    )
+
+
+def take_request(service: NodeService, request: ForwardRequest, reply: Callable[[ForwardResponse], None]) -> None:
+    """Writes are answered as soon as they are decided; the node that forwarded them waits for the commit."""
+    parsed = [
+        grammar.parse_forwarded(line, client=request.client, address=request.address, principal=request.principal)
+        for line in request.lines
+    ]
+    requests = [one for one in parsed if isinstance(one, Request)]
+
+    def respond(results: Sequence[Result], ends: Sequence[int] = (), epoch: Epoch | None = None) -> None:
+        decided = zip(results, ends or [0] * len(results), strict=True)
+        reply(_response([next(decided) if isinstance(one, Request) else (one, 0) for one in parsed], epoch))
+
+    if requests:
+        service.submit_forwarded(
+            requests, request.timeout_ms, lambda group: respond(group.results, group.ends, group.epoch), respond
+        )
+    else:
+        respond(())
+
+
+def take_response(service: NodeService, leader: NodeId, response: ForwardResponse, correlation: int) -> None:
+    """Raises RemoteProtocolError if a result is not a reply."""
+    results = [_explain(service, leader, grammar.parse_result(result.text)) for result in response.results]
+    if service.node.leadership.answered(correlation, results):
+        return
+    ends = [0 if result.offset is None else result.offset + 1 for result in response.results]
+    epochs = [result.epoch for result in response.results if result.epoch is not None]
+    service.driver.forward_answered(correlation, results, ends, epochs[0] if epochs else Epoch(-1))
+
+
+def _explain(service: NodeService, leader: NodeId, result: Result) -> Result:
+    """This node knew the command that it forwarded. If the leader does not, it runs an earlier release."""
+    if not isinstance(result, RefusedError) or result.code != "UNKNOWN_COMMAND":
+        return result
+    return RefusedError(
+        result.code,
+        f"node {leader} leads, and its release does not have this command: upgrade it, or let another node lead",
+        hint=f"QUORUM TRANSFER to={service.driver.core.me.id}",
+        details=result.details,
+    )
+
+
+def _response(decided: Sequence[tuple[Result, int]], epoch: Epoch | None) -> ForwardResponse:
+    """The frame for results, each with the end of its records. Data lines that do not fit are left out, as `cut=`
+    says."""
+    results, room = [], REPLIES_SIZE_MAX
+    for result, end in decided:
+        text = _format(result)
+        if len(text) > room and isinstance(result, Answer) and result.rows:
+            text = _format(Answer({**result.pairs, "cut": ["rows"]}))
+        room -= len(text)
+        results.append(ForwardResult(text, Offset(end - 1), epoch) if end else ForwardResult(text))
+    return ForwardResponse(tuple(results))
+
+
+def _format(result: Result) -> bytes:
+    try:
+        return grammar.format_result(result)
+    except Exception as exc:
+        return grammar.format_result(failed_to_answer(exc, result))
