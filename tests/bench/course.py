@@ -23,9 +23,9 @@ from yakt.bench.cluster import connect, find_leader
 from yakt.bench.workloads import ConfigSet
 from yakt.controller.active import ActiveController
 from yakt.dev.configs import dev_configs, format_config
-from yakt.line.connection import LineConnection
-from yakt.line.request_reader import RequestReader
-from yakt.line.submission import LineSubmission
+from yakt.line.port.connection import LineConnection
+from yakt.line.port.request_reader import RequestReader
+from yakt.line.port.submission import LineSubmission
 from yakt.node.proposals import Proposals
 from yakt.peer.outbox import Outbox
 from yakt.storage.files import OsFiles

@@ -7,7 +7,7 @@ from collections.abc import Callable
 import trio
 
 from tests.line.service import FakeService
-from yakt.line.listener import ServerInfo, serve
+from yakt.line.port.listener import ServerInfo, serve
 
 HANGS_S = 60
 """A busy machine takes ten seconds to start a process."""

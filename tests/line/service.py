@@ -13,8 +13,8 @@ import trio
 
 from yakt.errors import RefusedError
 from yakt.ids import Offset
-from yakt.line.accept import ClientLimits
-from yakt.line.listener import ServerInfo, serve
+from yakt.line.port.accept import ClientLimits
+from yakt.line.port.listener import ServerInfo, serve
 from yakt.metadata import queries as q
 from yakt.metadata.answers import Answer, Pairs, Result, Row
 from yakt.metadata.request import Origin, Request

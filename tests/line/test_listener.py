@@ -18,8 +18,8 @@ from tests.line.service import FakeService, Server, commands_of, serving
 from tests.logs import capture_logs
 from yakt.config.certs import make_authority, make_certificates
 from yakt.errors import RefusedError
-from yakt.line.accept import ClientLimits
-from yakt.line.connection import EVENTS_SIZE_MAX
+from yakt.line.port.accept import ClientLimits
+from yakt.line.port.connection import EVENTS_SIZE_MAX
 from yakt.metadata import commands as c
 from yakt.metadata import queries as q
 from yakt.metadata.answers import Answer, Result, Row
@@ -329,7 +329,7 @@ async def test_too_many_connections_are_turned_away() -> None:
 @pytest.mark.parametrize("server", ["plain"], indirect=True)  # with TLS, a client waits until it is accepted
 async def test_out_of_file_descriptors_nobody_is_lost(server: Server, monkeypatch: pytest.MonkeyPatch) -> None:
     """They wait, and the listener does not spin: it tries again when its pause is over."""
-    monkeypatch.setattr("yakt.line.accept.PAUSE_S", 0.05)
+    monkeypatch.setattr("yakt.line.port.accept.PAUSE_S", 0.05)
     first = await server.connect()
     assert await first.ask("PING") == ["OK"]
     tried: list[float] = []

@@ -7,7 +7,7 @@ from hypothesis import strategies as st
 from yakt.errors import RefusedError
 from yakt.line import connection_commands
 from yakt.line.grammar import ParsedLine
-from yakt.line.request_reader import (
+from yakt.line.port.request_reader import (
     LINES_AT_ONCE,
     REFUSAL_COST,
     REQUESTS_WAITING_MAX,

@@ -1,6 +1,6 @@
 """Large lists take budget."""
 
-from yakt.line.row_budget import LARGE, RowBudget
+from yakt.line.port.row_budget import LARGE, RowBudget
 
 
 def test_one_large_list_at_a_time_and_small_ones_at_once() -> None:

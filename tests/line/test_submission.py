@@ -8,8 +8,16 @@ from yakt.errors import RefusedError
 from yakt.line import connection_commands
 from yakt.line.formatting import format_request
 from yakt.line.grammar import ParsedLine, parse, parse_forwarded
+from yakt.line.port.submission import (
+    PIECE_SIZE,
+    ROWS_MAX,
+    LineSubmission,
+    Reply,
+    format_few,
+    format_pieces,
+    take_requests,
+)
 from yakt.line.replies import format_reply
-from yakt.line.submission import PIECE_SIZE, ROWS_MAX, LineSubmission, Reply, format_few, format_pieces, take_requests
 from yakt.metadata.answers import Answer, Result, Row
 from yakt.metadata.request import Request
 from yakt.peer.codec import FORWARD_SIZE_MAX

@@ -16,8 +16,8 @@ from yakt.config.settings import Config
 from yakt.errors import ConfigError, YaktError
 from yakt.ids import Uuid
 from yakt.image.access import AccessRules
-from yakt.line import accept as line_accept
-from yakt.line import listener as line_listener
+from yakt.line.port import accept as line_accept
+from yakt.line.port import listener as line_listener
 from yakt.logger import logger
 from yakt.metadata.rows import PROTOCOLS
 from yakt.metadata.settings import ControllerSettings

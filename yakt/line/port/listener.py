@@ -31,17 +31,17 @@ import trio
 from yakt.errors import RefusedError
 from yakt.ids import Instant
 from yakt.image.access import unauthenticated
-from yakt.line.accept import Acceptor, ClientLimits, ListeningSocket
-from yakt.line.connection import CLOSED, DRAINING, NEVER, OPEN, ClientSocket, LineConnection
 from yakt.line.connection_commands import Auth, ConnectionCommand, Hello, Quit, Unwatch, Watch, ZooKeeperWord
-from yakt.line.handshakes import Handshakes
-from yakt.line.logins import LineLogins
+from yakt.line.port.accept import Acceptor, ClientLimits, ListeningSocket
+from yakt.line.port.connection import CLOSED, DRAINING, NEVER, OPEN, ClientSocket, LineConnection
+from yakt.line.port.handshakes import Handshakes
+from yakt.line.port.logins import LineLogins
+from yakt.line.port.row_budget import RowBudget
+from yakt.line.port.submission import PIECE_SIZE, LineSubmission, Reply, format_few, format_pieces, take_requests
+from yakt.line.port.watches import Watches
+from yakt.line.port.zookeeper import ClientStatistics, format_word, requests_for
 from yakt.line.replies import ReplyFormat, format_end
-from yakt.line.row_budget import RowBudget
-from yakt.line.submission import PIECE_SIZE, LineSubmission, Reply, format_few, format_pieces, take_requests
-from yakt.line.watches import Watches
 from yakt.line.words import LINE_SIZE_MAX
-from yakt.line.zookeeper import ClientStatistics, format_word, requests_for
 from yakt.logger import logger
 from yakt.metadata.answers import Answer, Result
 from yakt.metadata.queries import ShowStatus

@@ -8,9 +8,9 @@ from typing import TypeAlias
 import msgspec
 import trio
 
+from yakt.line.port.request_reader import RequestReader
+from yakt.line.port.submission import LineSubmission
 from yakt.line.replies import ReplyFormat
-from yakt.line.request_reader import RequestReader
-from yakt.line.submission import LineSubmission
 from yakt.line.words import LINE_SIZE_MAX
 from yakt.net.tls_socket import TlsSocket
 from yakt.node.interface import Watcher

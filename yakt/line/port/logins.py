@@ -7,9 +7,9 @@ import trio
 
 from yakt.errors import RefusedError
 from yakt.image.access import LOGGED_OUT
-from yakt.line.connection import CLOSED, LineConnection
 from yakt.line.connection_commands import Auth
-from yakt.line.watches import Watches
+from yakt.line.port.connection import CLOSED, LineConnection
+from yakt.line.port.watches import Watches
 from yakt.metadata.answers import Answer, Result
 from yakt.node.interface import MetadataService
 

@@ -7,8 +7,8 @@ import trio
 
 from yakt.errors import RefusedError
 from yakt.image.access import unauthenticated
-from yakt.line.connection import LineConnection, RunningWatch
 from yakt.line.connection_commands import Unwatch, Watch
+from yakt.line.port.connection import LineConnection, RunningWatch
 from yakt.line.replies import format_event
 from yakt.metadata.answers import Answer, Pairs, Result
 from yakt.metadata.request import Origin

@@ -13,7 +13,7 @@ import msgspec
 import trio
 
 from yakt.errors import RefusedError
-from yakt.line.connection import NEVER
+from yakt.line.port.connection import NEVER
 from yakt.line.replies import format_end
 from yakt.logger import logger
 from yakt.net.address import Address

@@ -1,0 +1,1 @@
+"""The line port: the server of the line protocol. `listener.serve` runs it."""
