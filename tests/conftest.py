@@ -15,8 +15,11 @@ import pytest
 import trio
 
 from tests.kafka.lab.tools import Tools, running_tools
+from yakt.config.certs import make_authority, make_certificates
 from yakt.dev.releases import find_release
 from yakt.errors import ConfigError
+
+pytest.register_assert_rewrite("tests.support")
 
 # Many tests start nodes. Without compiled modules each would take a second longer.
 if os.environ.pop("PYTHONDONTWRITEBYTECODE", None):
@@ -100,3 +103,12 @@ def kafka_tools() -> Iterator[Callable[[str], Tools]]:
             return kept[version]
 
         yield of
+
+
+@pytest.fixture(scope="module")
+def certs(tmp_path_factory: pytest.TempPathFactory) -> Path:
+    """A directory with an authority, and certificates for node 1 at 127.0.0.1 and for the user alice."""
+    directory = tmp_path_factory.mktemp("certs")
+    make_authority(directory)
+    make_certificates(directory, {1: ["127.0.0.1"]}, ["alice"])
+    return directory

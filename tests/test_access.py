@@ -20,7 +20,7 @@ import trio
 import trio.testing
 
 from tests.kafka.harness import KafkaServer, Quorum, error_codes, running_quorum, running_server
-from tests.kafka.test_authorization import sample
+from tests.kafka.requests import sample
 from tests.line.service import FakeService, Server, serving
 from tests.node.cluster import parse
 from yakt.cli import main

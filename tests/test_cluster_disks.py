@@ -11,7 +11,7 @@ import attrs
 import pytest
 import trio
 
-from tests.test_cluster import HANGS_S, ask, leader_of, ok, real_cluster
+from tests.support.cluster import HANGS_S, ask, image_hashes, leader_of, ok, real_cluster
 from yakt.dev.cluster import NodeProcess, open_cluster
 from yakt.dev.configs import dev_configs
 from yakt.ids import NodeId
@@ -29,13 +29,6 @@ def verify(directories: Sequence[Path]) -> str:
     assert done.stdout.splitlines()[-1] == "no errors found"
     assert done.stdout.count(": image rebuilt ") == len(directories)
     return done.stdout
-
-
-def image_hashes(directories: Sequence[Path]) -> set[str]:
-    """The hashes of the images of these directories, by `yakt log --verify --json`."""
-    command = [sys.executable, "-m", "yakt", "log", "--verify", "--json", *map(str, directories)]
-    lines = subprocess.run(command, capture_output=True, text=True, timeout=HANGS_S, check=True).stdout.splitlines()
-    return {line.partition('"image_hash":')[2] for line in lines if line.startswith('{"_":"image"')}
 
 
 async def test_logs_of_killed_and_running_nodes_are_verified(tmp_path: Path) -> None:

@@ -16,8 +16,8 @@ import pytest
 import trio
 
 from tests.checked_load import CheckedLoad
-from tests.test_cluster import HANGS_S, ask, leader_of, ok, steady
-from tests.test_cluster_voters import check_round, voter_configs
+from tests.support.cluster import HANGS_S, ask, leader_of, ok, steady
+from tests.support.voters import check_round, voter_configs
 from yakt.client.trio_connection import TrioConnection
 from yakt.config.settings import Config
 from yakt.dev.cluster import Cluster, NodeProcess, open_cluster

@@ -5,7 +5,7 @@ from pathlib import Path
 import pytest
 import trio
 
-from tests.test_cluster import HANGS_S, real_cluster
+from tests.support.cluster import HANGS_S, real_cluster
 from yakt.client.trio_client import open_client
 
 pytestmark = pytest.mark.processes

@@ -10,7 +10,7 @@ import attrs
 import pytest
 import trio
 
-from tests.test_cluster import HANGS_S, ask, leader_of, ok, real_cluster, steady
+from tests.support.cluster import HANGS_S, ask, leader_of, ok, real_cluster, steady
 from yakt.dev.cluster import Cluster, NodeProcess, open_cluster
 from yakt.dev.configs import dev_configs, format_config
 from yakt.line.replies import ReplyLine

@@ -2,7 +2,7 @@
 
 import pytest
 
-from tests.config.test_file import SMALL, TLS
+from tests.config.samples import SMALL, TLS
 from yakt.config.exposure import port_warnings
 from yakt.config.file import parse_config
 

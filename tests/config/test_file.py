@@ -4,6 +4,7 @@ from pathlib import Path
 
 import pytest
 
+from tests.config.samples import SMALL, TLS
 from yakt.config.file import load_config, parse_config
 from yakt.config.settings import Config, Listener, LogConfig, QuorumConfig
 from yakt.errors import ConfigError
@@ -11,18 +12,6 @@ from yakt.ids import NodeId
 from yakt.net.address import Address
 
 CONF = Path(__file__).parents[2] / "conf"
-
-SMALL = """\
-[cluster]
-id = "test"
-voters = [
-    { id = 1, address = "10.0.0.1:7101" },
-    { id = 2, address = "10.0.0.2:7101" },
-]
-[node]
-id = 1
-data = "d"
-"""
 
 
 def faults_of(text: str) -> list[str]:
@@ -348,9 +337,6 @@ def test_a_further_node_on_all_addresses_says_where_it_is_reached() -> None:
     [fault] = faults_of(further)
     assert 'add advertised = "HOST:7101" @ $.peer.listen' in fault
     assert parse_config(further + 'advertised = "n3.example:7101"\n', "f").node.id == 3
-
-
-TLS = SMALL + '[tls]\ncertificate = "c.pem"\nkey = "k.pem"\nauthorities = "a.pem"\n'
 
 
 def test_with_a_certificate_all_listeners_use_tls() -> None:

@@ -10,7 +10,7 @@ import attrs
 import pytest
 
 from tests.controller.cluster import SETTINGS, Cluster
-from tests.controller.test_kafka_commands import isr_change, partition
+from tests.controller.kafka_commands import isr_change, partition
 from yakt.controller.eligible_leaders import min_insync_replicas
 from yakt.controller.registrations import FEATURES
 from yakt.ids import Uuid

@@ -4,7 +4,7 @@ from typing import Any
 
 import pytest
 
-from tests.controller.test_partition_change import DIRS, ONLINE, PREFERRED, UNCLEAN, change, image_of, partition_of
+from tests.controller.partition_changes import DIRS, ONLINE, PREFERRED, UNCLEAN, change, image_of, partition_of
 from yakt.controller.partition_change import ElectionType, PartitionTarget, build
 from yakt.metadata import records as r
 from yakt.metadata.features import ELR_VERSION

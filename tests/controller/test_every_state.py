@@ -6,7 +6,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from tests.controller.cluster import SETTINGS
-from tests.queries.test_every_state import IMAGES
+from tests.queries.images import IMAGES
 from yakt.controller.active import ActiveController
 from yakt.ids import Instant, Uuid
 from yakt.image.image import MetadataImage

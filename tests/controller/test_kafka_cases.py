@@ -25,7 +25,7 @@ from typing import Any
 import pytest
 
 from tests.controller.cluster import Cluster, code_of
-from tests.controller.test_placement import Broker
+from tests.controller.placement import Broker
 from yakt.controller.partition_change import ElectionType, PartitionTarget, build
 from yakt.controller.placement import Racks, UsableBrokers, place
 from yakt.errors import RefusedError

@@ -3,21 +3,13 @@
 import random
 from collections import Counter
 
-import attrs
 import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
+from tests.controller.placement import Broker
 from yakt.controller.placement import Racks, place
 from yakt.errors import RefusedError
-
-
-@attrs.frozen
-class Broker:
-    id: int
-    rack: str | None
-    fenced: bool
-
 
 BROKERS = (
     st.lists(

@@ -14,6 +14,7 @@ import trio
 import trio.testing
 from starlette.types import Message
 
+from tests.http.events import read_events
 from tests.http.nodes import START_S, Nodes, open_nodes
 from yakt.errors import RefusedError
 from yakt.http.api_request import ApiRequest
@@ -25,33 +26,6 @@ from yakt.metadata.request import Origin, Request
 from yakt.node.interface import ControllerService, WatchEvent
 
 _serial = itertools.count(500)
-
-
-def read_events(port: int, path: str, count: int, headers: dict[str, str] | None = None) -> list[dict[str, str]]:
-    """The fields of the first events of a stream."""
-    connection = http.client.HTTPConnection("127.0.0.1", port, timeout=START_S)
-    try:
-        connection.request("GET", path, headers=headers or {})
-        response = connection.getresponse()
-        assert response.status == 200
-        assert response.getheader("content-type", "").startswith("text/event-stream")
-        found: list[dict[str, str]] = []
-        event: dict[str, str] = {}
-        while len(found) < count:
-            line = response.readline().decode()
-            assert line, f"the stream ended after {found}"
-            line = line.rstrip("\n")
-            if line:
-                key, _, value = line.partition(": ")
-                event[key] = value
-            elif "data" in event:
-                found.append(event)
-                event = {}
-            else:
-                event = {}
-        return found
-    finally:
-        connection.close()
 
 
 @pytest.mark.processes

@@ -14,7 +14,6 @@ import pytest
 import trio
 import trio.lowlevel
 
-from tests.line.test_listener import certs as certs
 from yakt.http.listener import HEADERS_SIZE_MAX, HttpLimits, serve
 from yakt.net.credentials import Credentials
 from yakt.net.tls_socket import TlsStream, shake_hands

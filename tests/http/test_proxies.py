@@ -8,8 +8,8 @@ from pathlib import Path
 
 import pytest
 
+from tests.http.events import read_events
 from tests.http.nodes import START_S, Nodes, request, until
-from tests.http.test_event_stream import read_events
 from yakt.http.crd.routes import ROUTES
 
 pytestmark = pytest.mark.processes

@@ -8,10 +8,10 @@ import trio
 import trio.testing
 
 from tests.kafka.harness import KafkaServer, context, error_codes, running_follower, running_server
-from tests.kafka.test_dispatch import fetching
+from tests.kafka.requests import fetching, sample
 from tests.node.cluster import parse
 from yakt.errors import RefusedError
-from yakt.ids import ZERO_UUID, Uuid
+from yakt.ids import Uuid
 from yakt.kafka import apis, codec, envelope
 from yakt.kafka.apis import APIS, Api
 from yakt.kafka.authorization import Authorizer, authorize
@@ -24,7 +24,7 @@ from yakt.metadata.acls import OPERATIONS, PATTERNS, PERMISSIONS, RESOURCE_TYPES
 from yakt.metadata.records import AccessControlEntryRecord
 from yakt.metadata.request import Request
 from yakt.wire.codec import codec_of
-from yakt.wire.schema import Array, Bytes, Fixed, String, Struct, schema_of
+from yakt.wire.schema import schema_of
 
 HOST = "10.0.0.1"
 PRINCIPAL = bytes(2) + codec_of(schema_of(connections.Principal), 0).encode(connections.Principal("User", "a"))
@@ -91,26 +91,6 @@ def test_operations_that_imply_others(given: str, asked: str, expected: bool) ->
     assert Rights([denial, everything], "User:a", HOST).allow(
         OPERATIONS[asked], RESOURCE_TYPES["cluster"], "kafka-cluster"
     ) is (given != asked)
-
-
-def sample(kind: Any, version: int) -> Any:
-    """A message of this version with one element in every array."""
-    match kind:
-        case Struct():
-            return kind.cls(
-                **{field.name: sample(field.type, version) for field in kind.fields if field.is_in(version)}
-            )
-        case Array(of=of):
-            return (sample(of, version),)
-        case String():
-            return "t"
-        case Bytes():
-            return b""
-        case Fixed(code="16s"):
-            return ZERO_UUID
-        case Fixed():
-            return 1
-    raise AssertionError(kind)
 
 
 REFUSED_TO_EVERYBODY = {

@@ -7,6 +7,7 @@ import trio
 import trio.testing
 
 from tests.kafka.harness import Client, KafkaServer, make_server, running_quorum
+from tests.kafka.requests import DIRECTORY, fetching
 from tests.node.cluster import CLUSTER_ID, Cluster
 from yakt.ids import ZERO_UUID, NodeId, Uuid
 from yakt.kafka import apis, codec
@@ -20,7 +21,6 @@ from yakt.metadata.request import Request
 from yakt.metadata.tags import origin_tag_of
 from yakt.wire.batch import split
 
-DIRECTORY = Uuid(bytes.fromhex("5f0c1d2e3a4b4c5d8e6f0000000000b1"))
 INCARNATION = Uuid(bytes.fromhex("11111111222243338444555555555555"))
 
 
@@ -43,23 +43,6 @@ def registration(
         "log_dirs": (DIRECTORY,),
     }
     return brokers.BrokerRegistrationRequest(**fields | other)  # type: ignore[arg-type]
-
-
-def fetching(epoch: int, offset: int, last_epoch: int, **other: int) -> fetch.FetchRequest:
-    partition = fetch.FetchPartition(
-        current_leader_epoch=epoch,
-        fetch_offset=offset,
-        last_fetched_epoch=last_epoch,
-        replica_directory_id=DIRECTORY,
-        **other,
-    )
-    return fetch.FetchRequest(
-        cluster_id=CLUSTER_ID,
-        replica_state=fetch.FetchReplicaState(11),
-        max_wait_ms=500,
-        max_bytes=8 << 20,
-        topics=(fetch.FetchTopic(topic_id=METADATA_TOPIC_ID, partitions=(partition,)),),
-    )
 
 
 async def register(client: Client, **other: object) -> int:

@@ -2,11 +2,11 @@
 
 import re
 import textwrap
-from pathlib import Path
 from typing import Any
 
 import pytest
 
+from tests.kafka.frames import ADMINISTRATION_PART, FRAMES, PAGE_PATH
 from tests.kafka.harness import KafkaServer
 from yakt.ids import Uuid
 from yakt.kafka import apis, codec, envelope
@@ -17,13 +17,6 @@ from yakt.metadata import commands as c
 from yakt.metadata.request import Request
 from yakt.wire.batch import split
 
-PAGE_PATH = Path(__file__).parents[2] / "yakt" / "kafka" / "FRAMES.md"
-PAGE = PAGE_PATH.read_text()
-BROKER_PART, ADMINISTRATION_PART = PAGE.split("\n## Administration\n")
-FRAMES = {
-    title: bytes.fromhex("".join(text.split()))
-    for title, text in re.findall(r"^### ([^\n]*)\n[^`]*```text\n(.*?)```", BROKER_PART, re.DOTALL | re.MULTILINE)
-}
 CLUSTER_ID = "4L6g3nShT-eMCtK--X86sw"
 DIRECTORY = Uuid(bytes.fromhex("5f0c1d2e3a4b4c5d8e6f0000000000b1"))
 

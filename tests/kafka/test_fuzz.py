@@ -9,7 +9,7 @@ from pathlib import Path
 import pytest
 
 from tests.kafka import fuzz
-from tests.kafka.test_frames import FRAMES
+from tests.kafka.frames import FRAMES
 from yakt.kafka import codec
 
 RUNS = 30_000

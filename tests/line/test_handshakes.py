@@ -7,7 +7,6 @@ import pytest
 import trio
 
 from tests.line.service import Typist, serving
-from tests.line.test_listener import certs as certs
 from tests.logs import capture_logs
 from yakt.net.tls_socket import TlsStream
 

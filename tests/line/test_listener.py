@@ -16,7 +16,6 @@ import trio.testing
 
 from tests.line.service import FakeService, Server, commands_of, serving
 from tests.logs import capture_logs
-from yakt.config.certs import make_authority, make_certificates
 from yakt.errors import RefusedError
 from yakt.line.port.accept import ClientLimits
 from yakt.line.port.connection import EVENTS_SIZE_MAX
@@ -24,14 +23,6 @@ from yakt.metadata import commands as c
 from yakt.metadata import queries as q
 from yakt.metadata.answers import Answer, Result, Row
 from yakt.metadata.request import Request
-
-
-@pytest.fixture(scope="module")
-def certs(tmp_path_factory: pytest.TempPathFactory) -> Path:
-    directory = tmp_path_factory.mktemp("certs")
-    make_authority(directory)
-    make_certificates(directory, {1: ["127.0.0.1"]}, ["alice"])
-    return directory
 
 
 @pytest.fixture(params=["plain", "tls"])

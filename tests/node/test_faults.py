@@ -7,8 +7,8 @@ import trio
 import trio.testing
 
 from tests.logs import capture_logs
+from tests.node.client import Client, make_client
 from tests.node.cluster import Cluster, parse
-from tests.node.test_service import Client, make_client
 from yakt.errors import RefusedError, StorageError
 from yakt.metadata.answers import Answer, Result
 from yakt.metadata.request import Request

@@ -3,8 +3,8 @@
 import trio
 import trio.testing
 
+from tests.node.client import make_client
 from tests.node.cluster import Cluster
-from tests.node.test_service import make_client
 from yakt.metadata.answers import Answer
 from yakt.node.figure_history import SECONDS_KEPT
 

@@ -4,63 +4,21 @@ from base64 import b64decode
 from collections.abc import AsyncIterator, Sequence
 from types import SimpleNamespace
 
-import attrs
 import pytest
 import trio
 import trio.testing
 
 from tests.kafka.harness import running_quorum
 from tests.logs import capture_logs
-from tests.node.cluster import Cluster, Node, parse
+from tests.node.client import Client, make_client
+from tests.node.cluster import Cluster, parse
 from yakt.errors import RefusedError
 from yakt.ids import Instant, NodeId
-from yakt.line import grammar
 from yakt.metadata.answers import Answer, Result
 from yakt.metadata.request import Request
 from yakt.node.interface import WatchEvent
-from yakt.node.service import NodeService
-from yakt.node.snapshots import PROMISED_MAX, Snapshots
+from yakt.node.snapshots import PROMISED_MAX
 from yakt.storage.store import LogLimits
-
-
-@attrs.define(eq=False)
-class Client:
-    """A client of one node's service."""
-
-    node: Node
-    service: NodeService
-    snapshots: Snapshots
-
-    async def ask(self, line: str) -> Result:
-        with trio.fail_after(600):
-            return await self.service.submit(parse(line))
-
-    async def say(self, *lines: str) -> list[str]:
-        """Submit lines together; the replies as text."""
-        done = trio.Event()
-        results: list[Result] = []
-
-        class Together:
-            requests: Sequence[Request] = [parse(line) for line in lines]
-
-            def answer(self, answers: Sequence[Result]) -> None:
-                results.extend(answers)
-                done.set()
-
-        self.service.submit_nowait(Together())
-        self.service.end_turn()
-        with trio.fail_after(30):
-            await done.wait()
-        return [grammar.format_result(result).decode() for result in results]
-
-    async def text(self, line: str) -> str:
-        [reply] = await self.say(line)
-        return reply
-
-
-def make_client(node: Node, nursery: trio.Nursery) -> Client:
-    service = node.serve(nursery)
-    return Client(node, service, service.node.snapshots)
 
 
 @pytest.fixture

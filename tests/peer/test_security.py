@@ -11,7 +11,7 @@ import trio
 import trio.testing
 
 from tests.logs import capture_logs
-from tests.peer.test_links import ANSWER, ASK, Node, identity
+from tests.peer.nodes import ANSWER, ASK, Node, identity
 from yakt.config.certs import make_authority, make_certificates
 from yakt.ids import NodeId
 from yakt.net.credentials import Credentials

@@ -5,11 +5,12 @@ import pytest
 from hypothesis import given
 
 from tests.controller.cluster import Cluster
+from tests.queries.rows import key_of, lines
 from yakt.errors import RefusedError
 from yakt.image import recent_changes as recent_changes_module
 from yakt.image.image import MetadataImage
 from yakt.metadata import commands as c
-from yakt.metadata.answers import Answer, Pairs
+from yakt.metadata.answers import Pairs
 from yakt.metadata.entities import Entity
 from yakt.metadata.queries import FetchChanges
 from yakt.queries.changes import fetch
@@ -22,24 +23,6 @@ def cluster() -> Cluster:
     made = Cluster()
     made.broker(1)
     return made
-
-
-def lines(answer: Answer) -> list[tuple[str, str]]:
-    """Kind and key, with `-` before what is deleted."""
-    return [(row.kind, ("-" if row.pairs.get("deleted") else "") + key_of(row.kind, row.pairs)) for row in answer.rows]
-
-
-def key_of(kind: str, pairs: Pairs) -> str:
-    match kind:
-        case "partition":
-            return f"{pairs['topic']}:{pairs['partition']}"
-        case "config":
-            return f"{pairs['entity']} {pairs['key']}"
-        case "broker":
-            return str(pairs["id"])
-        case "producer":
-            return str(pairs["producer"])
-    return str(pairs["name"])
 
 
 def test_nothing_new_is_nothing(cluster: Cluster) -> None:

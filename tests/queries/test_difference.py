@@ -6,7 +6,7 @@ import hypothesis.strategies as st
 from hypothesis import given
 
 from tests.controller.cluster import Cluster
-from tests.queries.test_changes import key_of, lines
+from tests.queries.rows import key_of, lines
 from yakt.metadata import commands as c
 from yakt.metadata.answers import Answer, Pairs, Row
 from yakt.metadata.entities import Entity

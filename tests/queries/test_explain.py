@@ -5,7 +5,7 @@ import re
 import pytest
 
 from tests.controller.cluster import Cluster
-from tests.controller.test_kafka_commands import FOREVER_MS, A, isr_change, partition, register
+from tests.controller.kafka_commands import FOREVER_MS, A, isr_change, partition, register
 from yakt.errors import RefusedError
 from yakt.ids import Instant
 from yakt.line import grammar

@@ -3,7 +3,7 @@
 import attrs
 
 from tests.controller.cluster import SETTINGS, Cluster
-from tests.controller.test_features import Ranges, controller, kafka_broker
+from tests.controller.features import Ranges, controller, kafka_broker
 from yakt.metadata import commands as c
 from yakt.metadata.features import KRAFT_VERSION, METADATA_VERSION
 from yakt.metadata.queries import ListFeatures

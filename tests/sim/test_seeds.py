@@ -3,21 +3,13 @@
 The seeds of the full mode are in `test_seeds_of_whole_nodes.py`, so that another worker can run them.
 """
 
-import os
-
 import pytest
 
+from tests.sim.seeds import SEEDS, check
 from yakt.sim.seed import simulate
 
-SEEDS = int(os.environ.get("YAKT_SIM_SEEDS", "200" if os.environ.get("CI") else "60"))
-"""How many seeds run in fast mode. A quarter as many run in full mode."""
 CHUNK = 20
 """Seeds in each test. Files with many tests are started first, and these take the longest."""
-
-
-def check(first: int, count: int, mode: str) -> None:
-    failed = [outcome for seed in range(first, first + count) if (outcome := simulate(seed, mode=mode)).check]
-    assert not failed, "\n".join(outcome.line(3000, mode) for outcome in failed)
 
 
 @pytest.mark.parametrize("first", range(0, SEEDS, CHUNK))

@@ -2,7 +2,7 @@
 
 import pytest
 
-from tests.sim.test_seeds import SEEDS, check
+from tests.sim.seeds import SEEDS, check
 
 CHUNK = 5
 

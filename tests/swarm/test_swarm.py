@@ -14,7 +14,7 @@ import attrs
 import pytest
 import trio
 
-from tests.test_cluster import HANGS_S, real_cluster
+from tests.support.cluster import HANGS_S, real_cluster
 from yakt import cli
 from yakt.client.servers import find_servers
 from yakt.client.trio_client import Client, open_client

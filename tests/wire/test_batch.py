@@ -11,6 +11,7 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
+from tests.wire.golden import FEATURE_LEVEL, LEADER_CHANGE, TIMESTAMP_MS, VOTERS, golden
 from yakt.batch import (
     BATCH_SIZE_MAX,
     HEAD_SIZE,
@@ -27,27 +28,6 @@ from yakt.errors import CodecError
 from yakt.ids import Epoch, NodeId, Offset, Uuid
 from yakt.wire import batch as wire
 from yakt.wire.varint import encode_varint
-
-GOLDEN = Path(__file__).parents[1] / "golden" / "kafka"
-TIMESTAMP_MS = 1_700_000_000_000
-
-
-def golden(name: str) -> bytes:
-    return bytes.fromhex((GOLDEN / f"{name}.hex").read_text())
-
-
-LEADER_CHANGE = LeaderChange(NodeId(3000), (NodeId(3000), NodeId(3001), NodeId(3002)), (NodeId(3000), NodeId(3001)))
-VOTERS = Voters(
-    tuple(
-        Voter(
-            NodeId(3000 + index),
-            Uuid(bytes.fromhex(f"a5e6f0aa1c7b4b6e9d0e00000000000{index + 1}")),
-            (Endpoint("CONTROLLER", "127.0.0.1", 19093 + index),),
-        )
-        for index in range(3)
-    )
-)
-FEATURE_LEVEL = golden("05-record-feature-level")
 
 
 def sealed(values: list[bytes], base_offset: int = 0, epoch: int = 1) -> RecordBatch:

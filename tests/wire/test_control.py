@@ -13,7 +13,7 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 from kio.serial import entity_reader, entity_writer
 
-from tests.wire.test_batch import LEADER_CHANGE, VOTERS, golden
+from tests.wire.golden import LEADER_CHANGE, VOTERS, golden
 from yakt.batch import (
     ControlRecord,
     Endpoint,

@@ -5,7 +5,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.wire.test_batch import FEATURE_LEVEL, LEADER_CHANGE, TIMESTAMP_MS, VOTERS, golden
+from tests.wire.golden import FEATURE_LEVEL, LEADER_CHANGE, TIMESTAMP_MS, VOTERS, golden
 from yakt.batch import KRaftVersion, RecordBatch, SnapshotHeader
 from yakt.errors import CodecError
 from yakt.ids import Epoch, Offset

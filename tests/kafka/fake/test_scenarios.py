@@ -13,7 +13,7 @@ from tests.kafka.fake.broker import FakeBroker
 from tests.kafka.fake.health import BrokerHealth
 from tests.kafka.fake.metadata_loader import MetadataLoader
 from tests.kafka.fake.raft_client import RaftClient
-from tests.test_cluster import steady
+from tests.support.cluster import steady
 from yakt.client.trio_client import Client, open_client
 from yakt.config.settings import LogConfig
 from yakt.dev.cluster import Cluster, open_cluster

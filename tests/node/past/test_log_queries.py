@@ -10,8 +10,8 @@ import pytest
 import trio
 import trio.testing
 
+from tests.node.client import Client, make_client
 from tests.node.cluster import Cluster
-from tests.node.test_service import Client, make_client
 from yakt.errors import RefusedError
 from yakt.line import grammar
 from yakt.metadata.answers import Answer, Row

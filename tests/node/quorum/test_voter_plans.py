@@ -3,8 +3,8 @@
 import pytest
 from msgspec.structs import replace
 
+from tests.raft.leading import fetch_as_observer, leading
 from tests.raft.replica import Replica, key
-from tests.raft.test_voter_changes import fetch_as_observer, leading
 from yakt.errors import RefusedError
 from yakt.ids import Instant, NodeId, Uuid
 from yakt.metadata.commands import AddVoter, RemoveVoter

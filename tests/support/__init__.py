@@ -1,0 +1,1 @@
+"""What tests in several directories share: clusters of real processes."""
