@@ -9,7 +9,7 @@ from typing import TypeAlias
 
 import msgspec
 
-from yakt.ids import Epoch, NodeId, Offset, Uuid
+from yakt.ids import ZERO_UUID, Epoch, NodeId, Offset, Uuid
 
 HEAD_SIZE = 21
 """Size of the fields before the body: base offset, length, leader epoch, magic, CRC."""
@@ -21,12 +21,16 @@ Tags: TypeAlias = tuple[tuple[int, bytes], ...]
 
 
 class LeaderChange(msgspec.Struct, frozen=True):
-    """The first record of every leader epoch (Kafka's LeaderChangeMessage)."""
+    """The first record of every leader epoch (Kafka's LeaderChangeMessage).
+
+    `history_id` is zero unless the cluster was restored or recovered (see `yakt.raft.trust`).
+    """
 
     leader_id: NodeId
     voters: tuple[NodeId, ...]
     granting_voters: tuple[NodeId, ...]
     tags: Tags = ()
+    history_id: Uuid = ZERO_UUID
 
 
 class KRaftVersion(msgspec.Struct, frozen=True):

@@ -60,7 +60,9 @@ def test_the_first_start_creates_all_files(directory: DirectoryUnderTest) -> Non
         "__cluster_metadata-0/leader-epoch-checkpoint",
         "__cluster_metadata-0/partition.metadata",
         "meta.properties",
+        "yakt.high-watermark",
         "yakt.recovery-point",
+        "yakt.voters",
     ]
     found = store.recovered
     assert (found.directory_id, found.epoch, found.leader_id, found.voted) == (DIRECTORY_ID, 0, None, None)

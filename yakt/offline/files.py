@@ -132,6 +132,8 @@ def _sort(
         base_offset = fmt.parse_segment_name(path.name)
         if base_offset is not None:
             segments.append((base_offset, path))
+        elif truncated := fmt.parse_truncated_name(path.name):
+            segments.append((truncated[1], path))
         elif snapshot_id := fmt.parse_snapshot_name(path.name):
             snapshots.append((snapshot_id, path))
     return tuple(sorted(segments)), tuple(sorted(snapshots, key=lambda one: (one[0].offset, one[0].epoch)))

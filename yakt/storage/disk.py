@@ -20,7 +20,7 @@ from yakt.storage import format as fmt
 
 
 class FileSystem(Protocol):
-    """File operations, which may raise OSError. Only `sync` is called from other threads."""
+    """File operations, which may raise OSError. Only `write` and `sync` are called from other threads."""
 
     def path(self, name: str) -> str:
         """The full path, for messages."""

@@ -20,11 +20,14 @@ LOCK = "yakt.lock"
 """Not `.lock`, which Kafka's metadata shell locks. So the shell can read the directory of a running node."""
 RECOVERY_POINT = "yakt.recovery-point"
 VOTER_DIRECTORIES = "yakt.voter-directories"
+VOTERS = "yakt.voters"
+HISTORY = "yakt.history"
+HIGH_WATERMARK = "yakt.high-watermark"
 CLEAN_SHUTDOWN = ".kafka_cleanshutdown"
 QUORUM_STATE = f"{LOG_DIRECTORY}/quorum-state"
 EPOCH_CHECKPOINT = f"{LOG_DIRECTORY}/leader-epoch-checkpoint"
 PARTITION_METADATA = f"{LOG_DIRECTORY}/partition.metadata"
-TOP_LEVEL_FILES = (META_PROPERTIES, LOCK, RECOVERY_POINT, VOTER_DIRECTORIES)
+TOP_LEVEL_FILES = (META_PROPERTIES, LOCK, RECOVERY_POINT, VOTER_DIRECTORIES, VOTERS, HISTORY, HIGH_WATERMARK)
 """YAKt's files outside of LOG_DIRECTORY."""
 BOOTSTRAP_SNAPSHOT_ID = OffsetAndEpoch(Epoch(0), Offset(0))
 """The checkpoint that `kafka-storage format` writes. It belongs to one node: it is not sent to others."""
@@ -37,6 +40,7 @@ INDEXES = (".index", ".timeindex")
 
 _SEGMENT = re.compile(r"(\d{20})\.log")
 _SNAPSHOT = re.compile(r"(\d{20})-(\d{10})\.checkpoint")
+_TRUNCATED = re.compile(r"yakt\.truncated-(\d{1,19})-(\d{20})\.log")
 
 
 # --- names ---------------------------------------------------------------------------------------------------------
@@ -67,6 +71,23 @@ def parse_snapshot_name(name: str) -> OffsetAndEpoch | None:
 def part_name(snapshot_id: OffsetAndEpoch, kind: str) -> str:
     """The path of an unfinished snapshot. `kind` distinguishes a download from a snapshot that this node makes."""
     return f"{LOG_DIRECTORY}/{snapshot_id.offset:020}-{snapshot_id.epoch:010}-{kind}.checkpoint{PART}"
+
+
+def truncated_name(number: int, base_offset: Offset) -> str:
+    """The name of the file with the records that the log lost at its truncation with this number, counted from 1."""
+    return f"yakt.truncated-{number}-{base_offset:020}.log"
+
+
+def parse_truncated_name(name: str) -> tuple[int, Offset] | None:
+    """The arguments of `truncated_name`; None for any other name."""
+    match = _TRUNCATED.fullmatch(name)
+    return (int(match[1]), Offset(int(match[2]))) if match else None
+
+
+def is_own_file(name: str) -> bool:
+    """Whether this is one of YAKt's files outside of LOG_DIRECTORY, finished or not."""
+    name = name.removesuffix(TEMPORARY)
+    return name in TOP_LEVEL_FILES or parse_truncated_name(name) is not None
 
 
 # --- meta.properties -----------------------------------------------------------------------------------------------
@@ -304,32 +325,70 @@ def format_partition_metadata() -> bytes:
     return f"version: 0\ntopic_id: {format_uuid(METADATA_TOPIC_ID)}".encode()
 
 
-# --- yakt.voter-directories ----------------------------------------------------------------------------------------
+# --- yakt.voters, yakt.voter-directories, yakt.history, yakt.high-watermark ----------------------------------------
+
+
+def format_voters(addresses: Mapping[NodeId, str]) -> bytes:
+    """A line `id address` for each voter. The address is empty if it is unknown."""
+    return _format_checked([f"{node_id} {address}" for node_id, address in sorted(addresses.items())])
+
+
+def parse_voters(data: bytes) -> dict[NodeId, str]:
+    """Parse the result of `format_voters`."""
+    pairs = (line.partition(" ") for line in _parse_checked(data))
+    return {NodeId(_int(node_id, "a voter's id", maximum=2**31 - 1)): address for node_id, _, address in pairs}
 
 
 def format_voter_directories(directories: Mapping[NodeId, Uuid]) -> bytes:
-    """The version, the number of entries, a line `id directory` for each voter, and the CRC-32C of these lines."""
-    lines = [f"{node_id} {format_uuid(directory)}\n" for node_id, directory in sorted(directories.items())]
-    body = "".join(["0\n", f"{len(lines)}\n", *lines]).encode()
-    return body + f"crc {google_crc32c.value(body):08x}\n".encode()
+    """A line `id directory` for each voter."""
+    return format_voters({node_id: format_uuid(directory) for node_id, directory in directories.items()})
 
 
 def parse_voter_directories(data: bytes) -> dict[NodeId, Uuid]:
     """Parse the result of `format_voter_directories`."""
+    return {node_id: _uuid(directory, "its directory") for node_id, directory in parse_voters(data).items()}
+
+
+def format_history(history_id: Uuid) -> bytes:
+    """A line with the id."""
+    return _format_checked([format_uuid(history_id)])
+
+
+def parse_history(data: bytes) -> Uuid:
+    """Parse the result of `format_history`."""
+    return _uuid("".join(_parse_checked(data)), "the history's id")
+
+
+def format_high_watermark(point: OffsetAndEpoch) -> bytes:
+    """A line `offset epoch`. All results have the same size, so the file can be overwritten in place."""
+    body = b"0\n1\n%019d %010d\n" % (point.offset, point.epoch)  # once for each commit
+    return b"%bcrc %08x\n" % (body, google_crc32c.value(body))
+
+
+def parse_high_watermark(data: bytes) -> OffsetAndEpoch:
+    """Parse the result of `format_high_watermark`."""
+    offset, _, epoch = "".join(_parse_checked(data)).partition(" ")
+    return OffsetAndEpoch(Epoch(_int(epoch, "the epoch", 2**31 - 1)), Offset(_int(offset, "the offset", 2**63 - 1)))
+
+
+def _format_checked(entries: Sequence[str]) -> bytes:
+    """The version, the number of entries, a line for each, and the CRC-32C of these lines."""
+    body = "".join(f"{line}\n" for line in ("0", len(entries), *entries)).encode()
+    return body + f"crc {google_crc32c.value(body):08x}\n".encode()
+
+
+def _parse_checked(data: bytes) -> Sequence[str]:
+    """The entries in a result of `_format_checked`."""
     cut = data.rfind(b"crc ")
     body = data[: max(cut, 0)]
     if cut < 0 or data[cut:] != f"crc {google_crc32c.value(body):08x}\n".encode():
         raise CodecError("the crc line is missing or differs from the lines above it")
-    lines = _lines(body)
+    lines = body.decode(errors="replace").splitlines()
     if lines[:1] != ["0"]:
         raise CodecError(f"version is {lines[0] if lines else 'missing'}, only 0 is supported")
-    directories: dict[NodeId, Uuid] = {}
-    for line in lines[2:]:
-        node_id, _, directory = line.partition(" ")
-        directories[NodeId(_int(node_id, "a voter's id", maximum=2**31 - 1))] = _uuid(directory, "its directory")
-    if lines[1:2] != [str(len(directories))]:
+    if lines[1:2] != [str(len(lines) - 2)]:
         raise CodecError("the number of entries is wrong")
-    return directories
+    return lines[2:]
 
 
 # --- yakt.recovery-point -------------------------------------------------------------------------------------------

@@ -18,7 +18,7 @@ import msgspec
 
 from yakt.batch import ControlRecord, KRaftVersion, LeaderChange, RecordBatch, Voters
 from yakt.errors import CodecError, DamagedDirectoryError
-from yakt.ids import Epoch, Offset, OffsetAndEpoch
+from yakt.ids import ZERO_UUID, Epoch, NodeId, Offset, OffsetAndEpoch, Uuid
 from yakt.storage import format as fmt
 from yakt.storage.disk import FailStopDisk
 from yakt.storage.recovery_point import RecoveryPointFile
@@ -36,6 +36,8 @@ class _Scan(msgspec.Struct):
     places: dict[Epoch, str] = msgspec.field(default_factory=dict)
     """Where the first batch of each epoch is, for messages."""
     control: list[tuple[Offset, ControlRecord]] = msgspec.field(default_factory=list)
+    leader_change: LeaderChange | None = None
+    history_id: Uuid = ZERO_UUID
 
     def take(self, batch: RecordBatch, position: int, path: str, epoch_max: Epoch) -> None:
         """Check what the CRC does not cover. Raises Damage, or StorageError if the log must be refused."""
@@ -59,6 +61,10 @@ class _Scan(msgspec.Struct):
         for index, record in enumerate(batch.control):
             if isinstance(record, KRaftVersion | Voters):
                 self.control.append((Offset(batch.base_offset + index), record))
+            elif isinstance(record, LeaderChange):
+                self.leader_change = record
+                if record.history_id != ZERO_UUID:
+                    self.history_id = record.history_id
         self.next_offset = batch.end_offset
 
 
@@ -68,6 +74,10 @@ class RecoveredLog(msgspec.Struct, frozen=True):
     log: SegmentedLog
     control: tuple[tuple[Offset, ControlRecord], ...]
     notes: tuple[str, ...]
+    voters: tuple[NodeId, ...] = ()
+    """Those of its last LeaderChange record, if it has one."""
+    history_id: Uuid = ZERO_UUID
+    """The last one that a LeaderChange record names."""
 
 
 def recover_log(
@@ -134,7 +144,8 @@ def recover_log(
     log.flushed_offset = end_offset
     point.save(end_offset, durable=True)
     control = tuple(entry for entry in scan.control if entry[0] >= start_offset)
-    return RecoveredLog(log, control, tuple(notes))
+    voters = () if scan.leader_change is None else scan.leader_change.voters
+    return RecoveredLog(log, control, tuple(notes), voters, scan.history_id)
 
 
 def _list_segments(disk: FailStopDisk) -> list[Segment]:

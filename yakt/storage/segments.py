@@ -8,7 +8,7 @@ file first: if the node crashes in the middle, the next start completes it. `yak
 
 from array import array
 from bisect import bisect_right
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 
 import attrs
 
@@ -66,11 +66,8 @@ class PendingFlush:
     """A sync that makes all records below `end_offset` durable. Call `run` in any thread, then `finish_flush`."""
 
     end_offset: Offset
-    _file: File
-
-    def run(self) -> None:
-        """Sync the file. Raises StorageError."""
-        self._file.sync()
+    run: Callable[[], None]
+    """Raises StorageError."""
 
 
 @attrs.define(eq=False)
@@ -188,7 +185,13 @@ class SegmentedLog:
         assert self._flush is None, "a flush is in progress already"
         if self.flushed_offset == self.end_offset:
             return None
-        self._flush = PendingFlush(self.end_offset, self._opened(self.segments[-1]))
+        self._flush = PendingFlush(self.end_offset, self._opened(self.segments[-1]).sync)
+        return self._flush
+
+    def begin_other_sync(self, run: Callable[[], None]) -> PendingFlush:
+        """Let the sync of another file take the place of a flush."""
+        assert self._flush is None, "a flush is in progress already"
+        self._flush = PendingFlush(self.flushed_offset, run)
         return self._flush
 
     def finish_flush(self, flush: PendingFlush) -> Offset:

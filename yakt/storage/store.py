@@ -1,9 +1,9 @@
 """A node's data directory: `open_store` checks and repairs it, and `Store` reads and writes it while the node runs.
 
 All methods must be called from one thread, except `PendingFlush.run` and the `write` and `sync` of a SnapshotWriter,
-which may run in a worker thread. save_election, remember_voter, truncate, install_snapshot and SnapshotWriter.finish
-return when their result is durable. What `append` writes is durable up to the offset that a later `finish_flush`
-returns.
+which may run in a worker thread. save_election, save_voters, save_history_id, remember_voter, truncate,
+install_snapshot and SnapshotWriter.finish return when their result is durable. What `append` writes is durable up to
+the offset that a later `finish_flush` returns.
 
 After the first failed write or sync, every method raises StorageError. The node must then stop and recover at its next
 start, because a second fsync may report success for data that was lost.
@@ -11,22 +11,23 @@ start, because a second fsync may report success for data that was lost.
 
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from pathlib import Path
-from typing import TypeVar
 
 import msgspec
 
 from yakt.batch import ControlRecord, KRaftVersion, RecordBatch
-from yakt.errors import CodecError, DamagedDirectoryError, StorageError
-from yakt.ids import ZERO_UUID, Epoch, NodeId, Offset, OffsetAndEpoch, ReplicaKey, Uuid, format_uuid
+from yakt.errors import DamagedDirectoryError, StorageError
+from yakt.ids import ZERO_UUID, Epoch, NodeId, Offset, OffsetAndEpoch, ReplicaKey, Uuid
+from yakt.logger import logger
 from yakt.storage import format as fmt
+from yakt.storage import truncated
+from yakt.storage.directory import has_records, open_directory, parsed, tidy
 from yakt.storage.disk import FailStopDisk, FileSystem
 from yakt.storage.files import OsFiles
-from yakt.storage.format import MetaProperties, QuorumState
+from yakt.storage.format import QuorumState
+from yakt.storage.high_watermark import HighWatermarkFile
 from yakt.storage.recovery import RecoveredLog, recover_log
 from yakt.storage.segments import PendingFlush, SegmentedLog
 from yakt.storage.snapshots import SnapshotFile, SnapshotFiles, SnapshotWriter
-
-_T = TypeVar("_T")
 
 
 class LogLimits(msgspec.Struct, frozen=True, kw_only=True):
@@ -62,6 +63,13 @@ class Recovered(msgspec.Struct, frozen=True, kw_only=True):
     Those of the newest snapshot have its last offset; those of the 0-0 checkpoint, which `kafka-storage format` writes,
     have offset -1.
     """
+    voters: Mapping[NodeId, str] = msgspec.field(default_factory=dict)
+    """The voters while the log has no Voters record, each with its last known address, or "". They are those of the
+    configuration only as long as the log is empty."""
+    history_id: Uuid = ZERO_UUID
+    """Zero unless the cluster was restored or recovered."""
+    committed_offset: Offset = Offset(0)
+    """All records below are known to be committed."""
     notes: tuple[str, ...] = ()
     """Messages for the node's own log: what was truncated, completed or renamed."""
 
@@ -85,13 +93,13 @@ def open_store(
     node_id: NodeId,
     random_uuid: Callable[[], Uuid],
     *,
-    voters: Sequence[NodeId] = (),
+    voters: Sequence[NodeId] | Mapping[NodeId, str] = (),
     limits: LogLimits | None = None,
 ) -> "Store":
     """Open a data directory, or create it on a first start.
 
-    `random_uuid` makes the directory id of a new directory. `voters` are those of the configuration, which quorum-state
-    lists while kraft.version is 0. Tests and the simulator give a FileSystem instead of a path.
+    `random_uuid` makes the directory id of a new directory. `voters` are those of the configuration, with their
+    addresses if these are known. Tests and the simulator give a FileSystem instead of a path.
 
     Raises StorageError if the directory belongs to another node, is in use, or is damaged. The message is one line that
     names the file and says what to do.
@@ -105,11 +113,12 @@ def open_store(
             f"{disk.path(fmt.LOCK)}: {holder} is using this data directory: "
             "stop it, or configure another directory for this node (node.data)"
         )
+    configured = dict(voters) if isinstance(voters, Mapping) else dict.fromkeys(voters, "")
     try:
-        return _open_locked(disk, cluster_id, node_id, random_uuid, tuple(voters), limits)
+        return _open_locked(disk, cluster_id, node_id, random_uuid, configured, limits)
     except DamagedDirectoryError as exc:
         disk.unlock()
-        raise DamagedDirectoryError(f"{exc}. {what_helps(node_id, voters)}") from None
+        raise DamagedDirectoryError(f"{exc}. {what_helps(node_id, list(configured))}") from None
     except BaseException:
         disk.unlock()
         raise
@@ -134,20 +143,22 @@ def _open_locked(
     cluster_id: str,
     node_id: NodeId,
     random_uuid: Callable[[], Uuid],
-    voters: tuple[NodeId, ...],
+    configured: Mapping[NodeId, str],
     limits: LogLimits,
 ) -> "Store":
-    directory_id = _open_directory(disk, cluster_id, node_id, random_uuid)
-    notes = _tidy(disk)
-    directories = _parsed(disk, fmt.VOTER_DIRECTORIES, fmt.parse_voter_directories) or {}
-    election = _parsed(disk, fmt.QUORUM_STATE, fmt.parse_quorum_state)
+    directory_id = open_directory(disk, cluster_id, node_id, random_uuid)
+    notes = tidy(disk)
+    directories = parsed(disk, fmt.VOTER_DIRECTORIES, fmt.parse_voter_directories) or {}
+    stored_voters = parsed(disk, fmt.VOTERS, fmt.parse_voters) or {}
+    history_id = parsed(disk, fmt.HISTORY, fmt.parse_history)
+    election = parsed(disk, fmt.QUORUM_STATE, fmt.parse_quorum_state)
     snapshots = SnapshotFiles(disk)
     if election is None:
-        if snapshots.ids or _has_records(disk):
+        if snapshots.ids or has_records(disk):
             raise DamagedDirectoryError(
                 f"{disk.path(fmt.QUORUM_STATE)}: the file is missing, and with it the node's last vote"
             )
-        election = QuorumState(Epoch(0), None, None, None, data_version=0, voters=voters)
+        election = QuorumState(Epoch(0), None, None, None, data_version=0)
     newest = snapshots.newest_valid(notes)
     recovered = recover_log(
         disk,
@@ -157,7 +168,24 @@ def _open_locked(
         snapshots=snapshots.ids,
     )
     snapshots.set_aside(notes)
-    return Store(disk, limits, directory_id, voters, election, directories, snapshots, newest, recovered, notes)
+    known = (list(stored_voters) or recovered.voters or election.voters) if recovered.log.end_offset else ()
+    voters = {voter: configured.get(voter) or stored_voters.get(voter, "") for voter in sorted(known or configured)}
+    if voters != stored_voters:
+        disk.replace(fmt.VOTERS, fmt.format_voters(voters))
+    if history_id is None and recovered.history_id != ZERO_UUID:
+        history_id = recovered.history_id
+        disk.replace(fmt.HISTORY, fmt.format_history(history_id))
+    membership = _Membership(voters, configured, directories, history_id or ZERO_UUID)
+    return Store(disk, limits, directory_id, membership, election, snapshots, newest, recovered, notes)
+
+
+class _Membership(msgspec.Struct):
+    """Which cluster a directory is a part of; see `Recovered`."""
+
+    voters: dict[NodeId, str]
+    configured: Mapping[NodeId, str]
+    directories: dict[NodeId, Uuid]
+    history_id: Uuid
 
 
 class Store:
@@ -168,9 +196,8 @@ class Store:
         disk: FailStopDisk,
         limits: LogLimits,
         directory_id: Uuid,
-        voters: tuple[NodeId, ...],
+        membership: _Membership,
         election: QuorumState,
-        directories: dict[NodeId, Uuid],
         snapshots: SnapshotFiles,
         newest: SnapshotFile | None,
         recovered_log: RecoveredLog,
@@ -179,9 +206,8 @@ class Store:
         self.directory_id = directory_id
         self._disk = disk
         self._limits = limits
-        self._voters = voters
+        self._membership = membership
         self._election = election
-        self._directories = directories
         self._snapshots = snapshots
         self._newest = newest
         self._log: SegmentedLog = recovered_log.log
@@ -193,9 +219,11 @@ class Store:
         self._kraft_version = max(levels, default=0)
         voted: ReplicaKey | None = None
         if election.voted_id is not None:
-            directory = election.voted_directory_id or directories.get(election.voted_id, ZERO_UUID)
+            directory = election.voted_directory_id or membership.directories.get(election.voted_id, ZERO_UUID)
             voted = ReplicaKey(election.voted_id, directory)
         log = self._log
+        self._high_watermark = HighWatermarkFile(disk, log.epochs, log.end_offset, notes)
+        self._committed = max(self._high_watermark.offset, log.start_offset if newest is None else newest.id.offset)
         self.recovered = Recovered(
             directory_id=directory_id,
             epoch=election.epoch,
@@ -205,8 +233,11 @@ class Store:
             end_offset=log.end_offset,
             epochs=tuple(entry for entry in log.epochs if entry.offset < log.end_offset),
             snapshots=snapshots.sizes,
-            directories=dict(directories),
+            directories=dict(membership.directories),
             control=control,
+            voters=dict(membership.voters),
+            history_id=membership.history_id,
+            committed_offset=self._committed,
             notes=(*notes, *recovered_log.notes),
         )
 
@@ -254,8 +285,23 @@ class Store:
     def finish_flush(self, flush: PendingFlush) -> Offset:
         """The flush has run. Returns the offset below which all records are durable."""
         self._disk.check()
-        self._flushes += 1
-        return self._log.finish_flush(flush)
+        self._flushes += flush.end_offset > self._log.flushed_offset
+        flushed_offset = self._log.finish_flush(flush)
+        if self._committed > self._high_watermark.offset:
+            self.note_committed(self._committed)
+        return flushed_offset
+
+    def note_committed(self, end_offset: Offset) -> None:
+        """All records below `end_offset` are committed. That is written down without a sync."""
+        self._committed = end_offset
+        self._high_watermark.save(self._log.epochs, min(end_offset, self._log.flushed_offset))
+
+    def begin_probe(self) -> PendingFlush:
+        """Start a sync that shows whether the disk still works, to be run like a flush while there is nothing to flush.
+
+        It makes what `note_committed` has written durable.
+        """
+        return self._log.begin_other_sync(self._high_watermark.sync)
 
     def read(self, start_offset: Offset, end_offset: Offset, max_bytes: int) -> list[RecordBatch]:
         """Return whole batches, of which the first contains `start_offset` and none starts at or after `end_offset`.
@@ -267,8 +313,16 @@ class Store:
 
     def truncate(self, end_offset: Offset) -> None:
         """Remove all records from `end_offset` on, at which a batch must start. The result is durable."""
+        if end_offset < self.end_offset:
+            logger.warning("truncating the log, because the leader's differs", **self._keep_aside(end_offset))
         self._log.truncate(end_offset)
         self._mark_snapshot()
+
+    def _keep_aside(self, start_offset: Offset) -> dict[str, object]:
+        """Copy the records that are about to be removed. Returns the details for the node's own log."""
+        bytes_max = min(truncated.BYTES_MAX, self._limits.retention_bytes // 4)
+        path = truncated.keep_aside(self._disk, self._log, start_offset, bytes_max)
+        return {"from_offset": start_offset, "end_offset": self.end_offset, "kept_in": path}
 
     def save_recovery_point(self) -> None:
         """Write down how far the log is durable. To be called about once a second; it does not sync."""
@@ -286,16 +340,27 @@ class Store:
             voted_id=voted.id if voted else None,
             voted_directory_id=voted.directory_id if voted else None,
             data_version=version,
-            voters=self._voters,
+            voters=tuple(self._membership.voters),
         )
         self._disk.replace(fmt.QUORUM_STATE, fmt.format_quorum_state(state))
         self._election = state
 
     def remember_voter(self, voter: ReplicaKey) -> None:
         """Store the directory id with which a voter has first connected, durably."""
-        directories = {**self._directories, voter.id: voter.directory_id}
+        directories = {**self._membership.directories, voter.id: voter.directory_id}
         self._disk.replace(fmt.VOTER_DIRECTORIES, fmt.format_voter_directories(directories))
-        self._directories = directories
+        self._membership.directories = directories
+
+    def save_voters(self, voters: Sequence[NodeId]) -> None:
+        """Store who votes while the log has no Voters record, durably."""
+        membership = self._membership
+        addresses = {voter: membership.configured.get(voter) or membership.voters.get(voter, "") for voter in voters}
+        self._disk.replace(fmt.VOTERS, fmt.format_voters(addresses))
+        membership.voters = addresses
+
+    def save_history_id(self, history_id: Uuid) -> None:
+        """Store the name of the history that this log belongs to, durably."""
+        self._disk.replace(fmt.HISTORY, fmt.format_history(history_id))
 
     # --- snapshots ---
 
@@ -348,6 +413,9 @@ class Store:
         Raises StorageError if the file is not a complete snapshot. Then nothing has changed, and it can be downloaded
         again.
         """
+        covered = max(self.start_offset, Offset(0) if self._newest is None else self._newest.id.offset)
+        if covered < self.end_offset:
+            logger.info("a snapshot replaces this node's log", **self._keep_aside(covered))
         self._snapshots.install(snapshot_id)
         self._log.restart(snapshot_id)
         self._mark_snapshot()
@@ -407,106 +475,13 @@ class Store:
         try:
             if clean:
                 self._log.finish()
+                self.note_committed(self._committed)
+                self._high_watermark.sync()
         finally:
+            self._high_watermark.close()
             self._log.abandon()
             self._snapshots.close()
             self._disk.unlock()
-
-
-def _open_directory(disk: FailStopDisk, cluster_id: str, node_id: NodeId, random_uuid: Callable[[], Uuid]) -> Uuid:
-    """Check that the directory belongs to this node, or create its files. Returns the directory id.
-
-    `meta.properties` is written last, so if it exists, the others do, too.
-    """
-    path = disk.path(fmt.META_PROPERTIES)
-    properties = _parsed(disk, fmt.META_PROPERTIES, fmt.parse_meta_properties)
-    another = "configure another directory for this node (node.data)"
-    if properties is not None:
-        if properties.cluster_id != cluster_id:
-            raise StorageError(
-                f"{path}: this directory belongs to cluster {properties.cluster_id}, but cluster.id is {cluster_id}: "
-                f"{another}, or correct cluster.id"
-            )
-        if properties.node_id != node_id:
-            raise StorageError(
-                f"{path}: this directory belongs to node {properties.node_id}, but node.id is {node_id}: "
-                f"{another}, or correct node.id"
-            )
-    elif fmt.QUORUM_STATE.rpartition("/")[2] in disk.list(fmt.LOG_DIRECTORY) or _has_records(disk):
-        raise DamagedDirectoryError(f"{path}: the file is missing, but there is a log")
-    disk.make_directory(fmt.LOG_DIRECTORY)
-    if disk.load(fmt.PARTITION_METADATA) is None:
-        disk.replace(fmt.PARTITION_METADATA, fmt.format_partition_metadata())
-    if properties is not None and properties.directory_id is not None:
-        if _is_reserved(properties.directory_id):
-            raise StorageError(f"{path}: Kafka reserves the directory.id {format_uuid(properties.directory_id)}")
-        return properties.directory_id
-    directory_id = random_uuid()
-    while _is_reserved(directory_id) or format_uuid(directory_id).startswith("-"):
-        directory_id = random_uuid()
-    disk.replace(fmt.META_PROPERTIES, fmt.format_meta_properties(MetaProperties(cluster_id, node_id, directory_id)))
-    return directory_id
-
-
-def _is_reserved(uuid: Uuid) -> bool:
-    return uuid[:8] == bytes(8) and int.from_bytes(uuid[8:], "big", signed=True) < 100
-
-
-def _tidy(disk: FailStopDisk) -> list[str]:
-    """Remove temporary files and those of Kafka's that would become wrong, and let only the owner use the others.
-
-    The data directory may have other files, such as `lost+found` in the root of a volume. They are left alone, and the
-    directory keeps its mode then: it could be /tmp.
-    """
-    removed = 0
-    modes = {fmt.LOG_DIRECTORY: 0o700}
-    names = disk.list("")
-    if {name.removesuffix(fmt.TEMPORARY) for name in names} <= {*fmt.TOP_LEVEL_FILES, fmt.LOG_DIRECTORY}:
-        modes[""] = 0o700
-    for name in names:
-        if name.removesuffix(fmt.TEMPORARY) in fmt.TOP_LEVEL_FILES:
-            if name.endswith(fmt.TEMPORARY):
-                disk.unlink(name)
-            else:
-                modes[name] = 0o600
-        elif name == fmt.CLEAN_SHUTDOWN:
-            disk.unlink(name)
-            removed += 1
-    for name in disk.list(fmt.LOG_DIRECTORY):
-        path = f"{fmt.LOG_DIRECTORY}/{name}"
-        if name.endswith(fmt.TEMPORARY):
-            disk.unlink(path)
-        elif name.endswith(fmt.INDEXES):
-            disk.unlink(path)
-            removed += 1
-        elif not name.endswith(".checkpoint"):
-            modes[path] = 0o600
-    notes = [f"{disk.path('')}: removed {removed} files that Kafka creates again when it needs them"] if removed else []
-    open_to_others = [message for path, mode in modes.items() if (message := disk.restrict(path, mode))]
-    if open_to_others:
-        more = f" (and {len(open_to_others) - 1} more files)" if len(open_to_others) > 1 else ""
-        notes.append(f"{open_to_others[0]}{more}: other users may be able to read the data")
-    return notes
-
-
-def _has_records(disk: FailStopDisk) -> bool:
-    for name in disk.list(fmt.LOG_DIRECTORY):
-        if fmt.parse_segment_name(name) is not None:
-            file = disk.open(f"{fmt.LOG_DIRECTORY}/{name}")
-            file.close()
-            if file.size > 0:
-                return True
-    return False
-
-
-def _parsed(disk: FailStopDisk, name: str, parse: Callable[[bytes], _T]) -> _T | None:
-    data = disk.load(name)
-    if data is None:
-        return None
-    try:
-        return parse(data)
-    except CodecError as exc:
-        raise DamagedDirectoryError(f"{disk.path(name)}: {exc}") from None
 
 
 def _control(

@@ -17,6 +17,8 @@ from yakt.wire.schema import ARRAY, INT16, INT32, INT64, STRING, UINT16, UUID, S
 _KEY = struct.Struct(">hh")
 PEER = 10_004
 """The tagged field of YAKt's own that a voter has in VotersRecord (see `yakt/metadata/TAGS.md`)."""
+HISTORY = 10_006
+"""The one of LeaderChangeMessage."""
 
 
 class LeaderChangeVoter(msgspec.Struct, frozen=True):
@@ -35,6 +37,7 @@ class LeaderChangeMessage(msgspec.Struct, frozen=True):
     voters: tuple[LeaderChangeVoter, ...]
     granting_voters: tuple[LeaderChangeVoter, ...]
     tags: Tags
+    history_id: Uuid = ZERO_UUID
 
 
 class SnapshotHeaderRecord(msgspec.Struct, frozen=True):
@@ -112,6 +115,7 @@ _LEADER_CHANGE = struct_of(
     leader_id=INT32,
     voters=ARRAY(_LEADER_CHANGE_VOTER),
     granting_voters=ARRAY(_LEADER_CHANGE_VOTER),
+    history_id=field(UUID, tag=HISTORY),
 )
 _SNAPSHOT_HEADER = struct_of(SnapshotHeaderRecord, version=INT16, last_contained_log_timestamp=INT64)
 _SNAPSHOT_FOOTER = struct_of(SnapshotFooterRecord, version=INT16)
@@ -140,6 +144,7 @@ def _leader_change_to_wire(record: batch.LeaderChange) -> LeaderChangeMessage:
         leader_id=record.leader_id,
         voters=tuple(LeaderChangeVoter(one) for one in record.voters),
         granting_voters=tuple(LeaderChangeVoter(one) for one in record.granting_voters),
+        history_id=record.history_id,
         tags=record.tags,
     )
 
@@ -150,6 +155,7 @@ def _leader_change_from_wire(message: LeaderChangeMessage) -> batch.LeaderChange
         leader_id=NodeId(message.leader_id),
         voters=tuple(NodeId(one.voter_id) for one in message.voters),
         granting_voters=tuple(NodeId(one.voter_id) for one in message.granting_voters),
+        history_id=message.history_id,
         tags=message.tags,
     )
 

@@ -1,0 +1,61 @@
+"""The stored lower bound of the high watermark: what a node knows to be committed when it starts.
+
+The file is overwritten after each commit, without a sync. So it is exact after a crash of the process, and may be older
+after a power failure. It names the epoch of the last committed record too, because Kafka or an earlier release may have
+changed the log since, without knowing of this file.
+"""
+
+from bisect import bisect_left
+from collections.abc import Sequence
+
+from yakt.errors import CodecError
+from yakt.ids import Epoch, Offset, OffsetAndEpoch
+from yakt.storage import format as fmt
+from yakt.storage.disk import FailStopDisk
+
+
+class HighWatermarkFile:
+    """The open file. `offset` is what it says, or 0."""
+
+    def __init__(
+        self, disk: FailStopDisk, epochs: Sequence[OffsetAndEpoch], end_offset: Offset, notes: list[str]
+    ) -> None:
+        """Open or create the file of a log that has these epochs and this end. A file that does not fit is ignored."""
+        self.offset = Offset(0)
+        data = disk.load(fmt.HIGH_WATERMARK)
+        try:
+            found = fmt.parse_high_watermark(data) if data else None
+        except CodecError as exc:
+            found = None
+            notes.append(f"{disk.path(fmt.HIGH_WATERMARK)}: {exc}: the leader will tell again what is committed")
+        if found is not None and found.offset <= end_offset and found == _point_at(epochs, found.offset):
+            self.offset = found.offset
+        self._file = disk.open(fmt.HIGH_WATERMARK, create=not self.offset)
+        if not self.offset:
+            self._file.write(0, (fmt.format_high_watermark(OffsetAndEpoch(Epoch(0), Offset(0))),))
+        if data is None:
+            disk.sync_directory("")
+
+    def save(self, epochs: Sequence[OffsetAndEpoch], offset: Offset) -> None:
+        """All records below `offset` are committed, and durable in the log that has these epochs."""
+        if offset > self.offset and (point := _point_at(epochs, offset)) is not None:
+            self._file.write(0, (fmt.format_high_watermark(point),))
+            self.offset = offset
+
+    def sync(self) -> None:
+        """Make what was saved durable. May be called from any thread.
+
+        The first byte, which never changes, is written again: so the sync has to reach the disk.
+        """
+        self._file.write(0, (b"0",))
+        self._file.sync()
+
+    def close(self) -> None:
+        """Close the file."""
+        self._file.close()
+
+
+def _point_at(epochs: Sequence[OffsetAndEpoch], offset: Offset) -> OffsetAndEpoch | None:
+    """`offset` with the epoch of the record before it; None if the log starts there or later."""
+    index = bisect_left(epochs, offset, key=lambda start: start.offset)
+    return OffsetAndEpoch(epochs[index - 1].epoch, offset) if index else None
