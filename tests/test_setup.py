@@ -43,6 +43,15 @@ def write_project(root: Path, *dependencies: str) -> None:
 
 
 @pytest.mark.slow
+def test_the_scripts_import_nothing_from_the_working_directory(clone: Path, tmp_path: Path) -> None:
+    (clone / "yakt" / "shell.py").write_text("print('the shell')\n")
+    for name in ("yakt", "venv", "pip"):
+        (tmp_path / f"{name}.py").write_text("raise SystemExit('imported from the working directory')\n")
+    assert run(clone / "tools" / "yakt", "a", cwd=tmp_path).stdout == f"{clone / '.venv'}|a\n"
+    assert run(clone / "tools" / "yakt-shell", cwd=tmp_path).stdout == "the shell\n"
+
+
+@pytest.mark.slow
 def test_first_use_and_warm_start(clone: Path, tmp_path: Path) -> None:
     first = run(clone / "tools" / "yakt", "a b", "c", cwd=tmp_path)
     assert first.stdout == f"{clone / '.venv'}|a b|c\n", first.stderr

@@ -68,12 +68,12 @@ def venv_works():
     if not os.access(PYTHON, os.X_OK):
         return False
     probe = "import sys, pip; sys.exit(sys.version_info < {!r})".format(OLDEST)  # noqa: UP032
-    return subprocess.run([PYTHON, "-c", probe], capture_output=True, check=False).returncode == 0
+    return subprocess.run([PYTHON, "-P", "-c", probe], capture_output=True, check=False).returncode == 0
 
 
 def make_venv():
     made = subprocess.run(
-        [os.path.realpath(sys.executable), "-m", "venv", "--clear", str(VENV)],
+        [os.path.realpath(sys.executable), "-P", "-m", "venv", "--clear", str(VENV)],
         capture_output=True,
         text=True,
         check=False,
@@ -101,7 +101,7 @@ def install(purpose):
     """Run pip. At a terminal, show which package it is working on."""
     wanted = requirements(purpose)
     say(f"installing {len(wanted)} packages and their dependencies into {VENV} (only once, about a minute)")
-    command = [PYTHON, "-m", "pip", "install", "--disable-pip-version-check", "--no-input", *wanted]
+    command = [PYTHON, "-P", "-m", "pip", "install", "--disable-pip-version-check", "--no-input", *wanted]
     words = deque(maxlen=200)
     with subprocess.Popen(
         command, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True, errors="replace"

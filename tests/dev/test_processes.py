@@ -15,7 +15,7 @@ import trio
 
 from yakt.client.replies import Reply
 from yakt.client.trio_connection import TrioConnection
-from yakt.dev import tour
+from yakt.dev import die_with_parent, tour
 from yakt.dev.cluster import Cluster, open_cluster
 from yakt.dev.configs import dev_configs, for_brokers
 from yakt.dev.feed import Feed
@@ -233,6 +233,23 @@ def test_no_node_outlives_a_killed_dev(tmp_path: Path) -> None:
         os.kill(pids[0], signal.SIGSTOP)
         dev.kill()
         wait_gone(pids)
+
+
+def test_without_prctl_a_suspended_program_ends_with_its_parent() -> None:
+    elsewhere = (
+        f"import ctypes, runpy, sys; sys.platform = 'darwin'; runpy.run_path({die_with_parent.__file__!r})['main']()"
+    )
+    program = "import os, signal; print('runs', flush=True); os.kill(os.getpid(), signal.SIGSTOP)"
+    command = [sys.executable, "-c", elsewhere, sys.executable, "-c", program]
+    with subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE) as process:
+        assert process.stdin is not None
+        assert process.stdout is not None
+        try:
+            assert process.stdout.readline() == b"runs\n"
+            process.stdin.close()  # as it is when the parent ends
+            assert process.wait(HANGS_S) == -signal.SIGKILL
+        finally:
+            process.kill()
 
 
 def test_commands_from_a_pipe(tmp_path: Path) -> None:

@@ -1,7 +1,6 @@
 """The processes of one cluster: its nodes, and the Kafka brokers that live on it. Knows no line protocol."""
 
 import re
-import sys
 from collections.abc import AsyncIterator, Callable, Mapping, Sequence
 from contextlib import asynccontextmanager
 from pathlib import Path
@@ -13,6 +12,7 @@ from yakt.config.settings import Config
 from yakt.dev import processes
 from yakt.dev.brokers import BrokerProcess
 from yakt.dev.configs import format_config
+from yakt.dev.own_command import yakt_command
 from yakt.dev.processes import Process, ProcessError, Report
 from yakt.dev.releases import Release
 from yakt.errors import ConfigError
@@ -31,7 +31,7 @@ BROKER_STOP_S = 20.0
 
 def serve_command(config_path: Path) -> list[str]:
     """The command that runs the node with this configuration."""
-    return [sys.executable, "-m", "yakt", "serve", str(config_path)]
+    return yakt_command("serve", str(config_path))
 
 
 @attrs.define(eq=False, kw_only=True)

@@ -1,27 +1,50 @@
-"""Runs a program that ends when its parent process does: `die_with_parent.py PARENT_PID PROGRAM ARGUMENT…`.
+"""Runs a program that is killed when its parent process ends: `die_with_parent.py PROGRAM ARGUMENT…`.
 
-The kernel sends SIGKILL when the *thread* that forked this process ends (PR_SET_PDEATHSIG in prctl(2), which survives
-exec). So start it from the thread that lives longest, the main one. A suspended process gets the signal too; one that
-had to notice a closed pipe would not.
+Standard input must be a pipe that only the parent holds open; the program gets /dev/null instead. A suspended program
+could not notice that the pipe was closed, so somebody else has to kill it.
+
+On Linux the kernel does, when the *thread* that forked this process ends (PR_SET_PDEATHSIG in prctl(2), which survives
+exec). So start it from the thread that lives longest, the main one. Elsewhere, a child process watches the pipe.
 """
 
 import ctypes
 import os
+import select
 import signal
 import sys
 
 PR_SET_PDEATHSIG = 1
+WATCH_S = 1.0
+"""How long the watching process may outlive the program."""
 
 
 def main() -> None:
-    """Ask the kernel for the signal, then become the program."""
-    parent, program = int(sys.argv[1]), sys.argv[2:]
-    libc = ctypes.CDLL(None, use_errno=True)
-    if libc.prctl(PR_SET_PDEATHSIG, int(signal.SIGKILL), 0, 0, 0) != 0:
-        sys.exit(f"prctl: {os.strerror(ctypes.get_errno())}")
-    if os.getppid() != parent:  # the parent ended before prctl was called
+    """Arrange for the signal, then become the program."""
+    if sys.platform == "linux":
+        if ctypes.CDLL(None, use_errno=True).prctl(PR_SET_PDEATHSIG, int(signal.SIGKILL), 0, 0, 0) != 0:
+            sys.exit(f"prctl: {os.strerror(ctypes.get_errno())}")
+    else:
+        _start_watching()
+    if _has_parent_ended(0):
         sys.exit(1)
-    os.execv(program[0], program)
+    os.dup2(os.open(os.devnull, os.O_RDONLY), 0)
+    os.execv(sys.argv[1], sys.argv[1:])
+
+
+def _start_watching() -> None:
+    program = os.getpid()
+    if os.fork():
+        return
+    os.closerange(1, 3)  # The parent reads the program's output until its end.
+    while not _has_parent_ended(WATCH_S) and os.getppid() == program:
+        pass
+    if os.getppid() == program:
+        os.kill(program, signal.SIGKILL)
+    os._exit(0)
+
+
+def _has_parent_ended(wait_s: float) -> bool:
+    return bool(select.select([0], [], [], wait_s)[0])
 
 
 if __name__ == "__main__":

@@ -6,6 +6,7 @@ to its log file; a process counts as serving when it has written the line that s
 """
 
 import contextlib
+import functools
 import math
 import os
 import signal
@@ -24,6 +25,7 @@ from yakt.dev import die_with_parent
 from yakt.errors import YaktError
 from yakt.metadata.printable import printable
 
+_POLL_S = 0.005
 _LAST_LINES = 12
 _LINE_SIZE_MAX = 4096
 _STACK_FRAME = "\tat "
@@ -85,8 +87,8 @@ class Process(ABC):
             raise ProcessError(f"{self.name} cannot be started: {exc.filename}: {exc.strerror}") from None
         # Call this from the main thread: die_with_parent ends the process together with the thread that started it.
         self.process = subprocess.Popen(
-            [sys.executable, "-I", "-S", die_with_parent.__file__, str(os.getpid()), *command],
-            stdin=subprocess.DEVNULL,
+            [sys.executable, "-I", "-S", die_with_parent.__file__, *command],
+            stdin=_pipe_to_children(),
             stdout=subprocess.PIPE,
             stderr=subprocess.STDOUT,
             start_new_session=True,
@@ -155,14 +157,8 @@ class Process(ABC):
     async def wait_ended(self) -> None:
         """Wait until its process has ended and its exit status is known."""
         process = self.process
-        if process is None or process.poll() is not None:
-            return
-        handle = os.pidfd_open(process.pid)
-        try:
-            while process.poll() is None:
-                await trio.lowlevel.wait_readable(handle)
-        finally:
-            os.close(handle)
+        while process is not None and process.poll() is None:  # noqa: ASYNC110 (only Linux can wait for it: pidfd)
+            await trio.sleep(_POLL_S)
 
     def last_log_lines(self) -> list[str]:
         """The last lines of its log, indented."""
@@ -218,6 +214,12 @@ class Process(ABC):
                     self.become("serving")
         if rest:
             self.last_lines.append(rest.decode("utf-8", "replace"))
+
+
+@functools.cache
+def _pipe_to_children() -> int:
+    """The reading end of a pipe that stays open, and empty, for as long as this process lives."""
+    return os.pipe()[0]
 
 
 @contextlib.contextmanager

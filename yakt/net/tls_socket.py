@@ -6,6 +6,7 @@ OpenSSL works on the socket itself, so nothing is copied, and one that is idle k
 import contextlib
 import socket
 import ssl
+import sys
 from collections.abc import Callable, Mapping
 from typing import Any, TypeAlias, TypeVar
 
@@ -82,7 +83,8 @@ class TlsSocket:
         self._socket.do_handshake()
         # A client's kernel may hold back its first request until the end of its handshake is acknowledged, which would
         # take 40 ms: nothing else is sent now.
-        self._socket.setsockopt(socket.IPPROTO_TCP, socket.TCP_QUICKACK, 1)
+        if sys.platform == "linux":
+            self._socket.setsockopt(socket.IPPROTO_TCP, socket.TCP_QUICKACK, 1)
 
     def recv(self, size: int) -> bytes:
         """At most a record; empty at the end. `size` is at least RECORD_SIZE where epoll reports what comes."""

@@ -44,7 +44,8 @@ def _send(address: str, message: str) -> bool:
     """Whether the message was sent; it never blocks the node. An address that begins with "@" is an abstract one."""
     name = "\0" + address[1:] if address.startswith("@") else address
     try:
-        with socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM | socket.SOCK_NONBLOCK) as sender:
+        with socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM) as sender:
+            sender.setblocking(False)
             sender.sendto(message.encode(), name)
     except OSError:
         return False

@@ -5,6 +5,7 @@ import errno
 import fcntl
 import os
 import stat
+import sys
 from collections.abc import Sequence
 from pathlib import Path
 
@@ -59,10 +60,10 @@ class OsFiles:
         for directory in reversed(made):
             with contextlib.suppress(FileExistsError):
                 directory.mkdir(mode=0o700)
-            _sync_path(directory.parent)
+            sync_path(directory.parent)
 
     def sync_directory(self, name: str) -> None:
-        _sync_path(self.root / name)
+        sync_path(self.root / name)
 
     def open(self, name: str, create: bool) -> int:
         flags = os.O_RDWR | os.O_CLOEXEC | (os.O_CREAT | os.O_TRUNC if create else 0)
@@ -94,11 +95,11 @@ class OsFiles:
         return os.pwritev(handle, pieces[:_PIECES_MAX], position)
 
     def sync(self, handle: int) -> None:
-        os.fdatasync(handle)
+        sync_file(handle, data_only=True)
 
     def truncate(self, handle: int, size: int) -> None:
         os.ftruncate(handle, size)
-        os.fsync(handle)  # Not every file system makes the new size durable with fdatasync.
+        sync_file(handle)  # Not every file system makes the new size durable with fdatasync.
 
     def rename(self, old: str, new: str) -> None:
         os.rename(self.root / old, self.root / new)
@@ -120,9 +121,20 @@ class OsFiles:
         return None
 
 
-def _sync_path(path: Path) -> None:
+def sync_file(handle: int, *, data_only: bool = False) -> None:
+    """Make an open file or directory durable. `data_only`: its times need not be. Raises OSError."""
+    if sys.platform == "darwin":
+        fcntl.fcntl(handle, fcntl.F_FULLFSYNC)  # There, fsync leaves the data in the cache of the drive.
+    elif data_only:
+        os.fdatasync(handle)
+    else:
+        os.fsync(handle)
+
+
+def sync_path(path: Path) -> None:
+    """Make the names in a directory durable. Raises OSError."""
     handle = os.open(path, os.O_RDONLY | os.O_DIRECTORY | os.O_CLOEXEC)
     try:
-        os.fsync(handle)
+        sync_file(handle)
     finally:
         os.close(handle)
