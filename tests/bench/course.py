@@ -19,7 +19,8 @@ from typing import Any
 
 from tests.bench.compare import ROOT, running
 from yakt import cli
-from yakt.bench.cluster import connect, find_leader
+from yakt.bench.cluster import find_leader
+from yakt.bench.connections import connect
 from yakt.bench.workloads import ConfigSet
 from yakt.controller.active import ActiveController
 from yakt.dev.configs import dev_configs, format_config
@@ -92,7 +93,8 @@ def measure(directory: Path) -> None:
     addresses, waits = [config.line.listen for config in configs], []
     with running([[sys.executable, "-m", "tests.bench.course", str(path)] for path in paths], directory):
         address = find_leader(addresses)
-        with connect(address, 5) as client:
+        with connect(address).socket as client:
+            client.settimeout(5)
             for line in ConfigSet("course").lines(COMMITS).splitlines(keepends=True):
                 sent_at = time.monotonic()
                 client.sendall(line)

@@ -11,8 +11,8 @@ from contextlib import contextmanager, suppress
 import pytest
 
 from yakt.bench import cluster_benchmark, command
-from yakt.bench.cluster import BenchError
 from yakt.bench.cluster_benchmark import choose_targets
+from yakt.bench.connections import BenchError
 from yakt.bench.load import Load, Shape, percentiles
 from yakt.net.address import Address
 

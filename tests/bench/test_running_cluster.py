@@ -1,8 +1,12 @@
 """`yakt bench` loads a running cluster only if `--server` names it, and leaves it as it was."""
 
 import json
+import os
+import shutil
+import time
 from contextlib import contextmanager
 from pathlib import Path
+from types import SimpleNamespace
 
 import pytest
 
@@ -59,6 +63,44 @@ def test_a_running_cluster_with_tls(
     runs = json.loads(capsys.readouterr().out)["runs"]
     assert [run["errors"] for run in runs] == [0] * 4
     assert all(run["replies"] > 0 for run in runs)
+
+
+@pytest.mark.slow
+@pytest.mark.processes
+def test_a_running_cluster_that_wants_a_login(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
+) -> None:
+    certs = tmp_path / "certs"
+    monkeypatch.setattr(os, "environ", {**os.environ, "YAKT_CA": str(certs / "ca.pem")})
+    os.environ.update(YAKT_CERT=str(certs / "admin.pem"), YAKT_KEY=str(certs / "admin.key"))
+    monkeypatch.setattr(
+        cluster, "dev_configs", lambda directory, **given: secured(dev_configs(directory, **given), certs)
+    )
+    with own_cluster(1, tmp_path) as nodes:
+        [server] = nodes.addresses
+        assert cluster.ask(server, "SCRAM SET admin password=right timeout=60000", 60).startswith("OK")
+        del os.environ["YAKT_CERT"], os.environ["YAKT_KEY"]
+        words = ["bench", "--server", str(server), "--only", "writes,topics", "--clients", "2", "--seconds", "0.3"]
+        assert main(words) == 1
+        assert "serves only users who log in: add --user" in capsys.readouterr().err
+        os.environ["YAKT_PASSWORD"] = "wrong"
+        assert main([*words, "--user", "admin"]) == 1
+        assert "refuses the login: ERR UNAUTHENTICATED" in capsys.readouterr().err
+        os.environ["YAKT_PASSWORD"] = "right"
+        assert main([*words, "--user", "admin", "--json"]) == 0
+    runs = json.loads(capsys.readouterr().out)["runs"]
+    assert [(run["errors"], run["replies"] > 0) for run in runs] == [(0, True)] * 2
+
+
+@pytest.mark.processes
+def test_cpu_time_is_found_without_proc(monkeypatch: pytest.MonkeyPatch) -> None:
+    if shutil.which("ps") is None:
+        pytest.skip("ps is needed")
+    while time.process_time() < 2:  # Linux's ps counts whole seconds
+        pass
+    exact = cluster.cpu_seconds_of(os.getpid())
+    monkeypatch.setattr(cluster, "sys", SimpleNamespace(platform="darwin"))
+    assert exact - 1 <= cluster.cpu_seconds_of(os.getpid()) <= time.process_time()
 
 
 @pytest.mark.processes

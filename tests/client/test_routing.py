@@ -4,7 +4,8 @@ import pytest
 
 from yakt.client.replies import Reply
 from yakt.client.requests import ClientRequest
-from yakt.client.routing import PAUSE_MIN_S, Attempts, Routing
+from yakt.client.routing import PAUSE_MIN_S, Attempts
+from yakt.client.servers import Routing
 from yakt.errors import NotLeaderError, NotReachedError, RefusedError
 from yakt.ids import NodeId
 from yakt.net.address import Address

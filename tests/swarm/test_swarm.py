@@ -191,7 +191,9 @@ async def test_a_swarm_whose_output_is_closed_leaves_no_brokers_behind(swarms: S
     )
     try:
         assert process.stdout is not None
-        assert b'"started"' in await process.stdout.receive_some()
+        started = json.loads((await process.stdout.receive_some()).splitlines()[0])
+        assert (started["event"], ",".join(started["servers"])) == ("started", os.environ["YAKT_SERVER"])
+        assert f"loading the cluster at {started['servers'][0]}" in started["text"]
         await process.stdout.aclose()
         assert await process.wait() == 0
     finally:

@@ -14,11 +14,12 @@ from pathlib import Path
 
 import attrs
 
-from yakt.bench.connections import connect
+from yakt.bench.connections import BenchError, connect, exchange
 from yakt.config.settings import Config
 from yakt.dev.configs import dev_configs, format_config
-from yakt.errors import YaktError
+from yakt.dev.own_command import yakt_command
 from yakt.net.address import Address
+from yakt.storage.files import sync_file
 
 START_S = 20.0
 POLL_S = 0.02
@@ -29,46 +30,25 @@ LOG_LINES_SHOWN = 3
 TICKS = os.sysconf("SC_CLK_TCK")
 
 
-class BenchError(YaktError):
-    """The cluster cannot be measured."""
-
-
 def ask(address: Address, line: str, timeout: float = 5.0) -> str:
-    """Send a line on a connection of its own; the last line of the reply. Raises OSError."""
-    with connect(address, timeout) as sock, sock.makefile("rb") as file:
-        sock.sendall(line.encode() + b"\n")
-        for reply in file:
-            if reply.startswith((b"OK", b"ERR")):
-                return reply.decode().rstrip("\n")
-    raise ConnectionResetError("the server closed the connection before it answered")
+    """Send a line on a connection of its own; the last line of the reply. Raises OSError, and as `connect` does."""
+    with connect(address) as connection:
+        return exchange(connection, [line], timeout)[0]
 
 
 def send_all(address: Address, lines: Sequence[bytes]) -> None:
     """Send lines that each end with LF, PIECE at a time. Raises BenchError if one is refused."""
     refused: list[str] = []
     try:
-        with (
-            connect(address, REPLY_S) as sock,
-            sock.makefile("rb") as file,
-        ):
+        with connect(address) as connection:
             for start in range(0, len(lines), PIECE):
-                piece = lines[start : start + PIECE]
-                sock.sendall(b"".join(piece))
-                for line in piece:
-                    while not (reply := file.readline()).startswith((b"OK", b"ERR")):
-                        if not reply:
-                            raise ConnectionResetError("the server hung up")
-                    if reply.startswith(b"ERR"):
-                        refused.append(f"{line.decode().strip()}: {reply.decode('utf-8', 'replace').strip()}")
+                piece = [line.decode().rstrip("\n") for line in lines[start : start + PIECE]]
+                replies = zip(piece, exchange(connection, piece, REPLY_S), strict=True)
+                refused += [f"{line}: {reply}" for line, reply in replies if reply.startswith("ERR")]
     except OSError as exc:
         raise BenchError(f"{len(lines)} lines to {address}: {exc}") from exc
     if refused:
         raise BenchError(f"{len(refused)} of {len(lines)} lines were refused, the first: {refused[0]}")
-
-
-def pairs_of(line: str) -> dict[str, str]:
-    """The `key=value` pairs of a reply line."""
-    return dict(word.split("=", 1) for word in line.split() if "=" in word)
 
 
 def find_leader(addresses: Sequence[Address], timeout: float = START_S) -> Address:
@@ -77,10 +57,12 @@ def find_leader(addresses: Sequence[Address], timeout: float = START_S) -> Addre
     while time.monotonic() < end:
         for address in addresses:
             try:
-                status = pairs_of(ask(address, "STATUS", timeout=1.0))
+                status = ask(address, "STATUS", timeout=1.0)
             except OSError:
                 continue
-            if status.get("role") == "leader":
+            if status.startswith("ERR UNAUTHENTICATED"):
+                raise BenchError(f"{address} serves only users who log in: add --user, or set $YAKT_USER")
+            if "role=leader" in status.split():
                 return address
         time.sleep(POLL_S)
     raise BenchError(f"no leader among {', '.join(map(str, addresses))}: is the cluster running?")
@@ -109,7 +91,7 @@ class Nodes:
         path.write_text(format_config(self.configs[number - 1]), encoding="utf-8")
         with (self.directory / f"node{number}.log").open("ab") as log:
             self.processes[number] = subprocess.Popen(
-                [sys.executable, "-m", "yakt", "serve", str(path), "--log-level", "warning"],
+                yakt_command("serve", str(path), "--log-level", "warning"),
                 stdin=subprocess.DEVNULL,
                 stdout=log,
                 stderr=log,
@@ -164,6 +146,9 @@ def own_cluster(count: int, data: Path | None, *, keep: bool = False) -> Iterato
 
 def cpu_seconds_of(pid: int) -> float:
     """CPU time that a process has used so far; 0 when it is gone."""
+    if sys.platform != "linux":  # There is no /proc. Linux's ps would tell only whole seconds.
+        said = subprocess.run(["ps", "-o", "time=", "-p", str(pid)], capture_output=True, text=True, check=False).stdout
+        return sum(float(part) * 60.0**place for place, part in enumerate(reversed(said.strip().split(":"))) if part)
     try:
         fields = Path(f"/proc/{pid}/stat").read_text(encoding="ascii").rpartition(")")[2].split()
     except OSError:
@@ -172,7 +157,7 @@ def cpu_seconds_of(pid: int) -> float:
 
 
 def sync_ms(directory: Path, count: int = 200) -> float:
-    """The median time, in ms, to append 256 bytes to a file in that directory and call fdatasync."""
+    """The median time, in ms, to append 256 bytes to a file in that directory and sync them."""
     path = directory / "sync.probe"
     descriptor = os.open(path, os.O_WRONLY | os.O_CREAT | os.O_APPEND, 0o600)
     times = []
@@ -180,7 +165,7 @@ def sync_ms(directory: Path, count: int = 200) -> float:
         for _ in range(count):
             began = time.perf_counter()
             os.write(descriptor, bytes(256))
-            os.fdatasync(descriptor)
+            sync_file(descriptor, data_only=True)
             times.append(time.perf_counter() - began)
     finally:
         os.close(descriptor)

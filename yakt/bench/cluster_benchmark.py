@@ -11,7 +11,8 @@ from typing import Any
 
 import attrs
 
-from yakt.bench.cluster import POLL_S, BenchError, Nodes, ask, find_leader, send_all
+from yakt.bench.cluster import POLL_S, Nodes, ask, find_leader, send_all
+from yakt.bench.connections import BenchError
 from yakt.bench.load import Load, Shape
 from yakt.bench.swarm_process import SwarmProcess
 from yakt.bench.workloads import (

@@ -14,6 +14,7 @@ from yakt.bench.cluster import own_cluster, sync_ms
 from yakt.bench.cluster_benchmark import BESIDE_BROKERS, KINDS, WRITES, ClusterBenchmark, note
 from yakt.bench.load import Shape
 from yakt.bench.swarm_process import run_swarm
+from yakt.client.login import ask_login
 from yakt.client.tls import choose_for_process
 from yakt.errors import ConfigError
 from yakt.net.address import Address
@@ -38,6 +39,11 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
         parser.add_argument(
             f"--{name}", metavar="FILE", help=f"for a --server with TLS: {of} (default: $YAKT_{name.upper()})"
         )
+    parser.add_argument(
+        "--user",
+        default="",
+        help="log in at the --server as this user (default: $YAKT_USER); the password is $YAKT_PASSWORD, or asked for",
+    )
     parser.add_argument("--nodes", type=int, choices=(1, 3, 5), default=3, help="nodes of the new cluster (default: 3)")
     parser.add_argument(
         "--data", type=Path, help="where the new cluster keeps its data (default: the temporary directory)"
@@ -88,6 +94,7 @@ def run(arguments: argparse.Namespace) -> int:
     seconds = 3.0 if arguments.seconds is None else arguments.seconds
     name = f"bench-{os.getpid()}"
     _choose_tls(arguments)
+    _choose_login(arguments)
     if arguments.server:
         addresses = _parse_servers(arguments.server)
         note(f"loading the cluster at {', '.join(map(str, addresses))}")
@@ -116,6 +123,21 @@ def _choose_tls(arguments: argparse.Namespace) -> None:
             choose_for_process()
     except ValueError as exc:
         raise ConfigError([f"yakt bench: {exc}"]) from None
+
+
+def _choose_login(arguments: argparse.Namespace) -> None:
+    """Have all connections, and the swarm, log in as the user who is named; a new cluster has no users."""
+    if not arguments.server:
+        if arguments.user:
+            raise ConfigError(["yakt bench: --user is for a cluster that runs already; add --server"])
+        os.environ.pop("YAKT_USER", None)
+        return
+    try:
+        login = ask_login(arguments.user)
+    except ValueError as exc:
+        raise ConfigError([f"yakt bench: {exc}"]) from None
+    if login is not None:
+        os.environ.update(YAKT_USER=login.user, YAKT_PASSWORD=login.password)
 
 
 def _parse_kinds(text: str | None, known: Sequence[str], default: str) -> list[str]:

@@ -1,26 +1,47 @@
-"""Connections to the nodes that are measured: plain sockets, or with TLS if the environment names its files."""
+"""Connections to the nodes that are measured, with the TLS files and the login that the environment names."""
 
 import os
-import socket
 import ssl
+import time
 from functools import lru_cache
 
+from yakt.client.blocking_connection import BlockingConnection
+from yakt.client.lines import end_word
+from yakt.client.login import choose_login
+from yakt.client.requests import LOGIN_S
 from yakt.client.tls import find_tls
+from yakt.errors import YaktError
 from yakt.net.address import Address
-from yakt.net.certificates import explain_tls_error
 
 
-def connect(address: Address, timeout: float) -> socket.socket:
-    """A blocking socket, also for the handshake. Raises OSError that says what is wrong."""
-    sock = socket.create_connection((address.host, address.port), timeout=timeout)
+class BenchError(YaktError):
+    """The cluster cannot be measured."""
+
+
+def connect(address: Address) -> BlockingConnection:
+    """A connection that has logged in. Raises OSError, and BenchError if the user or the password is wrong."""
     tls = _context(*(os.environ.get(name, "") for name in ("YAKT_CA", "YAKT_CERT", "YAKT_KEY")))
-    if tls is None:
-        return sock
+    login = choose_login(None, None)
+    connection = BlockingConnection(address, tls=tls)
     try:
-        return tls.wrap_socket(sock, server_hostname=address.host)
-    except OSError as exc:
-        sock.close()
-        raise ConnectionError(explain_tls_error(exc)) from None
+        if login is not None:
+            [reply] = exchange(connection, [login.line], LOGIN_S)
+            if not reply.startswith("OK"):
+                raise BenchError(f"{address} refuses the login: {reply}")
+    except BaseException:
+        connection.close()
+        raise
+    return connection
+
+
+def exchange(connection: BlockingConnection, lines: list[str], timeout_s: float) -> list[str]:
+    """Send lines together; the last line of the reply to each. Raises OSError, also after that much silence."""
+    connection.send(*lines, deadline=time.monotonic() + timeout_s)
+    ends: list[str] = []
+    while len(ends) < len(lines):
+        received = connection.receive_lines(time.monotonic() + timeout_s)
+        ends += [line.decode("utf-8", "replace") for line in received if end_word(line)]
+    return ends
 
 
 @lru_cache(1)

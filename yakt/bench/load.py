@@ -1,10 +1,10 @@
 """The load generator: each connection always has the same number of lines in flight.
 
-It must leave as much of the machine as possible to the nodes. So it uses plain sockets and epoll, looks only at the
-first word of each reply, and measures its own CPU time.
+It must leave as much of the machine as possible to the nodes. So it uses plain sockets and a selector, looks only at
+the first word of each reply, and measures its own CPU time.
 """
 
-import select
+import selectors
 import socket
 import ssl
 import time
@@ -80,13 +80,13 @@ class _Client:
 class Load:
     """Connections to one server, or spread over several, that send the lines of `make`.
 
-    Raises OSError if a server cannot be reached.
+    Raises OSError if a server cannot be reached, and BenchError if it refuses the login.
     """
 
     def __init__(self, addresses: Sequence[Address], shape: Shape, make: MakeRequests) -> None:
         self._shape = shape
         self._make = make
-        self._epoll = select.epoll()
+        self._selector = selectors.DefaultSelector()
         self._clients: dict[int, _Client] = {}
         self._latencies: list[tuple[float, int]] = []
         self._errors: list[str] = []
@@ -96,12 +96,11 @@ class Load:
         try:
             for number in range(shape.connections):
                 address = addresses[number % len(addresses)]
-                sock = connect(address, STALL_S)
+                sock = connect(address).socket
                 self._clients[sock.fileno()] = _Client(sock)
-                sock.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
                 sock.setblocking(False)
-                self._epoll.register(sock.fileno(), select.EPOLLIN)
-        except OSError:
+                self._selector.register(sock, selectors.EVENT_READ)
+        except BaseException:
             self.close()
             raise
 
@@ -137,7 +136,7 @@ class Load:
         """Close all connections."""
         for client in self._clients.values():
             client.sock.close()
-        self._epoll.close()
+        self._selector.close()
 
     def _drain(self, end: float) -> None:
         """Wait for the outstanding replies, so that no command is applied after the run."""
@@ -148,7 +147,7 @@ class Load:
     def _loop(self, end: float) -> None:
         last = time.perf_counter()
         while True:
-            ready = self._epoll.poll(0.2)
+            ready = self._selector.select(0.2)
             now = time.perf_counter()
             if now >= end:
                 return
@@ -157,11 +156,11 @@ class Load:
                     raise TimeoutError(f"no reply for {STALL_S:g} s")
                 continue
             last = now
-            for descriptor, event in ready:
-                client = self._clients[descriptor]
-                if event & select.EPOLLOUT:
+            for key, event in ready:
+                client = self._clients[key.fd]
+                if event & selectors.EVENT_WRITE:
                     self._flush(client)
-                if event & ~select.EPOLLOUT:
+                if event & selectors.EVENT_READ:
                     self._receive(client)
 
     def _receive(self, client: _Client) -> None:
@@ -225,8 +224,8 @@ class Load:
         client.unsent = client.unsent[sent:]
         if bool(client.unsent) != client.waits:
             client.waits = not client.waits
-            wanted = select.EPOLLIN | (select.EPOLLOUT if client.waits else 0)
-            self._epoll.modify(client.sock.fileno(), wanted)
+            wanted = selectors.EVENT_READ | (selectors.EVENT_WRITE if client.waits else 0)
+            self._selector.modify(client.sock, wanted)
 
 
 def percentiles(latencies: Sequence[tuple[float, int]], wanted: Sequence[float]) -> list[float]:

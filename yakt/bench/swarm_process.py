@@ -3,7 +3,6 @@
 import json
 import signal
 import subprocess
-import sys
 import time
 from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
@@ -11,7 +10,9 @@ from pathlib import Path
 
 import attrs
 
-from yakt.bench.cluster import POLL_S, BenchError, cpu_seconds_of
+from yakt.bench.cluster import POLL_S, cpu_seconds_of
+from yakt.bench.connections import BenchError
+from yakt.dev.own_command import yakt_command
 from yakt.net.address import Address
 
 READY_S = 60.0
@@ -52,7 +53,7 @@ def run_swarm(brokers: int, servers: Sequence[Address], name: str, scratch: Path
     output = scratch / "swarm.log"
     with output.open("wb") as log:
         process = subprocess.Popen(
-            [sys.executable, "-m", "yakt", "swarm", str(brokers), "--json", *words],
+            yakt_command("swarm", str(brokers), "--json", *words),
             stdin=subprocess.DEVNULL,
             stdout=log,
             stderr=log,

@@ -9,20 +9,41 @@ from typing import TYPE_CHECKING, Any
 if TYPE_CHECKING:
     from yakt.client.blocking_client import BlockingClient
     from yakt.client.replies import Event, Reply, ReplyRow
+    from yakt.client.requests import format_command as request_line
     from yakt.client.trio_client import Client, open_client
+    from yakt.line.declarations import COMMANDS
 
-_MODULES = {
-    "BlockingClient": "blocking_client",
-    "Client": "trio_client",
-    "Event": "replies",
-    "Reply": "replies",
-    "ReplyRow": "replies",
-    "open_client": "trio_client",
+__all__ = ["COMMANDS", "BlockingClient", "Client", "Event", "Reply", "ReplyRow", "open_client", "request_line"]
+
+_PLACES = {
+    "BlockingClient": "client.blocking_client.BlockingClient",
+    "COMMANDS": "line.declarations.COMMANDS",
+    "Client": "client.trio_client.Client",
+    "Event": "client.replies.Event",
+    "Reply": "client.replies.Reply",
+    "ReplyRow": "client.replies.ReplyRow",
+    "open_client": "client.trio_client.open_client",
+    "request_line": "client.requests.format_command",
+    # Programs that were written for the first release may import these from here.
+    "Address": "net.address.Address",
+    "Answer": "metadata.answers.Answer",
+    "CONNECT_TIMEOUT": "client.trio_connection.CONNECT_S",
+    "DEFAULT_TIMEOUT": "client.trio_client.TIMEOUT_S",
+    "NotLeaderError": "errors.NotLeaderError",
+    "NotReachedError": "errors.NotReachedError",
+    "PAUSE_MAX": "client.routing.PAUSE_MAX_S",
+    "PAUSE_MIN": "client.routing.PAUSE_MIN_S",
+    "RefusedError": "errors.RefusedError",
+    "RemoteProtocolError": "errors.RemoteProtocolError",
+    "TRY_MARGIN_S": "client.requests.ANSWER_MARGIN_S",
+    "TRY_S": "client.requests.ANSWER_S",
+    "WATCH_PING_S": "client.trio_connection.WATCH_PING_S",
+    "format_argument": "line.requests.format_argument",
 }
-__all__ = ["BlockingClient", "Client", "Event", "Reply", "ReplyRow", "open_client"]
 
 
 def __getattr__(name: str) -> Any:
-    if name in _MODULES:
-        return getattr(import_module(f"yakt.client.{_MODULES[name]}"), name)
+    if name in _PLACES:
+        module, _, attribute = _PLACES[name].rpartition(".")
+        return getattr(import_module(f"yakt.{module}"), attribute)
     raise AttributeError(f"module {__name__!r} has no attribute {name!r}")

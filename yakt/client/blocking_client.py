@@ -27,8 +27,8 @@ from yakt.client.requests import (
     hello_line,
     typed_request,
 )
-from yakt.client.routing import PAUSE_MAX_S, PAUSE_MIN_S, Attempts, Routing
-from yakt.client.servers import choose_servers
+from yakt.client.routing import PAUSE_MAX_S, PAUSE_MIN_S, Attempts
+from yakt.client.servers import Routing, choose_servers
 from yakt.client.tls import File, find_tls
 from yakt.client.watching import WatchPosition
 from yakt.errors import RefusedError, RemoteProtocolError

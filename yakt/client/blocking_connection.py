@@ -29,13 +29,13 @@ class BlockingConnection:
         limit_s = CONNECT_S if deadline is None else min(CONNECT_S, _left_s(deadline))
         # For text, Python would import its codec for international names, a tenth of a short command's start.
         host: Any = address.host.encode() if address.host.isascii() else address.host
-        self._socket = socket.create_connection((host, address.port), timeout=limit_s)
-        self._socket.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
+        self.socket = socket.create_connection((host, address.port), timeout=limit_s)
+        self.socket.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
         if tls is not None:
             try:
-                self._socket = tls.wrap_socket(self._socket, server_hostname=address.host)
+                self.socket = tls.wrap_socket(self.socket, server_hostname=address.host)
             except OSError as exc:
-                self._socket.close()
+                self.socket.close()
                 raise self._explain(exc) from None
         self._lines = LineReader()
 
@@ -47,24 +47,24 @@ class BlockingConnection:
 
     def close(self) -> None:
         """Close it; the thread that owns it calls this."""
-        self._socket.close()
+        self.socket.close()
 
     def shut_down(self) -> None:
         """End it from another thread: whoever waits here finds the connection lost."""
         with contextlib.suppress(OSError):  # it is lost already
-            self._socket.shutdown(socket.SHUT_RDWR)
+            self.socket.shutdown(socket.SHUT_RDWR)
 
     def send(self, *lines: str, deadline: float | None = None) -> None:
         """Send these lines together."""
-        self._socket.settimeout(None if deadline is None else _left_s(deadline))
-        self._socket.sendall(encode_lines(lines))
+        self.socket.settimeout(None if deadline is None else _left_s(deadline))
+        self.socket.sendall(encode_lines(lines))
 
     def receive_lines(self, deadline: float | None = None) -> list[bytes]:
         """At least one line, without its line feed. Raises TimeoutError at the deadline."""
         while True:
-            self._socket.settimeout(None if deadline is None else _left_s(deadline))
+            self.socket.settimeout(None if deadline is None else _left_s(deadline))
             try:
-                data = self._socket.recv(_RECEIVE_SIZE)
+                data = self.socket.recv(_RECEIVE_SIZE)
             except OSError as exc:
                 raise self._explain(exc) from None
             if not data:
@@ -81,7 +81,7 @@ class BlockingConnection:
         """Whether nothing has come, not even the end: so it is while a connection that nobody uses is alive."""
         try:
             poll = select.poll()
-            poll.register(self._socket, select.POLLIN)
+            poll.register(self.socket, select.POLLIN)
             return not poll.poll(0)
         except (OSError, ValueError):  # closed by another thread
             return False

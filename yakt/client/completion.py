@@ -3,7 +3,7 @@
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from typing import TypeAlias
 
-from yakt.line.arguments import EntityName
+from yakt.line.arguments import PartitionName
 from yakt.line.completion import Suggestion, complete
 from yakt.line.declarations import COMMANDS
 from yakt.line.registry import CommandSpec
@@ -82,9 +82,11 @@ def _arguments(spec: CommandSpec, given: Sequence[str], last: str, ask: Ask) -> 
     if position >= len(spec.arguments) or (spec.name in _NEW and not position):
         return
     argument = spec.arguments[position]
-    if isinstance(argument.type, EntityName):
-        yield from _entities(last, ask)
-    elif argument.name == "partition":
+    kind, slash, name = last.partition("/")
+    if slash:
+        if f"{kind}/" in argument.type.choices:
+            yield from _entities(kind, name, ask)
+    elif PartitionName().form in argument.type.form:
         yield from _partitions(last, ask)
     elif argument.name in ("name", "topic") and spec.words[0] in ("TOPIC", "PARTITION"):
         yield from _topics(last, ask)
@@ -120,10 +122,7 @@ def _partitions(start: str, ask: Ask) -> Iterator[str]:
         yield f"{topic}:{row.pairs.get('partition')}"
 
 
-def _entities(start: str, ask: Ask) -> Iterator[str]:
-    kind, slash, name = start.partition("/")
-    if not slash:
-        return  # `complete` knows the kinds
+def _entities(kind: str, name: str, ask: Ask) -> Iterator[str]:
     if kind == "topic":
         yield from (f"topic/{topic}" for topic in _topics(name, ask))
     elif kind == "broker":

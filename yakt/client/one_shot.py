@@ -16,7 +16,7 @@ from yakt.client.exit_status import DONE, NOT_REACHED, TROUBLE, UNKNOWN, USAGE, 
 from yakt.client.lines import end_word
 from yakt.client.login import Login, ask_login
 from yakt.client.output import Output, complain, printable_line
-from yakt.client.servers import find_servers
+from yakt.client.servers import Routing, find_servers
 from yakt.client.tls import find_tls
 from yakt.line.requests import line_of_arguments
 from yakt.net.address import Address
@@ -129,15 +129,17 @@ def _read_password() -> str:
 def _ask(command: _Command, output: Output) -> int:
     """Ask the servers in turn until one answers; the exit status."""
     deadline = time.monotonic() + PATIENCE_S
+    routing = Routing(command.servers)
     problems: dict[Address, str] = {}
     refusal: bytes | None = None
     while True:
         is_worthwhile = False
-        for server in command.servers:
+        for server in routing.in_turn():
             try:
                 connection = _connect(server, command)
             except OSError as exc:
                 problems[server] = exc.strerror or str(exc)
+                routing.failed(server)
                 continue
             with connection:
                 end = _relay(connection, command, output)
@@ -153,6 +155,7 @@ def _ask(command: _Command, output: Output) -> int:
                 refusal = end
             else:
                 return _finish(command, end, output)
+            routing.failed(server)
             is_worthwhile = True
         if not is_worthwhile or time.monotonic() > deadline:
             break

@@ -1,4 +1,4 @@
-"""Which node a request goes to, and what is done about each outcome until an answer stands. Pure.
+"""What is done about each outcome of a request, until an answer stands. Pure.
 
 The clients do the sending and waiting: they connect to the first of `Routing.in_turn()` that takes a connection, send
 `Attempts.line`, and report how it went. Writes are sent with `forward=false`: a node that does not lead then names the
@@ -6,10 +6,9 @@ leader, which is asked next, and all later requests go there at once. Where the 
 for instance because its address is one of an inner network, the other nodes forward the writes.
 """
 
-from collections.abc import Sequence
-
 from yakt.client.replies import Reply, Result
 from yakt.client.requests import ClientRequest
+from yakt.client.servers import Routing
 from yakt.errors import NotLeaderError, NotReachedError, RefusedError, YaktError
 from yakt.net.address import Address
 
@@ -17,49 +16,6 @@ PAUSE_MIN_S, PAUSE_MAX_S = 0.05, 1.0
 """Before a request is repeated: the first pause, and the longest; each is twice as long as the one before it."""
 _ENDS_BY_ITSELF = frozenset({"NO_LEADER", "TIMEOUT", "OVERLOADED"})
 """Refusals after which the same request may well be accepted a little later."""
-
-
-class Routing:
-    """The servers of a cluster, and which of them is asked next. All requests of a client share one."""
-
-    def __init__(self, servers: Sequence[Address]) -> None:
-        if not servers:
-            raise ValueError("at least one server is needed, HOST:PORT")
-        self._servers = tuple(servers)
-        self._leader: Address | None = None
-        self.is_leader_reachable = True
-        """Whether to send writes to the leader; otherwise any node forwards them."""
-
-    @property
-    def servers(self) -> tuple[Address, ...]:
-        """Those that the client was given, the one to ask next first."""
-        return self._servers
-
-    def in_turn(self) -> list[Address]:
-        """The addresses to try: the leader, if one is known, then the servers."""
-        if self._leader is None:
-            return list(self._servers)
-        return [self._leader, *(server for server in self._servers if server != self._leader)]
-
-    @property
-    def leader(self) -> Address | None:
-        """The leader as a node named it, unless it has failed since."""
-        return self._leader
-
-    def leads(self, leader: Address) -> None:
-        """A node named the leader."""
-        self._leader = leader
-
-    def failed(self, address: Address) -> None:
-        """This server takes no connection, does not answer, or cannot help: it is the last to be asked again."""
-        if address in self._servers:
-            others = [server for server in self._servers if server != address]
-            self._servers = (*others, address)
-        if address == self._leader:
-            self._leader = None
-            self.is_leader_reachable = address in self._servers
-        else:
-            self.is_leader_reachable = True  # as far as the next server knows
 
 
 class Attempts:

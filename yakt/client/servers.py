@@ -1,4 +1,7 @@
-"""The servers that a client asks: addresses as text, and where they come from if nobody names them."""
+"""The servers that a client asks: where they come from if nobody names them, and which is asked next.
+
+All clients share this, also the one-shot command, so it imports little.
+"""
 
 import os
 from collections.abc import Sequence
@@ -33,3 +36,46 @@ def choose_servers(servers: str | Sequence[Address] | None) -> Sequence[Address]
     if servers is None:
         return find_servers("")
     return parse_addresses(servers) if isinstance(servers, str) else servers
+
+
+class Routing:
+    """The servers of a cluster, and which of them is asked next. All requests of a client share one."""
+
+    def __init__(self, servers: Sequence[Address]) -> None:
+        if not servers:
+            raise ValueError("at least one server is needed, HOST:PORT")
+        self._servers = tuple(servers)
+        self._leader: Address | None = None
+        self.is_leader_reachable = True
+        """Whether to send writes to the leader; otherwise any node forwards them."""
+
+    @property
+    def servers(self) -> tuple[Address, ...]:
+        """Those that the client was given, the one to ask next first."""
+        return self._servers
+
+    def in_turn(self) -> list[Address]:
+        """The addresses to try: the leader, if one is known, then the servers."""
+        if self._leader is None:
+            return list(self._servers)
+        return [self._leader, *(server for server in self._servers if server != self._leader)]
+
+    @property
+    def leader(self) -> Address | None:
+        """The leader as a node named it, unless it has failed since."""
+        return self._leader
+
+    def leads(self, leader: Address) -> None:
+        """A node named the leader."""
+        self._leader = leader
+
+    def failed(self, address: Address) -> None:
+        """This server takes no connection, does not answer, or cannot help: it is the last to be asked again."""
+        if address in self._servers:
+            others = [server for server in self._servers if server != address]
+            self._servers = (*others, address)
+        if address == self._leader:
+            self._leader = None
+            self.is_leader_reachable = address in self._servers
+        else:
+            self.is_leader_reachable = True  # as far as the next server knows

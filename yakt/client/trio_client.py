@@ -19,8 +19,8 @@ import trio
 from yakt.client.login import Login, choose_login
 from yakt.client.replies import Event, Reply, Result
 from yakt.client.requests import ClientRequest, command_request, hello_line, typed_request
-from yakt.client.routing import PAUSE_MAX_S, PAUSE_MIN_S, Attempts, Routing
-from yakt.client.servers import choose_servers
+from yakt.client.routing import PAUSE_MAX_S, PAUSE_MIN_S, Attempts
+from yakt.client.servers import Routing, choose_servers
 from yakt.client.tls import File, find_tls
 from yakt.client.trio_connection import TrioConnection
 from yakt.client.trio_pipeline import Pipeline

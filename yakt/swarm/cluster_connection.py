@@ -8,6 +8,7 @@ import trio
 from yakt.client.login import choose_login
 from yakt.client.replies import Reply, Result
 from yakt.client.requests import hello_line
+from yakt.client.servers import Routing
 from yakt.client.tls import find_tls
 from yakt.client.trio_connection import TrioConnection
 from yakt.client.trio_pipeline import Pipeline
@@ -33,7 +34,7 @@ class ClusterConnection:
         on_reachable: Callable[[bool], None] = lambda _is_reachable: None,
     ) -> None:
         self._tls = find_tls()
-        self._servers = servers
+        self._routing = Routing(servers)
         self._hello = hello_line(name)
         self._login = choose_login(None, None)
         self._silence_s = silence_s
@@ -68,15 +69,17 @@ class ClusterConnection:
                 for request in waiting:
                     self.send(request)
                 await self._pipeline.run()
+                self._routing.failed(connection.address)
             await trio.sleep(RECONNECT_S)
 
     async def _connect(self) -> TrioConnection | None:
         """A connection to the leader, else to the first server that answers, if any does."""
         found: TrioConnection | None = None
-        for server in self._servers:
+        for server in self._routing.in_turn():
             try:
                 connection = await TrioConnection.open(server, hello=self._hello, tls=self._tls, login=self._login)
             except OSError:
+                self._routing.failed(server)
                 continue
             hello = connection.hello
             if isinstance(hello, Reply) and hello.pairs.get("leader") == hello.pairs.get("node"):

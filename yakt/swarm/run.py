@@ -133,14 +133,15 @@ class SwarmRun:
     async def run(self) -> int:
         """Run until it has left, or, if it is to be kept, was told to end; the exit status. Raises ConfigError."""
         settings = self._swarm.settings
+        servers = [str(server) for server in self._servers]
         text = (
-            f"swarm {settings.name}: brokers {settings.ids[0]} to {settings.ids[-1]}, seed {self._seed}; "
-            "type help for the orders, Ctrl-C removes the swarm"
+            f"swarm {settings.name}: loading the cluster at {', '.join(servers)} with brokers {settings.ids[0]} to "
+            f"{settings.ids[-1]}, seed {self._seed}; type help for the orders, Ctrl-C removes the swarm"
         )
         with open_ending_signals() as signals:
             async with open_control(settings.name, self._obey), trio.open_nursery() as nursery:
                 pairs: Pairs = {"name": settings.name, "first": settings.ids[0], "last": settings.ids[-1]}
-                self._output.notify(Notice("started", text, {**pairs, "seed": self._seed}))
+                self._output.notify(Notice("started", text, {**pairs, "seed": self._seed, "servers": servers}))
                 nursery.start_soon(self._end_on_signal, signals)
                 nursery.start_soon(self._watch)
                 nursery.start_soon(self._heartbeats.run)

@@ -9,6 +9,7 @@ from yakt.client.login import Login
 from yakt.client.output import printable_line
 from yakt.client.replies import Reply, parse_line
 from yakt.client.requests import hello_line
+from yakt.client.servers import Routing
 from yakt.client.tls import find_tls
 from yakt.client.trio_connection import TrioConnection
 from yakt.errors import NotReachedError, RefusedError, RemoteProtocolError
@@ -42,7 +43,7 @@ class ShellConnection:
         login: Login | None = None,
     ) -> None:
         self._login = login
-        self._servers = tuple(servers)
+        self._routing = Routing(servers)
         self._tls = find_tls()
         self._form = form
         self._show = show
@@ -58,12 +59,12 @@ class ShellConnection:
         return self._connection is not None
 
     async def connect(self, nursery: trio.Nursery) -> None:
-        """Connect to the first server that answers; the next time, begin with the one after it.
+        """Connect to the first server that answers; one that was lost, or given up, is asked last.
 
         Raises NotReachedError, also if the user or the password is wrong.
         """
         problems = []
-        for place, server in enumerate(self._servers, 1):
+        for server in self._routing.in_turn():
             try:
                 connection = await TrioConnection.open(
                     server,
@@ -75,8 +76,8 @@ class ShellConnection:
                 raise NotReachedError(f"{server} refuses the login: {exc}") from None
             except OSError as exc:
                 problems.append(f"{server}: {exc.strerror or exc}")
+                self._routing.failed(server)
                 continue
-            self._servers = (*self._servers[place:], *self._servers[:place])
             self.server = server
             self.node = connection.hello.optional("node", int) if isinstance(connection.hello, Reply) else None
             self._connection = connection
@@ -101,6 +102,7 @@ class ShellConnection:
         """Close the connection, if there is one."""
         if self._connection is not None:
             connection, self._connection = self._connection, None
+            self._routing.failed(connection.address)
             await connection.aclose()
 
     async def _receive(self, connection: TrioConnection) -> None:
