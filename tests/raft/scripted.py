@@ -28,6 +28,7 @@ What happens to nodes:
     restart 1 [wiped]              with its old disk, or with an empty one
     observer 4                     a new node starts, which the configuration does not name
     add 1 4 / remove 1 3           the leader 1 adds node 4 to the voters, or removes node 3
+    roll_call 1                    the leader 1 begins a roll call; from now on, `add` and `remove` need it confirmed
     meet 1 2                       the two nodes connect
     lose 1 -> 2 / open 1 -> 2      node 1 loses, or opens, its connection for requests to node 2
     snapshot 1 5 / trim 1 5        node 1 has written a snapshot that ends at 5; has deleted the log before it
@@ -56,7 +57,7 @@ from msgspec.structs import replace
 
 from yakt.batch import ControlRecord, Endpoint, KRaftVersion, LeaderChange, RecordBatch, Voter, Voters
 from yakt.ids import Epoch, Instant, NodeId, Offset, OffsetAndEpoch, ReplicaKey, Uuid
-from yakt.raft import invariants, messages
+from yakt.raft import invariants, messages, voter_changes
 from yakt.raft.core import KRAFT_VERSIONS, ElectionState, LogState, RaftConfig, RaftCore
 from yakt.raft.effects import (
     Append,
@@ -169,6 +170,7 @@ class Node:
     chance: float = 0.0
     tickets: int = 0
     port: int | None = None
+    roll_call: voter_changes.RollCall | None = None
 
     @property
     def endpoints(self) -> tuple[Endpoint, ...]:
@@ -396,7 +398,7 @@ class ScriptedCluster:
         assert node.core is not None
         if (obstacle := node.core.obstacle_to_adding(voter, self.now)) is not None:
             self._refuse(node, f"cannot add {describe(voter)}: {obstacle.name}")
-        else:
+        elif self._is_confirmed(node, voter):
             self._step(node, AddVoterRequested(voter))
 
     def do_remove(self, leader: str, number: str, force: str = "") -> None:
@@ -405,8 +407,21 @@ class ScriptedCluster:
         voter = node.core.voters.key(voter_id) or self._key(self._node(number))
         if (obstacle := node.core.obstacle_to_removing(voter, self.now)) is not None and not force:
             self._refuse(node, f"cannot remove {describe(voter)}: {obstacle.name}")
-        else:
+        elif self._is_confirmed(node, voter):
             self._step(node, RemoveVoterRequested(voter))
+
+    def do_roll_call(self, leader: str) -> None:
+        node = self._node(leader)
+        assert node.core is not None
+        node.roll_call = voter_changes.begin_roll_call(node.core.quorum, self.now)
+        self.do_read(leader)
+
+    def _is_confirmed(self, node: Node, voter: ReplicaKey) -> bool:
+        assert node.core is not None
+        if node.roll_call is None or voter_changes.is_confirmed(node.core.quorum, node.roll_call, voter, self.now):
+            return True
+        self._refuse(node, f"cannot change {describe(voter)}: not confirmed")
+        return False
 
     def _refuse(self, node: Node, reason: str) -> None:
         self.effects[node.id].append(reason)

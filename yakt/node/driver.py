@@ -29,6 +29,7 @@ from yakt.node.forwarding import Forwarding
 from yakt.node.loader import Loader
 from yakt.node.pending import PendingGroups
 from yakt.node.proposals import Proposals
+from yakt.node.quorum.voter_plans import VOTER_CHANGES, RollCalls
 from yakt.node.request_groups import GroupState, ReadGroup, RequestGroup, WriteGroup
 from yakt.node.write_queue import WriteQueue
 from yakt.raft import effects as do
@@ -94,6 +95,7 @@ class Driver:
         self._flush: Flush | None = None
         """The one that is running."""
         self._pending = PendingGroups(core.read_tickets)
+        self._roll_calls = RollCalls(core, self._pending.next_ticket)
         self._next_timeout = NEVER
         """At or before the first deadline of the groups that wait; computed anew whenever it passes."""
         self._applied_epoch = loader.epoch
@@ -211,8 +213,8 @@ class Driver:
             if self._queue.groups and self.forwarding.retry_at:
                 other = self.forwarding.retry_at
         elif self._flush is None:
-            # Groups that the last turn has left in the queue are decided at once.
-            other = Instant(0.0) if self._queue.groups else active.deadline
+            # Groups that the last turn has left in the queue are decided at once, unless they wait for a roll call.
+            other = min(self._roll_calls.wait_until, active.deadline) if self._queue.groups else active.deadline
         return min(self.core.deadline, self._next_timeout, other)
 
     def end_turn(self) -> None:
@@ -381,6 +383,7 @@ class Driver:
         decided: list[WriteGroup] = []
         was_deciding, epoch = active.is_deciding, self.core.epoch
         stop_at = self.core.log_end_offset + TURN_RECORDS
+        self._roll_calls.wait_until = Instant(0.0)
         while groups:
             group = groups[0]
             if group.state is not ANSWERED or active.is_deciding:
@@ -403,11 +406,15 @@ class Driver:
         # A large command that was begun goes on, however many records it has.
         end_offset = 0 if active.is_deciding else active.end_offset
         for request in group.requests[len(results) :]:
-            if group.check is not None and not active.is_deciding and (refusal := group.check(request)) is not None:
+            refusal = group.check(request) if group.check is not None and not active.is_deciding else None
+            if refusal is None and type(request.command) in VOTER_CHANGES:
+                refusal = self._roll_calls.check(request, now)
+            if refusal is not None:
                 results.append(refusal)
                 ends.append(0)
                 continue
-            decision = active.submit(request, now, now_ms) if end_offset < stop_at else None
+            is_due = end_offset < stop_at and not self._roll_calls.wait_until
+            decision = active.submit(request, now, now_ms) if is_due else None
             if decision is None:
                 if group.state is not ANSWERED:
                     group.state = DECIDING

@@ -281,6 +281,8 @@ def on_request(quorum: Quorum, effects: Effects, source: Source, request: FetchR
         return
     if progress is not None:
         _note_fetch_time(quorum, effects, progress, request.fetch_offset)
+        if progress.read_round < request.read_round <= leader.read_round:
+            progress.read_round = request.read_round
     if voter is None:
         if progress is not None:
             progress.end_offset = request.fetch_offset
@@ -290,8 +292,6 @@ def on_request(quorum: Quorum, effects: Effects, source: Source, request: FetchR
             voter.fell_back = False
         else:
             voter.fell_back = True
-        if voter.read_round < request.read_round <= leader.read_round:
-            voter.read_round = request.read_round
         if voter.end_offset > quorum.high_watermark:
             advance_high_watermark(quorum, effects, leader)
         if leader.open_read_round is not None:

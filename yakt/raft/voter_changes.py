@@ -7,6 +7,11 @@ leader starts one only when the last one is committed, and a record of its own e
 A new voter must have caught up as an observer, because the quorum depends on it at once. To replace a disk, remove the
 voter with its old directory id, and add it with the new one. At kraft.version 0, the first change raises the level.
 
+**The roll call** is YAKt's own addition. A voter set without a living majority can neither commit nor be changed back.
+That a replica has fetched lately is too little: it may have lost its disk since, and the fetch may have waited while
+the leader was paused. So the leader begins a read round (see `yakt.raft.reads`) when it is asked for a change, and
+appends the record only when the disks that the new set needs have returned the number of that round.
+
 A leader can remove itself. It then leads on without counting its own copy of the log, until the record is committed,
 and resigns.
 """
@@ -14,11 +19,12 @@ and resigns.
 import math
 from enum import Enum, auto
 
+import attrs
 from msgspec.structs import replace
 
 from yakt.batch import KRaftVersion, Voter, Voters
-from yakt.ids import ZERO_UUID, Instant, NodeId, ReplicaKey
-from yakt.raft import transitions, voter_records
+from yakt.ids import ZERO_UUID, Epoch, Instant, NodeId, ReplicaKey
+from yakt.raft import reads, transitions, voter_records
 from yakt.raft.effects import Effects
 from yakt.raft.quorum import Quorum, VoterInfo
 from yakt.raft.roles import Leader, ReplicaProgress
@@ -46,6 +52,39 @@ class Obstacle(Enum):
     LAST_VOTER = auto()
     NO_MAJORITY = auto()
     """Too few of the remaining voters fetch from the leader: the change could never be committed."""
+
+
+@attrs.frozen
+class RollCall:
+    """Replicas that return `read_round`, or a later one, in this epoch were alive after the roll call began."""
+
+    epoch: Epoch
+    read_round: int
+    deadline: Instant
+    """From then on, the answers are too old for a change to rest on."""
+
+
+def begin_roll_call(quorum: Quorum, now: Instant) -> RollCall:
+    """The roll call that the leader's next read round makes. The caller starts that round with ReadRequested."""
+    assert isinstance(quorum.role, Leader)
+    return RollCall(quorum.epoch, quorum.role.read_round + 1, Instant(now + quorum.config.check_quorum_timeout))
+
+
+def is_confirmed(quorum: Quorum, call: RollCall, voter: ReplicaKey, now: Instant) -> bool:
+    """Whether enough disks have answered for `voter` to be added, or to be removed if its id is a voter's.
+
+    These are a majority of the new voter set, and the disk that is added.
+    """
+    leader = quorum.role
+    if not isinstance(leader, Leader) or call.epoch != quorum.epoch or now >= call.deadline:
+        return False
+    answered = {one for one, progress in leader.followers.items() if progress.read_round >= call.read_round}
+    if voter.id not in quorum.voters.ids:
+        if leader.observers.get(voter, ReplicaProgress()).read_round < call.read_round:
+            return False
+        answered.add(voter.id)
+    after = {*quorum.voters.ids} ^ {voter.id}
+    return len(after & {*answered, quorum.me.id}) > len(after) // 2
 
 
 def obstacle_to_adding(quorum: Quorum, voter: ReplicaKey, now: Instant) -> Obstacle | None:
@@ -173,6 +212,8 @@ def _append(quorum: Quorum, effects: Effects, leader: Leader, voters: tuple[Vote
     leader.fetched.intersection_update(quorum.voters.others)
     if leader.transfer is not None and leader.transfer.to not in leader.followers:
         leader.transfer = None
+    if leader.open_read_round is not None:
+        reads.confirm(quorum, effects, leader)  # If no other voter is left, no fetch would ever finish it.
 
 
 def resign_if_removed(quorum: Quorum, effects: Effects) -> None:

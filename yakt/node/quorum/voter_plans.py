@@ -1,5 +1,7 @@
 """Whether the voters can be changed as somebody asks, and if not, why and what to do. The leader's core knows."""
 
+from collections.abc import Callable
+
 import attrs
 
 from yakt.batch import Voters
@@ -8,8 +10,11 @@ from yakt.errors import RefusedError
 from yakt.ids import ZERO_UUID, Instant, NodeId, ReplicaKey, Uuid, format_uuid
 from yakt.metadata import errors
 from yakt.metadata.commands import AddVoter, RemoveVoter
+from yakt.metadata.request import Request
 from yakt.raft.core import RaftCore
-from yakt.raft.voter_changes import Obstacle
+from yakt.raft.voter_changes import Obstacle, RollCall, begin_roll_call, is_confirmed
+
+VOTER_CHANGES = (AddVoter, RemoveVoter)
 
 
 @attrs.frozen
@@ -37,9 +42,7 @@ class VoterPlanner:
 
     def _addition(self, command: AddVoter, now: Instant) -> VoterChange:
         node, core = NodeId(command.id), self.core
-        newcomer = core.find_newcomer(node)
-        asked = newcomer if command.directory is None else ReplicaKey(node, command.directory)
-        voter = asked or ReplicaKey(node, Uuid(ZERO_UUID))
+        voter = _replica_of(core, command)
         obstacle = core.obstacle_to_adding(voter, now)
         if obstacle is not None:
             raise self._refusal(obstacle, voter, now)
@@ -64,8 +67,7 @@ class VoterPlanner:
 
     def _removal(self, command: RemoveVoter, now: Instant) -> VoterChange:
         node, core = NodeId(command.id), self.core
-        known = core.voters.key(node) or ReplicaKey(node, Uuid(ZERO_UUID))
-        voter = known if command.directory is None else ReplicaKey(node, command.directory)
+        voter = _replica_of(core, command)
         obstacle = core.obstacle_to_removing(voter, now)
         if obstacle is not None and not (obstacle is Obstacle.NO_MAJORITY and command.force):
             raise self._refusal(obstacle, voter, now)
@@ -131,6 +133,61 @@ class VoterPlanner:
             node,
             hint="QUORUM SHOW",
         )
+
+
+class RollCalls:
+    """Keeps a change of the voters from being decided until the disks that it rests on have confirmed it.
+
+    `start_read_round` has the core begin a read round in this turn. See `yakt.raft.voter_changes` for the roll call.
+    """
+
+    def __init__(self, core: RaftCore, start_read_round: Callable[[], object]) -> None:
+        self._core = core
+        self._start_read_round = start_read_round
+        self._open: tuple[Request, RollCall] | None = None
+        self.wait_until = Instant(0.0)
+        """If not 0, the request that was checked last must be checked again after each fetch, and at this time."""
+
+    def check(self, request: Request, now: Instant) -> RefusedError | None:
+        """The refusal of a change that was not confirmed in time. Otherwise, it may be decided unless `wait_until`."""
+        core, command = self._core, request.command
+        assert isinstance(command, VOTER_CHANGES)
+        voter = _replica_of(core, command)
+        was_open, self._open = self._open, None
+        if isinstance(command, AddVoter):
+            if core.obstacle_to_adding(voter, now) is not None:
+                return None  # `VoterPlanner` says why.
+        elif command.force or core.obstacle_to_removing(voter, now) is not None:
+            return None
+        if was_open is not None and was_open[0] is request and was_open[1].epoch == core.epoch:
+            call = was_open[1]
+        else:
+            call = begin_roll_call(core.quorum, now)
+            self._start_read_round()
+        if is_confirmed(core.quorum, call, voter, now):
+            return None
+        if now >= call.deadline:
+            return _unconfirmed(command)
+        self._open, self.wait_until = (request, call), call.deadline
+        return None
+
+
+def _unconfirmed(command: AddVoter | RemoveVoter) -> RefusedError:
+    node = command.id
+    if isinstance(command, AddVoter):
+        why = f"node {node}, or a voter that writes would need with it, did not answer the leader in time"
+    else:
+        why = f"too few of the voters that would remain without node {node} answered the leader in time"
+    return errors.unready_voter(f"{why}: check that they run, and repeat this", node, hint="QUORUM SHOW")
+
+
+def _replica_of(core: RaftCore, command: AddVoter | RemoveVoter) -> ReplicaKey:
+    """The node and disk that a command means. The directory id is zero if the leader knows none."""
+    node = NodeId(command.id)
+    if command.directory is not None:
+        return ReplicaKey(node, command.directory)
+    known = core.find_newcomer(node) if isinstance(command, AddVoter) else core.voters.key(node)
+    return known or ReplicaKey(node, Uuid(ZERO_UUID))
 
 
 def _other_directory(noun: str, known: ReplicaKey, asked: ReplicaKey) -> str:
