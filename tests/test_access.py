@@ -37,10 +37,10 @@ from yakt.kafka.apis import APIS, Api
 from yakt.kafka.authorization import Authorizer
 from yakt.line.declarations import COMMANDS
 from yakt.metadata.answers import Answer, Result
-from yakt.metadata.commands import Command
+from yakt.metadata.commands import Batch, Command
 from yakt.metadata.permissions import PERMISSIONS, ROW_NEEDS
 from yakt.metadata.queries import AdminCommand, Query
-from yakt.metadata.request import Origin
+from yakt.metadata.request import Origin, Request
 from yakt.net.credentials import Credentials
 from yakt.node.interface import Traffic
 from yakt.node.request_groups import WriteGroup
@@ -582,6 +582,44 @@ async def test_lists_and_watches_show_what_one_may_describe() -> None:
         assert "near" not in await server.say("AUTH DELETE-topic-t password=pw\nTOPIC SHOW secre\n")
         [blamed, _] = (await server.say(f"{who}\nBLAME topic/t\n")).splitlines()[1:]
         assert " principal=User:admin by=eve " in blamed
+
+
+async def test_who_may_only_describe_a_topic_sees_none_of_its_configs() -> None:
+    async with closed_node() as (service, server):
+        for line in (
+            "BROKER REGISTER 1 host=h port=1 alive=true",
+            "TOPIC CREATE t",
+            "CONFIG SET topic/t retention.ms=123456",
+            "PARTITION ADD t count=2",
+            "ACL ADD topic/t principal=User:DESCRIBE_CONFIGS-topic-t operation=DESCRIBE",
+        ):
+            request = msgspec.structs.replace(parse(line), origin=Origin(principal="User:admin"))
+            assert isinstance(await service.submit(request), Answer), line
+        for user, may_see in (("DESCRIBE-topic-t", False), ("DESCRIBE_CONFIGS-topic-t", True)):
+            for line in ("FETCH since=0", "HISTORY topic/t", f"DIFF 1 {service.applied_end_offset}"):
+                found = await server.say(f"AUTH {user} password=pw\n{line}\n")
+                assert "ERR" not in found, line
+                assert ("retention.ms" in found) is may_see, (user, line)
+            typist = await server.connect()
+            await typist.ask(f"AUTH {user} password=pw")
+            await typist.ask("WATCH since=0")
+            events = ""
+            while events.count(" partition ") < 2:  # The second partition was added after the config.
+                events += await typist.line()
+            assert ("retention.ms" in events) is may_see, user
+
+
+async def test_a_batch_is_refused_if_its_second_command_is_forbidden() -> None:
+    async with closed_node() as (service, _):
+
+        async def create(*names: str) -> Result:
+            batch = Batch(tuple(parse(f"TOPIC CREATE {name}").command for name in names))
+            return await service.submit(Request(batch, Origin(principal="User:CREATE-topic-t")))
+
+        refusal = await create("t", "other")
+        assert isinstance(refusal, RefusedError)
+        assert refusal.code == "FORBIDDEN"
+        assert isinstance(await create("t"), Answer)
 
 
 async def test_no_answer_names_a_topic_that_one_may_not_describe() -> None:

@@ -4,9 +4,12 @@ from typing import Any
 
 import pytest
 
+from tests.controller.cluster import Cluster
 from tests.controller.partition_changes import DIRS, ONLINE, PREFERRED, UNCLEAN, change, image_of, partition_of
 from yakt.controller.partition_change import ElectionType, PartitionTarget, build
+from yakt.metadata import commands as c
 from yakt.metadata import records as r
+from yakt.metadata.entities import Entity
 from yakt.metadata.features import ELR_VERSION
 from yakt.metadata.records import PartitionChangeRecord
 
@@ -151,3 +154,36 @@ def test_when_it_is_turned_off_a_partition_without_leader_keeps_its_eligible_rep
     assert build(image_of(fenced=(1,)), led, PartitionTarget(isr=()), ONLINE) == change(
         leader=-1, eligible_leader_replicas=()
     )
+
+
+def cluster_with_topics(**minimums: int | None) -> Cluster:
+    """The cluster needs three replicas in sync, and a topic as many as given. Each has a partition on three brokers."""
+    cluster = Cluster()
+    cluster.write(r.FeatureLevelRecord("metadata.version", 25), r.FeatureLevelRecord(ELR_VERSION, 1))
+    cluster.write(r.ConfigRecord(BROKER_TYPE, "", "min.insync.replicas", "3"))
+    for broker in (1, 2, 3):
+        cluster.broker(broker)
+    for name, minimum in minimums.items():
+        cluster.topic(name, (1, 2, 3))
+        if minimum is not None:
+            cluster.do(c.SetConfigs(Entity("topic", name), (("min.insync.replicas", str(minimum)),)))
+    return cluster
+
+
+def eligible_of(cluster: Cluster) -> dict[str, tuple[int, ...]]:
+    return {row.topic: row.elr for row in cluster.image.partitions.rows()}
+
+
+def test_nobody_stays_eligible_when_the_minimum_of_the_cluster_is_lowered() -> None:
+    """Writes are acknowledged again, without the replica that has left."""
+    cluster = cluster_with_topics(t=None)
+    cluster.do(c.FenceBroker(3))
+    assert eligible_of(cluster) == {"t": (3,)}
+    cluster.do(c.SetConfigs(Entity("broker", ""), (("min.insync.replicas", "2"),)))
+    assert eligible_of(cluster) == {"t": ()}
+
+
+def test_a_fenced_broker_is_eligible_by_the_minimum_of_each_topic() -> None:
+    cluster = cluster_with_topics(strict=3, lenient=2)
+    cluster.do(c.FenceBroker(3))
+    assert eligible_of(cluster) == {"strict": (3,), "lenient": ()}

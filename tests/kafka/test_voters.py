@@ -220,10 +220,12 @@ async def test_what_the_quorum_refuses(tool: Tool) -> None:
 
 
 async def test_an_addition_that_need_not_be_committed(tool: Tool) -> None:
-    """The response comes when the leader has the record. It was not sent to any other node."""
+    """The response comes when the leader has the record. No other node has flushed it."""
     core = tool.quorum.node(1).driver.core
+    for node in (2, 3, 4):
+        tool.quorum.node(node).holds_flushes = True
     asked = wire.AddRaftVoterRequest(None, 5000, 4, tool.directory(4), listener(4), ack_when_committed=False)
-    assert (await tool.client.ask(apis.ADD_RAFT_VOTER, 1, asked)).error_code == 0
+    assert (await tool.quorum.ask(tool.client, apis.ADD_RAFT_VOTER, 1, asked)).error_code == 0
     assert core.voter_ids == (1, 2, 3, 4)
     assert core.voters.record_offset >= core.high_watermark
 
@@ -231,8 +233,10 @@ async def test_an_addition_that_need_not_be_committed(tool: Tool) -> None:
 async def test_one_change_at_a_time(tool: Tool) -> None:
     """Until a change is committed, every other one is refused with 7, also one that would be refused anyway."""
     leader = tool.quorum.node(1)
+    for node in (2, 3, 4):
+        tool.quorum.node(node).holds_flushes = True
     leader.write("QUORUM ADD id=4")
-    assert leader.driver.core.voter_ids == (1, 2, 3, 4)
+    await tool.quorum.run_until(lambda: leader.driver.core.voter_ids == (1, 2, 3, 4))
     planner = VoterPlanner(leader.driver.core)
     for command in (c.AddVoter(4, tool.directory(4)), c.RemoveVoter(3, tool.directory(3)), c.RemoveVoter(9)):
         with pytest.raises(RefusedError, match="another change of the voters is not committed yet") as refused:

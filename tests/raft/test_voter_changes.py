@@ -8,7 +8,15 @@ from tests.raft.leading import fetch_as_observer, leading
 from tests.raft.replica import key
 from tests.raft.scripted import ScriptedCluster
 from yakt.ids import NodeId, Offset
-from yakt.raft.events import AddVoterRequested, LinkLost, PeerMet, Proposed, RemoveVoterRequested, TransferRequested
+from yakt.raft.events import (
+    AddVoterRequested,
+    LinkLost,
+    PeerMet,
+    Proposed,
+    ReadRequested,
+    RemoveVoterRequested,
+    TransferRequested,
+)
 from yakt.raft.voter_changes import Obstacle
 
 
@@ -82,6 +90,26 @@ def test_a_removed_leader_does_not_count_its_own_log() -> None:
     assert replica.core.high_watermark == 3
     replica.fetched_by(3, 4)
     assert replica.core.high_watermark == 4
+    assert replica.core.role_name == "resigned"
+
+
+def test_a_removed_leader_confirms_a_read_only_with_a_majority_of_the_new_voters() -> None:
+    replica = leading(3)
+    replica.step(RemoveVoterRequested(key(1)))
+    replica.step(ReadRequested(1))
+    replica.fetched_by(2, 3, read_round=1)
+    assert replica.core.read_tickets.confirmed == 0
+    replica.fetched_by(3, 3, read_round=1)
+    assert replica.core.read_tickets.confirmed == 1
+
+
+def test_a_removed_leader_resigns_if_only_one_of_two_voters_fetches() -> None:
+    replica = leading(3)
+    replica.step(RemoveVoterRequested(key(1)))
+    replica.flush()
+    for _ in range(10):
+        replica.fetched_by(2, 4)
+        replica.wait(0.1)
     assert replica.core.role_name == "resigned"
 
 

@@ -3,8 +3,10 @@
 import pytest
 from msgspec.structs import replace
 
+from tests.node.cluster import Cluster, Node
 from tests.raft.leading import fetch_as_observer, leading
 from tests.raft.replica import Replica, key
+from tests.storage.fake_files import FakeFiles
 from yakt.errors import RefusedError
 from yakt.ids import Instant, NodeId, Uuid
 from yakt.metadata.commands import AddVoter, RemoveVoter
@@ -118,3 +120,42 @@ def test_a_change_that_leaves_no_majority_alive_needs_force() -> None:
     assert "force=true" in refusal(replica, RemoveVoter(2))[1]
     assert planner.plan(RemoveVoter(2, force=True), replica.now).change is not None
     assert planner.plan(RemoveVoter(3), replica.now).change is not None
+
+
+def cluster_with_an_observer(size: int) -> tuple[Cluster, Node]:
+    """The node with the id 9 has caught up. Returns the leader too."""
+    cluster = Cluster(size=size)
+    leader = cluster.elect()
+    cluster.nodes[NodeId(9)] = observer = Node(cluster, NodeId(9), FakeFiles(), is_up=False)
+    observer.boot()
+    cluster.run(1)
+    return cluster, leader
+
+
+def test_a_node_that_has_just_fallen_silent_is_not_added() -> None:
+    """Writes that came behind the command keep their place, and are committed when it is refused."""
+    cluster, leader = cluster_with_an_observer(1)
+    cluster.cut.add((9, leader.id))
+    added, written = leader.write("QUORUM ADD id=9"), leader.write("CONFIG SET client-metrics/a metrics=m")
+    cluster.run(2)
+    assert added.text.startswith("ERR VOTER_NOT_READY")
+    assert written.text.startswith("OK")
+    cluster.cut.clear()
+    cluster.run(1)
+    added = leader.write("QUORUM ADD id=9")
+    cluster.run(0.5)
+    assert added.answer.pairs["voters"] == [1, 9]
+
+
+def test_no_voter_is_removed_beside_one_whose_disk_has_just_begun_to_hang() -> None:
+    cluster = Cluster()
+    leader = cluster.elect()
+    hanging, other = cluster.others(leader)
+    hanging.holds_flushes = True
+    leader.write("CONFIG SET client-metrics/a metrics=m")
+    cluster.settle()
+    removed = leader.write(f"QUORUM REMOVE id={other.id}")
+    cluster.run(2)
+    assert removed.text.startswith("ERR ")
+    assert "too few of the" in removed.text
+    assert leader.driver.core.voter_ids == (1, 2, 3)
