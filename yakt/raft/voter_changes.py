@@ -17,6 +17,7 @@ and resigns.
 """
 
 import math
+from collections.abc import Mapping
 from enum import Enum, auto
 
 import attrs
@@ -60,14 +61,18 @@ class RollCall:
 
     epoch: Epoch
     read_round: int
+    end_offsets: Mapping[NodeId, int]
+    """What each voter must have acknowledged, so that one whose disk hangs does not count: more, if there is more."""
     deadline: Instant
     """From then on, the answers are too old for a change to rest on."""
 
 
 def begin_roll_call(quorum: Quorum, now: Instant) -> RollCall:
     """The roll call that the leader's next read round makes. The caller starts that round with ReadRequested."""
-    assert isinstance(quorum.role, Leader)
-    return RollCall(quorum.epoch, quorum.role.read_round + 1, Instant(now + quorum.config.check_quorum_timeout))
+    leader = quorum.role
+    assert isinstance(leader, Leader)
+    ends = {one: min(quorum.log.end_offset, progress.end_offset + 1) for one, progress in leader.followers.items()}
+    return RollCall(quorum.epoch, leader.read_round + 1, ends, Instant(now + quorum.config.check_quorum_timeout))
 
 
 def is_confirmed(quorum: Quorum, call: RollCall, voter: ReplicaKey, now: Instant) -> bool:
@@ -78,7 +83,11 @@ def is_confirmed(quorum: Quorum, call: RollCall, voter: ReplicaKey, now: Instant
     leader = quorum.role
     if not isinstance(leader, Leader) or call.epoch != quorum.epoch or now >= call.deadline:
         return False
-    answered = {one for one, progress in leader.followers.items() if progress.read_round >= call.read_round}
+    answered = {
+        one
+        for one, progress in leader.followers.items()
+        if progress.read_round >= call.read_round and progress.end_offset >= call.end_offsets.get(one, 0)
+    }
     if voter.id not in quorum.voters.ids:
         if leader.observers.get(voter, ReplicaProgress()).read_round < call.read_round:
             return False
