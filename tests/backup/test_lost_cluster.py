@@ -11,6 +11,7 @@ import pytest
 import trio
 
 from tests.support.cluster import HANGS_S, ask, leader_of, ok, real_cluster, steady
+from yakt.backup.restored_state import EPOCH_JUMP
 from yakt.dev.cluster import Cluster, NodeProcess, open_cluster
 from yakt.dev.configs import dev_configs, format_config
 from yakt.line.replies import ReplyLine
@@ -96,6 +97,9 @@ async def test_a_cluster_that_lost_all_disks_is_restored(tmp_path: Path) -> None
             if node.id < 3:
                 cluster.start(node.id)
                 await cluster.wait_serving(node.id)
+        for partition in saved[2]:
+            for key in ("leader_epoch", "partition_epoch"):
+                partition.pairs[key] += EPOCH_JUMP
         assert await contents(cluster.node(1)) == saved
         again = await ok(cluster.node(2), "CONFIG SET client-metrics/last metrics=x request=r1 timeout=60000")
         assert again == last, "requests are remembered"
@@ -132,9 +136,8 @@ async def test_the_survivor_of_a_lost_majority_goes_on_alone(kraft_version: int,
         said = await yakt("recover", str(directory), "--only-voter", "--yes", status=1)
         assert "is using this data directory" in said
         await cluster.kill(2)
-        if kraft_version:  # the log says where the others are
-            said = await yakt("recover", str(directory), "--only-voter", "--yes", status=1)
-            assert "node 1 is a voter and runs with its data" in said
+        said = await yakt("recover", str(directory), "--only-voter", "--yes", status=1)
+        assert "node 1 is a voter and runs with its data" in said
         await stop_all(cluster)
         for lost in (1, 3):
             shutil.rmtree(cluster.node(lost).config.node.data)

@@ -2,6 +2,7 @@
 
 import functools
 import random
+import shutil
 import sys
 from collections.abc import Callable
 from pathlib import Path
@@ -9,21 +10,24 @@ from pathlib import Path
 import pexpect
 import pytest
 
+from tests.backup.snapshots import small_image
 from tests.storage.fake_files import FakeFiles, PowerCut
 from yakt import cli
-from yakt.backup.only_voter import Survivor, recovery_batches
-from yakt.backup.recover import append_recovery
-from yakt.backup.restored_state import EPOCH_JUMP, PRODUCER_ID_JUMP
+from yakt.backup.only_voter import recovered_state
+from yakt.backup.recover import OLD_LOG, install_recovery
+from yakt.backup.restored_state import EPOCH_JUMP, OFFSET_JUMP, PRODUCER_ID_JUMP, RestoredState
 from yakt.batch import Endpoint, KRaftVersion, LeaderChange, RecordBatch, Voter, Voters
-from yakt.ids import Epoch, NodeId, Offset, OffsetAndEpoch, ReplicaKey, Uuid
+from yakt.ids import ZERO_UUID, Epoch, NodeId, Offset, ReplicaKey, Uuid
 from yakt.image.image import MetadataImage
 from yakt.metadata.codec import encode
-from yakt.metadata.records import ControllerEndpoint, FeatureLevelRecord, RegisterControllerRecord
+from yakt.metadata.records import ControllerEndpoint, FeatureLevelRecord, ProducerIdsRecord, RegisterControllerRecord
 from yakt.node.loader import replay
+from yakt.node.snapshot_image import load_image
 from yakt.storage.store import Store, open_store
 from yakt.wire import batch as wire
 
 ME = ReplicaKey(NodeId(1), Uuid(bytes(range(1, 17))))
+HISTORY = Uuid(b"h" * 16)
 OLD_VOTERS = (NodeId(1), NodeId(2), NodeId(3))
 REGISTERED = RegisterControllerRecord(
     1, Uuid(bytes(16)), False, (ControllerEndpoint("CONTROLLER", "a.local", 7401, 0),), ()
@@ -59,28 +63,45 @@ def open_fake(files: FakeFiles) -> Store:
     return open_store(files, "demo", ME.id, lambda: ME.directory_id, voters=OLD_VOTERS)
 
 
-def recovery(log: list[RecordBatch]) -> tuple[RecordBatch, ...]:
+def image_of(log: list[RecordBatch]) -> MetadataImage:
     image = MetadataImage()
     for batch in log:
         replay(image, batch)
-    end = log[-1].end_offset
-    survivor = Survivor(ME, OLD_VOTERS, True, OffsetAndEpoch(Epoch(5), end), end, 0)
-    return tuple(recovery_batches(image, survivor, Epoch(7), 1_700_000_001_000))
+    return image
+
+
+def recovery(log: list[RecordBatch], me: ReplicaKey = ME) -> tuple[MetadataImage, RestoredState]:
+    image = image_of(log)
+    return image, recovered_state(image, me, Epoch(7), HISTORY)
 
 
 @pytest.mark.parametrize(("kraft_version", "endpoint"), [(0, ("CONTROLLER", "a.local", 7401)), (1, ("C", "h", 1))])
-def test_the_records_of_the_only_voter(kraft_version: int, endpoint: tuple[str, str, int]) -> None:
+def test_the_snapshot_of_the_only_voter(kraft_version: int, endpoint: tuple[str, str, int]) -> None:
     log = old_log(kraft_version)
-    opening, skipping = recovery(log)
-    assert opening.leader_epoch == skipping.leader_epoch == 7 + EPOCH_JUMP
-    leader, level, voters = opening.control
-    assert leader == LeaderChange(ME.id, (ME.id,), (ME.id,))
-    assert level == KRaftVersion(1)
-    assert voters == Voters((Voter(ME.id, ME.directory_id, (Endpoint(*endpoint),)),))
-    image = MetadataImage()
-    for batch in (*log, opening, skipping):
-        replay(image, batch)
+    image, state = recovery(log)
+    assert state.snapshot_id == (7 + EPOCH_JUMP, log[-1].end_offset + OFFSET_JUMP)
+    assert state.epoch == 7 + EPOCH_JUMP
+    assert image.quorum_records == (KRaftVersion(1), Voters((Voter(ME.id, ME.directory_id, (Endpoint(*endpoint),)),)))
     assert image.next_producer_id.get(0).next == PRODUCER_ID_JUMP
+
+
+def test_a_cluster_that_was_recovered_before_gives_no_producer_id_twice() -> None:
+    used = 3 * PRODUCER_ID_JUMP + 5000
+    crc, body = wire.seal([encode(ProducerIdsRecord(11, 4, used))], 1_700_000_000_000)
+    image, _ = recovery([*old_log(), RecordBatch(Offset(3), Epoch(5), 1, crc, body)])
+    assert image.next_producer_id.get(0).next == used + PRODUCER_ID_JUMP
+
+
+def test_a_new_disk_that_had_not_become_a_voter_yet_is_the_one_that_votes() -> None:
+    new_disk = ReplicaKey(ME.id, Uuid(b"n" * 16))
+    image, _ = recovery(old_log(kraft_version=1), new_disk)
+    assert image.voters == Voters((Voter(ME.id, new_disk.directory_id, (Endpoint("C", "h", 1),)),))
+
+
+def test_brokers_do_not_ignore_recovered_partitions_for_their_old_epochs() -> None:
+    image = small_image()
+    recovered_state(image, ME, Epoch(7), HISTORY)
+    assert {(row.leader_epoch, row.partition_epoch) for row in image.partitions.rows()} == {(EPOCH_JUMP, EPOCH_JUMP)}
 
 
 def survivors(seed: int) -> list[Callable[[int], int]]:
@@ -92,7 +113,7 @@ def survivors(seed: int) -> list[Callable[[int], int]]:
 @pytest.mark.parametrize("kraft_version", [0, 1])
 def test_a_power_failure_leaves_all_or_nothing(kraft_version: int) -> None:
     log = old_log(kraft_version)
-    end, batches = log[-1].end_offset, recovery(log)
+    end, (image, state) = log[-1].end_offset, recovery(log)
     outcomes = set()
     cut_after = 0
     while True:
@@ -103,20 +124,22 @@ def test_a_power_failure_leaves_all_or_nothing(kraft_version: int) -> None:
             write(store, log)
             files.cut_after = files.operations + cut_after
             try:
-                append_recovery(store, batches)
+                install_recovery(store, image, state)
                 is_done = True
             except PowerCut:
                 is_done = False
             files.crash(choose)
-            recovered = open_fake(files).recovered
-            assert recovered.end_offset in (end, batches[-1].end_offset)
-            assert recovered.epoch >= 7
+            store = open_fake(files)
+            recovered = store.recovered
+            assert recovered.end_offset in (end, state.snapshot_id.offset)
+            assert recovered.epoch == 7 or (recovered.epoch, recovered.history_id) == (state.epoch, HISTORY)
             voters = [record for _, record in recovered.control if isinstance(record, Voters)][-1:]
             if recovered.end_offset == end:
                 assert not is_done
                 assert voters == ([log[-1].control[1]] if kraft_version else [])
             else:
-                assert voters == [batches[0].control[2]]
+                assert (voters, recovered.epoch) == ([image.voters], state.epoch)
+                assert load_image(state.snapshot_id, store.snapshot_batches(state.snapshot_id)).hash == image.hash
             outcomes.add((is_done, recovered.end_offset > end))
         if is_done:
             break
@@ -144,7 +167,7 @@ def test_it_says_what_may_be_lost_and_changes_nothing_without_a_yes(
     said = capsys.readouterr()
     assert "log end         3, epoch 5, last record of 2023-11-14T22:13:20Z" in said.out
     assert "Never start the old data directories of the other voters (2, 3) again" in said.out
-    assert said.err == "yakt: nothing was changed: this needs a terminal to ask, or --yes\n"
+    assert said.err.endswith("yakt: nothing was changed: this needs a terminal to ask, or --yes\n")
     assert contents(directory) == before
 
 
@@ -152,12 +175,44 @@ def test_the_log_is_valid_afterwards(directory: Path, capsys: pytest.CaptureFixt
     assert cli.main(["recover", str(directory), "--only-voter", "--yes"]) == 0
     assert "Node 1 is the only voter now." in capsys.readouterr().out
     assert cli.main(["log", str(directory), "--verify"]) == 0
-    assert cli.main(["log", str(directory), "--from", "3"]) == 0
+    assert cli.main(["log", *map(str, directory.glob("__cluster_metadata-0/*.checkpoint"))]) == 0
     assert "the voters are 1 with directory id AQIDBAUGBwgJCgsMDQ4PEA" in capsys.readouterr().out
     after = contents(directory)
     assert cli.main(["recover", str(directory), "--only-voter"]) == 0, "a repeat needs no answer"
     assert "is the only voter already" in capsys.readouterr().out
     assert contents(directory) == after
+
+
+def test_the_records_before_the_recovery_can_still_be_read(directory: Path, capsys: pytest.CaptureFixture[str]) -> None:
+    assert cli.main(["log", str(directory)]) == 0
+    before = capsys.readouterr().out
+    assert cli.main(["recover", str(directory), "--only-voter", "--yes"]) == 0
+    assert f"yakt log {directory / OLD_LOG}" in capsys.readouterr().out
+    assert cli.main(["log", str(directory / OLD_LOG)]) == 0
+    assert capsys.readouterr().out == before
+
+
+def test_each_recovery_begins_another_history(directory: Path) -> None:
+    copy = shutil.copytree(directory, directory.with_name("copy"))
+    found = []
+    for one, again in ((directory, "0"), (copy, "1")):
+        assert cli.main(["recover", str(one), "--only-voter", "--yes", "--again", again]) == 0
+        store = open_store(one, "demo", ME.id, lambda: ME.directory_id, voters=OLD_VOTERS)
+        found.append(store.recovered)
+        store.close()
+    assert len({ZERO_UUID, *(recovered.history_id for recovered in found)}) == 3
+    assert [recovered.start_offset for recovered in found] == [3 + OFFSET_JUMP, 3 + 2 * OFFSET_JUMP]
+
+
+def test_it_says_that_it_could_not_check_voters_without_addresses(
+    directory: Path, capsys: pytest.CaptureFixture[str]
+) -> None:
+    assert cli.main(["recover", str(directory), "--only-voter", "--yes"]) == 0
+    warnings = capsys.readouterr().err.splitlines()
+    assert [line.partition(" still runs")[0] for line in warnings] == [
+        f"warning: could not check whether node {node}" for node in (2, 3)
+    ]
+    assert "--config" in warnings[0]
 
 
 def test_it_refuses_while_a_node_runs_there(directory: Path, capsys: pytest.CaptureFixture[str]) -> None:

@@ -9,6 +9,8 @@ import attrs
 import pytest
 
 from tests.backup.snapshots import NAME, SNAPSHOT_ID, small_image, snapshot_bytes
+from tests.controller.cluster import Cluster as ControllerCluster
+from tests.controller.kafka_commands import A, register
 from tests.storage.fake_files import FakeFiles, PowerCut
 from yakt import cli
 from yakt.backup.download import mark
@@ -41,7 +43,7 @@ def check(store: Store) -> None:
     assert recovered.epoch >= snapshot_id.epoch
     image = load_image(snapshot_id, store.snapshot_batches(snapshot_id))
     expected = small_image()
-    restore_state(expected, SNAPSHOT_ID, 0)
+    assert recovered.history_id == restore_state(expected, SNAPSHOT_ID, 0).history_id
     assert image.hash == expected.hash
     assert set(image.requests.all_keys()) == set(expected.requests.all_keys())
     assert (image.kraft_version, image.voters) == (0, None)
@@ -112,8 +114,37 @@ def test_after_an_error_the_directory_is_empty_again(
     with monkeypatch.context() as patched:
         patched.setattr("yakt.backup.restore._write_snapshot", fail)
         assert cli.main(["snapshot", "restore", str(backup), "--config", str(config)]) == 1
-    assert capsys.readouterr().err == "yakt: the disk is full\n"
+    assert capsys.readouterr().err.endswith("yakt: the disk is full\n")
     assert cli.main(["snapshot", "restore", str(backup), "--config", str(config)]) == 0
+
+
+def test_it_warns_of_what_kafkas_brokers_can_lose_before_it_writes(
+    config: Path, backup: Path, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
+) -> None:
+    def fail(*_: object) -> None:
+        raise StorageError("the disk is full")
+
+    cluster = ControllerCluster()
+    register(cluster, 11, (A,))
+    backup.write_bytes(snapshot_bytes(cluster.image))
+    monkeypatch.setattr("yakt.backup.restore.write_directory", fail)
+    assert cli.main(["snapshot", "restore", str(backup), "--config", str(config)]) == 1
+    said = capsys.readouterr().err
+    assert said.startswith("warning: Kafka's brokers can lose acknowledged records")
+    assert "--newer PATH prevents this" in said
+    assert "restart each broker that was restarted since the backup" in said
+
+
+def test_brokers_that_only_a_command_has_registered_need_no_warning(
+    config: Path, backup: Path, capsys: pytest.CaptureFixture[str]
+) -> None:
+    cluster = ControllerCluster()
+    cluster.broker(11)
+    first, *others = wire.split(snapshot_bytes(cluster.image))
+    marked = mark(first, BackupTag(SNAPSHOT_ID.offset, cluster.settings.cluster_id))
+    backup.write_bytes(marked + b"".join(map(wire.encode, others)))
+    assert cli.main(["snapshot", "restore", str(backup), "--config", str(config)]) == 0
+    assert capsys.readouterr().err == ""
 
 
 def survivors(seed: int) -> list[Callable[[int], int]]:

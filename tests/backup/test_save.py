@@ -1,11 +1,13 @@
 """`yakt snapshot save`: nodes that are lost, old, or delete the snapshot, and files that exist already."""
 
 import json
+import os
 import signal
 import subprocess
 import sys
 from base64 import b64encode
 from collections.abc import Callable
+from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 import pytest
@@ -189,3 +191,35 @@ def test_an_interrupted_download_leaves_no_file(number: signal.Signals, stored: 
         _, said = running[0].communicate(timeout=HANGS_S)
     assert running[0].returncode in (-number, 128 + number)
     assert (said, names(tmp_path)) == (b"", [])
+
+
+def test_a_backup_goes_to_standard_output_and_nothing_else_does(
+    stored: bytes, tmp_path: Path, capfdbinary: pytest.CaptureFixture[bytes], monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.chdir(tmp_path)
+    with ScriptedNode(node_with(stored, once(None, 2 * PART))) as node:  # the download has to begin anew
+        assert cli.main(["snapshot", "save", "-", "--server", node.address]) == 0
+        said = capfdbinary.readouterr()
+        assert names(tmp_path) == []
+        assert cli.main(["snapshot", "save", "./-", "--server", node.address]) == 0
+    assert said.out == (tmp_path / "-").read_bytes()
+    assert b"saved everything below offset 1230" in said.err
+
+
+@pytest.mark.parametrize("more", [[], ["--overwrite"]])
+def test_a_named_pipe_is_written_and_not_replaced(more: list[str], stored: bytes, tmp_path: Path) -> None:
+    pipe = tmp_path / "pipe"
+    os.mkfifo(pipe)
+    with ScriptedNode(node_with(stored)) as node, ThreadPoolExecutor() as threads:
+        read = threads.submit(read_backup, pipe)
+        assert cli.main(["snapshot", "save", str(pipe), "--server", node.address, *more]) == 0
+        assert read.result().image.hash == small_image().hash
+    assert pipe.is_fifo()
+
+
+def test_a_terminal_gets_no_backup(capsys: pytest.CaptureFixture[str]) -> None:
+    ours, theirs = os.openpty()
+    with ScriptedNode(lambda line: None) as node, open(ours, "rb"), open(theirs, "rb"):
+        assert cli.main(["snapshot", "save", os.ttyname(theirs), "--server", node.address]) == 1
+    assert "is a terminal" in capsys.readouterr().err
+    assert node.asked == []

@@ -1,4 +1,7 @@
-"""Reads and checks a backup, or any other snapshot file of YAKt or Kafka, and says what it holds."""
+"""Reads and checks what a cluster can be restored from, and says what it holds.
+
+That is a backup, any other snapshot file of YAKt or Kafka, or the directory of a broker, a node or a controller.
+"""
 
 from collections.abc import Mapping
 from datetime import UTC, datetime
@@ -6,89 +9,90 @@ from pathlib import Path
 
 import attrs
 
-from yakt.batch import SnapshotHeader
 from yakt.errors import CodecError
-from yakt.ids import Offset, OffsetAndEpoch
+from yakt.ids import Epoch, Offset, OffsetAndEpoch
 from yakt.image.image import MetadataImage
 from yakt.image.unsupported_features import feature_levels, unsupported_features
 from yakt.metadata.answers import Answer
 from yakt.metadata.queries import ShowSummary
-from yakt.metadata.tags import BackupTag, backup_tag_of
-from yakt.offline.files import UnreadableError, open_file
+from yakt.metadata.tags import BackupTag
+from yakt.offline.files import LogFiles, UnreadableError, find_logs
 from yakt.offline.log_reader import LogFileError
-from yakt.offline.snapshot_file import load_snapshot
+from yakt.offline.replay import load_image
+from yakt.offline.snapshot_file import identify, read_snapshot
+from yakt.offline.streams import open_input
 from yakt.queries.answer import answer
-from yakt.storage.format import parse_snapshot_name, snapshot_name
-from yakt.storage.scan import Damage, walk
+from yakt.storage.format import META_PROPERTIES, parse_meta_properties, snapshot_name
 
 
 @attrs.frozen
 class Backup:
-    """A snapshot file that was read to its end. `record_count` includes control records."""
+    """A snapshot file, or a directory with a log, that was read to its end."""
 
     path: Path
-    size: int
     snapshot_id: OffsetAndEpoch
-    record_count: int
+    """Of a directory: the epoch of its last record, and the offset after it."""
     image: MetadataImage
     cluster: str
-    """The id of the cluster; "" if the file does not say it, as snapshots from a data directory."""
+    """The id of the cluster; "" if it is not known, as for a snapshot from a data directory."""
     voters: tuple[int, ...]
+    size: int | None = None
+    """None for a directory."""
+    record_count: int | None = None
+    """With control records; None for a directory."""
+    notes: tuple[str, ...] = ()
+    """What was left out of a log, in words."""
+
+    @property
+    def is_directory(self) -> bool:
+        """Whether it is the log of a broker or node, and not a snapshot."""
+        return self.size is None
 
     @property
     def problems(self) -> list[str]:
-        """Why a node of this release could not use the snapshot."""
+        """Why a node of this release could not use the metadata."""
         return list(unsupported_features(feature_levels(self.image)))
 
 
 def read_backup(path: Path) -> Backup:
-    """Read a file completely, check it, and load its image.
+    """Read a file, a stream or a directory completely, check it, and load its image.
 
     Raises UnreadableError, and LogFileError, which says where and how it is damaged.
     """
+    if path.is_dir():
+        return _read_directory(path)
     try:
-        snapshot_id, tag, size = _identify(path)
-        loaded = load_snapshot(path, snapshot_id)
+        with open_input(path) as file:
+            snapshot_id, found = identify(file)
+            loaded = read_snapshot(file, snapshot_id)
     except FileNotFoundError:
         raise UnreadableError(f"{path}: no such file") from None
-    image = loaded.image
-    named = () if image.voters is None else tuple(voter.id for voter in image.voters.voters)
-    return Backup(path, size, snapshot_id, loaded.count, image, tag.cluster, tuple(sorted(named or tag.voters)))
+    image, tag = loaded.image, found or BackupTag(snapshot_id.offset)
+    voters = _voters_of(image) or tuple(sorted(tag.voters))
+    return Backup(path, snapshot_id, image, tag.cluster, voters, file.size, loaded.count)
 
 
-def _identify(path: Path) -> tuple[OffsetAndEpoch, BackupTag, int]:
-    """The id of the snapshot, what its header says about the cluster, and its size."""
-    with open_file(path) as file:
-        if path.is_dir():
-            raise UnreadableError(f"{path}: this is a directory; name the file of a backup")
-        try:
-            _, first = next(walk(file))
-        except StopIteration:
-            raise LogFileError(f"{path}: the file is empty") from None
-        except Damage as damage:
-            raise LogFileError(f"{path}: {damage}; this is no snapshot, or it is damaged") from None
-        header = first.control[0] if first.control else None
-        if not isinstance(header, SnapshotHeader):
-            raise LogFileError(f"{path}: byte 0: this is no snapshot: it does not begin with a header")
-        try:
-            tag = backup_tag_of(header)
-        except CodecError as exc:
-            raise LogFileError(f"{path}: byte 0: {exc}") from None
-        named = parse_snapshot_name(path.name)
-        if tag is None and named is None:
-            raise LogFileError(
-                f"{path}: only the name of such a file says at which offset the snapshot ends: "
-                "give it the name again that it had in the data directory, such as "
-                "00000000000000001230-0000000004.checkpoint"
-            )
-        end_offset = tag.end_offset if tag is not None else named.offset if named is not None else 0
-        snapshot_id = OffsetAndEpoch(first.leader_epoch, Offset(end_offset))
-        if named is not None and named != snapshot_id:
-            raise LogFileError(
-                f"{path}: by its name, the snapshot ends at offset {named.offset} in epoch {named.epoch}, but by its "
-                f"contents at {snapshot_id.offset} in epoch {snapshot_id.epoch}"
-            )
-        return snapshot_id, tag or BackupTag(end_offset), file.size
+def _read_directory(path: Path) -> Backup:
+    [files] = find_logs([path])
+    notes: list[str] = []
+    image = load_image(files, notes.append)
+    if not image.end_offset or not len(image.features):
+        raise LogFileError(f"{path}: its log has no metadata yet: take the directory of another broker or node")
+    end = OffsetAndEpoch(Epoch(image.epoch), Offset(image.end_offset))
+    return Backup(path, end, image, _cluster_of(files), _voters_of(image), notes=tuple(notes))
+
+
+def _voters_of(image: MetadataImage) -> tuple[int, ...]:
+    return () if image.voters is None else tuple(sorted(voter.id for voter in image.voters.voters))
+
+
+def _cluster_of(files: LogFiles) -> str:
+    """The cluster that meta.properties names; "" if the log was copied without it, or if it cannot be read."""
+    assert files.directory is not None
+    try:
+        return parse_meta_properties((files.directory.resolve().parent / META_PROPERTIES).read_bytes()).cluster_id
+    except (OSError, CodecError):
+        return ""
 
 
 def describe(backup: Backup) -> Mapping[str, object]:
@@ -98,7 +102,7 @@ def describe(backup: Backup) -> Mapping[str, object]:
     assert isinstance(summary, Answer)
     counts = summary.pairs
     time = None if image.timestamp_ms <= 0 else datetime.fromtimestamp(image.timestamp_ms / 1000, UTC)
-    return {
+    held: dict[str, object] = {
         "cluster": backup.cluster or None,
         "offset": backup.snapshot_id.offset,
         "epoch": backup.snapshot_id.epoch,
@@ -113,7 +117,8 @@ def describe(backup: Backup) -> Mapping[str, object]:
         "credentials": len(image.scram),
         "acls": len(image.acls),
         "tokens": len(image.tokens),
-        "kafka_name": Path(snapshot_name(backup.snapshot_id)).name,
-        "records": backup.record_count,
-        "bytes": backup.size,
     }
+    if backup.is_directory:
+        return held
+    name = Path(snapshot_name(backup.snapshot_id)).name
+    return held | {"kafka_name": name, "records": backup.record_count, "bytes": backup.size}

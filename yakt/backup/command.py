@@ -4,24 +4,18 @@ import argparse
 import json
 import signal
 import sys
-import time
-import uuid
 from pathlib import Path
 
-from yakt.backup.backup_file import Backup, describe, read_backup
-from yakt.backup.restore import check_empty, restore
-from yakt.backup.restored_state import restore_state
-from yakt.backup.running_voters import find_conflict
+from yakt.backup import restore_command
+from yakt.backup.backup_file import describe, read_backup
 from yakt.backup.save import save
 from yakt.client.exit_status import DONE, NOT_REACHED, TROUBLE, USAGE
 from yakt.client.login import ask_login
 from yakt.client.output import complain
 from yakt.client.servers import find_servers
-from yakt.config.file import load_config
-from yakt.config.settings import Config
-from yakt.errors import ConfigError, NotReachedError, RefusedError
-from yakt.ids import Uuid
+from yakt.errors import NotReachedError
 from yakt.offline.log_reader import LogFileError
+from yakt.offline.streams import input_path, is_stream, output_path
 
 
 def add_arguments(parser: argparse.ArgumentParser) -> None:
@@ -37,8 +31,8 @@ yakt help snapshot create explains them."""
     saving = commands.add_parser("save", help="save the metadata of a running cluster in a file")
     saving.add_argument(
         "file",
-        type=Path,
-        help="the new file, or a directory, in which the file gets its Kafka name",
+        type=output_path,
+        help="the new file; a directory, in which the file gets its Kafka name; or - for standard output",
     )
     saving.add_argument(
         "--server",
@@ -58,18 +52,16 @@ yakt help snapshot create explains them."""
         help="save what one node has applied, which needs no leader, but may lack what was acknowledged last",
     )
     verifying = commands.add_parser("verify", help="check a backup completely, and show what it holds")
-    verifying.add_argument("file", type=Path, help="the file of a backup, or another snapshot of YAKt or Kafka")
-    verifying.add_argument("--json", action="store_true", help="print one JSON object")
-    restoring = commands.add_parser("restore", help="make the data directory of a node from a backup")
-    restoring.add_argument("file", type=Path, help="the file of a backup")
-    restoring.add_argument(
-        "--config",
-        type=Path,
-        required=True,
-        metavar="FILE",
-        help="the configuration of the node, such as node1.toml: it names the directory, which must be empty, and the "
-        "voters of the restored cluster",
+    verifying.add_argument(
+        "file",
+        type=input_path,
+        metavar="PATH",
+        help="a backup, - for one on standard input, another snapshot of YAKt or Kafka, or the data directory of a "
+        "broker or node",
     )
+    verifying.add_argument("--json", action="store_true", help="print one JSON object")
+    summary = "make the data directory of a node from a backup, or from the log of a broker"
+    restore_command.add_arguments(commands.add_parser("restore", help=summary))
 
 
 def run(arguments: argparse.Namespace) -> int:
@@ -79,7 +71,7 @@ def run(arguments: argparse.Namespace) -> int:
             return _save(arguments)
         case "verify":
             return _verify(arguments.file, as_json=arguments.json)
-    return _restore(arguments.file, arguments.config)
+    return restore_command.run(arguments)
 
 
 def _save(arguments: argparse.Namespace) -> int:
@@ -96,7 +88,8 @@ def _save(arguments: argparse.Namespace) -> int:
         return NOT_REACHED
     print(
         f"{saved.path}: saved everything below offset {saved.snapshot_id.offset}, epoch {saved.snapshot_id.epoch}, "
-        f"from node {saved.node}: {saved.size} bytes"
+        f"from node {saved.node}: {saved.size} bytes",
+        file=sys.stderr if is_stream(saved.path) else sys.stdout,
     )
     return DONE
 
@@ -111,67 +104,13 @@ def _verify(path: Path, *, as_json: bool) -> int:
     if as_json:
         print(json.dumps({"file": str(path), **held, "problems": backup.problems}))
     else:
-        print(f"{path}: complete, all checksums are correct, and the metadata can be loaded")
+        state = "read up to its last intact record" if backup.notes else "complete, all checksums are correct"
+        print(f"{path}: {state}, and the metadata can be loaded")
         for name, value in held.items():
             shown = ", ".join(map(str, value)) if isinstance(value, list) else "not known" if value is None else value
             print(f"  {name:13} {shown}")
+    for note in backup.notes:
+        complain(f"warning: {note}")
     for problem in backup.problems:
         complain(f"{path}: {problem}")
     return TROUBLE if backup.problems else DONE
-
-
-def _restore(path: Path, config_path: Path) -> int:
-    config = load_config(config_path)
-    if config.node.id not in {voter.id for voter in config.cluster.voters}:
-        raise ConfigError(
-            [
-                f"{config_path}: node {config.node.id} is not a voter, so it needs no backup: "
-                "start it with an empty directory, and it fetches everything from the voters @ $.node.id"
-            ]
-        )
-    check_empty(config.node.data)
-    backup = read_backup(path)
-    if backup.problems:
-        raise LogFileError("\n".join(f"{path}: {problem}" for problem in backup.problems))
-    state = restore_state(backup.image, backup.snapshot_id, int(time.time() * 1000))
-    conflict = find_conflict(config, state.snapshot_id.offset)
-    if conflict is not None:
-        raise RefusedError("CONFLICT", f"nothing was restored: {conflict}")
-    restore(backup.image, state, config, lambda: Uuid(uuid.uuid4().bytes))
-    print("\n".join(_report(backup, config, config_path, state.snapshot_id.offset)))
-    return DONE
-
-
-def _report(backup: Backup, config: Config, config_path: Path, start: int) -> list[str]:
-    """What was restored, and what to do next."""
-    held = describe(backup)
-    voters = [voter.id for voter in config.cluster.voters]
-    others = [voter for voter in voters if voter != config.node.id]
-    lines = [
-        f"{config.node.data}: node {config.node.id} has the metadata of {held['time']}: {held['brokers']} brokers, "
-        f"{held['topics']} topics, {held['partitions']} partitions",
-        f"The voters are those of {config_path}: {', '.join(map(str, voters))}. New records begin at offset {start}.",
-    ]
-    if backup.voters and set(backup.voters) != set(voters):
-        lines.append(f"(When the backup was made, they were {', '.join(map(str, backup.voters))}.)")
-    if backup.cluster and backup.cluster != config.cluster.id:
-        lines.append(
-            f"The backup is of cluster {backup.cluster}, this will be cluster {config.cluster.id}: "
-            f"brokers of {backup.cluster} will not connect to it."
-        )
-    if backup.image.kraft_version > config.quorum.kraft_version:
-        lines.append(
-            f"kraft.version was {backup.image.kraft_version} and begins at 0 again. When all nodes serve, type: "
-            f"yakt feature set kraft.version={backup.image.kraft_version}"
-        )
-    lines += ["", "What to do next:"]
-    if others:
-        they = " and ".join(f"node {other}" for other in others)
-        lines.append(f"- Restore the same file on {they} too, each with its own configuration, before you start any.")
-    lines += [
-        f"- Start each node: yakt serve {config_path}",
-        "- Never start a data directory from before the restore again.",
-        "- Brokers that are still running load the restored metadata by themselves. They delete the data of topics "
-        "that the backup does not have: stop them first if you need it.",
-    ]
-    return lines

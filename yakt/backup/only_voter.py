@@ -1,37 +1,22 @@
-"""The records that make the survivor of a lost majority the only voter. Pure.
+"""The snapshot that makes the survivor of a lost majority the only voter. Pure.
 
-They open a new epoch, as if this node had been elected: LeaderChange, KRaftVersion and Voters in one batch, as Kafka's
-leaders write them. A voter set counts as soon as it is in the log, so at its next start the node is elected by itself,
-and commits everything that is there.
-
-The lost voters may have gone on for a while without this one. So the new epoch is far above all that they can have
-reached, and producer ids that they can have given to brokers are left out.
+It has the metadata of the survivor's whole log, and a voter set that names this node alone (KIP-853). So at its next
+start the node is elected by itself. The lost voters may have gone on for a while without this one, so all counters jump
+as they do in a restore: `restored_state` says why.
 """
-
-from collections.abc import Sequence
 
 import attrs
 from msgspec.structs import replace
 
-from yakt.backup.restored_state import EPOCH_JUMP, EPOCH_MAX, PRODUCER_ID_JUMP
-from yakt.batch import Endpoint, KRaftVersion, LeaderChange, RecordBatch, Voter, Voters
-from yakt.errors import RefusedError
-from yakt.ids import Epoch, NodeId, Offset, OffsetAndEpoch, ReplicaKey
+from yakt.backup.restored_state import RestoredState, jump_counters
+from yakt.batch import Endpoint, KRaftVersion, Voter, Voters
+from yakt.ids import Epoch, NodeId, Offset, OffsetAndEpoch, ReplicaKey, Uuid
 from yakt.image.image import MetadataImage
-from yakt.metadata.codec import encode
-from yakt.metadata.records import ProducerIdsRecord
-from yakt.metadata.tags import OriginTag, with_origin
-from yakt.wire import batch as wire
-
-REASON = "yakt recover made node {} the only voter"
 
 
 @attrs.frozen
 class Survivor:
-    """A node whose log is to become that of the cluster.
-
-    `voters` are those that the log names; at kraft.version 0, it names none, and they are those of quorum-state.
-    """
+    """A node whose log is to become that of the cluster. `voters` are those that its directory knows."""
 
     me: ReplicaKey
     voters: tuple[NodeId, ...]
@@ -39,7 +24,7 @@ class Survivor:
     end: OffsetAndEpoch
     """The epoch of the last record, and the offset after it."""
     committed_end_offset: Offset
-    """Everything below was committed, as far as this log shows. The high watermark may have been higher."""
+    """Everything below was committed, as far as this directory shows. The high watermark may have been higher."""
     timestamp_ms: int
     """When the last record was written."""
 
@@ -49,24 +34,17 @@ class Survivor:
         return self.is_voter and self.voters == (self.me.id,)
 
 
-def recovery_batches(image: MetadataImage, survivor: Survivor, epoch: Epoch, now_ms: int) -> Sequence[RecordBatch]:
-    """What to append to the log, all together. `epoch` is the highest that the node knows."""
-    me, end_offset = survivor.me, survivor.end.offset
-    new_epoch = Epoch(epoch + EPOCH_JUMP)
-    if new_epoch > EPOCH_MAX - EPOCH_JUMP:
-        raise RefusedError("INVALID_EPOCH", f"epoch {epoch} leaves too few for a cluster: use yakt snapshot restore")
-    control = (
-        LeaderChange(me.id, voters=(me.id,), granting_voters=(me.id,)),
-        KRaftVersion(1),
-        Voters((_describe(image, me),)),
-    )
-    crc, body = wire.seal_control(control, now_ms)
-    opening = RecordBatch(end_offset, new_epoch, len(control), crc, body, control)
-    start = image.next_producer_id.get(0)
-    next_id = PRODUCER_ID_JUMP + (0 if start is None else start.next)
-    skipping = with_origin(ProducerIdsRecord(-1, -1, next_id), OriginTag(1, reason=REASON.format(me.id)))
-    crc, body = wire.seal((encode(skipping),), now_ms)
-    return opening, RecordBatch(opening.end_offset, new_epoch, 1, crc, body)
+def recovered_state(
+    image: MetadataImage, me: ReplicaKey, epoch: Epoch, history_id: Uuid, again: int = 0
+) -> RestoredState:
+    """Change the image of the survivor's whole log to that of the recovered cluster, and say where its log begins.
+
+    `epoch` is the highest that the node knows, and `history_id` a name that no history has had. `again` and the errors
+    are those of `jump_counters`.
+    """
+    start = jump_counters(image, OffsetAndEpoch(epoch, Offset(image.end_offset)), again)
+    image.take_control((KRaftVersion(1), Voters((_describe(image, me),))))
+    return RestoredState(start, start.epoch, history_id)
 
 
 def _describe(image: MetadataImage, me: ReplicaKey) -> Voter:

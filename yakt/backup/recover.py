@@ -1,20 +1,27 @@
 """`yakt recover DIRECTORY --only-voter`: the survivor of a lost majority goes on alone."""
 
 import argparse
+import os
+import shutil
 import sys
-import time
-from collections.abc import Iterator, Sequence
+import uuid
+from collections.abc import Iterator
 from contextlib import contextmanager
 from datetime import UTC, datetime
 from pathlib import Path
 from typing import NamedTuple
 
-from yakt.backup.only_voter import Survivor, recovery_batches
-from yakt.backup.running_voters import find_running
-from yakt.batch import RecordBatch
+from yakt.backup.arguments import add_shared_arguments
+from yakt.backup.only_voter import Survivor, recovered_state
+from yakt.backup.owner import keeping_owner
+from yakt.backup.restore import snapshot_parts
+from yakt.backup.restored_state import RestoredState
+from yakt.backup.running_voters import Running, check_voters
 from yakt.client.exit_status import DONE, REFUSED
+from yakt.config.file import load_config
+from yakt.config.settings import Config
 from yakt.errors import CodecError, RefusedError, StorageError
-from yakt.ids import Epoch, NodeId, Offset, OffsetAndEpoch, ReplicaKey, Uuid
+from yakt.ids import Epoch, NodeId, Offset, OffsetAndEpoch, ReplicaKey, Uuid, format_uuid
 from yakt.image.image import MetadataImage
 from yakt.image.unsupported_features import feature_levels, unsupported_features
 from yakt.offline.files import UnreadableError, find_logs
@@ -22,6 +29,17 @@ from yakt.offline.log_reader import LogFileError
 from yakt.offline.replay import load_image
 from yakt.storage import format as fmt
 from yakt.storage.store import Store, open_store
+
+OLD_LOG = "yakt.before-recovery"
+"""The directory, within the data directory, that has the log as it was before the last recovery."""
+
+
+class _Opened(NamedTuple):
+    """A data directory that no node can use meanwhile."""
+
+    store: Store
+    cluster_id: str
+    node_id: NodeId
 
 
 def add_arguments(parser: argparse.ArgumentParser) -> None:
@@ -34,56 +52,107 @@ others: without --yes, this command shows where the log ends before it asks."""
     parser.add_argument("directory", type=Path, help="the data directory of the survivor, which must not be running")
     parser.add_argument("--only-voter", action="store_true", required=True, help="make this node the only voter")
     parser.add_argument("--yes", action="store_true", help="do not ask, for scripts")
+    parser.add_argument(
+        "--config",
+        type=Path,
+        metavar="FILE",
+        help="the configuration of this node: its addresses and its certificate are used to check that the other "
+        "voters do not run",
+    )
+    add_shared_arguments(parser)
 
 
 def run(arguments: argparse.Namespace) -> int:
     """Say what may be lost, ask, and make the node the only voter; the exit status. Raises YaktError."""
     directory: Path = arguments.directory
-    with _opened(directory) as (store, node_id, configured):
+    config = None if arguments.config is None else load_config(arguments.config)
+    with _opened(directory) as opened:
+        store, node_id = opened.store, opened.node_id
+        if config is not None and (config.cluster.id, config.node.id) != (opened.cluster_id, node_id):
+            raise RefusedError(
+                "BAD_ARGUMENT",
+                f"nothing was changed: {directory} belongs to node {node_id} of cluster {opened.cluster_id}, but "
+                f"{arguments.config} to node {config.node.id} of cluster {config.cluster.id}. Name this "
+                "node's own file",
+            )
         image = _image(directory)
-        survivor = _describe(store, image, node_id, configured)
-        print("\n".join(_report(directory, survivor)))
+        survivor = _describe(store, image, node_id)
+        print("\n".join(_report(directory, survivor)), flush=True)
         if survivor.is_only_voter:
             return DONE
-        _check_lost(image, node_id)
+        _check_lost(opened, image, survivor, config, is_unchecked=arguments.unchecked)
         if not arguments.yes and not _is_confirmed(survivor):
             print("Nothing was changed.")
             return REFUSED
-        batches = recovery_batches(image, survivor, store.recovered.epoch, int(time.time() * 1000))
-        append_recovery(store, batches)
+        state = recovered_state(image, survivor.me, store.recovered.epoch, Uuid(uuid.uuid4().bytes), arguments.again)
+        _keep_old_log(directory)
+        install_recovery(store, image, state)
+    print(
+        f"This begins history {format_uuid(state.history_id)}. New records begin at offset {state.snapshot_id.offset}."
+    )
+    print(f"To read the records before them: yakt log {directory / OLD_LOG}")
     print(f"Node {node_id} is the only voter now. Start it: yakt serve CONFIGURATION")
     print("Start other nodes with empty directories, and make each a voter: yakt quorum add id=ID")
     return DONE
 
 
-def _check_lost(image: MetadataImage, node_id: NodeId) -> None:
-    """Raise RefusedError if another voter runs with its old disk, as far as the log says where."""
-    known = () if image.voters is None else image.voters.voters
-    for running in find_running([voter for voter in known if voter.id != node_id]):
-        raise RefusedError(
-            "CONFLICT",
-            f"nothing was changed: node {running} is a voter and runs with its data. If a majority of the voters can "
-            "run, start this node too, and nothing is lost. Otherwise stop the others for good first",
+def _check_lost(
+    opened: _Opened, image: MetadataImage, survivor: Survivor, config: Config | None, *, is_unchecked: bool
+) -> None:
+    """Raise RefusedError if another voter runs with its data, or may do so."""
+    addresses = {voter: opened.store.recovered.voters.get(voter, "") for voter in survivor.voters}
+    disks = dict(opened.store.recovered.directories)
+    for voter in () if image.voters is None else image.voters.voters:
+        addresses[voter.id], disks[voter.id] = voter.peer_address or addresses[voter.id], voter.directory_id
+    if config is not None:
+        addresses |= {voter.id: str(voter.address) for voter in config.cluster.voters}
+    addresses.pop(survivor.me.id, None)
+
+    def conflict(running: Running, address: str) -> str | None:
+        node = running.identity
+        is_known = disks.get(node.node_id) == node.directory_id
+        if running.has_data is False and not is_known:
+            return None  # a new disk, which waits to be added
+        has = "runs with its data" if is_known or running.has_data else "runs, perhaps with its data"
+        return (
+            f"node {node.node_id} is a voter and {has} at {address}. If a majority of the voters can run, start this "
+            "node too, and nothing is lost. Otherwise stop the others for good first"
         )
 
+    tls = None if config is None else config.tls
+    check_voters(addresses, opened.cluster_id, tls, conflict, is_unchecked=is_unchecked)
 
-def append_recovery(store: Store, batches: Sequence[RecordBatch]) -> None:
-    """Append the records that make the node the only voter. After a crash, the log has all of them or none.
 
-    The epoch comes first, as for every election. Alone it does no harm.
+def _keep_old_log(directory: Path) -> None:
+    """Keep the files of the log, which the new history replaces by a snapshot. Raises StorageError."""
+    [log] = find_logs([directory])
+    kept = directory / OLD_LOG
+    try:
+        if kept.exists():
+            shutil.rmtree(kept)
+        kept.mkdir(mode=0o700)
+        for _, path in (*log.segments, *log.snapshots):
+            try:
+                os.link(path, kept / path.name)
+            except OSError:  # not every file system has links
+                shutil.copy(path, kept)
+    except OSError as exc:
+        raise StorageError(f"{kept}: the old log could not be kept here: {exc.strerror}. Nothing was changed") from exc
+
+
+def install_recovery(store: Store, image: MetadataImage, state: RestoredState) -> None:
+    """Replace the log by the snapshot that makes the node the only voter. A crash leaves the old log or the new one.
+
+    The name of the history comes first, so that no node of the old one ever takes the new epoch or the new log. After a
+    crash in between, the node waits for the command to be repeated.
     """
-    epoch = batches[0].leader_epoch
-    store.save_election(epoch, None, None)
-    store.append_together(batches)
-    store.save_election(epoch, None, None)  # again, in the form that belongs to kraft.version 1
-
-
-class _Opened(NamedTuple):
-    """A data directory that no node can use meanwhile. `configured` are the voters that quorum-state lists."""
-
-    store: Store
-    node_id: NodeId
-    configured: tuple[NodeId, ...]
+    position = 0
+    for part in snapshot_parts(image, state, *image.quorum_records):
+        store.write_snapshot_part(state.snapshot_id, position, part)
+        position += len(part)
+    store.save_history_id(state.history_id)
+    store.save_election(state.epoch, None, None)
+    store.install_snapshot(state.snapshot_id)
 
 
 @contextmanager
@@ -106,13 +175,14 @@ def _opened(directory: Path) -> Iterator[_Opened]:
         raise StorageError(f"{path}: directory.id is missing: start the node once, and stop it")
 
     node_id, configured = properties.node_id, quorum_state.voters
-    store = open_store(directory, properties.cluster_id, node_id, no_uuid, voters=configured)
-    try:
-        yield _Opened(store, node_id, configured)
-    except BaseException:
-        store.close(clean=False)
-        raise
-    store.close()
+    with keeping_owner(directory):
+        store = open_store(directory, properties.cluster_id, node_id, no_uuid, voters=configured)
+        try:
+            yield _Opened(store, properties.cluster_id, node_id)
+        except BaseException:
+            store.close(clean=False)
+            raise
+        store.close()
 
 
 def _image(directory: Path) -> MetadataImage:
@@ -127,20 +197,19 @@ def _image(directory: Path) -> MetadataImage:
     return image
 
 
-def _describe(store: Store, image: MetadataImage, node_id: NodeId, configured: tuple[NodeId, ...]) -> Survivor:
+def _describe(store: Store, image: MetadataImage, node_id: NodeId) -> Survivor:
     me = ReplicaKey(node_id, store.recovered.directory_id)
     if image.voters is None:
-        voters, is_voter = configured, node_id in configured
+        voters, is_voter = tuple(store.recovered.voters), node_id in store.recovered.voters
     else:
         voters = tuple(sorted(voter.id for voter in image.voters.voters))
         is_voter = any((voter.id, voter.directory_id) == me for voter in image.voters.voters)
-    newest = store.newest_snapshot
     return Survivor(
         me=me,
         voters=voters,
         is_voter=is_voter,
         end=OffsetAndEpoch(Epoch(image.epoch), store.end_offset),
-        committed_end_offset=Offset(max(image.hash_agreed_offset, 0 if newest is None else newest.id.offset)),
+        committed_end_offset=Offset(max(image.hash_agreed_offset, store.recovered.committed_offset)),
         timestamp_ms=image.timestamp_ms,
     )
 
@@ -171,8 +240,9 @@ def _report(directory: Path, survivor: Survivor) -> list[str]:
         f"- Never start the old data directories of the other voters ({others or 'any of them'}) again. They do not "
         "know of this change: a majority of them would elect a leader of its own, and brokers and clients would write "
         "to two clusters with the same name.",
-        f"- A broker that has records from offset {end} on stops with an error when it finds that they are gone. Start "
-        "it again. If that does not help, delete its directory __cluster_metadata-0 first.",
+        f"- If the log of a Kafka broker ends after offset {end}, the brokers can lose acknowledged records: they "
+        "are told leaders and replicas that are out of date. yakt snapshot verify DIRECTORY shows where a log ends. If "
+        "one ends later, restore all nodes from it instead: yakt snapshot restore DIRECTORY --config CONFIGURATION",
         "",
     ]
     return lines

@@ -6,10 +6,11 @@ interrupted cannot be taken for a new node, nor for a restored one.
 
 import contextlib
 import shutil
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
 from pathlib import Path
 
 from yakt.backup.restored_state import RestoredState
+from yakt.batch import KRaftVersion, Voters
 from yakt.config.settings import Config
 from yakt.errors import RefusedError, StorageError
 from yakt.ids import NodeId, Uuid
@@ -51,13 +52,14 @@ def restore(image: MetadataImage, state: RestoredState, config: Config, random_u
     """
     directory = config.node.data
     check_empty(directory)
-    voters = tuple(voter.id for voter in config.cluster.voters)
+    voters = {voter.id: str(voter.address) for voter in config.cluster.voters}
     try:
-        write_directory(OsFiles(directory), image, state, config.cluster.id, config.node.id, voters)
+        write_directory(OsFiles(directory), image, state, config.cluster.id, config.node.id, tuple(voters))
     except BaseException:
-        for name in (fmt.META_PROPERTIES, fmt.META_PROPERTIES + fmt.TEMPORARY):
+        for name in (fmt.META_PROPERTIES, fmt.HISTORY):
             with contextlib.suppress(OSError):
                 (directory / name).unlink(missing_ok=True)
+                (directory / f"{name}{fmt.TEMPORARY}").unlink(missing_ok=True)
         shutil.rmtree(directory / fmt.LOG_DIRECTORY, ignore_errors=True)
         raise
     # The first start would do the rest. It is done here so that nothing can be wrong by then.
@@ -82,6 +84,7 @@ def write_directory(
         disk.make_directory(fmt.LOG_DIRECTORY)
         election = QuorumState(state.epoch, None, None, None, data_version=0, voters=voters)
         disk.replace(fmt.QUORUM_STATE, fmt.format_quorum_state(election))
+        disk.replace(fmt.HISTORY, fmt.format_history(state.history_id))
         _write_snapshot(disk, image, state)
         properties = MetaProperties(cluster_id, node_id, directory_id=None)  # the first start chooses one
         disk.replace(fmt.META_PROPERTIES, fmt.format_meta_properties(properties))
@@ -91,9 +94,14 @@ def write_directory(
 
 def _write_snapshot(disk: FailStopDisk, image: MetadataImage, state: RestoredState) -> None:
     writer = SnapshotFiles(disk).begin(state.snapshot_id)
-    encoder = SnapshotEncoder(state.snapshot_id.epoch, image.timestamp_ms)
-    writer.write(encoder.header())
-    for values in snapshot.values_of(image):
-        writer.write(encoder.data(values))
-    writer.write(encoder.footer())
+    for part in snapshot_parts(image, state):
+        writer.write(part)
     writer.finish()
+
+
+def snapshot_parts(image: MetadataImage, state: RestoredState, *quorum: KRaftVersion | Voters) -> Iterator[bytes]:
+    """The batches of the snapshot that a new history begins with."""
+    encoder = SnapshotEncoder(state.snapshot_id.epoch, image.timestamp_ms)
+    yield encoder.header(*quorum)
+    yield from map(encoder.data, snapshot.values_of(image))
+    yield encoder.footer()

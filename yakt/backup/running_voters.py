@@ -1,26 +1,36 @@
 """Asks the other voters who they are, before a restore or a recovery that would be a mistake while they run.
 
-A restore is for a cluster that has lost everything. In one that still works, a restored node has another history than
-the others: it could never follow them, and must not become a voter. It is a likely mistake of somebody who has lost one
-disk.
+Both commands begin a new history. Beside a cluster that still works, that makes a second cluster of the same name. It
+is a likely mistake of somebody who has lost one disk, or who types at the wrong machine.
+
+"Nobody is there" and "I could not ask" are different answers. Only a host that refuses the connection gives the first.
 """
 
 import contextlib
 import socket
-from collections.abc import Sequence
+import ssl
+import time
+from collections.abc import Callable, Mapping
+from concurrent.futures import ThreadPoolExecutor
+from typing import TypeAlias
 
-from yakt.batch import Voter
-from yakt.client.blocking_client import BlockingClient
-from yakt.config.settings import Config
-from yakt.errors import CodecError, RemoteProtocolError, YaktError
+import attrs
+
+from yakt.client.blocking_client import ReplyConnection
+from yakt.client.login import choose_login
+from yakt.client.output import complain
+from yakt.client.tls import find_tls
+from yakt.config.settings import TlsConfig
+from yakt.errors import CodecError, RefusedError, RemoteProtocolError, YaktError
 from yakt.ids import ZERO_UUID, NodeId
 from yakt.net.address import Address
+from yakt.net.credentials import Credentials, CredentialsError
 from yakt.peer import codec
 from yakt.peer.codec import PROTOCOL_MAX, PROTOCOL_MIN
 from yakt.peer.messages import Identity
 from yakt.wire.frame import FrameDecoder
 
-ANSWER_S = 1.0
+ANSWER_S = 3.0
 _HELLO = Identity(
     protocol_min=PROTOCOL_MIN,
     protocol_max=PROTOCOL_MAX,
@@ -31,48 +41,151 @@ _HELLO = Identity(
 """No cluster can have this id. So the node refuses the hello, but says who it is. Any other hello it would remember."""
 
 
-def find_conflict(config: Config, start_offset: int) -> str | None:
-    """Why this node must not be restored: another voter of its configuration has metadata from before `start_offset`.
+@attrs.frozen
+class Running:
+    """A node has answered. `log_end` is None if it did not say where its log ends."""
 
-    None if there is none that can be reached. Nodes that are empty, or were restored too, are fine.
+    identity: Identity
+    log_end: int | None
+
+    @property
+    def has_data(self) -> bool | None:
+        return None if self.log_end is None else self.log_end > 0
+
+
+@attrs.frozen
+class Silent:
+    """Something runs at the address, probably the node, but it could not be asked. `why` says what would help."""
+
+    why: str
+
+
+@attrs.frozen
+class NotReached:
+    """Nothing is known: the machine may be lost, or only cut off from this one."""
+
+    why: str
+
+
+Finding: TypeAlias = Running | Silent | NotReached | None
+"""None: the host says that nothing listens at the address."""
+
+
+def check_voters(
+    addresses: Mapping[NodeId, str],
+    cluster_id: str,
+    tls: TlsConfig | None,
+    conflict: Callable[[Running, str], str | None],
+    *,
+    is_unchecked: bool,
+) -> None:
+    """Ask the nodes at these addresses, "" where one is not known, and warn of those that were not reached.
+
+    `conflict` is given each node of this cluster that runs, with its address, and says why that forbids the command.
+    Raises RefusedError for that, and unless `is_unchecked` for an address at which something runs and cannot be asked.
     """
-    for voter in config.cluster.voters:
-        if voter.id == config.node.id:
-            continue
-        identity = _identity_of(voter.address)
-        if identity is None or identity.cluster_id != config.cluster.id or identity.line is None:
-            continue
-        with contextlib.suppress(YaktError, ValueError), BlockingClient(identity.line, timeout=ANSWER_S) as client:
-            log_end = client.ask("STATUS").value("log_end", int)
-            if 0 < log_end < start_offset:
-                return (
-                    f"node {voter.id} runs at {voter.address}, and its metadata is not from this backup (log end "
-                    f"{log_end}). If node {config.node.id} has lost its disk, start it with an empty directory, and "
-                    f"type: yakt quorum replace id={config.node.id}. To go back to the backup, stop all nodes first"
-                )
+    with ThreadPoolExecutor() as threads:
+        findings = list(threads.map(lambda address: ask(address, tls), addresses.values()))
+    for (node_id, address), finding in zip(addresses.items(), findings, strict=True):
+        if isinstance(finding, Running) and finding.identity.cluster_id == cluster_id:
+            if (why := conflict(finding, address)) is not None:
+                raise RefusedError("CONFLICT", f"nothing was changed: {why}")
+        elif isinstance(finding, Silent) and not is_unchecked:
+            raise RefusedError(
+                "CONFLICT",
+                f"nothing was changed: node {node_id} may still run: something listens at its address {address}, but "
+                f"{finding.why}. If you are sure that it is no node with data of this cluster, add --unchecked",
+            )
+        elif isinstance(finding, Silent | NotReached):
+            where = f" at {address}" if address else ""
+            complain(
+                f"warning: could not check whether node {node_id} still runs{where}: {finding.why}. Make sure on its "
+                "machine that it is stopped, and stays so."
+            )
+
+
+def ask(address: str, tls: TlsConfig | None) -> Finding:
+    """What runs at the peer address of a node. `tls` has this node's own certificate, if there is one."""
+    if not address:
+        return NotReached("the directory does not have its address, but the file that you name with --config does")
+    try:
+        place = Address.parse(address)
+        identity = _greet(place, None)
+        if identity is None:  # a node with TLS closes the connection
+            return _ask_with_tls(place, tls)
+    except ConnectionRefusedError:
+        return None
+    except _NoAnswerError:
+        return Silent(f"it did not answer within {ANSWER_S:g} s: stop it")
+    except (OSError, ValueError) as exc:
+        return NotReached(getattr(exc, "strerror", None) or str(exc))
+    return Running(identity, _log_end(identity, tls))
+
+
+class _NoAnswerError(Exception):
+    """The connection was accepted, and then nothing came."""
+
+
+def _ask_with_tls(address: Address, tls: TlsConfig | None) -> Finding:
+    why = "it uses TLS: stop it, or let --config name a file with the table [tls] of this node"
+    if tls is not None:
+        try:
+            identity = _greet(address, Credentials(tls.certificate, tls.key, tls.authorities).for_dialling)
+        except CredentialsError as exc:
+            why = f"it uses TLS, and this node's certificate cannot be used ({exc}): stop it, or mend that"
+        else:
+            if identity is not None:
+                return Running(identity, _log_end(identity, tls))
+            why = "it and this node do not accept each other's certificates: stop it, or mend the table [tls]"
+    return Silent(why) if _speaks_tls(address) else NotReached("the connection was closed without an answer")
+
+
+def _greet(address: Address, tls: ssl.SSLContext | None) -> Identity | None:
+    """What the node at this address says of itself; None if the connection ends without that. Raises OSError if there
+    is no connection, and _NoAnswerError."""
+    frames = FrameDecoder(codec.HELLO_SIZE_MAX)
+    with socket.create_connection((address.host, address.port), timeout=ANSWER_S) as plain:
+        try:
+            with plain if tls is None else tls.wrap_socket(plain) as connection:
+                connection.sendall(codec.encode_hello(_HELLO))
+                while data := connection.recv(codec.HELLO_SIZE_MAX):
+                    if received := frames.feed(data):
+                        return codec.decode_welcome(received[0]).identity
+        except TimeoutError:
+            raise _NoAnswerError from None
+        except (OSError, CodecError, RemoteProtocolError):
+            pass
     return None
 
 
-def find_running(voters: Sequence[Voter]) -> list[NodeId]:
-    """The voters that run now with the disk that the log names. The log has addresses only from kraft.version 1 on."""
-    running = []
-    for voter in voters:
-        with contextlib.suppress(ValueError):
-            identity = _identity_of(Address.parse(voter.peer_address))
-            if identity is not None and identity.key == (voter.id, voter.directory_id):
-                running.append(voter.id)
-    return running
+def _speaks_tls(address: Address) -> bool:
+    """Tells a node with TLS from a proxy that accepts connections for a node that is gone. Nothing is sent to it."""
+    anybody = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
+    anybody.check_hostname, anybody.verify_mode = False, ssl.CERT_NONE
+    with socket.create_connection((address.host, address.port), timeout=ANSWER_S) as plain:
+        try:
+            anybody.wrap_socket(plain).close()
+        except TimeoutError:
+            raise _NoAnswerError from None
+        except OSError:
+            return False
+    return True
 
 
-def _identity_of(address: Address) -> Identity | None:
-    """What the node at this address says of itself; None if none answers."""
-    frames = FrameDecoder(codec.HELLO_SIZE_MAX)
-    try:
-        with socket.create_connection((address.host, address.port), timeout=ANSWER_S) as connection:
-            connection.sendall(codec.encode_hello(_HELLO))
-            while data := connection.recv(codec.HELLO_SIZE_MAX):
-                if received := frames.feed(data):
-                    return codec.decode_welcome(received[0]).identity
-    except (OSError, CodecError, RemoteProtocolError):
-        pass
+def _log_end(identity: Identity, tls: TlsConfig | None) -> int | None:
+    """Where the log of the node ends, as its line port says."""
+    if identity.line is None:
+        return None
+    with contextlib.suppress(YaktError, ValueError, OSError):
+        context = None
+        if "line=SSL" in identity.security.split():
+            context = find_tls() if tls is None else find_tls(tls.authorities, tls.certificate, tls.key)
+        deadline = time.monotonic() + ANSWER_S
+        login = choose_login(None, None)
+        with ReplyConnection(Address.parse(identity.line), "", deadline, context, login) as connection:
+            # An address such as 127.0.0.1:7201 leads to another node from this machine than from its own.
+            said = connection.hello.value("cluster", str), connection.hello.value("node", int)
+            status = connection.ask("STATUS", deadline)
+            if said == (identity.cluster_id, identity.node_id) and not isinstance(status, RefusedError):
+                return status.value("log_end", int)
     return None

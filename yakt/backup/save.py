@@ -1,19 +1,25 @@
-"""Stores a backup in a file, which appears under its name only when it is complete, checked and durable."""
+"""Stores a backup in a file, which appears under its name only when it is complete, checked and durable.
+
+A stream gets its first byte only then, too, since a download may have to begin anew.
+"""
 
 import contextlib
 import os
+import shutil
 import sys
 import tempfile
-from collections.abc import Iterator, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from pathlib import Path
-from typing import NamedTuple
+from typing import BinaryIO, NamedTuple
 
-from yakt.backup.download import download
+from yakt.backup.download import Downloaded, download
 from yakt.client.login import Login
 from yakt.errors import RefusedError, YaktError
 from yakt.ids import OffsetAndEpoch
 from yakt.net.address import Address
-from yakt.offline.files import open_file
+from yakt.offline.files import OpenFile
+from yakt.offline.streams import STDOUT, is_stream
+from yakt.storage.files import sync_file, sync_path
 from yakt.storage.format import snapshot_name
 from yakt.storage.snapshots import check_whole
 
@@ -57,32 +63,61 @@ def save(
     is_local: bool = False,
     login: Login | None = None,
 ) -> Saved:
-    """Store a new backup as `path`, or under its name in a data directory if `path` is a directory.
+    """Store a new backup as `path`, or under its name in a data directory if `path` is a directory, or send it to
+    `path` if that is a stream.
 
     Raises YaktError: RefusedError if the file exists already and `overwrite` is false, and as `download` does.
     """
-    is_directory = path.is_dir()
-    _check_free(path, overwrite=overwrite or is_directory)
     progress = Progress()
+
+    def fill(file: BinaryIO) -> Downloaded:
+        done = download(servers, file, progress.show, is_local=is_local, login=login)
+        progress.show("checking the backup")
+        file.flush()
+        check_whole(OpenFile(str(path), file.tell(), file.fileno()), done.snapshot_id)
+        return done
+
     try:
-        with _temporary_file(path if is_directory else path.parent, path.name) as (descriptor, temporary):
-            with os.fdopen(descriptor, "r+b") as file:
-                done = download(servers, file, progress.show, is_local=is_local, login=login)
-                progress.show("checking the backup")
-                file.flush()
-                os.fsync(file.fileno())
-            with open_file(temporary) as written:
-                check_whole(written, done.snapshot_id)
-            if is_directory:
-                path /= Path(snapshot_name(done.snapshot_id)).name
-            _check_free(path, overwrite=overwrite or is_directory)
-            temporary.rename(path)
-            _sync_directory(path.parent)
-            return Saved(path, done.snapshot_id, written.size, done.node)
+        return _send(path, fill) if is_stream(path) else _store(path, fill, overwrite=overwrite)
+    except BrokenPipeError:
+        raise YaktError(f"{path}: the pipe was closed before the end of the backup") from None
     except OSError as exc:
         raise YaktError(f"{path}: {exc.strerror}") from exc
     finally:
         progress.clear()
+
+
+def _store(path: Path, fill: Callable[[BinaryIO], Downloaded], *, overwrite: bool) -> Saved:
+    is_directory = path.is_dir()
+    _check_free(path, overwrite=overwrite or is_directory)
+    with _temporary_file(path if is_directory else path.parent, path.name) as (descriptor, temporary):
+        with os.fdopen(descriptor, "r+b") as file:
+            done = fill(file)
+            sync_file(file.fileno())
+            size = file.tell()
+        if is_directory:
+            path /= Path(snapshot_name(done.snapshot_id)).name
+        _check_free(path, overwrite=overwrite or is_directory)
+        temporary.rename(path)
+        sync_path(path.parent)
+    return Saved(path, done.snapshot_id, size, done.node)
+
+
+def _send(path: Path, fill: Callable[[BinaryIO], Downloaded]) -> Saved:
+    if path.is_block_device():
+        raise RefusedError("BAD_ARGUMENT", f"{path} is a disk, which a backup would overwrite: name a file or a pipe")
+    # Standard output is not opened by its name: that fails if it is a socket, or a pipe of another user's.
+    with open(os.dup(1) if path == STDOUT else path, "wb") as stream, tempfile.TemporaryFile() as file:
+        if stream.isatty():
+            raise RefusedError("BAD_ARGUMENT", f"{path} is a terminal, and a backup is no text: name a file or a pipe")
+        done = fill(file)
+        size = file.tell()
+        file.seek(0)
+        shutil.copyfileobj(file, stream)
+        stream.flush()
+        if path.is_file():  # the shell has opened it
+            sync_file(stream.fileno())
+    return Saved(path, done.snapshot_id, size, done.node)
 
 
 def _check_free(path: Path, *, overwrite: bool) -> None:
@@ -99,11 +134,3 @@ def _temporary_file(directory: Path, name: str) -> Iterator[tuple[int, Path]]:
         yield descriptor, temporary
     finally:
         temporary.unlink(missing_ok=True)
-
-
-def _sync_directory(path: Path) -> None:
-    descriptor = os.open(path, os.O_RDONLY | os.O_DIRECTORY)
-    try:
-        os.fsync(descriptor)
-    finally:
-        os.close(descriptor)

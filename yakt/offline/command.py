@@ -2,21 +2,27 @@
 
 import argparse
 import sys
+import tempfile
 from collections.abc import Iterable, Iterator, Sequence
+from contextlib import ExitStack
 from datetime import UTC, datetime
 from itertools import chain
 from pathlib import Path
 
 import msgspec
 
-from yakt.batch import RecordBatch
+from yakt.batch import RecordBatch, SnapshotHeader
 from yakt.errors import CodecError, StorageError
 from yakt.line.replies import format_value
 from yakt.metadata.answers import Row
 from yakt.node.past.log_rows import SAY, WHO, rows_of
-from yakt.offline.files import LogFiles, find_logs, open_file
+from yakt.offline.files import LogFiles, OpenFile, UnreadableError, find_logs, open_file
 from yakt.offline.log_reader import LogFileError, LogFileReader
+from yakt.offline.snapshot_file import identify
+from yakt.offline.streams import copy_stream, input_path, is_stream
 from yakt.offline.verify import verify
+from yakt.storage.format import segment_name, snapshot_name
+from yakt.storage.scan import Damage, walk
 from yakt.storage.snapshots import checked_batches
 
 DONE, UNREADABLE, USAGE, FOUND_TROUBLE = 0, 1, 2, 5
@@ -27,8 +33,9 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
     parser.add_argument(
         "path",
         nargs="+",
-        type=Path,
-        help="a data directory, a __cluster_metadata-0 directory, or .log and .checkpoint files, of YAKt or Kafka",
+        type=input_path,
+        help="a data directory, a __cluster_metadata-0 directory, or .log and .checkpoint files, of YAKt or Kafka; "
+        "- reads a backup or a .log file from standard input",
     )
     parser.add_argument("--from", dest="start", type=_offset, metavar="OFFSET", help="the first record to show")
     parser.add_argument("--to", dest="end", type=_offset, metavar="OFFSET", help="show the records below this one")
@@ -46,11 +53,27 @@ def run(arguments: argparse.Namespace) -> int:
     if arguments.verify and (arguments.start is not None or arguments.end is not None):
         print("yakt log: --verify checks whole logs: omit --from and --to", file=sys.stderr)
         return USAGE
-    logs = find_logs(arguments.path)
-    if arguments.verify:
-        return _verify(logs, arguments.json)
-    start = 0 if arguments.start is None else arguments.start
-    return _show(logs, start, sys.maxsize if arguments.end is None else arguments.end, arguments.json)
+    with ExitStack() as copies:
+        logs = find_logs([_named_copy(path, copies) if is_stream(path) else path for path in arguments.path])
+        if arguments.verify:
+            return _verify(logs, arguments.json)
+        start = 0 if arguments.start is None else arguments.start
+        return _show(logs, start, sys.maxsize if arguments.end is None else arguments.end, arguments.json)
+
+
+def _named_copy(stream: Path, copies: ExitStack) -> Path:
+    """A temporary file with what a stream has, under the name that it would have in a data directory."""
+    path = Path(copies.enter_context(tempfile.TemporaryDirectory(prefix="yakt-log-"))) / "copy"
+    with path.open("w+b") as copy:
+        copy_stream(stream, copy)
+        file = OpenFile(str(stream), copy.tell(), copy.fileno())
+        try:
+            _, first = next(walk(file))
+        except (StopIteration, Damage):
+            raise UnreadableError(f"{stream}: it ended before the first batch of records was complete") from None
+        is_snapshot = bool(first.control) and isinstance(first.control[0], SnapshotHeader)
+        name = snapshot_name(identify(file)[0]) if is_snapshot else segment_name(first.base_offset)
+    return path.rename(path.with_name(Path(name).name))
 
 
 def _offset(text: str) -> int:

@@ -10,12 +10,16 @@ import attrs
 from yakt.batch import LeaderChange, RecordBatch
 from yakt.errors import YaktError
 from yakt.ids import Epoch, Offset, OffsetAndEpoch
-from yakt.offline.files import LogFiles, open_file
-from yakt.storage.scan import Damage, walk
+from yakt.offline.files import LogFiles, OpenFile, open_file
+from yakt.storage.scan import Damage, finds_valid_batch, walk
 
 
 class LogFileError(YaktError):
     """A file is damaged or contradicts another one. The message has the file, the position and the reason."""
+
+
+class TornEndError(LogFileError):
+    """The last batch of the last file is damaged, as a power failure can leave it. All before it is intact."""
 
 
 @attrs.define
@@ -44,20 +48,24 @@ class LogFileReader:
             try:
                 with open_file(path) as file:
                     self._begin(base_offset, file.path)
-                    for position, batch in walk(file):
-                        self._take(batch, position, file.path)
-                        yield file.path, batch
+                    yield from self._read(file, is_last=index + 1 == len(segments))
             except FileNotFoundError:
                 if self.start_offset is None and index + 1 < len(segments):
                     continue  # a running node has removed old segments
                 raise LogFileError(f"{path}: the file was removed while the log was read") from None
-            except Damage as damage:
-                if damage.incomplete and index + 1 == len(segments):
-                    self.unfinished = f"{path}: {damage}, which is normal after a crash and during a write"
-                    return
-                raise LogFileError(
-                    f"{path}: byte {damage.position}, offset {self.end_offset}: {damage.reason}"
-                ) from None
+
+    def _read(self, file: OpenFile, *, is_last: bool) -> Iterator[tuple[str, RecordBatch]]:
+        try:
+            for position, batch in walk(file):
+                self._take(batch, position, file.path)
+                yield file.path, batch
+        except Damage as damage:
+            is_end = is_last and not finds_valid_batch(file, damage.position, self.end_offset)
+            if is_end and damage.incomplete:
+                self.unfinished = f"{file.path}: {damage}, which is normal after a crash and during a write"
+                return
+            where = f"{file.path}: byte {damage.position}, offset {self.end_offset}"
+            raise (TornEndError if is_end else LogFileError)(f"{where}: {damage.reason}") from None
 
     def _begin(self, base_offset: Offset, path: str) -> None:
         if self.start_offset is not None and base_offset != self.end_offset:

@@ -72,7 +72,7 @@ async def run(config: Config, *, stop: trio.Event | None = None) -> None:
         config.cluster.id,
         config.node.id,
         new_uuid,
-        voters=[voter.id for voter in config.cluster.voters],
+        voters={voter.id: str(voter.address) for voter in config.cluster.voters},
         limits=LogLimits(
             segment_bytes=config.log.segment_bytes,
             retention_bytes=config.log.retention_bytes,

@@ -1,0 +1,28 @@
+"""The options that `yakt snapshot restore` and `yakt recover` share."""
+
+import argparse
+
+AGAIN_MAX = 100
+
+
+def add_shared_arguments(parser: argparse.ArgumentParser) -> None:
+    """Declare --again and --unchecked."""
+    parser.add_argument(
+        "--again",
+        type=_count,
+        default=0,
+        metavar="N",
+        help="how often the cluster was restored or recovered since this metadata was written, if at all: offsets and "
+        "epochs then go on above those of these times too. A number that is too high does no harm",
+    )
+    parser.add_argument(
+        "--unchecked",
+        action="store_true",
+        help="go on although something that cannot be asked listens at the address of another voter",
+    )
+
+
+def _count(text: str) -> int:
+    if not text.isdecimal() or len(text) > 3 or int(text) > AGAIN_MAX:
+        raise argparse.ArgumentTypeError(f"{text!r} is not a whole number from 0 to {AGAIN_MAX}")
+    return int(text)

@@ -1,0 +1,106 @@
+"""`yakt snapshot restore BACKUP --newer PATH`: goes back to a backup, but not in what describes the brokers. Pure.
+
+A backup cannot know where the records of a partition are now. A broker that leads because of an old ISR makes the
+others delete what it lacks, and a broker that is no replica by an old assignment sets its copy aside. So these come
+from the newer metadata: brokers, the replicas, ISRs and leaders of partitions, producer ids, and the levels of
+features, which brokers cannot lower. Topics and brokers that the backup lacks keep their configs. All else is the
+backup's: configs, ACLs, users, quotas, tokens, and topics that were deleted since.
+"""
+
+from collections.abc import Iterator
+from itertools import islice
+
+import attrs
+from msgspec.structs import replace
+
+from yakt.controller import eligible_leaders
+from yakt.image import row_records, snapshot
+from yakt.image.effective_configs import MIN_INSYNC_REPLICAS
+from yakt.image.image import MetadataImage
+from yakt.metadata import records as r
+from yakt.metadata.directories import UNASSIGNED
+from yakt.metadata.rows import BROKER_CONFIG, TOPIC_CONFIG, ConfigKey, PartitionRow, TopicRow
+
+_FROM_NEWER = (
+    r.FeatureLevelRecord, r.RegisterBrokerRecord, r.RegisterControllerRecord, r.TopicRecord, r.PartitionRecord,
+    r.ProducerIdsRecord, r.ZkMigrationStateRecord,
+)  # fmt: skip
+
+
+@attrs.frozen
+class Merged:
+    """The metadata to restore, and how it differs from the backup. The lists have names in alphabetical order."""
+
+    image: MetadataImage
+    kept_topics: list[str]
+    """Only the newer metadata has them. One may have the name of a deleted topic of the backup's."""
+    kept_partitions: list[str]
+    """Of topics that both have."""
+    revived_topics: list[str]
+    """Only the backup has them. They come back without their records, which the brokers have deleted."""
+
+
+def merge(backup: MetadataImage, newer: MetadataImage) -> Merged:
+    """The backup with the brokers and partitions of `newer`, a later state of the same cluster."""
+    kept = sorted(name for name, topic in newer.topics.each() if backup.topic_by_id(topic.id) is None)
+    revived = [topic for topic in backup.topics.rows() if newer.topics.get(topic.name) is None]
+    records = _records(backup, newer, revived)
+    batches = iter(lambda: list(islice(records, snapshot.BATCH_RECORDS_MAX)), [])
+    image = snapshot.load(batches, newer.end_offset, newer.epoch, backup.timestamp_ms, newer.quorum_records)
+    for broker_id in image.broker_ids():
+        if image.closed.get(broker_id) is not None:  # it has registered again since the backup
+            image.closed.put(broker_id, None, newer.end_offset - 1)
+    added = [
+        row.name
+        for topic in newer.topics.rows()
+        if (saved := backup.topic_by_id(topic.id)) is not None and saved.partitions < topic.partitions
+        for row in newer.partitions_of(topic)
+        if row.partition >= saved.partitions
+    ]
+    return Merged(image, kept, added, [topic.name for topic in revived])
+
+
+def _records(backup: MetadataImage, newer: MetadataImage, revived: list[TopicRow]) -> Iterator[r.Record]:
+    """The records of a snapshot of the merged metadata."""
+    for record in snapshot.records(newer):
+        if isinstance(record, _FROM_NEWER):
+            yield record
+    for topic in revived:
+        yield row_records.topic_record(topic)
+        yield from (row_records.partition_record(_revived(row, newer)) for row in backup.partitions_of(topic))
+    for record in snapshot.records(backup):
+        if isinstance(record, r.ConfigRecord):
+            if not _is_newer_config(backup, newer, (record.resource_type, record.resource_name), record.name):
+                yield record
+        elif not isinstance(record, _FROM_NEWER):
+            yield record
+    for resource, values in newer.configs.each():
+        for value in values:
+            if _is_newer_config(backup, newer, resource, value.key):
+                yield r.ConfigRecord(*resource, value.key, value.value)
+
+
+def _is_newer_config(backup: MetadataImage, newer: MetadataImage, resource: ConfigKey, key: str) -> bool:
+    """Whether this config is as `newer` has it, set or not.
+
+    Which replicas are eligible to lead depends on min.insync.replicas, so it goes with them.
+    """
+    resource_type, name = resource
+    is_minimum = key == MIN_INSYNC_REPLICAS and eligible_leaders.is_enabled(newer)
+    if resource_type == TOPIC_CONFIG:
+        topic = newer.topics.get(name)
+        return topic is not None and (is_minimum or backup.topic_by_id(topic.id) is None)
+    if resource_type == BROKER_CONFIG:
+        is_new = name.isdecimal() and backup.brokers.get(int(name)) is None and newer.brokers.get(int(name)) is not None
+        return is_minimum or is_new
+    return False
+
+
+def _revived(row: PartitionRow, newer: MetadataImage) -> PartitionRow:
+    """A partition of a deleted topic, on the brokers as they are now. All its replicas are empty, so any can lead."""
+    if row.is_deleted:
+        return row
+    active = tuple(one for one in row.replicas if (broker := newer.brokers.get(one)) is not None and broker.active)
+    leader = row.leader if row.leader in active else active[0] if active else r.NO_LEADER
+    directories = (UNASSIGNED,) * len(row.replicas)
+    return replace(row, isr=active or row.replicas, leader=leader, directories=directories, elr=(), last_known_elr=())

@@ -1,0 +1,221 @@
+"""`yakt snapshot restore`: reads the source, checks that the cluster is gone, warns, and makes the directory."""
+
+import argparse
+import time
+import uuid
+from collections.abc import Iterator, Sequence
+from pathlib import Path
+
+import attrs
+
+from yakt.backup.arguments import add_shared_arguments
+from yakt.backup.backup_file import Backup, describe, read_backup
+from yakt.backup.newer import Merged, merge
+from yakt.backup.owner import keeping_owner
+from yakt.backup.restore import check_empty, restore
+from yakt.backup.restored_state import RestoredState, restore_state
+from yakt.backup.running_voters import Running, check_voters
+from yakt.client.exit_status import DONE
+from yakt.client.output import complain
+from yakt.config.file import load_config
+from yakt.config.settings import Config
+from yakt.errors import ConfigError, RefusedError
+from yakt.ids import Uuid, format_uuid
+from yakt.metadata.directories import is_directory_of_broker
+from yakt.offline.log_reader import LogFileError
+from yakt.offline.streams import input_path
+
+NAMES_SHOWN = 100
+
+
+def add_arguments(parser: argparse.ArgumentParser) -> None:
+    """Declare the arguments of `yakt snapshot restore`."""
+    parser.add_argument(
+        "file",
+        type=input_path,
+        metavar="PATH",
+        help="a backup, - for one on standard input, or the data directory of a broker or node. If there are Kafka "
+        "brokers, take the directory of the one whose log ends last: yakt snapshot verify PATH shows where it ends",
+    )
+    parser.add_argument(
+        "--config",
+        type=Path,
+        required=True,
+        metavar="FILE",
+        help="the configuration of the node, such as node1.toml: it names the directory, which must be empty, and the "
+        "voters of the restored cluster",
+    )
+    parser.add_argument(
+        "--newer",
+        type=input_path,
+        metavar="PATH",
+        help="go back to the backup, but take brokers, replicas, ISRs and leaders from this directory of a broker or "
+        "node, so that the brokers lose no records",
+    )
+    add_shared_arguments(parser)
+
+
+def run(arguments: argparse.Namespace) -> int:
+    """Make the data directory of one node; the exit status. Raises YaktError."""
+    config_path: Path = arguments.config
+    config = load_config(config_path)
+    if config.node.id not in {voter.id for voter in config.cluster.voters}:
+        raise ConfigError(
+            [
+                f"{config_path}: node {config.node.id} is not a voter, so it needs no backup: "
+                "start it with an empty directory, and it fetches everything from the voters @ $.node.id"
+            ]
+        )
+    check_empty(config.node.data)
+    backup = latest = _read(arguments.file)
+    merged = None
+    if arguments.newer is not None:
+        latest = _read(arguments.newer)
+        _check_newer(backup, latest)
+        merged = merge(backup.image, latest.image)
+        backup = attrs.evolve(backup, image=merged.image, cluster=backup.cluster or latest.cluster)
+    state = restore_state(backup.image, latest.snapshot_id, int(time.time() * 1000), arguments.again)
+    others = {voter.id: str(voter.address) for voter in config.cluster.voters if voter.id != config.node.id}
+    check_voters(
+        others,
+        config.cluster.id,
+        config.tls,
+        lambda running, address: _conflict(running, address, config, state),
+        is_unchecked=arguments.unchecked,
+    )
+    if _has_kafka_brokers(latest, backup.cluster or config.cluster.id):
+        complain(_warning(latest))
+    with keeping_owner(config.node.data):
+        restore(backup.image, state, config, lambda: Uuid(uuid.uuid4().bytes))
+    lines = [*_report(backup, config, config_path, state)]
+    if merged is not None:
+        lines += _report_merge(merged, latest)
+    print("\n".join([*lines, "", *_next_steps(config, config_path)]))
+    return DONE
+
+
+def _read(path: Path) -> Backup:
+    backup = read_backup(path)
+    if backup.problems:
+        raise LogFileError("\n".join(f"{path}: {problem}" for problem in backup.problems))
+    for note in backup.notes:
+        complain(f"warning: {note}")
+    return backup
+
+
+def _check_newer(backup: Backup, newer: Backup) -> None:
+    """Raise RefusedError unless `newer` can be a later state of the backup's cluster."""
+    if backup.cluster and newer.cluster and backup.cluster != newer.cluster:
+        raise RefusedError(
+            "CONFLICT",
+            f"nothing was changed: {backup.path} is of cluster {backup.cluster}, but {newer.path} is of cluster "
+            f"{newer.cluster}. Name the directory of one of its own brokers with --newer",
+        )
+    old, new = backup.snapshot_id, newer.snapshot_id
+    if new.epoch < old.epoch or new.offset < old.offset:
+        raise RefusedError(
+            "CONFLICT",
+            f"nothing was changed: {newer.path} ends at offset {new.offset} in epoch {new.epoch}, before "
+            f"{backup.path}, which ends at {old.offset} in epoch {old.epoch}. Name the broker whose log ends last. If "
+            "this is the one, the backup is newer than all of them: omit --newer",
+        )
+
+
+def _conflict(running: Running, address: str, config: Config, state: RestoredState) -> str | None:
+    """Why this node must not be restored beside one that runs. One that is empty, or was restored alike, is fine."""
+    if running.log_end is not None and not 0 < running.log_end < state.snapshot_id.offset:
+        return None
+    me = config.node.id
+    has = "its metadata is not from this restore" if running.has_data else "it does not say whether it has metadata"
+    return (
+        f"node {running.identity.node_id} runs at {address}, and {has}. If node {me} has lost its disk, start it with "
+        f"an empty directory, and type: yakt quorum replace id={me}. To go back to the backup, stop all nodes first"
+    )
+
+
+def _has_kafka_brokers(backup: Backup, cluster_id: str) -> bool:
+    """Whether one of its brokers is a process with records, and not only the result of BROKER REGISTER."""
+    return any(not is_directory_of_broker(cluster_id, row.id, row.directories) for row in backup.image.brokers.rows())
+
+
+def _warning(latest: Backup) -> str:
+    """How Kafka's brokers can lose records, when what they are told about partitions ends where `latest` does."""
+    end = f"offset {latest.snapshot_id.offset} in epoch {latest.snapshot_id.epoch}"
+    if latest.is_directory:
+        return (
+            f"warning: the log in {latest.path} ends at {end}, and all of it counts as committed. If the log of a "
+            "broker ends later, restore from that one, or acknowledged records can be lost. yakt snapshot verify "
+            "DIRECTORY shows where a log ends."
+        )
+    return (
+        f"warning: Kafka's brokers can lose acknowledged records by this restore. {latest.path} ends at {end}, and "
+        "does not know where their records are now:\n"
+        "- A replica that has fallen out of sync since then can become leader, and the others delete what it lacks.\n"
+        "- A partition that was moved since then comes back empty on its old brokers.\n"
+        "- The brokers delete topics and partitions that were created since then.\n"
+        "--newer PATH prevents this, where PATH is the data directory of the broker whose log ends last. Nothing is "
+        "lost before the nodes start: until then you can empty their directories, and restore again.\n"
+        "Without it, also restart each broker that was restarted since the backup: until then it stays fenced."
+    )
+
+
+def _report(backup: Backup, config: Config, config_path: Path, state: RestoredState) -> Iterator[str]:
+    """What was restored."""
+    held = describe(backup)
+    voters = [voter.id for voter in config.cluster.voters]
+    yield (
+        f"{config.node.data}: node {config.node.id} has the metadata of {held['time'] or 'an unknown time'}: "
+        f"{held['brokers']} brokers, {held['topics']} topics, {held['partitions']} partitions"
+    )
+    yield (
+        f"The voters are those of {config_path}: {', '.join(map(str, voters))}. New records begin at offset "
+        f"{state.snapshot_id.offset}."
+    )
+    if backup.voters and set(backup.voters) != set(voters):
+        yield f"(When the backup was made, they were {', '.join(map(str, backup.voters))}.)"
+    yield f"This begins history {format_uuid(state.history_id)}."
+    if backup.cluster and backup.cluster != config.cluster.id:
+        yield (
+            f"The backup is of cluster {backup.cluster}, this will be cluster {config.cluster.id}: "
+            f"brokers of {backup.cluster} will not connect to it."
+        )
+    if backup.image.kraft_version > config.quorum.kraft_version:
+        yield (
+            f"kraft.version was {backup.image.kraft_version} and begins at 0 again. When all nodes serve, type: "
+            f"yakt feature set kraft.version={backup.image.kraft_version}"
+        )
+
+
+def _report_merge(merged: Merged, newer: Backup) -> Iterator[str]:
+    yield f"Brokers, replicas, ISRs and leaders are those of {newer.path}, at offset {newer.snapshot_id.offset}."
+    for what, names in (
+        ("Topics that the backup lacks, and that are kept with their configs", merged.kept_topics),
+        ("Partitions that the backup lacks, and that are kept", merged.kept_partitions),
+        ("Topics that were deleted since the backup, and that come back empty", merged.revived_topics),
+    ):
+        if names:
+            yield f"{what}: {_listed(names)}"
+
+
+def _listed(names: Sequence[str]) -> str:
+    more = f", and {len(names) - NAMES_SHOWN} more" if len(names) > NAMES_SHOWN else ""
+    return ", ".join(names[:NAMES_SHOWN]) + more
+
+
+def _next_steps(config: Config, config_path: Path) -> Iterator[str]:
+    yield "What to do next:"
+    if they := " and ".join(f"node {voter.id}" for voter in config.cluster.voters if voter.id != config.node.id):
+        yield (
+            f"- Restore the same file on {they} too, each with its own configuration, before you start any. Each must "
+            "print the same history."
+        )
+    yield (
+        "- If the cluster was restored or recovered since this metadata was saved, and you did not say so with "
+        "--again, empty the directory and restore with it: brokers and clients know these offsets and epochs already."
+    )
+    yield f"- Start each node: yakt serve {config_path}"
+    yield "- Never start a data directory from before the restore again."
+    yield (
+        "- Brokers that are still running load the restored metadata by themselves. They delete the data of topics "
+        "that it does not have: stop them first if you need it."
+    )
