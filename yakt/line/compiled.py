@@ -21,6 +21,7 @@ from yakt.line.words import KEY, LINE_SIZE_MAX
 from yakt.metadata.answers import Value
 from yakt.metadata.entities import Entity
 from yakt.metadata.request import DEFAULT_OPTIONS, Options, Origin, Request
+from yakt.wire.generated import run_source
 
 LineReader: TypeAlias = Callable[[Sequence[Value], Iterable[tuple[str, Value]], Origin], "Request | ConnectionCommand"]
 """`read(words, pairs, origin)`: called with as many words as the command may have, those of its name first."""
@@ -87,7 +88,7 @@ class _ReaderSource:
         self._read_pairs()
         self._check_fields()
         self._return()
-        exec(compile("\n".join(self.lines), f"<reader of {self.spec.name}>", "exec"), self.names)
+        run_source("\n".join(self.lines), f"reader of {self.spec.name}", self.names)
         return self.names["read"]
 
     # --- text -----------------------------------------------------------------------------------------------------

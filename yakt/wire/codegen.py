@@ -11,6 +11,7 @@ from collections.abc import Callable
 from typing import Any
 
 from yakt.errors import CodecError
+from yakt.wire.generated import run_source
 
 FEW = 16
 """For arrays of fewer numbers, such as replicas, a `struct.Struct` is prepared for each length."""
@@ -45,7 +46,7 @@ class FunctionSource:
         start = "    start = p\n" if "start" in fallback else ""
         source = f"def {name}({arguments}):\n{start}    try:\n{body}    except {FALLBACK_ERRORS}:\n        {fallback}\n"
         self.names["interpret"] = interpret
-        exec(compile(source, f"<generated {name} v{self.version}>", "exec"), self.names)
+        run_source(source, f"generated {name} v{self.version}", self.names)
         return self.names[name]
 
 

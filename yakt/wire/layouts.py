@@ -12,6 +12,7 @@ from typing import Any, TypeAlias
 
 from yakt.wire import interpreter
 from yakt.wire.codegen import FEW
+from yakt.wire.generated import run_source
 from yakt.wire.schema import Array, Bytes, Fixed, String, Struct, Type
 from yakt.wire.varint import read_uvarint
 
@@ -78,7 +79,7 @@ def decoder_like(example: bytes, start: int, declared: Struct[Any], version: int
 def _compile(source: str) -> Callable[..., Decode]:
     """Layouts that differ only in the lengths of their strings have the same source text."""
     names: dict[str, Callable[..., Decode]] = {}
-    exec(compile(source, "<generated decode>", "exec"), names)
+    run_source(source, "generated decode", names)
     return names["make"]
 
 
