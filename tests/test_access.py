@@ -21,7 +21,7 @@ import trio.testing
 
 from tests.kafka.harness import KafkaServer, Quorum, error_codes, running_quorum, running_server
 from tests.kafka.requests import sample
-from tests.line.service import FakeService, Server, serving
+from tests.line.service import FakeService, Server, Typist, serving
 from tests.node.cluster import parse
 from yakt.cli import main
 from yakt.client import BlockingClient, open_client
@@ -40,7 +40,7 @@ from yakt.metadata.answers import Answer, Result
 from yakt.metadata.commands import Batch, Command
 from yakt.metadata.permissions import PERMISSIONS, ROW_NEEDS
 from yakt.metadata.queries import AdminCommand, Query
-from yakt.metadata.request import Origin, Request
+from yakt.metadata.request import THIS_NODE, Origin, Request
 from yakt.net.credentials import Credentials
 from yakt.node.interface import Traffic
 from yakt.node.request_groups import WriteGroup
@@ -145,7 +145,8 @@ async def closed_kafka() -> AsyncIterator[KafkaServer]:
         for line in lines:
             assert isinstance(await service.submit(parse(line)), Answer), line
         super_users = frozenset({"User:admin", "User:CN=admin"})
-        service.access, running.authorizer = AccessRules(super_users), Authorizer(super_users, is_required=True)
+        service.submissions.access = AccessRules(super_users)
+        running.authorizer = Authorizer(super_users, is_required=True)
         yield running
 
 
@@ -471,6 +472,43 @@ async def test_a_login_ends_with_its_password() -> None:
         assert (await somebody.ask("TOPIC LIST"))[0].startswith("ERR UNAUTHENTICATED ")
 
 
+@pytest.mark.parametrize("port", ["line", "http"])
+@pytest.mark.parametrize("user", ["ALTER-cluster-", "admin"])
+async def test_a_deleted_user_does_not_make_itself_again_with_a_line_that_waited(user: str, port: str) -> None:
+    async with closed_node() as (service, server), trio.open_nursery() as nursery:
+        waiting = f"FETCH since={service.applied_end_offset} wait=20000\nSCRAM SET {user} password=back\n"
+        if port == "line":
+            typist = await server.connect()
+            await typist.ask(f"AUTH {user} password=pw")
+            await typist.type(f"{waiting}QUIT\n")
+        else:
+            listeners = await trio.open_tcp_listeners(0, host="127.0.0.1")
+            traffic, stopping = {"http": Traffic()}, trio.Event()
+            nursery.start_soon(http_listener.serve, service, listeners, cast(Any, None), frozenset(), traffic, stopping)
+            typist = Typist(await trio.open_tcp_stream(*listeners[0].socket.getsockname()))
+            server.typists.append(typist)
+            login = base64.b64encode(f"{user}:pw".encode()).decode()
+            head = f"POST /v1/lines HTTP/1.0\r\nauthorization: Basic {login}\r\ncontent-length: {len(waiting)}"
+            await typist.type(f"{head}\r\n\r\n{waiting}")
+        while not service._slow_count:
+            await trio.testing.wait_all_tasks_blocked(0.001)
+        deletion = msgspec.structs.replace(parse(f"SCRAM DELETE {user}"), origin=THIS_NODE)
+        assert isinstance(await service.submit(deletion), Answer)
+        replies = await typist.rest()
+        assert replies.count("UNAUTHENTICATED") == replies.count("the user was deleted") == 2
+        assert not service.login_of(user)
+        nursery.cancel_scope.cancel()
+
+
+async def test_a_write_does_not_follow_the_deletion_of_its_user_into_the_log() -> None:
+    """Both are decided in one turn, so the deletion is not committed yet."""
+    async with closed_node() as (service, _):
+        admin = Origin(principal="User:admin", login=service.login_of("admin"))
+        lines = "SCRAM DELETE admin", "ACL ADD topic/x principal=User:x operation=READ"
+        results = await service.submit_all([msgspec.structs.replace(parse(line), origin=admin) for line in lines])
+        assert [getattr(result, "code", "OK") for result in results] == ["OK", "UNAUTHENTICATED"]
+
+
 async def test_no_watch_outlives_its_user_because_another_has_logged_in() -> None:
     async with closed_node() as (service, server):
         typist = await server.connect()
@@ -524,7 +562,7 @@ async def test_a_node_that_lags_answers_nothing_that_is_forbidden_by_now() -> No
         )
         lagging, leader = quorum.servers[2].service, quorum.servers[1].service
         await quorum.run_until(lambda: lagging.applied_end_offset == leader.applied_end_offset)
-        lagging.access = AccessRules(frozenset())
+        lagging.submissions.access = AccessRules(frozenset())
         revocation = "ACL DELETE principal=User:a"
         asked.start(1, revocation)
         while revocation not in asked.results:
@@ -546,7 +584,7 @@ async def test_a_new_leader_does_not_carry_out_what_was_forbidden_just_before_it
         await asked.admin("TOPIC CREATE t partitions=0", "ACL ADD topic/t principal=User:a operation=ALTER_CONFIGS")
         first, second = quorum.servers[1].service, quorum.servers[3].service
         await quorum.run_until(lambda: second.applied_end_offset == first.applied_end_offset)
-        second.access = AccessRules(frozenset())
+        second.submissions.access = AccessRules(frozenset())
         await asked.admin("ACL DELETE principal=User:a")
         assert second.applied_end_offset < first.applied_end_offset
         quorum.kill(1)
@@ -554,7 +592,7 @@ async def test_a_new_leader_does_not_carry_out_what_was_forbidden_just_before_it
         assert second.driver.loader.active is None
         write = "CONFIG SET topic/t retention.ms=1"
         request = msgspec.structs.replace(parse(write), origin=Origin(principal="User:a"))
-        assert second.access.refusal(second.image, request) is None
+        assert second.submissions.admit(request) is None
         asked.start(3, write, "User:a")
         assert await asked.codes(write) == {write: "FORBIDDEN"}
 
@@ -743,7 +781,7 @@ async def test_a_leader_checks_what_other_nodes_forward() -> None:
                 answers.append(list(results))
                 done.set()
 
-            service.submit_forwarded(requests, 5000, decided, take)
+            service.submissions.submit_forwarded(requests, 5000, decided, take)
             service.end_turn()
             await done.wait()
             return [one.code if isinstance(one, RefusedError) else "OK" for one in answers[-1]]

@@ -1,29 +1,44 @@
 """The body of POST /v1/lines."""
 
+from typing import Any, cast
+
 import pytest
 
+from tests.line.service import serving
 from yakt.errors import RefusedError
 from yakt.http import lines
+from yakt.line.grammar import ParsedLine
+from yakt.metadata.queries import ListTopics
 from yakt.metadata.request import Origin, Request
 
 
 def test_comments_blank_lines_and_carriage_returns_are_ignored() -> None:
-    requests = lines.read(b"PING\r\n\n# no\nTOPIC LIST limit=9\nnonsense", Origin(address="a"))
-    assert [type(parsed.request).__name__ for parsed in requests] == ["Ping", "Request", "RefusedError"]
+    found = lines.read(b"PING\r\n\n# no\n \t# no\n \n TOPIC LIST limit=9 #\nnonsense")
+    assert found == [b"PING", b" TOPIC LIST limit=9 #", b"nonsense"]
 
 
 def test_lines_may_end_with_cr_alone() -> None:
     """A file whose first line was a comment got an empty answer, and nothing was done."""
-    requests = lines.read(b"# a comment\rPING\rPING", Origin())
-    assert [type(parsed.request).__name__ for parsed in requests] == ["Ping", "Ping"]
+    assert lines.read(b"# a comment\rPING\rPING") == [b"PING", b"PING"]
 
 
 def test_lines_that_ask_for_many_rows_are_run_in_several_groups() -> None:
-    many = lines.read(b"TOPIC LIST limit=10000\n" * 5, Origin())
-    assert all(isinstance(parsed.request, Request) for parsed in many)
+    many = [ParsedLine("", Request(ListTopics(limit=10_000)))] * 5
     assert [len(group) for group in lines._groups(many)] == [2, 2, 1]
 
 
-def test_too_many_lines_are_refused() -> None:
-    with pytest.raises(RefusedError):
-        lines.read(b"PING\n" * (lines.LINES_MAX + 1), Origin())
+def test_too_many_lines_are_refused_before_any_is_parsed(monkeypatch: pytest.MonkeyPatch) -> None:
+    """A body of a million wrong lines stopped the node until it had made a refusal for each."""
+    monkeypatch.delattr(lines, "parse")
+    with pytest.raises(RefusedError, match="at most 1024 lines, this has 1025"):
+        lines.read(b"x\n" * (lines.LINES_MAX + 1))
+
+
+@pytest.mark.parametrize("counts", ["partitions=0", "partitions=-1", "replication=0", "replication=-1"])
+async def test_a_topic_without_partitions_is_refused_as_at_the_line_port(counts: str) -> None:
+    line = f"TOPIC CREATE t {counts}\n"
+    async with serving() as server:
+        _, typed = (await server.say(f"HELLO format=json\n{line}")).splitlines(keepends=True)
+    posted = [piece async for piece in lines.answer(cast(Any, None), lines.read(line.encode()), Origin())]
+    assert b"".join(posted).decode() == typed
+    assert '"code":"INVALID_' in typed

@@ -98,6 +98,9 @@ class FakeService:
             raise RefusedError("UNAUTHENTICATED", "wrong")
         return f"User:{user}"
 
+    def login_of(self, user: str) -> bytes:
+        return b""
+
     def open_login(self, user: str, end: Callable[[], None]) -> Callable[[], None]:
         return lambda: None
 

@@ -82,9 +82,6 @@ UNDECLARED = (
 def test_only_commands_that_have_a_line_are_forwarded() -> None:
     """What only Kafka's requests and programs ask has no line, so it must not be sent to the leader as one."""
     declared = {spec.command for spec in COMMANDS}
-    writes = {spec.command for spec in COMMANDS if spec.kind == "write"}
-    assert writes == {*c.LineCommand.__args__, q.ReplaceVoter}  # the latter consists of two others
-    assert set(q.LeaderQuestion.__args__) < declared
     every_command = {*c.Command.__args__, *q.Query.__args__, *q.AdminCommand.__args__}
     assert every_command - declared == {type(command) for command in UNDECLARED}
     assert not any(Request(command).may_be_forwarded for command in UNDECLARED)

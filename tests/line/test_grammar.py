@@ -310,6 +310,10 @@ def test_arguments_are_quoted_where_they_must_be() -> None:
         ("TOPIC DELETE x", False),
         ("TOPIC DELETE x request=1", True),
         ("QUORUM TRANSFER", False),
+        ("QUORUM REPLACE id=3", False),
+        ("QUORUM REPLACE id=3 request=1", True),
+        ("SNAPSHOT CREATE", False),
+        ("TOPIC DELETE x check=true", True),
     ],
 )
 def test_what_may_be_repeated(line: str, safe: bool) -> None:

@@ -170,7 +170,7 @@ class Node:
 
             service = self.cluster.nodes[to].service
             if service is not None:
-                service.submit_forwarded(
+                service.submissions.submit_forwarded(
                     requests,  # type: ignore[arg-type]
                     5000,
                     decided,

@@ -7,11 +7,13 @@ import attrs
 
 from yakt.client.replies import Result
 from yakt.errors import RefusedError
+from yakt.line.arguments import parse_integer
 from yakt.line.common_options import option_of
 from yakt.line.declarations import COMMANDS
 from yakt.line.grammar import unknown_command
 from yakt.line.registry import CommandSpec
 from yakt.line.requests import Argument, format_line
+from yakt.metadata.properties import CHANGING
 
 ANSWER_MARGIN_S = 1.0
 ANSWER_S = 5.0 + ANSWER_MARGIN_S
@@ -47,13 +49,22 @@ def command_request(
     """
     spec = find_command(command)
     keys = dict(keys)
-    is_write = spec.kind == "write" and not keys.get("check")
-    if is_write and keys.get("request") is None:
+    is_write = spec.command in CHANGING and keys.get("check") not in (True, "true")
+    if is_write and option_of(spec, "request") is not None and keys.get("request") is None:
         keys["request"] = make_id()
-    timeout_ms = keys.get("timeout")
-    answer_s = timeout_ms / 1000 + ANSWER_MARGIN_S if isinstance(timeout_ms, int | float) else ANSWER_S
     is_for_leader = spec.kind == "write" and keys.get("forward") is None
-    return ClientRequest(format_command(spec, words, keys), is_write, is_for_leader, True, answer_s)
+    return ClientRequest(format_command(spec, words, keys), is_write, is_for_leader, True, _answer_s(spec, keys))
+
+
+def _answer_s(spec: CommandSpec, keys: Mapping[str, Argument]) -> float:
+    """Within which time a node answers. Without `timeout=`, what the command is told to wait adds to the default."""
+
+    def given_ms(key: str) -> int | None:
+        return parse_integer(str(keys.get(key, keys.get(f"{key}_"))))
+
+    if (timeout_ms := given_ms("timeout")) is not None:
+        return timeout_ms / 1000 + ANSWER_MARGIN_S
+    return ANSWER_S + sum(given_ms(option.key) or 0 for option in spec.options if option.waits) / 1000
 
 
 def typed_request(line: str) -> ClientRequest:

@@ -154,7 +154,7 @@ class ActiveController:
             if type(command) is Batch:
                 return self._continue(self._submit_batch(command, request))
             if options.if_offset is not None:
-                check_unchanged(self.delta, command, options.if_offset)  # type: ignore[arg-type]
+                check_unchanged(self.delta, context.quorum, command, options.if_offset)  # type: ignore[arg-type]
             decision = DECIDE[type(command)](self.delta, command, context)
             if options.check:
                 return self._check(decision)

@@ -53,6 +53,10 @@ class QuorumView(Protocol):
         """What the core will write for this command. Raises RefusedError if it is not possible now."""
         ...
 
+    def changed_offset(self) -> int | None:
+        """The offset of the last record that names the voters; None if the log has none."""
+        ...
+
     def find_change(self, offset: int) -> int | None:
         """The end of the change of voters whose request is recorded at `offset`; None if it never reached the log."""
         ...

@@ -1,15 +1,18 @@
 """The option `if-offset=`: a command is refused if its subject has changed since the client looked at it."""
 
+from typing import assert_never
+
 from yakt.controller import quotas, scram
+from yakt.controller.decision import QuorumView
 from yakt.image.lookups import config_resource
 from yakt.image.state import State
 from yakt.metadata import commands as c
 from yakt.metadata import errors
 
 
-def check_unchanged(state: State, command: c.Command, if_offset: int) -> None:
+def check_unchanged(state: State, quorum: QuorumView | None, command: c.Command, if_offset: int) -> None:
     """Raise RefusedError (CONFLICT) if the command's subject changed at or after `if_offset`."""
-    subject, changed_offset = _last_change(state, command)
+    subject, changed_offset = _last_change(state, quorum, command)
     if changed_offset is not None and changed_offset >= if_offset:
         raise errors.conflict(
             f"{subject} changed at offset {changed_offset}, which is not below if-offset={if_offset}; read it again",
@@ -17,7 +20,7 @@ def check_unchanged(state: State, command: c.Command, if_offset: int) -> None:
         )
 
 
-def _last_change(state: State, command: c.Command) -> tuple[str, int | None]:
+def _last_change(state: State, quorum: QuorumView | None, command: c.Command) -> tuple[str, int | None]:
     """What the command is about, and the offset of its last known change."""
     match command:
         case c.SetConfigs(entity=entity) | c.DeleteConfigs(entity=entity) | c.AlterConfigs(entity=entity):
@@ -65,5 +68,10 @@ def _last_change(state: State, command: c.Command) -> tuple[str, int | None]:
             return "the list of ACLs", state.acls.newest_offset()
         case c.DeleteToken(id=token_id):
             return f"delegation token {token_id}", state.tokens.changed_offset(token_id)
+        case c.AddVoter() | c.RemoveVoter():
+            assert quorum is not None
+            return "the set of voters", quorum.changed_offset()
+        case c.AlterPartitions() | c.AssignDirectories() | c.Batch():
+            raise errors.invalid_request("if-offset= needs a command about one thing", key="if-offset")
         case _:
-            return "", None
+            assert_never(command)

@@ -12,12 +12,12 @@ from yakt.line.common_options import PAGING
 from yakt.line.declarations import COMMANDS
 from yakt.line.registry import CommandSpec
 from yakt.metadata.answers import Answer, Value
-from yakt.metadata.commands import LineCommand
+from yakt.metadata.commands import Command
 from yakt.metadata.queries import AdminCommand, ListFeatures, Query, ShowTopic
 from yakt.metadata.request import THIS_NODE, Options, Origin, Request
 from yakt.node.interface import ControllerService
 
-ServiceCommand: TypeAlias = LineCommand | Query | AdminCommand
+ServiceCommand: TypeAlias = Command | Query | AdminCommand
 
 _WAITING = ("timeout", "forward")
 """The options that apply to every command of a request."""

@@ -121,6 +121,8 @@ class Application:
                     refuse_foreign(request.method, request.headers, self._host_names)
                 if path != "/livez":
                     request.state.principal = await find_principal(request, self._service)
+                    if user := user_with_password(request, self._service):
+                        request.state.login = self._service.login_of(user)
                 response = await handler(request)
                 result = str(response.status_code)
             except RefusedError as refusal:
@@ -163,8 +165,8 @@ class Application:
         if api_request.parameters:
             key = next(iter(api_request.parameters))
             raise RefusedError("BAD_ARGUMENT", f"{key} is an option of the lines: put it there", details={"key": key})
-        requests = lines.read(await read_text(request), api_request.origin)
-        return StreamingResponse(lines.answer(self._service, requests), media_type=lines.MEDIA_TYPE)
+        found = lines.read(await read_text(request))
+        return StreamingResponse(lines.answer(self._service, found, api_request.origin), media_type=lines.MEDIA_TYPE)
 
     async def _watch(self, request: Request) -> Response:
         user = user_with_password(request, self._service)

@@ -1,56 +1,63 @@
 """POST /v1/lines: runs lines of the line protocol, and answers with a JSON object for each line of the replies."""
 
-from collections.abc import AsyncIterator, Iterator, Sequence
+import re
+from collections.abc import AsyncIterator, Iterable, Iterator, Sequence
+from itertools import islice
+from typing import cast
 
 from yakt.errors import RefusedError
-from yakt.line.connection_commands import Auth, Hello, Help, Ping
-from yakt.line.grammar import ParsedLine, parse
-from yakt.line.help import answer_help
+from yakt.line.at_once import answer_at_once
+from yakt.line.connection_commands import Auth, Hello
+from yakt.line.grammar import ParsedLine, ParsedRequest, parse
 from yakt.line.replies import format_end, format_row
 from yakt.metadata.answers import Answer, Result
+from yakt.metadata.properties import ROWS_MAX
 from yakt.metadata.request import Origin, Request
-from yakt.node.interface import SUBMISSION_SIZE_MAX, ControllerService
+from yakt.node.interface import ControllerService
 
 MEDIA_TYPE = "application/x-ndjson"
 LINES_MAX = 1024
 """The lines in one request."""
 GROUP_MAX = 128
 """The lines that are submitted together."""
-ROWS_MAX = 20_000
-"""The rows that the lines of one group may ask for, all together."""
+GROUP_SIZE_MAX = 1024 * 1024
+"""The memory that they may take."""
+GROUP_ROWS_MAX = 2 * ROWS_MAX
+"""The rows that they may ask for together."""
 PIECE_ROWS = 500
 """The rows that are sent at a time."""
+_LINE = re.compile(rb"(?<![^\r\n])[ \t]*[^ \t\r\n#][^\r\n]*")
 
 
-def read(body: bytes, origin: Origin) -> list[ParsedLine]:
+def read(body: bytes) -> list[bytes]:
     """The lines of a body without blank ones and comments. They end with LF, CRLF or CR.
 
     Raises RefusedError (TOO_LARGE) if there are too many.
     """
-    requests = [parsed for line in body.splitlines() if (parsed := parse(line, origin)) is not None]
-    if len(requests) > LINES_MAX:
-        raise RefusedError("TOO_LARGE", f"a request has at most {LINES_MAX} lines, this has {len(requests)}")
-    return requests
+    found = _LINE.finditer(body)
+    lines = [line.group() for line in islice(found, LINES_MAX)]
+    if more := sum(1 for _ in found):
+        raise RefusedError("TOO_LARGE", f"a request has at most {LINES_MAX} lines, this has {LINES_MAX + more}")
+    return lines
 
 
-async def answer(service: ControllerService, requests: Sequence[ParsedLine]) -> AsyncIterator[bytes]:
-    """The replies in the order of the lines, in pieces."""
-    for group in _groups(requests):
-        asked = [parsed.request for parsed in group if isinstance(parsed.request, Request)]
-        results = iter(await service.submit_all(asked) if asked else ())
-        for parsed in group:
-            result = next(results) if isinstance(parsed.request, Request) else _answer_here(parsed)
-            for piece in _pieces(result, parsed.tag):
+async def answer(service: ControllerService, lines: Sequence[bytes], origin: Origin) -> AsyncIterator[bytes]:
+    """The replies in the order of the lines, in pieces. A line is parsed when its turn is near."""
+    for group in _groups(parsed for line in lines if (parsed := parse(line, origin)) is not None):
+        here = [_answer_here(parsed.request) for parsed in group]
+        asked = [parsed.request for parsed, result in zip(group, here, strict=True) if result is None]
+        results = iter(await service.submit_all(cast(list[Request], asked)) if asked else ())
+        for parsed, result in zip(group, here, strict=True):
+            for piece in _pieces(next(results) if result is None else result, parsed.tag):
                 yield piece
 
 
-def _groups(requests: Sequence[ParsedLine]) -> Iterator[list[ParsedLine]]:
+def _groups(requests: Iterable[ParsedLine]) -> Iterator[list[ParsedLine]]:
     group: list[ParsedLine] = []
     rows = size = 0
     for parsed in requests:
-        wanted = getattr(parsed.request.command, "limit", 1) if isinstance(parsed.request, Request) else 1
-        is_full = len(group) == GROUP_MAX or rows + wanted > ROWS_MAX or size + parsed.size > SUBMISSION_SIZE_MAX
-        if group and is_full:
+        wanted = parsed.request.expected_rows if isinstance(parsed.request, Request) else 0
+        if group and (len(group) == GROUP_MAX or rows + wanted > GROUP_ROWS_MAX or size + parsed.size > GROUP_SIZE_MAX):
             yield group
             group, rows, size = [], 0, 0
         group.append(parsed)
@@ -60,16 +67,15 @@ def _groups(requests: Sequence[ParsedLine]) -> Iterator[list[ParsedLine]]:
         yield group
 
 
-def _answer_here(parsed: ParsedLine) -> Result:
-    match parsed.request:
-        case RefusedError():
-            return parsed.request
-        case Ping() | Hello():
-            return Answer({})
-        case Help(topic=topic):
-            return answer_help(topic)
-        case Auth():
-            return RefusedError("BAD_ARGUMENT", "AUTH is for connections: HTTP has Basic authentication")
+def _answer_here(request: ParsedRequest) -> Result | None:
+    """The answer to a line that the service need not see."""
+    result = answer_at_once(request)
+    if result is not None or isinstance(request, Request):
+        return result
+    if isinstance(request, Hello):
+        return Answer({})
+    if isinstance(request, Auth):
+        return RefusedError("BAD_ARGUMENT", "AUTH is for connections: HTTP has Basic authentication")
     return RefusedError("BAD_ARGUMENT", "this command needs a connection of the line protocol", hint="GET /v1/watch")
 
 

@@ -46,7 +46,8 @@ def _is_key(key: str) -> bool:
 def read_origin(request: Request, client: str | None) -> Origin:
     """Who sends the request. `client` is the name in the `client` parameter; request ids are unique for each client."""
     address = "" if request.client is None else str(Address(request.client.host, request.client.port))
-    origin = Origin(address=address, principal=getattr(request.state, "principal", ""))
+    state = request.state
+    origin = Origin(address=address, principal=getattr(state, "principal", ""), login=getattr(state, "login", b""))
     if client is None:
         return origin
     if len(client.encode("utf-8", "surrogatepass")) > _CLIENT_SIZE_MAX:

@@ -11,18 +11,17 @@ import msgspec
 
 from yakt.errors import RefusedError
 from yakt.image.image import MetadataImage
+from yakt.image.lookups import scram_credentials
+from yakt.image.state import State
 from yakt.metadata.acls import CLUSTER_NAME, CLUSTER_TYPE, OPERATIONS, RESOURCE_TYPES, TOPIC_TYPE, host_of
 from yakt.metadata.answers import Answer, Pairs, Result
-from yakt.metadata.commands import Command
 from yakt.metadata.permissions import PERMISSIONS, ROW_NEEDS, Need, on_topic
-from yakt.metadata.queries import CreateSnapshot, ReplaceVoter, TransferLeadership
+from yakt.metadata.properties import CHANGING
 from yakt.metadata.request import THIS_NODE, Origin, Request
 
 _ON_ALL_TOPICS = (OPERATIONS["CREATE"], OPERATIONS["DELETE"])
 """Operations that are allowed on every topic if they are allowed on the cluster."""
 _DESCRIBE = OPERATIONS["DESCRIBE"]
-_ACTIONS: frozenset[type] = frozenset((*Command.__args__, TransferLeadership, ReplaceVoter, CreateSnapshot))
-"""What is done once there is a result, which its sender is told in any case. All else only reads."""
 _AUTHORIZATION_FAILED = {"topic": 29, "group": 30, "cluster": 31, "transactional-id": 53, "delegation-token": 65}
 """Kafka's error numbers, by the type of the resource."""
 
@@ -47,6 +46,20 @@ def unauthenticated(message: str = "this cluster serves known users only") -> Re
     return RefusedError("UNAUTHENTICATED", message, hint="AUTH USER password=PASSWORD")
 
 
+def login_of(state: State, user: str) -> bytes:
+    """Stands for the credentials that a user has: see `Origin.login`. It changes whenever they do."""
+    return b"".join([credential.stored_key[:8] for credential in scram_credentials(state, user)])
+
+
+def login_refusal(state: State, origin: Origin) -> RefusedError | None:
+    """The refusal of a sender who has not logged in, or whose login has ended."""
+    if not origin.principal:
+        return unauthenticated()
+    if origin.login and origin.login != login_of(state, origin.principal.removeprefix("User:")):
+        return unauthenticated(LOGGED_OUT)
+    return None
+
+
 class AccessRules(msgspec.Struct, frozen=True):
     """Who may do what at a node that serves known users only. `super_users` are principals, such as `User:admin`."""
 
@@ -59,15 +72,13 @@ class AccessRules(msgspec.Struct, frozen=True):
             return True
         return bool(principal) and is_allowed(image, self.super_users, principal, host_of(origin.address), need)
 
-    def refusal(self, image: MetadataImage, request: Request) -> RefusedError | None:
-        """Why the request must not be carried out; None if it may be."""
-        if not request.origin.principal:
-            return unauthenticated()
-        permission = PERMISSIONS.get(type(request.command))
-        if permission is None:
-            is_super_user = request.origin.principal in self.super_users
-            return None if is_super_user else RefusedError("FORBIDDEN", "only super users may do this", kafka=31)
-        for need in permission.needs(request.command):
+    def refusal(self, image: MetadataImage, request: Request, decided: State | None = None) -> RefusedError | None:
+        """Why the request must not be carried out; None if it may be. `decided` has newer credentials than `image`."""
+        if (refusal := login_refusal(image if decided is None else decided, request.origin)) is not None:
+            return refusal
+        if request.origin.principal in self.super_users:
+            return None
+        for need in PERMISSIONS[type(request.command)].needs(request.command):
             if not self.may(image, request.origin, need):
                 return _forbidden(request.origin, need)
         return None
@@ -90,16 +101,15 @@ class AccessRules(msgspec.Struct, frozen=True):
     def shown(self, image: MetadataImage, request: Request, result: Result) -> Result:
         """The part of a result that the sender of the request may see."""
         origin = request.origin
+        if type(request.command) not in CHANGING and (refusal := self.refusal(image, request)) is not None:
+            return refusal  # the login or the permission has ended since, or this node has only now learnt of that
         if origin.principal == THIS_NODE.principal or origin.principal in self.super_users:
             return result
-        if type(request.command) not in _ACTIONS and (refusal := self.refusal(image, request)) is not None:
-            return refusal  # it was allowed by ACLs that this node had before it caught up with the leader
         if isinstance(result, RefusedError):
             if "near" in result.details and result.code in ("UNKNOWN_TOPIC", "INVALID_TOPIC"):
                 self._hide_names(image, origin, result)
             return result
-        permission = PERMISSIONS.get(type(request.command))
-        if permission is None or not permission.has_own_rows or not result.rows:
+        if not result.rows or not PERMISSIONS[type(request.command)].has_own_rows:
             return result
         rows = [row for row in result.rows if self.may_see(image, origin, row.kind, row.pairs)]
         pairs = {**result.pairs, "count": len(rows)} if "count" in result.pairs else result.pairs

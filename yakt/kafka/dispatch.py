@@ -85,7 +85,8 @@ class Dispatcher:
         Raises RefusedError where the API has no way to report an error, or if this node cannot tell what the caller may
         do. The connection is then closed, and the client asks again.
         """
-        caller = Caller(header.client_id or "", self._address, self.principal, is_proven=bool(self.principal))
+        login = b"" if self.login is None else self.login.credentials
+        caller = Caller(header.client_id or "", self._address, self.principal, bool(self.principal), login=login)
         authorizer = self._settings.authorizer
         is_allowed: IsAllowed = allow_all
         if authorizer is not None and authorizer.is_required:

@@ -41,6 +41,8 @@ class SaslLogin:
         """For the token that comes next; None while no login is under way."""
         self.principal = ""
         """Such as `User:alice`; empty until the client is logged in."""
+        self.credentials = b""
+        """See `Origin.login`."""
         self.failure: str | None = None
         """Why the connection has to be closed after the response."""
         self.interrupt: Callable[[], None] = _nothing
@@ -126,7 +128,7 @@ class SaslLogin:
         if self.principal not in ("", principal):
             why = f"Cannot change principals during re-authentication from {self.principal}: {principal}"
             raise refusal(ErrorCode.SASL_AUTHENTICATION_FAILED, why)
-        self.principal = principal
+        self.principal, self.credentials = principal, self._service.login_of(user)
         self._close_login()
         self._close_login = self._service.open_login(user, self._end)
 

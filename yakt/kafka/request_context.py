@@ -45,13 +45,15 @@ class Caller:
     principal: str = ""
     is_proven: bool = False
     is_forwarded: bool = False
+    login: bytes = b""
+    """See `Origin.login`."""
 
     @property
     def origin(self) -> Origin:
         """What is stored with the records that the request writes."""
         client = self.client_id[:CLIENT_ID_SIZE_MAX]
         if self.is_proven:
-            return Origin(client=client, address=self.address, principal=self.principal)
+            return Origin(client=client, address=self.address, principal=self.principal, login=self.login)
         return Origin(client=client, address=self.address, by=self.principal)
 
 

@@ -4,9 +4,9 @@ from collections.abc import Mapping
 
 from yakt.line.arguments import Boolean, Choice, Integer, Text
 from yakt.line.registry import CommandSpec, Kind, Option
+from yakt.metadata.properties import ROWS_MAX
 
 TIMEOUT_MS_MAX = 3_600_000
-PAGE_LIMIT_MAX = 10_000
 
 _TIMEOUT = Option(
     key="timeout",
@@ -39,7 +39,7 @@ _MIN = Option(
 )
 _AT = Option(key="at", type=Integer(), text="read the past: the state below this offset", fields=("at_offset",))
 
-LIMIT = Option(key="limit", type=Integer(1, PAGE_LIMIT_MAX), text="lines of a page (default: 1000)")
+LIMIT = Option(key="limit", type=Integer(1, ROWS_MAX), text="lines of a page (default: 1000)")
 AFTER = Option(key="after", type=Text(1024), text="the next= of the page before")
 FULL = Option(key="full", type=Boolean(), text="true: with the offset= of the last change of each")
 PAGING: Mapping[str, Option] = {option.key: option for option in (LIMIT, AFTER)}

@@ -21,14 +21,20 @@ from yakt.line.typography import with_plain_characters
 from yakt.line.words import LINE_SIZE_MAX, TAG, SplitError, SplitLine, decode, split
 from yakt.metadata.answers import Result, Value
 from yakt.metadata.printable import printable
-from yakt.metadata.queries import AdminCommand, CreateSnapshot, TransferLeadership
 from yakt.metadata.request import NO_ORIGIN, Origin, Request
 
 ParsedRequest: TypeAlias = Request | ConnectionCommand | RefusedError
+WORD_SIZE = 128
+"""The memory that a word of a line, or an item of a list, takes at most once it is parsed, besides its text."""
+REFUSAL_SIZE = 1024
+"""The same for a refusal."""
 
 
 class ParsedLine(msgspec.Struct, frozen=True, gc=False):
-    """One line: its tag ("" if it has none), and its request, or why that is refused. `size` is its length in bytes."""
+    """One line: its tag ("" if it has none), and its request, or why that is refused.
+
+    `size` is about how many bytes of memory the request takes.
+    """
 
     tag: str
     request: ParsedRequest
@@ -74,19 +80,22 @@ def parse_plain(lines: Iterable[str], origin: Origin, parsed: MutableSequence[Pa
                 tag = _take_tag(words)
                 form = _plain_forms[words[0]]
             read = form[words[1]][0] if type(form) is dict else form[0]  # type: ignore[index]
-            parsed.append(ParsedLine(tag, read(words, origin), len(line)))  # type: ignore[operator]
+            own_size = len(line) + WORD_SIZE * len(words)
+            parsed.append(ParsedLine(tag, read(words, origin), own_size))  # type: ignore[operator]
         except UNUSUAL:
             return size, line
-        size += len(line)
+        size += own_size
     return size, None
 
 
-def parse_forwarded(line: bytes, *, client: str, address: str, principal: str = "") -> Request | RefusedError:
+def parse_forwarded(
+    line: bytes, *, client: str, address: str, principal: str = "", login: bytes = b""
+) -> Request | RefusedError:
     """Parse a command that another node forwarded for that client. Lines that nodes do not forward are refused.
 
     It may be longer and have more words than a client's line, as it may have come by HTTP.
     """
-    origin = Origin(client, address, principal=principal)
+    origin = Origin(client, address, principal=principal, login=login)
     parsed = parse(line, origin)
     request = None if parsed is None else parsed.request
     if isinstance(request, RefusedError) and request.code in ("LINE_TOO_LONG", "BAD_SYNTAX"):
@@ -161,7 +170,19 @@ def _parse_with_lists(line: str, origin: Origin) -> ParsedLine:
     if isinstance(form, dict):
         form = form[words[1]]
     _, read, count = form
-    return ParsedLine(tag, read(words[:count], _read_lists(words, count), origin), len(line))
+    return ParsedLine(tag, read(words[:count], _read_lists(words, count), origin), _size_of(line))
+
+
+def _size_of(line: str) -> int:
+    """See `ParsedLine.size`. One character beyond ASCII can make each character of a text take four bytes."""
+    items = 1 + line.count(" ") + line.count("\t") + line.count(",")
+    return len(line) * (1 if line.isascii() and "\\u" not in line else 4) + WORD_SIZE * items
+
+
+def _refused(tag: str, refusal: RefusedError, size: int) -> ParsedLine:
+    """A line that is refused. Where the refusal was raised is forgotten, as that would keep the line in memory."""
+    refusal.__traceback__ = refusal.__context__ = None
+    return ParsedLine(tag, refusal, REFUSAL_SIZE + size)
 
 
 def _take_tag(words: list[str]) -> str:
@@ -202,30 +223,30 @@ def _parse_unusual(line: bytes, origin: Origin) -> ParsedLine | None:
             raise line_too_long()
         text = decode(line)
     except RefusedError as exc:
-        return ParsedLine("", exc)
-    parsed = _parse_text(text, len(line), origin)
+        return _refused("", exc, len(line))
+    parsed = _parse_text(text, origin)
     if parsed is None or not isinstance(parsed.request, RefusedError):
         return parsed
     plain = with_plain_characters(text)
     if plain != text:
-        again = _parse_text(plain, len(line), origin)
+        again = _parse_text(plain, origin)
         if again is None or not isinstance(again.request, RefusedError):
             return again
-    return ParsedLine(parsed.tag, _with_cause(parsed.request, plain))
+    return _refused(parsed.tag, _with_cause(parsed.request, plain), len(line))
 
 
-def _parse_text(text: str, size: int, origin: Origin) -> ParsedLine | None:
+def _parse_text(text: str, origin: Origin) -> ParsedLine | None:
     stripped = text.lstrip(" \t")
     if not stripped or stripped[0] == "#":
         return None
     try:
         found = split(text)
     except SplitError as exc:
-        return ParsedLine(exc.tag, exc.refusal)
+        return _refused(exc.tag, exc.refusal, len(text))
     try:
-        return ParsedLine(found.tag, _read(found, origin), size)
+        return ParsedLine(found.tag, _read(found, origin), _size_of(text))
     except RefusedError as exc:
-        return ParsedLine(found.tag, exc)
+        return _refused(found.tag, exc, len(text))
 
 
 def _read(line: SplitLine, origin: Origin) -> Request | ConnectionCommand:
@@ -305,14 +326,7 @@ def holds_secret(line: str) -> bool:
     return any(key in folded for key in _SECRET_KEYS)
 
 
-_CHANGING = (CreateSnapshot, TransferLeadership)
-_LOOKING: frozenset[type] = frozenset(AdminCommand.__args__).difference(_CHANGING)
-
-
 def is_safe_to_repeat(line: str) -> bool:
     """Whether the line may be sent again if its outcome is unknown: it changes nothing, or has a `request=`."""
     parsed = parse(line.encode())
-    if parsed is None or not isinstance(parsed.request, Request):
-        return True
-    spec = find_command(split(line).words)[0]
-    return spec.kind == "read" or type(parsed.request.command) in _LOOKING or parsed.request.origin.request != ""
+    return parsed is None or not isinstance(parsed.request, Request) or parsed.request.is_safe_to_repeat

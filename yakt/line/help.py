@@ -1,6 +1,7 @@
 """HELP in plain lines, made of the declarations."""
 
 from collections.abc import Iterator, Sequence
+from functools import lru_cache
 
 from yakt.errors import RefusedError
 from yakt.line.common_options import PAGING, SHARED
@@ -13,10 +14,14 @@ from yakt.metadata.permissions import PERMISSIONS
 
 def answer_help(topic: tuple[str, ...]) -> Answer | RefusedError:
     """The reply to HELP and the words after it: all commands, those of a noun, or one in full."""
-    lines = help_lines(topic)
-    if not lines:
-        return unknown_command(tuple(word.upper() for word in topic[:2]))
-    return Answer({}, [Row("text", {"text": line}) for line in lines])
+    rows = _rows_of(topic[:2])
+    return Answer({}, rows) if rows else unknown_command(tuple(word.upper() for word in topic[:2]))
+
+
+@lru_cache(64)
+def _rows_of(topic: tuple[str, ...]) -> Sequence[Row]:
+    """All replies share these, so that those which a client does not read take no memory."""
+    return [Row("text", {"text": line}) for line in help_lines(topic)]
 
 
 def help_lines(topic: Sequence[str]) -> list[str]:

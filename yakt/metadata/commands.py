@@ -393,7 +393,7 @@ class RemoveVoter(msgspec.Struct, frozen=True, gc=False):
     force: bool = False
 
 
-LineCommand: TypeAlias = (
+Command: TypeAlias = (
     SetConfigs
     | DeleteConfigs
     | HeartbeatBroker
@@ -423,11 +423,7 @@ LineCommand: TypeAlias = (
     | DeleteProducer
     | AddVoter
     | RemoveVoter
-)
-"""Commands that the line protocol has. Every node accepts them, and forwards them to the leader."""
-
-KafkaCommand: TypeAlias = (
-    AlterPartitions
+    | AlterPartitions
     | AssignDirectories
     | AlterConfigs
     | UpsertScramCredential
@@ -435,6 +431,3 @@ KafkaCommand: TypeAlias = (
     | RegisterController
     | Batch
 )
-"""Commands that only Kafka's protocol has. They are never forwarded, because its clients find the leader."""
-
-Command: TypeAlias = LineCommand | KafkaCommand

@@ -1,8 +1,7 @@
 """Which permission each command needs, and which each row of an answer, in terms of Kafka's operations and resources.
 
 Wherever Kafka has the same operation, its permission is that of Kafka's `ControllerApis` and `KafkaApis`. What is not
-about a topic, a group or a token is about the cluster. A command that is not declared here may be given by nobody but a
-super user, and a test names it.
+about a topic, a group or a token is about the cluster. A test names any command that is not declared here.
 """
 
 from collections.abc import Callable, Mapping

@@ -294,14 +294,13 @@ class ReadSnapshot(msgspec.Struct, frozen=True, gc=False):
     start: int = 0
 
 
-LeaderQuestion: TypeAlias = ShowQuorum | ShowFigures | TransferLeadership
-"""Admin commands that only the leader can answer."""
-
 AdminCommand: TypeAlias = (
     ShowStatus
     | ShowHealth
     | Explain
-    | LeaderQuestion
+    | ShowQuorum
+    | ShowFigures
+    | TransferLeadership
     | ReplaceVoter
     | ReadLog
     | FindTimes

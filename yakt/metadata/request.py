@@ -4,8 +4,9 @@ from typing import Literal, TypeAlias
 
 import msgspec
 
-from yakt.metadata.commands import Command, LineCommand
-from yakt.metadata.queries import AdminCommand, LeaderQuestion, Query
+from yakt.metadata.commands import Command
+from yakt.metadata.properties import CHANGING, PROPERTIES, ROWS_MAX
+from yakt.metadata.queries import AdminCommand, Query
 
 
 class Origin(msgspec.Struct, frozen=True, gc=False):
@@ -21,6 +22,9 @@ class Origin(msgspec.Struct, frozen=True, gc=False):
     by: str = ""
     reason: str = ""
     principal: str = ""
+    login: bytes = b""
+    """Stands for the credentials that the client's password was checked against; empty without a password. A request is
+    refused if they are no longer those of the user. This is not kept in the log."""
 
 
 NO_ORIGIN = Origin()
@@ -61,11 +65,32 @@ class Request(msgspec.Struct, frozen=True, gc=False):
 
     @property
     def may_be_forwarded(self) -> bool:
-        """Whether a node that does not lead may ask the leader instead of answering NOT_LEADER.
+        """Whether a node that does not lead may ask the leader instead of answering NOT_LEADER."""
+        return self.options.forward and PROPERTIES[type(self.command)].is_forwarded
 
-        Nodes forward commands as lines. So a command without a line is never forwarded, whatever the options say.
-        """
-        return self.options.forward and type(self.command) in _FORWARDED
+    @property
+    def is_safe_to_repeat(self) -> bool:
+        """Whether it may be sent again if its outcome is unknown: it changes nothing, or has a request id."""
+        return type(self.command) not in CHANGING or self.options.check or self.origin.request != ""
 
+    @property
+    def is_asked_to_wait(self) -> bool:
+        """Whether the arguments of the command ask it to wait, as `wait=` does."""
+        waits = PROPERTIES[type(self.command)].waits
+        return waits is not None and waits(self.command)
 
-_FORWARDED: frozenset[type] = frozenset((*LineCommand.__args__, *LeaderQuestion.__args__))
+    @property
+    def may_idle(self) -> bool:
+        """Whether it may wait for as long as its sender likes, without any work being done for it."""
+        return self.options.min_offset is not None or self.is_asked_to_wait
+
+    @property
+    def is_slow(self) -> bool:
+        """Whether it may wait for something other than the log, so that replies before it must not wait with it."""
+        return PROPERTIES[type(self.command)].is_slow or self.options.at_offset is not None or self.may_idle
+
+    @property
+    def expected_rows(self) -> int:
+        """How many rows to expect in the answer; 0 if they are always few."""
+        rows = PROPERTIES[type(self.command)].rows
+        return ROWS_MAX if self.options.check else 0 if rows is None else rows(self.command)

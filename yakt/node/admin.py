@@ -22,11 +22,6 @@ LOG_SLICE_ROWS = 100
 """How many records are described before other tasks run: a few milliseconds of work."""
 
 
-def is_admin_command(command: object) -> bool:
-    """Whether this module answers a command."""
-    return isinstance(command, queries.AdminCommand.__args__)
-
-
 def answer_at_once(node: LocalNode, request: Request, may_see_topic: MaySeeTopic) -> Result | None:
     """The answer to a command that needs no waiting; None for every other."""
     try:

@@ -28,15 +28,8 @@ class Traffic:
         faster."""
 
 
-SUBMISSION_SIZE_MAX = 512 * 1024
-"""The size of a submission as lines, in bytes, so that a node can forward it in one frame."""
-
-
 class Submission(Protocol):
-    """The requests that one connection has sent so far, in order. A connection has one submission at a time.
-
-    A submission has at most `SUBMISSION_SIZE_MAX` bytes as lines, or a single request.
-    """
+    """The requests that one connection has sent so far, in order. A connection has one submission at a time."""
 
     @property
     def requests(self) -> Sequence[Request]:
@@ -99,6 +92,10 @@ class MetadataService(Protocol):
 
         Raises RefusedError: UNAUTHENTICATED, or OVERLOADED if too many passwords are being checked.
         """
+        ...
+
+    def login_of(self, user: str) -> bytes:
+        """The `Origin.login` for a client whose password was right just now."""
         ...
 
     def open_login(self, user: str, end: Callable[[], None]) -> Callable[[], None]:

@@ -1,11 +1,11 @@
 """The leader as this node knows it: waits for changes of the leader, and sends it commands that only it can answer."""
 
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 
 import attrs
 import trio
 
-from yakt.errors import NotLeaderError
+from yakt.errors import NotLeaderError, RefusedError
 from yakt.ids import Instant, NodeId
 from yakt.metadata.answers import Result
 from yakt.metadata.request import Options, Request
@@ -37,6 +37,8 @@ class Leadership:
         self._forwarded: dict[int, _Forwarded] = {}
         """By correlation id."""
         self._changed = trio.Event()
+        self.admit: Callable[[Request], RefusedError | None] | None = None
+        """Asked when a command given to `write` is decided: see `Submissions.admit`."""
         driver.on_leader_change = self._wake
 
     @property
@@ -116,7 +118,7 @@ class Leadership:
             done.set()
 
         deadline = Instant(self._driver.environment.now() + request.options.timeout_ms / 1000)
-        self._driver.submit_writes(WriteGroup((request,), deadline, take))
+        self._driver.submit_writes(WriteGroup((request,), deadline, take, check=self.admit))
         self._driver.end_turn()
         await done.wait()
         return found[0]

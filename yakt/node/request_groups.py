@@ -22,25 +22,20 @@ A group of reads is QUEUED until it is ANSWERED.
 
 from collections.abc import Callable, Sequence
 from enum import Enum, auto
-from typing import Literal, TypeAlias
+from typing import TypeAlias
 
 import msgspec
 
 from yakt.errors import RefusedError
 from yakt.ids import Epoch, Instant
-from yakt.metadata import commands, queries
+from yakt.metadata import queries
 from yakt.metadata.answers import Result
+from yakt.metadata.properties import PROPERTIES, Way, commands_that
 from yakt.metadata.request import Request
 
-WRITES: frozenset[type] = frozenset(commands.Command.__args__)
-"""Command types that only the leader decides."""
-QUERIES: frozenset[type] = frozenset(queries.Query.__args__)
-"""Command types that are answered from an image."""
-COSTLY: frozenset[type] = frozenset((commands.SetScramCredential,))
-"""Writes whose decision takes milliseconds. Each is a group of its own, so that other clients are served in between."""
-_CHEAP_WRITES = WRITES - COSTLY
-GroupKind: TypeAlias = Literal["write", "query", "admin"]
-"""Admin commands are about the node or the quorum, not the metadata."""
+WRITES = commands_that(lambda properties: properties.way == "write")
+QUERIES = commands_that(lambda properties: properties.way == "query")
+_CHEAP_WRITES = commands_that(lambda properties: properties.way == "write" and not properties.is_costly)
 
 
 class GroupState(Enum):
@@ -121,21 +116,16 @@ RequestGroup: TypeAlias = WriteGroup | ReadGroup
 ANSWERED = GroupState.ANSWERED
 
 
-def kind_of(request: Request) -> GroupKind:
-    """Which kind of group a request belongs to."""
-    kind = type(request.command)
-    return "write" if kind in WRITES else "query" if kind in QUERIES else "admin"
-
-
-def next_group(requests: Sequence[Request], start: int, oldest: int = 0) -> tuple[GroupKind, int]:
-    """The group that begins at `start`: its kind, and its exclusive end. `oldest` is as in `is_slow`.
+def next_group(requests: Sequence[Request], start: int, oldest: int = 0) -> tuple[Way, int]:
+    """The group that begins at `start`: its kind, and its exclusive end. `oldest` is as in `needs_task`.
 
     Queries about the same offset in the past are one group, because most of their cost is to restore that state.
     """
     first = requests[start]
-    kind = kind_of(first)
+    properties = PROPERTIES[type(first.command)]
+    kind = properties.way
     end = start + 1
-    if kind == "admin" or stands_alone(first, oldest) or type(first.command) in COSTLY:
+    if kind == "admin" or properties.is_costly or stands_alone(first, oldest):
         return kind, end
     options = first.options
     alike = QUERIES if kind == "query" else _CHEAP_WRITES
@@ -149,7 +139,7 @@ def next_group(requests: Sequence[Request], start: int, oldest: int = 0) -> tupl
     return kind, end
 
 
-def is_slow(query: Request, oldest: int = 0) -> bool:
+def needs_task(query: Request, oldest: int = 0) -> bool:
     """Whether a query may have to wait for something other than the image, and so needs a task.
 
     `oldest` is the first offset whose changes are in memory.
@@ -161,8 +151,7 @@ def stands_alone(query: Request, oldest: int) -> bool:
     """Whether a query is a group of its own: a FETCH that waits for a change, is a heartbeat too, or reads the log."""
     command = query.command
     return type(command) is queries.FetchChanges and (
-        command.wait_ms > 0
-        or command.broker is not None
+        query.is_asked_to_wait
         or query.options.at_offset is not None
         or (command.since is not None and command.since < oldest)
     )

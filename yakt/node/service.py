@@ -1,21 +1,21 @@
-"""The service of one running node: takes submissions, answers queries from the image, and leaves writes to the driver.
+"""The service of one running node: all that adapters use of it, and the requests that need a task.
 
 It knows no text, socket or frame: adapters bring `Request` values and take `Result` values away.
 """
 
 from collections.abc import Callable, Sequence
-from functools import partial
 
 import attrs
 import msgspec
 import trio
 
-from yakt.errors import NotLeaderError, RefusedError
-from yakt.ids import Instant, NodeId, Offset
-from yakt.image.access import AccessRules, unauthenticated
+from yakt.errors import RefusedError
+from yakt.ids import NodeId, Offset
+from yakt.image.access import AccessRules, login_of, login_refusal
 from yakt.image.image import MetadataImage
 from yakt.metadata import commands, queries
 from yakt.metadata.answers import Answer, Result
+from yakt.metadata.properties import PROPERTIES
 from yakt.metadata.records import UserScramCredentialRecord
 from yakt.metadata.request import NO_ORIGIN, Options, Origin, Request
 from yakt.node import admin
@@ -26,20 +26,9 @@ from yakt.node.logins import Logins
 from yakt.node.observers import LogObserver, Observers
 from yakt.node.passwords import Passwords
 from yakt.node.past import log_queries
-from yakt.node.request_groups import (
-    QUERIES,
-    WRITES,
-    GroupKind,
-    GroupState,
-    ReadGroup,
-    WriteGroup,
-    is_slow,
-    kind_of,
-    next_group,
-)
+from yakt.node.submissions import Submissions
 from yakt.node.watch import WatchHub
 from yakt.queries.answer import answer
-from yakt.queries.pages import MaySeeTopic, everybody
 from yakt.raft.statistics import Statistics
 
 SLOW_MAX = 1000
@@ -65,9 +54,7 @@ class NodeService:
         self._nursery = nursery
         self._slow_count = 0
         self._observers = observers if observers is not None else Observers()
-        self.access = access
-        self._turn_reads: _TurnReads | None = None
-        """The last group of reads that submissions of one turn have in common."""
+        self.submissions = Submissions(node, access, self._start_slow)
         self._passwords = Passwords(self)
         self._logins = Logins(self)
         node.driver.loader.on_applied = self._note_applied
@@ -78,56 +65,7 @@ class NodeService:
 
     def submit_nowait(self, submission: Submission) -> None:
         """See `MetadataService.submit_nowait`."""
-        requests = submission.requests
-        # Most submissions are a single group, and need nothing that keeps several in order.
-        if len(requests) == 1 or next_group(requests, 0, self.oldest_in_memory)[1] == len(requests):
-            kind = type(requests[0].command)
-            if kind in WRITES and self._submit_writes(submission):
-                return
-            if kind in QUERIES and self._submit_reads(submission):
-                return
-        SubmissionProgress(self, submission).go_on()
-
-    def _submit_writes(self, submission: Submission) -> bool:
-        """Take a submission that is one group of writes. False: its permissions have to be looked up first."""
-        requests, driver = submission.requests, self.driver
-        if self.access is not None and not self.checks_when_deciding(requests[0]):
-            return False
-        deadline = Instant(driver.environment.now() + requests[0].options.timeout_ms / 1000)
-        driver.submit_writes(WriteGroup(requests, deadline, partial(self.deliver, submission), None, self.check))
-        return True
-
-    def checks_when_deciding(self, write: Request) -> bool:
-        """An active leader looks up permissions only when it decides; but it answers at once who has not logged in."""
-        return self.driver.loader.active is not None and bool(write.origin.principal)
-
-    def deliver(self, submission: Submission, results: Sequence[Result]) -> None:
-        """Answer a submission with what its sender may see of these results."""
-        _deliver(submission, results if self.access is None else self.shown(submission.requests, results))
-
-    def _submit_reads(self, submission: Submission) -> bool:
-        """Take a submission that is one group of queries. False: they need more than a confirmation, or less.
-
-        All of them that come in one turn wait together, as one group.
-        """
-        requests = submission.requests
-        first = requests[0]
-        options = first.options
-        if options.read != "fresh" or options.min_offset is not None or is_slow(first, self.oldest_in_memory):
-            return False
-        if self.access is not None:
-            image = self.driver.loader.image
-            if any(self.access.refusal(image, request) is not None for request in requests):
-                return False
-        reads = self._turn_reads
-        if reads is not None and reads.options == options and reads.is_open:
-            reads.submissions.append(submission)
-            return True
-        self._turn_reads = reads = _TurnReads(self, options, [submission])
-        deadline = Instant(self.driver.environment.now() + options.timeout_ms / 1000)
-        reads.group = ReadGroup(requests, deadline, reads.serve, reads.refuse)
-        self.node.leadership.submit_reads(reads.group, options)
-        return True
+        self.submissions.submit(submission)
 
     def end_turn(self) -> None:
         """See `MetadataService.end_turn`."""
@@ -150,7 +88,9 @@ class NodeService:
         """See `ControllerService.submit_uncommitted`."""
         waiting = _AwaitedSubmission(requests)
         timeout_ms = requests[0].options.timeout_ms
-        self.submit_forwarded(requests, timeout_ms, lambda group: waiting.answer(group.results), waiting.answer)
+        self.submissions.submit_writes(
+            requests, timeout_ms, waiting.answer, lambda group: waiting.answer(group.results)
+        )
         self.end_turn()
         await waiting.done.wait()
         assert waiting.results is not None
@@ -158,11 +98,11 @@ class NodeService:
 
     def watch(self, since: int | None, kind: str | None, match: str | None, origin: Origin = NO_ORIGIN) -> Watcher:
         """See `MetadataService.watch`."""
-        access = self.access
+        access = self.submissions.access
         if access is None:
             return self._hub.watch(since, kind, match)
-        if not origin.principal:
-            raise unauthenticated()
+        if (refusal := login_refusal(self.image, origin)) is not None:
+            raise refusal
         return self._hub.watch(
             since, kind, match, lambda kind, pairs: access.may_see(self.driver.loader.image, origin, kind, pairs)
         )
@@ -171,6 +111,10 @@ class NodeService:
         """See `MetadataService.authenticate`."""
         return await self._passwords.check(user, password, address)
 
+    def login_of(self, user: str) -> bytes:
+        """See `MetadataService.login_of`."""
+        return login_of(self.image, user)
+
     def open_login(self, user: str, end: Callable[[], None]) -> Callable[[], None]:
         """See `MetadataService.open_login`."""
         return self._logins.open(user, end)
@@ -178,7 +122,7 @@ class NodeService:
     @property
     def requires_login(self) -> bool:
         """See `MetadataService.requires_login`."""
-        return self.access is not None
+        return self.submissions.access is not None
 
     async def read_barrier(self) -> None:
         """See `MetadataService.read_barrier`."""
@@ -226,46 +170,9 @@ class NodeService:
         """See `ControllerService.statistics`."""
         return self.driver.core.statistics(self.driver.environment.now())
 
-    # --- for groups of requests ----------------------------------------------------------------------------------
+    # --- requests that need a task ---------------------------------------------------------------------------------
 
-    def serve(self, group: ReadGroup) -> None:
-        """Answer a group of queries from the image as it is now."""
-        group.finish(self.answers(self.driver.loader.image, group.requests))
-
-    def shown(self, requests: Sequence[Request], results: Sequence[Result]) -> Sequence[Result]:
-        """The parts of these results that the senders of the requests may see, by the ACLs of now."""
-        if self.access is None:
-            return results
-        image, access = self.driver.loader.image, self.access
-        return [access.shown(image, request, result) for request, result in zip(requests, results, strict=True)]
-
-    def answers(self, image: MetadataImage, requests: Sequence[Request]) -> list[Result]:
-        """The answers to queries from this image, with a refusal for each that cannot be answered."""
-        results: list[Result] = []
-        origin: Origin | None = None
-        may_see_topic: MaySeeTopic = everybody
-        for request in requests:
-            if request.origin is not origin:
-                origin = request.origin
-                may_see_topic = self.topics_seen_by(origin)
-            try:
-                results.append(answer(image, request.command, may_see_topic))  # type: ignore[arg-type]
-            except RefusedError as refusal:
-                results.append(refusal)
-            except Exception as exc:
-                results.append(failed_to_answer(exc, request.command))
-        return results
-
-    def topics_seen_by(self, origin: Origin) -> MaySeeTopic:
-        """Which topics the sender of a request may see, by the ACLs of now."""
-        return everybody if self.access is None else self.access.topics_seen_by(self.driver.loader.image, origin)
-
-    @property
-    def oldest_in_memory(self) -> int:
-        """Changes from this offset on are in the image; older ones must be read from the log."""
-        return self.driver.loader.image.recent_changes.start_offset
-
-    def start_slow(self, requests: Sequence[Request], deliver: Callable[[Sequence[Result]], None]) -> None:
+    def _start_slow(self, requests: Sequence[Request], deliver: Callable[[Sequence[Result]], None]) -> None:
         """Answer in a task of its own: one request, or queries about the same offset in the past."""
         if self._slow_count >= SLOW_MAX:
             refusal = RefusedError("OVERLOADED", "too many long requests wait at this node", retry=True)
@@ -297,16 +204,15 @@ class NodeService:
     async def _slow_results(self, requests: Sequence[Request]) -> Sequence[Result]:
         first = requests[0]
         command = first.command
-        if admin.is_admin_command(command):
+        if PROPERTIES[type(command)].way == "admin":
             return [await admin.answer(self.node, first)]
-        assert not isinstance(command, commands.Command.__args__)
         at = first.options.at_offset
         if at is not None:
             await self.node.leadership.confirm(first.options)
             if isinstance(command, queries.FetchChanges):
                 return [await log_queries.fetch(self.node.history, command, at)]
             async with self.node.history.state_at(at) as image:
-                return self.answers(image, requests)
+                return self.submissions.answers(image, requests)
         assert isinstance(command, queries.FetchChanges)
         return [await self._fetch(first, command)]
 
@@ -320,7 +226,7 @@ class NodeService:
             if not isinstance(result, Answer):
                 return result
         await self.node.leadership.confirm(request.options)
-        if fetch.since is not None and fetch.since < self.oldest_in_memory:
+        if fetch.since is not None and fetch.since < self.submissions.oldest_in_memory:
             found = await log_queries.fetch(self.node.history, fetch, self.driver.loader.end_offset)
             if found.rows or fetch.wait_ms == 0:
                 return found
@@ -332,38 +238,6 @@ class NodeService:
                     return found
                 await self._hub.wait_applied()
         return answer(self.driver.loader.image, fetch)
-
-    def submit_forwarded(
-        self,
-        requests: Sequence[Request],
-        timeout_ms: int,
-        on_decided: Callable[[WriteGroup], None],
-        on_answer: Callable[[Sequence[Result]], None],
-    ) -> None:
-        """Take what another node forwarded to this one as the leader: writes, or one command about the quorum.
-
-        The other node has checked the permissions too, unless it is of an earlier release, which does not say who asks.
-        """
-        deadline = Instant(trio.current_time() + timeout_ms / 1000)
-        if all(kind_of(request) == "write" for request in requests):
-            self.driver.submit_writes(WriteGroup(requests, deadline, on_answer, on_decided, self.check))
-        elif not self.node.leadership.is_ours:
-            on_answer([NotLeaderError(self.driver.leader_id)] * len(requests))
-        elif self.check is not None and (refusal := self.check(requests[0])) is not None:
-            on_answer([refusal] * len(requests))
-        elif len(requests) > 1:
-            on_answer([RefusedError("INVALID_REQUEST", "only writes are forwarded together", kafka=42)] * len(requests))
-        else:
-            self.start_slow(requests, on_answer)
-
-    @property
-    def check(self) -> Callable[[Request], RefusedError | None] | None:
-        """Tells why a request must not be carried out, by the ACLs that this node has now. None: all may be."""
-        return None if self.access is None else self._refusal
-
-    def _refusal(self, request: Request) -> RefusedError | None:
-        assert self.access is not None
-        return self.access.refusal(self.driver.loader.image, request)
 
 
 @attrs.define(eq=False)
@@ -377,142 +251,3 @@ class _AwaitedSubmission:
     def answer(self, results: Sequence[Result]) -> None:
         self.results = results
         self.done.set()
-
-
-def _deliver(submission: Submission, results: Sequence[Result]) -> None:
-    """Answer a submission; if the adapter fails over the results, with a refusal for each request."""
-    try:
-        submission.answer(results)
-    except Exception as exc:
-        refusal = failed_to_answer(exc, submission)
-        try:
-            submission.answer([refusal] * len(results))
-        except Exception as again:
-            failed_to_answer(again, submission)
-
-
-@attrs.define(eq=False)
-class _TurnReads:
-    """Submissions that came in one turn, have only reads, and wait for the same confirmation.
-
-    There are no more of them than clients, as each has one submission at a time.
-    """
-
-    service: NodeService
-    options: Options
-    submissions: list[Submission]
-    group: ReadGroup = attrs.field(init=False)
-
-    @property
-    def is_open(self) -> bool:
-        """Whether further reads may still join: the confirmation was not asked for yet."""
-        group = self.group
-        return group.state is GroupState.QUEUED and group.ticket > self.service.driver.core.read_tickets.asked
-
-    def serve(self, group: ReadGroup) -> None:
-        """Answer all from the image as it is now."""
-        group.state = GroupState.ANSWERED
-        service = self.service
-        image = service.driver.loader.image
-        for submission in self._take_submissions():
-            service.deliver(submission, service.answers(image, submission.requests))
-
-    def _take_submissions(self) -> list[Submission]:
-        """All of them. None is kept in memory once it is answered."""
-        submissions, self.submissions = self.submissions, []
-        return submissions
-
-    def refuse(self, results: Sequence[Result]) -> None:
-        """The reads could not be confirmed: all results are the same refusal."""
-        for submission in self._take_submissions():
-            self.service.deliver(submission, [results[0]] * len(submission.requests))
-
-
-@attrs.define(eq=False)
-class SubmissionProgress:
-    """Takes the groups of one submission through the node, one after the other."""
-
-    service: NodeService
-    submission: Submission
-    results: list[Result] = attrs.Factory(list)
-    _can_start: bool = True
-    """Whether the last group that was started is answered."""
-    _is_starting: bool = False
-    _is_current: bool = False
-    """Whether this node has all ACLs that were acknowledged before the next request was refused for the first time."""
-    _kind: GroupKind = "admin"
-    _end: int = 0
-    """The kind of the group that the next request belongs to, if it comes before this place."""
-
-    def go_on(self) -> None:
-        """Start groups as long as each is answered at once. This is a loop because a thousand nested calls are too
-        many."""
-        if self._is_starting:
-            return
-        self._is_starting = True
-        while self._can_start:
-            if len(self.results) == len(self.submission.requests):
-                _deliver(self.submission, self.results)
-                return
-            self._can_start = False
-            self._start_group()
-        self._is_starting = False
-
-    def take(self, results: Sequence[Result]) -> None:
-        """A group is answered."""
-        start = len(self.results)
-        self.results.extend(self.service.shown(self.submission.requests[start : start + len(results)], results))
-        self._can_start = True
-        self.go_on()
-
-    def _start_group(self) -> None:
-        service, driver = self.service, self.service.driver
-        oldest = service.oldest_in_memory
-        requests = self.submission.requests
-        start = len(self.results)
-        if start >= self._end:  # otherwise a part of the group was refused
-            self._kind, self._end = next_group(requests, start, oldest)
-        kind, end = self._kind, self._end
-        if end - start < len(requests):
-            requests = requests[start:end]
-        first = requests[0]
-        options = first.options
-        deadline = Instant(driver.environment.now() + options.timeout_ms / 1000)
-        if service.access is not None and not (kind == "write" and service.checks_when_deciding(first)):
-            image, refusal, count = driver.loader.image, None, 0
-            for request in requests:
-                refusal = service.access.refusal(image, request)
-                if refusal is not None:
-                    break
-                count += 1
-            if count == 0:
-                assert refusal is not None
-                self._refuse(first, refusal, deadline)
-                return
-            requests = requests[:count]
-            self._is_current = False
-        if kind == "write":
-            driver.submit_writes(WriteGroup(requests, deadline, self.take, check=service.check))
-        elif kind == "query" and not is_slow(first, oldest):
-            service.node.leadership.submit_reads(ReadGroup(requests, deadline, service.serve, self.take), options)
-        elif (result := admin.answer_at_once(service.node, first, service.topics_seen_by(first.origin))) is not None:
-            self.take([result])
-        else:
-            service.start_slow(requests, self.take)
-
-    def _refuse(self, request: Request, refusal: RefusedError, deadline: Instant) -> None:
-        """Refuse a request by the ACLs that this node has, once it is sure to have all that were acknowledged."""
-        if self._is_current or not request.origin.principal or request.options.read == "local":
-            self._is_current = False
-            self.take([refusal])
-            return
-
-        def look_again(results: Sequence[Result]) -> None:
-            if results:
-                self.take([refusal])  # there is no leader to ask
-                return
-            self._is_current = self._can_start = True
-            self.go_on()
-
-        group = ReadGroup((request,), deadline, lambda group: group.finish(()), look_again)
-        self.service.node.leadership.submit_reads(group, Options())

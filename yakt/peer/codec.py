@@ -213,6 +213,7 @@ FORWARD_REQUEST = struct_of(
     timeout_ms=INT32,
     lines=_LINES,
     principal=field(STRING, tag=0),
+    login=field(BYTES, tag=1),
 )
 FORWARD_RESPONSE = struct_of(
     ForwardResponse,

@@ -134,6 +134,8 @@ class ForwardRequest(msgspec.Struct, frozen=True, kw_only=True):
     timeout_ms: int
     lines: tuple[bytes, ...]
     principal: str = ""
+    login: bytes = b""
+    """See `Origin.login`."""
 
 
 class ForwardResult(msgspec.Struct, frozen=True):

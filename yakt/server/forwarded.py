@@ -49,6 +49,7 @@ def request_of(group: WriteGroup, leader: NodeId, now: Instant) -> ForwardReques
         timeout_ms=max(1, min(int((group.deadline - now) * 1000), INT32_MAX)),
         lines=tuple(lines),
         principal=origin.principal,
+        login=origin.login,
     )
 
 
@@ -64,7 +65,9 @@ def _too_large(size: int, leader: NodeId) -> RefusedError:
 def take_request(service: NodeService, request: ForwardRequest, reply: Callable[[ForwardResponse], None]) -> None:
     """Writes are answered as soon as they are decided; the node that forwarded them waits for the commit."""
     parsed = [
-        grammar.parse_forwarded(line, client=request.client, address=request.address, principal=request.principal)
+        grammar.parse_forwarded(
+            line, client=request.client, address=request.address, principal=request.principal, login=request.login
+        )
         for line in request.lines
     ]
     requests = [one for one in parsed if isinstance(one, Request)]
@@ -74,7 +77,7 @@ def take_request(service: NodeService, request: ForwardRequest, reply: Callable[
         reply(_response([next(decided) if isinstance(one, Request) else (one, 0) for one in parsed], epoch))
 
     if requests:
-        service.submit_forwarded(
+        service.submissions.submit_forwarded(
             requests, request.timeout_ms, lambda group: respond(group.results, group.ends, group.epoch), respond
         )
     else:

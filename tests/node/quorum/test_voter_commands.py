@@ -114,6 +114,17 @@ async def test_a_lost_disk_is_replaced_with_one_command_at_any_node() -> None:
             assert (await ok(quorum, 3, "HEALTH")).pairs["tolerates"] == 1
 
 
+async def test_a_change_of_voters_is_refused_if_they_have_changed_since_if_offset() -> None:
+    async with three_voters(others=[4, 5]) as quorum:
+        seen = (await ok(quorum, 2, "SUMMARY")).pairs["offset"]
+        await ok(quorum, 2, f"QUORUM ADD id=4 if-offset={seen}")
+        await lose_disk(quorum, 3)
+        for line in ("QUORUM ADD id=5", "QUORUM REMOVE id=4", "QUORUM REPLACE id=3"):
+            assert (await refused(quorum, 2, f"{line} if-offset={seen}")).code == "CONFLICT"
+        seen = (await ok(quorum, 2, "SUMMARY")).pairs["offset"]
+        assert (await ok(quorum, 2, f"QUORUM REPLACE id=3 if-offset={seen}")).pairs["voters"] == [1, 2, 3, 4]
+
+
 async def test_a_replacement_that_stopped_half_way_is_completed_when_it_is_repeated() -> None:
     async with three_voters() as quorum:
         await lose_disk(quorum, 3)

@@ -3,17 +3,17 @@
 import contextlib
 import errno
 import os
-import select
 import socket
 from collections import Counter
 from collections.abc import Callable
+from functools import partial
 from typing import Protocol
 
 import msgspec
 import trio
 
 from yakt.errors import RefusedError
-from yakt.line.port.connection import NEVER
+from yakt.line.port.poller import DUE, READ, Poller
 from yakt.line.replies import format_end
 from yakt.logger import logger
 from yakt.net.address import Address
@@ -24,14 +24,28 @@ PAUSE_S = 1.0
 
 _NO_CAPACITY = frozenset({errno.EMFILE, errno.ENFILE, errno.ENOBUFS, errno.ENOMEM})
 _IGNORED = frozenset(
-    {
-        errno.EPERM, errno.ECONNABORTED, errno.EPROTO, errno.ENETDOWN, errno.ENOPROTOOPT, errno.EHOSTDOWN, errno.ENONET,
-        errno.EHOSTUNREACH, errno.EOPNOTSUPP, errno.ENETUNREACH, errno.ENOSR, errno.ESOCKTNOSUPPORT,
-        errno.EPROTONOSUPPORT, errno.ETIMEDOUT, errno.ECONNRESET,
-    }
+    getattr(errno, name)
+    for name in (
+        "EPERM", "ECONNABORTED", "EPROTO", "ENETDOWN", "ENOPROTOOPT", "EHOSTDOWN", "ENONET", "EHOSTUNREACH",
+        "EOPNOTSUPP", "ENETUNREACH", "ENOSR", "ESOCKTNOSUPPORT", "EPROTONOSUPPORT", "ETIMEDOUT", "ECONNRESET",
+    )
+    if hasattr(errno, name)
 )  # fmt: skip
 """Errors of accept(2) that concern the new connection and not the listening socket: a firewall, or a network that went
 down. The same as in `trio.SocketListener.accept`."""
+_SOCKET_OPTIONS = tuple(
+    (level, getattr(socket, name), value)
+    for level, name, value in (
+        (socket.IPPROTO_TCP, "TCP_NODELAY", 1),
+        (socket.SOL_SOCKET, "SO_KEEPALIVE", 1),
+        (socket.IPPROTO_TCP, "TCP_KEEPIDLE", 60),
+        (socket.IPPROTO_TCP, "TCP_KEEPALIVE", 60),  # the same on macOS
+        (socket.IPPROTO_TCP, "TCP_KEEPINTVL", 15),
+        (socket.IPPROTO_TCP, "TCP_KEEPCNT", 4),
+    )
+    if hasattr(socket, name)
+)
+"""Send replies without delay, and notice clients that are gone."""
 
 
 class ListeningSocket(Protocol):
@@ -54,8 +68,9 @@ class ClientLimits(msgspec.Struct, frozen=True, kw_only=True):
     linger_size: int = 1024 * 1024
     """After the last reply, input is still read and discarded for this long and up to this size. Otherwise a reset of
     the connection could overtake the reply."""
-    held_size: int = 32 * 1024 * 1024
-    """Input that is kept for all clients together. Beyond it, those with the most are disconnected."""
+    held_size: int = 48 * 1024 * 1024
+    """Memory for the requests and unsent replies of all clients together. From half of it on, less is read from each
+    client. Beyond it, those with the most are disconnected."""
     held_rows: int = 50_000
     """Rows of replies that wait to be sent to all clients together. Beyond it, further lists wait."""
     rows_at_once: int = 10_000
@@ -69,20 +84,19 @@ class ClientLimits(msgspec.Struct, frozen=True, kw_only=True):
 class Acceptor:
     """Accepts clients from any number of sockets, and passes each to `welcome(socket, host, address)`.
 
-    `epoll` reports when a client waits at a socket; then `accept` must be called. While the process has no file
-    descriptor left, no clients are accepted until one has left or `reopen_at` has passed.
+    While the process has no file descriptor left, no clients are accepted until one has left or PAUSE_S has passed.
     """
 
     def __init__(
-        self, epoll: select.epoll, limits: ClientLimits, welcome: Callable[[socket.socket, str, str], None]
+        self, poller: Poller, limits: ClientLimits, welcome: Callable[[socket.socket, str, str], None]
     ) -> None:
-        self._epoll = epoll
+        self._poller = poller
         self._limits = limits
         self.welcome = welcome
         self._listening: dict[int, socket.socket] = {}
         self._count = 0
         self._by_host: Counter[str] = Counter()
-        self.reopen_at = NEVER
+        self._is_paused = False
 
     def listen(self, sock: ListeningSocket) -> None:
         """Accept clients from this socket too. The acceptor now owns it."""
@@ -90,17 +104,17 @@ class Acceptor:
         sock.close()
         own.setblocking(False)
         self._listening[own.fileno()] = own
-        self._epoll.register(own.fileno(), select.EPOLLIN)
+        self._poller.add(own.fileno(), READ, partial(self._accept, own))
 
     def close(self) -> None:
         """Close the listening sockets."""
         for sock in self._listening.values():
             sock.close()
 
-    def accept(self, fd: int) -> None:
-        """Accept some of the clients that wait at this socket. `epoll` reports the others again."""
-        listening = self._listening.get(fd)
-        if listening is None:
+    def _accept(self, listening: socket.socket, reason: int) -> None:
+        """Accept some of the clients that wait at this socket. The poller reports the others again."""
+        if reason == DUE:
+            self._pause(False)
             return
         for _ in range(ACCEPTED_AT_ONCE):
             try:
@@ -113,7 +127,8 @@ class Acceptor:
                 if exc.errno not in _NO_CAPACITY:
                     raise
                 logger.warning("no clients are accepted for now", reason=str(exc), clients=self._count)
-                self._listen_for(0, until=trio.current_time() + PAUSE_S)
+                self._pause(True)
+                self._poller.call_at(listening.fileno(), trio.current_time() + PAUSE_S)
                 return
             host = str(name[0])
             if self._count >= self._limits.connections:
@@ -132,31 +147,21 @@ class Acceptor:
         self._by_host[host] -= 1
         if not self._by_host[host]:
             del self._by_host[host]
-        self.reopen()
+        self._pause(False)
 
-    def reopen(self) -> None:
-        """Accept clients again, after a pause."""
-        if self.reopen_at < NEVER:
-            self._listen_for(select.EPOLLIN, until=NEVER)
-
-    def _listen_for(self, mask: int, *, until: float) -> None:
-        self.reopen_at = until
-        for fd in self._listening:
-            self._epoll.modify(fd, mask)
+    def _pause(self, is_paused: bool) -> None:
+        if is_paused != self._is_paused:
+            self._is_paused = is_paused
+            for fd in self._listening:
+                self._poller.modify(fd, 0 if is_paused else READ)
 
     def _set_up(self, sock: socket.socket) -> None:
-        """Send replies without delay, and notice clients that are gone."""
         sock.setblocking(False)
-        for level, option, value in (
-            (socket.IPPROTO_TCP, socket.TCP_NODELAY, 1),
-            (socket.SOL_SOCKET, socket.SO_KEEPALIVE, 1),
-            (socket.IPPROTO_TCP, socket.TCP_KEEPIDLE, 60),
-            (socket.IPPROTO_TCP, socket.TCP_KEEPINTVL, 15),
-            (socket.IPPROTO_TCP, socket.TCP_KEEPCNT, 4),
-        ):
-            sock.setsockopt(level, option, value)
-        if self._limits.send_buffer is not None:
-            sock.setsockopt(socket.SOL_SOCKET, socket.SO_SNDBUF, self._limits.send_buffer)
+        with contextlib.suppress(OSError):  # some systems refuse options once the client has reset the connection
+            for level, option, value in _SOCKET_OPTIONS:
+                sock.setsockopt(level, option, value)
+            if self._limits.send_buffer is not None:
+                sock.setsockopt(socket.SOL_SOCKET, socket.SO_SNDBUF, self._limits.send_buffer)
 
 
 def _turn_away(sock: socket.socket, message: str) -> None:

@@ -2,21 +2,21 @@
 
 import enum
 import socket
-from collections.abc import Callable, Iterator
+from collections.abc import Awaitable, Callable, Iterator
 from typing import TypeAlias
 
 import msgspec
 import trio
 
+from yakt.line.port.poller import NEVER
 from yakt.line.port.request_reader import RequestReader
 from yakt.line.port.submission import LineSubmission
 from yakt.line.replies import ReplyFormat
 from yakt.line.words import LINE_SIZE_MAX
-from yakt.net.tls_socket import TlsSocket
+from yakt.net.tls_socket import RECORD_SIZE, TlsSocket
 from yakt.node.interface import Watcher
 
 ClientSocket: TypeAlias = socket.socket | TlsSocket
-NEVER = float("inf")
 EVENTS_SIZE_MAX = 64 * 1024
 """Bytes of events that may wait to be sent to a client."""
 
@@ -55,8 +55,8 @@ class LineConnection:
 
     __slots__ = (
         "awaits_task", "close_login", "deadline", "discarded", "events", "events_size", "fd", "held_size",
-        "host", "line_deadline", "mask", "outbox", "phase", "reader", "reply", "reply_format", "reply_rows", "room",
-        "socket", "submission", "watches", "woken_at",
+        "host", "line_deadline", "mask", "outbox", "phase", "reader", "reply", "reply_format", "reply_rows",
+        "reply_size", "room", "socket", "start_deadline", "submission", "watches",
     )  # fmt: skip
 
     def __init__(self, sock: ClientSocket, host: str, address: str) -> None:
@@ -66,7 +66,7 @@ class LineConnection:
         self.phase = OPEN
         self.reader = RequestReader(address)
         self.held_size = 0
-        """The size of the reader's input, as the listener has counted it."""
+        """The memory that its requests and replies take, as the listener has counted it."""
         self.reply_format: ReplyFormat = "kv"
         self.submission: LineSubmission[LineConnection] | None = None
         """The requests that the service has, or will get once the row budget has room for them."""
@@ -76,6 +76,8 @@ class LineConnection:
         """The rest of a reply that was not formatted yet."""
         self.reply_rows = 0
         """The rows that this reply keeps in memory."""
+        self.reply_size = 0
+        """About how many bytes it keeps besides."""
         self.outbox = bytearray()
         """What was formatted, and the kernel has not accepted yet."""
         self.events: list[bytes] = []
@@ -88,13 +90,13 @@ class LineConnection:
         self.close_login: Callable[[], None] = _nothing
         """Tells the service that the client is no longer logged in with a password."""
         self.mask = 0
-        """What epoll reports about this connection."""
+        """What the poller reports about this connection."""
         self.deadline = NEVER
         """When the client must have read more of its replies, or have closed the connection."""
         self.line_deadline = NEVER
         """When the end of a line must have arrived."""
-        self.woken_at = NEVER
-        """The earliest time at which the listener will look at the deadlines."""
+        self.start_deadline = NEVER
+        """When the time of a submission is over that waits for the row budget."""
         self.discarded = 0
         """Bytes that were discarded while draining."""
 
@@ -120,10 +122,10 @@ class LineConnection:
         self.events_size = 0
         return text
 
-    def receive(self) -> bytes | None:
-        """What has arrived, at most the length of a line; None if nothing has. Raises OSError."""
+    def receive(self, is_crowded: bool) -> bytes | None:
+        """What has arrived, or a part of it, smaller at a crowded port; None if nothing has. Raises OSError."""
         try:
-            return self.socket.recv(LINE_SIZE_MAX)
+            return self.socket.recv(RECORD_SIZE if is_crowded else LINE_SIZE_MAX)
         except (BlockingIOError, InterruptedError):
             return None
 
@@ -151,6 +153,7 @@ class LineConnection:
     def close(self) -> None:
         """Close the socket, and end the watches."""
         self.phase = CLOSED
+        self.reader.discard()  # a request of this client may wait for an hour, and keeps the connection in memory
         self.reply = None
         self.outbox = bytearray()
         self.close_login()
@@ -159,3 +162,7 @@ class LineConnection:
         if self.room is not None:
             self.room.set()
         self.socket.close()
+
+
+StartTask: TypeAlias = Callable[[LineConnection, Callable[[], Awaitable[None]]], None]
+"""Runs something for one client in a task."""

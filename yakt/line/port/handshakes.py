@@ -4,10 +4,10 @@ They are apart from the listener's connections, so that a port without TLS does 
 """
 
 import contextlib
-import select
 import socket
 import ssl
 from collections.abc import Callable
+from functools import partial
 from typing import Protocol
 
 import msgspec
@@ -15,6 +15,7 @@ import trio
 
 from yakt.errors import RefusedError
 from yakt.ids import Instant
+from yakt.line.port.poller import DUE, READ, WRITE, Poller
 from yakt.line.replies import format_end
 from yakt.logger import logger
 from yakt.net.certificates import explain_tls_error
@@ -33,74 +34,55 @@ class _Client(msgspec.Struct, eq=False):
     plain: socket.socket
     host: str
     address: str
-    deadline: float
     secured: TlsSocket | None = None
     """Made when it has sent something: until then it costs no more than its socket."""
 
 
 class Handshakes:
-    """Clients whose handshake is not complete, by file descriptor.
-
-    `epoll` reports when one has sent something; then `go_on` must be called. `left` is called with the host of each
-    client that fails.
-    """
+    """Clients whose handshake is not complete, by file descriptor. `left` is told the host of each that fails."""
 
     def __init__(
-        self,
-        epoll: select.epoll,
-        credentials: Credentials,
-        welcome: OnSecured,
-        left: Callable[[str], None],
+        self, poller: Poller, credentials: Credentials, welcome: OnSecured, left: Callable[[str], None]
     ) -> None:
-        self._epoll = epoll
+        self._poller = poller
         self._credentials = credentials
         self._welcome = welcome
         self._left = left
         self._clients: dict[int, _Client] = {}
-        """The oldest first, which is also the first to be disconnected."""
-        self._has_clients = trio.Event()
         self._log_limiter = LogLimiter()
 
     def begin(self, sock: socket.socket, host: str, address: str) -> None:
         """Take a client that was accepted."""
-        self._clients[sock.fileno()] = _Client(sock, host, address, trio.current_time() + HANDSHAKE_S)
-        self._epoll.register(sock.fileno(), select.EPOLLIN)
-        self._has_clients.set()
+        fd = sock.fileno()
+        self._clients[fd] = _Client(sock, host, address)
+        self._poller.add(fd, READ, partial(self._go_on, fd))
+        self._poller.call_at(fd, trio.current_time() + HANDSHAKE_S)
 
-    def go_on(self, fd: int) -> bool:
-        """Go on with the handshake of this client; whether there is one."""
-        client = self._clients.get(fd)
-        if client is None:
-            return False
+    def _go_on(self, fd: int, reason: int) -> None:
+        client = self._clients[fd]
+        if reason == DUE:
+            self._fail(fd, f"no TLS handshake within {HANDSHAKE_S:g} s")
+            return
         try:
             if client.secured is None:
                 if not begins_tls(client.plain):
                     self._answer_in_the_clear(client)
-                    return True
+                    return
                 client.secured = TlsSocket(client.plain, self._credentials.for_clients, server_side=True)
             client.secured.shake_hands()
+            principal = self._credentials.principal_of(client.secured)
         except (BlockingIOError, ssl.SSLWantReadError):
-            self._epoll.modify(fd, select.EPOLLIN)
+            self._poller.modify(fd, READ)
         except ssl.SSLWantWriteError:
-            self._epoll.modify(fd, select.EPOLLOUT)
+            self._poller.modify(fd, WRITE)
         except OSError as exc:
             self._fail(fd, explain_tls_error(exc))
+        except Exception as exc:
+            self._fail(fd, f"its certificate cannot be read: {exc!r}")
         else:
             del self._clients[fd]
-            self._epoll.unregister(fd)
-            self._welcome(client.secured, client.host, client.address, self._credentials.principal_of(client.secured))
-        return True
-
-    async def disconnect_stalled(self) -> None:
-        """Disconnect each client that takes longer than HANDSHAKE_S, until cancelled."""
-        while True:
-            while not self._clients:  # the one that came may have left already
-                self._has_clients = trio.Event()
-                await self._has_clients.wait()
-            fd, client = next(iter(self._clients.items()))
-            await trio.sleep_until(client.deadline)
-            if self._clients.get(fd) is client:
-                self._fail(fd, f"no TLS handshake within {HANDSHAKE_S:g} s")
+            self._poller.remove(fd)
+            self._welcome(client.secured, client.host, client.address, principal)
 
     def close(self) -> None:
         """Disconnect all."""
@@ -121,7 +103,7 @@ class Handshakes:
 
     def _fail(self, fd: int, why: str) -> None:
         client = self._clients.pop(fd)
-        self._epoll.unregister(fd)
+        self._poller.remove(fd)
         (client.secured or client.plain).close()
         self._left(client.host)
         now = Instant(trio.current_time())

@@ -3,12 +3,10 @@
 from collections.abc import Callable
 from functools import partial
 
-import trio
-
 from yakt.errors import RefusedError
 from yakt.image.access import LOGGED_OUT
 from yakt.line.connection_commands import Auth
-from yakt.line.port.connection import CLOSED, LineConnection
+from yakt.line.port.connection import CLOSED, LineConnection, StartTask
 from yakt.line.port.watches import Watches
 from yakt.metadata.answers import Answer, Result
 from yakt.node.interface import MetadataService
@@ -19,14 +17,14 @@ SUCCEEDED = "another user has logged in on this connection"
 class LineLogins:
     """The logins of all clients of one listener. Their watches end with them."""
 
-    def __init__(self, service: MetadataService, nursery: trio.Nursery, watches: Watches) -> None:
+    def __init__(self, service: MetadataService, start_task: StartTask, watches: Watches) -> None:
         self._service = service
-        self._nursery = nursery
+        self._start_task = start_task
         self._watches = watches
 
     def start(self, connection: LineConnection, command: Auth, reply: Callable[[Result], None]) -> None:
         """Check a password, and call `reply` once, to tell the client whether it is right."""
-        self._nursery.start_soon(self._log_in, connection, command, reply)
+        self._start_task(connection, partial(self._log_in, connection, command, reply))
 
     async def _log_in(self, connection: LineConnection, command: Auth, reply: Callable[[Result], None]) -> None:
         reader = connection.reader
@@ -42,7 +40,7 @@ class LineLogins:
             connection.close_login = self._service.open_login(command.user, partial(self._log_out, connection))
             if principal != reader.origin.principal and self._service.requires_login:
                 self._watches.end_all(connection, SUCCEEDED)  # nobody would end them with the login that they rest on
-        reader.log_in(principal)
+        reader.log_in(principal, self._service.login_of(command.user))
         reply(result)
 
     def _log_out(self, connection: LineConnection) -> None:

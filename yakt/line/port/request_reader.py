@@ -4,7 +4,6 @@ import codecs
 import re
 from collections import deque
 from collections.abc import Iterable, Iterator
-from itertools import islice
 from typing import Any
 
 import msgspec
@@ -16,10 +15,12 @@ from yakt.line.words import LINE_SIZE_MAX
 from yakt.metadata.request import Origin
 
 REQUESTS_WAITING_MAX = 1024
+CROWDED_WAITING_MAX = 16
+"""The same while all clients together have much waiting."""
 WAITING_SIZE_MAX = 1024 * 1024
-"""Bytes of lines that wait for their replies. No more input is read until there are fewer."""
+"""Bytes of memory for requests that wait for their replies. No more input is read until there are fewer."""
 LINES_AT_ONCE = 4096
-"""After so many lines, comments and blank ones included, other clients have their turn."""
+"""After the work of so many lines, other clients have their turn."""
 REFUSAL_COST = 64
 """A line that is refused counts as so many, since it takes much longer than others."""
 RUNAWAY_SIZE_MAX = 1024 * 1024
@@ -38,7 +39,7 @@ class RequestReader:
     """
 
     __slots__ = (
-        "_are_plain", "_first", "_partial", "_raw_lines", "_skipped", "has_ended", "is_kafka", "is_logging_in",
+        "_first", "_partial", "_skipped", "_unparsed", "has_ended", "is_crowded", "is_kafka", "is_logging_in",
         "is_over", "lines", "origin", "size", "taken", "taken_size",
     )  # fmt: skip
 
@@ -46,11 +47,13 @@ class RequestReader:
         self.origin = Origin(address=address)
         self.lines: deque[ParsedLine] = deque()
         self.size = 0
-        """The bytes of `lines`."""
+        """The memory that `lines` take."""
         self.taken = 0
         """The number of requests that were taken from `lines` and are not answered yet."""
         self.taken_size = 0
-        """Their bytes."""
+        """Their size."""
+        self.is_crowded = False
+        """Whether fewer requests may wait than usual."""
         self.is_logging_in = False
         """An AUTH is not answered yet. The lines after it wait, as they are those of another user if it succeeds."""
         self.has_ended = False
@@ -66,36 +69,32 @@ class RequestReader:
         """How much of a line that is too long was skipped so far; 0 if there is none."""
         self._first = True
         """Whether the first line is still incomplete, which may show that the client speaks another protocol."""
-        self._raw_lines: Iterator[Any] | None = None
-        """Complete lines that were not parsed yet, because too many requests wait."""
-        self._are_plain = False
-        """Whether these are text for `parse_plain`; otherwise they are bytes."""
+        self._unparsed = b""
+        """Complete lines, each with its LF, that were not parsed yet because too many requests wait."""
 
     @property
     def wants_input(self) -> bool:
         """Whether more bytes may be read."""
         return (
-            not self.is_over
-            and self._raw_lines is None
-            and not self.is_logging_in
-            and len(self.lines) + self.taken < REQUESTS_WAITING_MAX
+            not (self.is_over or self._unparsed or self.is_logging_in)
+            and len(self.lines) + self.taken < (CROWDED_WAITING_MAX if self.is_crowded else REQUESTS_WAITING_MAX)
             and self.size + self.taken_size < WAITING_SIZE_MAX
         )
 
     @property
     def needs_attention(self) -> bool:
         """Whether there is work to do without further input."""
-        return bool(self.lines) or self.is_over or self._raw_lines is not None
+        return bool(self.lines or self.is_over or self._unparsed)
 
     @property
     def has_unparsed(self) -> bool:
         """Whether `go_on` has more lines to parse."""
-        return self._raw_lines is not None and not self.is_logging_in
+        return bool(self._unparsed) and not self.is_logging_in
 
     @property
     def held_size(self) -> int:
-        """How many bytes of input are kept for this client."""
-        return self.size + self.taken_size + len(self._partial)
+        """How many bytes of memory the input of this client takes."""
+        return self.size + self.taken_size + len(self._partial) + len(self._unparsed)
 
     def feed(self, data: bytes) -> bool:
         """Take in bytes that were read, at most `LINE_SIZE_MAX`. Returns whether they end with a whole line."""
@@ -113,22 +112,10 @@ class RequestReader:
         if end < 0:
             self._keep(data)
             return False
-        if self._skipped:
-            start = data.index(b"\n") + 1
-            self._skipped = 0
-            if start > end:
-                if data[start:]:
-                    self._keep(data[start:])
-                return start == len(data)
-            lines = data[start:end]
-        elif self._partial:
-            lines = bytes(self._partial) + data[:end]
-        else:
-            lines = data[:end]
+        start = data.index(b"\n") + 1 if self._skipped else 0
+        self._unparsed += bytes(self._partial) + data[start : end + 1]
         self._partial.clear()
-        self._first = False
-        self._are_plain = are_plain(lines)
-        self._raw_lines = iter(lines.decode().split("\n") if self._are_plain else lines.split(b"\n"))
+        self._first, self._skipped = False, 0
         self.go_on()
         if end + 1 < len(data):
             self._keep(data[end + 1 :])
@@ -137,44 +124,36 @@ class RequestReader:
 
     def go_on(self) -> None:
         """Parse more of the lines that have arrived, if there is room for their requests."""
-        if self._raw_lines is None or self.is_logging_in:
+        room = (CROWDED_WAITING_MAX if self.is_crowded else REQUESTS_WAITING_MAX) - len(self.lines) - self.taken
+        if not self._unparsed or self.is_logging_in or room <= 0:
             return
-        room = REQUESTS_WAITING_MAX - len(self.lines) - self.taken
+        piece = self._unparsed.removesuffix(self._unparsed.split(b"\n", room)[-1])
+        is_plain = are_plain(piece)
+        raw_lines: Iterator[Any] = iter(piece[:-1].decode().split("\n") if is_plain else piece[:-1].split(b"\n"))
         cost = 0
-        while room > 0 and cost < LINES_AT_ONCE:
-            cost += 1
-            if self._are_plain:
-                count = len(self.lines)
-                line = self._parse_plain(islice(self._raw_lines, room))
-                room -= len(self.lines) - count
-                if line is None and room == 0:
-                    break
-            else:
-                line = next(self._raw_lines, None)
+        while cost < LINES_AT_ONCE and not (self.is_over or self.is_logging_in):
+            line = self._parse_plain(raw_lines) if is_plain else next(raw_lines, None)
             if line is None:
-                self._raw_lines = None
                 break
-            if self._parse(line):
-                room -= 1
-                if isinstance(self.lines[-1].request, RefusedError):
-                    cost += REFUSAL_COST
-                if self.is_over or self.is_logging_in:
-                    return
+            cost += 1
+            if self._parse(line) and isinstance(self.lines[-1].request, RefusedError):
+                cost += REFUSAL_COST
+        self._unparsed = self._unparsed[len(piece) - sum(len(line) + 1 for line in raw_lines) :]
         if self.has_ended:
             self.end()
 
-    def log_in(self, principal: str | None) -> None:
+    def log_in(self, principal: str | None, login: bytes = b"") -> None:
         """The client has proved to be this principal, by an AUTH or by its certificate; None: it has not, and stays who
-        it was. The requests of all further lines are its own."""
+        it was. The requests of all further lines are its own. `login` is that of `Origin`."""
         self.is_logging_in = False
         if principal is not None:
-            self.origin = msgspec.structs.replace(self.origin, principal=principal)
+            self.origin = msgspec.structs.replace(self.origin, principal=principal, login=login)
         if self.has_ended:
             self.end()
 
     def log_out(self) -> None:
-        """The client is nobody any more. The lines that were parsed already are still its own."""
-        self.origin = msgspec.structs.replace(self.origin, principal="")
+        """The client is nobody any more. The service refuses the lines that were parsed already, by their login."""
+        self.origin = msgspec.structs.replace(self.origin, principal="", login=b"")
 
     def take(self, count: int, size: int) -> None:
         """Note that `count` requests with `size` bytes were taken from `lines`, and are under way."""
@@ -207,7 +186,7 @@ class RequestReader:
     def end(self) -> None:
         """The client sends nothing more. A last line without its LF may have been cut short, so it is refused."""
         self.has_ended = True
-        if self.is_over or self._raw_lines is not None or self.is_logging_in:
+        if self.is_over or self._unparsed or self.is_logging_in:
             return
         if self._partial.strip(b" \t\r"):
             self._refuse_partial()
@@ -220,9 +199,14 @@ class RequestReader:
         )
         self._finish()
 
+    def discard(self) -> None:
+        """The client is gone."""
+        self.lines.clear()
+        self._finish()
+
     def _finish(self) -> None:
         self.is_over = True
-        self._raw_lines = None
+        self._unparsed = b""
         self._partial = bytearray()
 
     def _refuse(self, refusal: RefusedError) -> None:

@@ -1,6 +1,5 @@
 """Limits how many rows are asked for and kept at one time, so that no client waits for more than one large list."""
 
-from collections import deque
 from typing import Generic, TypeVar
 
 LARGE = 100
@@ -21,7 +20,7 @@ class RowBudget(Generic[Waiting]):
         self._held_max = held_max
         self._asked = 0
         self._held = 0
-        self._waiting: deque[tuple[Waiting, int]] = deque()
+        self._waiting: dict[Waiting, int] = {}
 
     def start(self, waiting: Waiting, rows: int) -> bool:
         """Whether a request may start now. Otherwise `next` will return `waiting` when it may."""
@@ -30,21 +29,28 @@ class RowBudget(Generic[Waiting]):
         if not self._waiting and self._has_room(rows):
             self._asked += rows
             return True
-        self._waiting.append((waiting, rows))
+        self._waiting[waiting] = rows
         return False
 
     def next(self) -> Waiting | None:
         """The next request that may start now, if there is one."""
         if not self.has_next:
             return None
-        waiting, rows = self._waiting.popleft()
-        self._asked += rows
+        waiting = next(iter(self._waiting))
+        self._asked += self._waiting.pop(waiting)
         return waiting
 
-    def answered(self, rows: int, held: int) -> None:
-        """A request for `rows` rows was answered, and its reply keeps `held` rows until `sent` is called."""
+    def withdraw(self, waiting: Waiting) -> None:
+        """A request that waits is not wanted any more."""
+        del self._waiting[waiting]
+
+    def answered(self, rows: int) -> None:
+        """A request for `rows` rows was answered."""
         if rows > LARGE:
             self._asked -= rows
+
+    def hold(self, held: int) -> None:
+        """A reply keeps this many rows until `sent` is called."""
         self._held += held
 
     def sent(self, held: int) -> None:
@@ -59,7 +65,7 @@ class RowBudget(Generic[Waiting]):
     @property
     def has_next(self) -> bool:
         """Whether a request waits that may start now."""
-        return bool(self._waiting) and self._has_room(self._waiting[0][1])
+        return bool(self._waiting) and self._has_room(next(iter(self._waiting.values())))
 
     @property
     def is_blocked_by_replies(self) -> bool:

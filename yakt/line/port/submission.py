@@ -4,36 +4,28 @@ from collections import deque
 from collections.abc import Callable, Iterator, Sequence
 from typing import Generic, TypeAlias, TypeVar
 
+import msgspec
+
 from yakt.errors import RefusedError
-from yakt.line.connection_commands import ConnectionCommand, Help, Ping
+from yakt.line.at_once import CHECKED, answer_at_once
+from yakt.line.connection_commands import ConnectionCommand
 from yakt.line.grammar import ParsedLine
-from yakt.line.help import answer_help
-from yakt.line.nouns.topics import refuse_empty_topic
 from yakt.line.replies import ReplyFormat, format_end, format_reply, format_row
 from yakt.metadata.answers import Answer, Result
-from yakt.metadata.commands import CreateTopic
-from yakt.metadata.queries import AdminCommand, Explain, FetchChanges, ListSnapshots, Query, ShowStatus
+from yakt.metadata.properties import ROWS_MAX, commands_that
 from yakt.metadata.request import DEFAULT_OPTIONS, Request
-from yakt.node.interface import SUBMISSION_SIZE_MAX
 
-ROWS_MAX = 10_000
-"""The rows that the requests of one submission may ask for together; also the largest `limit=`."""
 FEW = 16
-"""This many replies, or rows of a reply, are formatted together, whatever their size."""
+"""This many replies, or rows of a reply, are formatted together."""
 PIECE_SIZE = 64 * 1024
 """If there are more, they are formatted in pieces of about this many characters."""
+NOTICEABLE_MS = 100
+"""A shorter wait does not count towards `timeout=`, and a request that has waited is left at least this time."""
 
 Owner = TypeVar("Owner")
 """What the requests belong to: a connection, which this module does not know."""
 
-_ANSWERED_AT_ONCE: frozenset[type] = frozenset({Explain, ListSnapshots, ShowStatus})
-_WAITING: frozenset[type] = frozenset(AdminCommand.__args__) - _ANSWERED_AT_ONCE
-_MAY_WAIT = _WAITING | {FetchChanges}
-_PAGED: frozenset[type] = frozenset(
-    kind for kind in (*Query.__args__, *AdminCommand.__args__) if "limit" in kind.__struct_fields__
-)
-"""Commands that say how many rows they want."""
-_PARTICULAR = _MAY_WAIT | _PAGED | {CreateTopic}
+_PARTICULAR = CHECKED | commands_that(lambda properties: properties.is_slow or properties.waits or properties.rows)
 """Commands of which more has to be looked at than their class."""
 
 Reply: TypeAlias = "Result | str"
@@ -74,6 +66,19 @@ class LineSubmission(Generic[Owner]):
         self.reply_format: ReplyFormat | None = None
         self.started_at = 0.0
 
+    @property
+    def timeout_s(self) -> float:
+        """The longest `timeout=` of the requests."""
+        return max(request.options.timeout_ms for request in self.requests) / 1000
+
+    def count_wait(self, seconds: float) -> None:
+        """The requests have waited for this long to be submitted, which counts towards their `timeout=`."""
+        replace, waited_ms = msgspec.structs.replace, int(seconds * 1000)
+        if waited_ms >= NOTICEABLE_MS:
+            for place, request in enumerate(self.requests):
+                left_ms = max(request.options.timeout_ms - waited_ms, NOTICEABLE_MS)
+                self.requests[place] = replace(request, options=replace(request.options, timeout_ms=left_ms))
+
     def answer_here(self, place: int, result: Result) -> None:
         """Add the result of a request that the service need not see."""
         if self.answered_here is None:
@@ -96,44 +101,32 @@ def take_requests(submission: LineSubmission[Owner], lines: deque[ParsedLine]) -
     """Move requests into an empty submission: all that can be answered together, or a single one that cannot.
 
     Returns the command that the connection must carry out if that comes first; then only its tag is in the submission.
-    Also returns how many bytes the lines had.
+    Also returns the size of the lines.
     """
     requests, tags = submission.requests, submission.tags
-    size = 0
+    size = text_rows = 0
     is_full = False
     while lines and not is_full:
         line = lines[0]
         request = line.request
         if type(request) is Request and request.options is DEFAULT_OPTIONS and type(request.command) not in _PARTICULAR:
-            if size + line.size > SUBMISSION_SIZE_MAX and tags:
-                break
             requests.append(request)
+        elif (type(request) is not Request or type(request.command) in CHECKED) and (
+            result := answer_at_once(request)
+        ) is not None:
+            submission.answer_here(len(tags), result)
+            text_rows += len(result.rows) if isinstance(result, Answer) else 0
+            is_full = text_rows > ROWS_MAX
         elif isinstance(request, Request):
-            kind = type(request.command)
-            if (kind in _MAY_WAIT or request.options is not DEFAULT_OPTIONS) and _waits(request):
-                if tags:
-                    break
-                is_full = True
-            rows = request.command.limit if kind in _PAGED else 0  # type: ignore[union-attr]
-            if tags and (submission.rows + rows > ROWS_MAX or size + line.size > SUBMISSION_SIZE_MAX):
+            rows, is_full = request.expected_rows, request.is_slow
+            if tags and (is_full or submission.rows + rows > ROWS_MAX):
                 break
             submission.rows += rows
-            if kind is CreateTopic and (refusal := refuse_empty_topic(request.command)) is not None:  # type: ignore[arg-type]
-                submission.answer_here(len(tags), refusal)
-            else:
-                requests.append(request)
-        elif isinstance(request, RefusedError):
-            submission.answer_here(len(tags), request)
-        elif isinstance(request, Ping):
-            submission.answer_here(len(tags), Answer({}))
-        elif isinstance(request, Help):
-            answer = answer_help(request.topic)
-            submission.answer_here(len(tags), answer)
-            submission.rows += len(answer.rows) if isinstance(answer, Answer) else 0
-            is_full = submission.rows > ROWS_MAX
+            requests.append(request)
         elif tags:
             break
         else:
+            assert not isinstance(request, RefusedError)
             tags.append(line.tag)
             lines.popleft()
             return request, line.size
@@ -143,24 +136,13 @@ def take_requests(submission: LineSubmission[Owner], lines: deque[ParsedLine]) -
     return None, size
 
 
-def _waits(request: Request) -> bool:
-    """Whether the answer may wait for something other than the log, so that replies before it must not wait with it."""
-    command, options = request.command, request.options
-    return (
-        type(command) in _WAITING
-        or options.at_offset is not None
-        or options.min_offset is not None
-        or (isinstance(command, FetchChanges) and (command.wait_ms > 0 or command.broker is not None))
-    )
-
-
 def format_few(tags: Sequence[str], replies: Sequence[Reply], reply_format: ReplyFormat) -> bytes | None:
     """The whole text of a few short replies, as most are; None if there are more, or longer ones."""
     if len(replies) > FEW:
         return None
     text = ""
     for place, reply in enumerate(replies):
-        if type(reply) is Answer and len(reply.rows) > FEW:
+        if len(text) > PIECE_SIZE or (type(reply) is Answer and len(reply.rows) > FEW):
             return None
         text += reply if type(reply) is str else format_reply(reply, tags[place], reply_format)  # type: ignore[arg-type]
     return text.encode()
@@ -184,7 +166,7 @@ def _parts(tags: Sequence[str], replies: Sequence[Reply], reply_format: ReplyFor
     for tag, reply in zip(tags, replies, strict=True):
         if isinstance(reply, str):
             yield reply
-        elif isinstance(reply, Answer) and len(reply.rows) > FEW:
+        elif isinstance(reply, Answer):
             for row in reply.rows:
                 yield format_row(row, tag, reply_format)
             yield format_end(reply, tag, reply_format)

@@ -2,13 +2,14 @@
 
 from collections.abc import Awaitable, Callable
 from contextlib import aclosing
+from functools import partial
 
 import trio
 
 from yakt.errors import RefusedError
 from yakt.image.access import unauthenticated
 from yakt.line.connection_commands import Unwatch, Watch
-from yakt.line.port.connection import LineConnection, RunningWatch
+from yakt.line.port.connection import LineConnection, RunningWatch, StartTask
 from yakt.line.replies import format_event
 from yakt.metadata.answers import Answer, Pairs, Result
 from yakt.metadata.request import Origin
@@ -30,11 +31,11 @@ class Watches:
     def __init__(
         self,
         service: MetadataService,
-        nursery: trio.Nursery,
+        start_task: StartTask,
         send_event: Callable[[LineConnection, str], Awaitable[None]],
     ) -> None:
         self._service = service
-        self._nursery = nursery
+        self._start_task = start_task
         self._send_event = send_event
         self._last_number = 0
 
@@ -49,7 +50,7 @@ class Watches:
             return
         self._last_number += 1
         watch = connection.watches[self._last_number] = RunningWatch(tag)
-        self._nursery.start_soon(self._run, connection, self._last_number, watch, command, reply)
+        self._start_task(connection, partial(self._run, connection, self._last_number, watch, command, reply))
 
     def stop(self, connection: LineConnection, command: Unwatch) -> Result:
         """End one watch of the connection, or all. None of their events is sent afterwards."""

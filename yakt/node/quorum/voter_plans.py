@@ -32,6 +32,10 @@ class VoterPlanner:
         change = self._addition(command, now) if isinstance(command, AddVoter) else self._removal(command, now)
         return QuorumRecords(max(1, self.core.voters.kraft_version), self.core.voter_change_records, change)
 
+    def changed_offset(self) -> int | None:
+        """See `QuorumView`."""
+        return max((at for at, record in self.core.voters.history if isinstance(record, Voters)), default=None)
+
     def find_change(self, offset: int) -> int | None:
         """See `QuorumView`."""
         following = [(at, record) for at, record in self.core.voters.history if at > offset]

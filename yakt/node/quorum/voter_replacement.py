@@ -76,7 +76,8 @@ async def _step(node: LocalNode, request: Request, voter: int, since_ms: float) 
         )
     if old is None:
         added = AddVoter(voter, parse_uuid(str(new["directory"])))
-        return await node.leadership.write(msgspec.structs.replace(request, command=added))
+        options = msgspec.structs.replace(request.options, if_offset=None)  # the first step has changed the voters
+        return await node.leadership.write(Request(added, request.origin, options))
     if new["lag"] != 0 and not request.options.check:
         return None  # Without the old disk, the quorum needs the new one soon.
     directory = old["directory"] or format_uuid(ZERO_UUID)

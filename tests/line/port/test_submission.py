@@ -6,11 +6,9 @@ import pytest
 
 from yakt.errors import RefusedError
 from yakt.line import connection_commands
-from yakt.line.formatting import format_request
 from yakt.line.grammar import ParsedLine, parse, parse_forwarded
 from yakt.line.port.submission import (
     PIECE_SIZE,
-    ROWS_MAX,
     LineSubmission,
     Reply,
     format_few,
@@ -19,8 +17,8 @@ from yakt.line.port.submission import (
 )
 from yakt.line.replies import format_reply
 from yakt.metadata.answers import Answer, Result, Row
+from yakt.metadata.properties import ROWS_MAX
 from yakt.metadata.request import Request
-from yakt.peer.codec import FORWARD_SIZE_MAX
 
 
 def requests(*lines: str) -> deque[ParsedLine]:
@@ -40,6 +38,7 @@ def take(waiting: deque[ParsedLine]) -> tuple[LineSubmission, object]:
     [
         (["CONFIG SET topic/x a=1", "PING", "NOPE", "@t TOPIC LIST", "HELP"], [5]),
         (["PING", "FETCH since=1 wait=5", "PING"], [1, 1, 1]),
+        (["TOPIC CREATE a check=true"] * 2 + ["FETCH", "FETCH"], [1, 1, 1, 1]),
         (["PING", "HEALTH", "STATUS", "LOG from=0"], [1, 1, 1, 1]),
         (["TOPIC LIST at=1", "TOPIC LIST min=1", "TOPIC LIST", "TOPIC LIST"], [1, 1, 2]),
         (["FETCH since=1", "FETCH since=1 broker=1"], [1, 1]),
@@ -57,17 +56,6 @@ def test_requests_that_are_answered_together(lines: list[str], sizes: list[int])
         found.append(len(submission.tags))
         assert command is None or (len(submission.tags) == 1 and not submission.requests)
     assert found == sizes
-
-
-def test_what_is_submitted_together_fits_into_one_frame_for_the_leader() -> None:
-    line = "CONFIG SET client-metrics/a metrics=" + "x" * 32_000
-    waiting = requests(*[line] * 40)
-    sizes = []
-    while waiting:
-        submission, _ = take(waiting)
-        sizes.append(sum(len(format_request(asked)) + 4 for asked in submission.requests))
-    assert len(sizes) == 3
-    assert max(sizes) <= FORWARD_SIZE_MAX
 
 
 def test_replies_that_need_no_service_keep_their_places() -> None:

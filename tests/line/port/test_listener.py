@@ -6,17 +6,20 @@ import json
 import os
 import re
 import socket
+import tracemalloc
 from collections.abc import AsyncIterator
 from pathlib import Path
 from random import Random
+from typing import Any, cast
 
 import pytest
 import trio
 import trio.testing
 
-from tests.line.service import FakeService, Server, commands_of, serving
+from tests.line.service import FakeService, Server, Typist, commands_of, serving
 from tests.logs import capture_logs
 from yakt.errors import RefusedError
+from yakt.line.port import readiness
 from yakt.line.port.accept import ClientLimits
 from yakt.line.port.connection import EVENTS_SIZE_MAX
 from yakt.metadata import commands as c
@@ -25,8 +28,10 @@ from yakt.metadata.answers import Answer, Result, Row
 from yakt.metadata.request import Request
 
 
-@pytest.fixture(params=["plain", "tls"])
-async def server(request: pytest.FixtureRequest, certs: Path) -> AsyncIterator[Server]:
+@pytest.fixture(params=["plain", "tls", "selectors"])
+async def server(request: pytest.FixtureRequest, certs: Path, monkeypatch: pytest.MonkeyPatch) -> AsyncIterator[Server]:
+    if request.param == "selectors":  # as on systems without epoll
+        monkeypatch.setattr(readiness, "best_readiness", readiness.SelectorReadiness)
     async with serving(certs=certs if request.param == "tls" else None) as server:
         yield server
 
@@ -293,6 +298,100 @@ async def test_a_large_request_that_had_to_wait_starts_without_further_input() -
         assert [await typist.line() for typist in typists] == ["OK count=0"] * 2
 
 
+@pytest.mark.parametrize("line", ["FETCH since=9 wait=60000", "TOPIC LIST min=99", "FETCH broker=1"])
+async def test_requests_that_wait_do_not_hold_up_a_list(line: str) -> None:
+    service = FakeService(held=True)
+    async with serving(service) as server:
+        for asking in [line] * 12 + ["TOPIC LIST"]:
+            asked = service.asked_for
+            await (await server.connect()).type(f"{asking}\n")
+            await asked.wait()
+        assert commands_of(service.seen)[-1] == [q.ListTopics()]
+
+
+async def test_a_list_that_waits_for_other_lists_is_answered_within_its_timeout(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
+    monkeypatch.setattr("yakt.line.port.listener.BLOCKING_S", 0.01)
+    service = FakeService(held=True)
+    async with serving(service) as server:
+        first, late, patient = [await server.connect() for _ in range(3)]
+        asked = service.asked_for
+        await first.type("TOPIC LIST limit=10000\n")
+        await asked.wait()
+        await patient.type("TOPIC LIST timeout=60000\n")
+        assert await server.say("PING\n") == "OK\n"
+        [reply] = await late.ask("TOPIC LIST timeout=300")
+        assert (reply.split()[:2], reply.split()[-1]) == (["ERR", "TIMEOUT"], "applied=no")
+        asked = service.asked_for
+        service.release()
+        await asked.wait()
+        _, [started] = service.seen
+        assert 0 < started.options.timeout_ms <= 60_000 - 290, "the time in the queue counts"
+
+
+HOARDED = {
+    "refused": b"TOPIC SHOW " + b"a" * 60_000,
+    "wide letters": b"CONFIG SET broker/ a=" + "\U0001f600".encode() + b"a" * 30_000,
+    "lists": b"TOPIC CREATE t assignment=[" + b"[999]," * 10_000 + b"[1]]",
+    "words": b"CONFIG SET broker/ " + b" ".join(b"k%d=vv" % number for number in range(4000)),
+}
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("line", HOARDED.values(), ids=HOARDED)
+@pytest.mark.parametrize(("clients", "mib_max"), [(1, 20), (20, 100)])
+async def test_clients_that_wait_and_send_long_lines_do_not_fill_the_memory(
+    line: bytes, clients: int, mib_max: int
+) -> None:
+    """One took 68 MiB: a refusal counted as nothing, and kept its line through its traceback."""
+
+    async def hoard(typist: Typist) -> None:
+        with contextlib.suppress(trio.BrokenResourceError):
+            await typist.type("FETCH since=9 wait=20000\n")
+            for _ in range(1024):
+                await typist.type(line + b"\n")
+
+    tracemalloc.start()
+    try:
+        async with serving(FakeService(held=True)) as server, trio.open_nursery() as nursery:
+            for _ in range(clients):
+                nursery.start_soon(hoard, await server.connect())
+            await trio.testing.wait_all_tasks_blocked(0.1)
+            assert await server.say("PING\n") == "OK\n"
+            _, peak = tracemalloc.get_traced_memory()
+            nursery.cancel_scope.cancel()
+    finally:
+        tracemalloc.stop()
+    assert len(server.service.waiting) == clients
+    assert peak < mib_max * 2**20
+
+
+async def test_many_clients_that_send_a_long_script_are_slowed_down_and_not_disconnected() -> None:
+    service = FakeService(held=True)
+    async with serving(service, ClientLimits(held_size=3_000_000)) as server:
+        typists = [await server.connect() for _ in range(20)]
+        for typist in typists:
+            asked = service.asked_for
+            await typist.type("TOPIC DELETE a\n" * 1000)
+            await asked.wait()
+        service.held = False
+        service.release()
+        for typist in typists:
+            assert all(line.startswith("OK ") for line in await typist.lines(1000))
+
+
+async def test_a_watch_that_fails_ends_its_connection_and_not_the_node(server: Server) -> None:
+    typist = await server.connect()
+    await typist.ask("WATCH")
+    with capture_logs() as logs:
+        server.service.events.append(cast(Any, None))
+        server.service.tell("topic", "a")
+        assert await typist.rest() == ""
+    assert [log["log_level"] for log in logs] == ["error"]
+    assert await server.say("PING\n") == "OK\n"
+
+
 async def test_a_reader_that_stalls_is_closed() -> None:
     service = FakeService()
     async with serving(service, ClientLimits(stall=0.05, send_buffer=8192)) as server:
@@ -317,7 +416,9 @@ async def test_too_many_connections_are_turned_away() -> None:
         assert await server.say("PING\n") == "OK\n"
 
 
-@pytest.mark.parametrize("server", ["plain"], indirect=True)  # with TLS, a client waits until it is accepted
+@pytest.mark.parametrize(
+    "server", ["plain", "selectors"], indirect=True
+)  # with TLS, a client waits until it is accepted
 async def test_out_of_file_descriptors_nobody_is_lost(server: Server, monkeypatch: pytest.MonkeyPatch) -> None:
     """They wait, and the listener does not spin: it tries again when its pause is over."""
     monkeypatch.setattr("yakt.line.port.accept.PAUSE_S", 0.05)
@@ -362,10 +463,10 @@ async def test_the_input_of_all_clients_together_is_bounded() -> None:
         async with serving(service, ClientLimits(held_size=1_000_000)) as server:
             modest = await server.connect()
             await modest.type("TOPIC DELETE a\n")
-            greedy = [await server.connect() for _ in range(4)]
+            greedy = [await server.connect() for _ in range(60)]
             for typist in greedy:
                 with contextlib.suppress(trio.BrokenResourceError):
-                    await typist.type((b"TOPIC DELETE x reason=" + b"y" * 900 + b"\n") * 500)
+                    await typist.type((b"TOPIC DELETE x reason=" + b"y" * 900 + b"\n") * 50)
             while server.traffic.connections >= 1 + len(greedy):
                 await trio.testing.wait_all_tasks_blocked(0.001)
             service.held = False

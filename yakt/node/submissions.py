@@ -1,0 +1,299 @@
+"""The ways of a submission through a node: who is admitted, in which groups, and what the sender sees of the results.
+
+A submission that is one group of writes goes straight to the driver. One that is one group of plain reads joins the
+other reads of its turn. Any other goes group by group (`_Progress`). On each way, `Submissions.admit` says whether a
+request may be carried out, at the moment when it is: a login or a permission may have ended while the request waited.
+"""
+
+from collections.abc import Callable, Sequence
+from functools import partial
+from typing import TypeAlias
+
+import attrs
+
+from yakt.errors import NotLeaderError, RefusedError
+from yakt.ids import Instant
+from yakt.image.access import AccessRules
+from yakt.image.image import MetadataImage
+from yakt.metadata.answers import Result
+from yakt.metadata.properties import Way
+from yakt.metadata.request import Options, Origin, Request
+from yakt.node import admin
+from yakt.node.errors import failed_to_answer
+from yakt.node.interface import Submission
+from yakt.node.local_node import LocalNode
+from yakt.node.request_groups import QUERIES, WRITES, GroupState, ReadGroup, WriteGroup, needs_task, next_group
+from yakt.queries.answer import answer
+from yakt.queries.pages import MaySeeTopic, everybody
+
+Deliver: TypeAlias = Callable[[Sequence[Result]], None]
+
+
+class Submissions:
+    """Without `access`, everybody may do everything. `start_slow` answers requests in a task of their own."""
+
+    def __init__(
+        self, node: LocalNode, access: AccessRules | None, start_slow: Callable[[Sequence[Request], Deliver], None]
+    ) -> None:
+        self.node = node
+        self.access = access
+        self.start_slow = start_slow
+        self._driver = node.driver
+        self._turn_reads: _TurnReads | None = None
+        """The last group of reads that submissions of one turn have in common."""
+        node.leadership.admit = self.admit
+
+    def admit(self, request: Request) -> RefusedError | None:
+        """Why a request must not be carried out now; None if it may be."""
+        if self.access is None:
+            return None
+        loader = self._driver.loader
+        # A write must not follow the deletion of its own user into the log, even if that is not committed yet.
+        decided = loader.active.delta if loader.active is not None and type(request.command) in WRITES else None
+        return self.access.refusal(loader.image, request, decided)
+
+    def count_admitted(self, requests: Sequence[Request]) -> int:
+        """How many of the first requests of a group may start."""
+        first = requests[0]
+        if type(first.command) in WRITES and self._driver.loader.active is not None and first.origin.principal:
+            return len(requests)  # the leader asks `admit` when it decides them
+        return next((place for place, one in enumerate(requests) if self.admit(one) is not None), len(requests))
+
+    # --- from the clients of this node -----------------------------------------------------------------------------
+
+    def submit(self, submission: Submission) -> None:
+        """See `MetadataService.submit_nowait`."""
+        requests = submission.requests
+        # Most submissions are a single group, and need nothing that keeps several in order.
+        is_one_group = len(requests) == 1 or next_group(requests, 0, self.oldest_in_memory)[1] == len(requests)
+        if is_one_group and (self.access is None or self.count_admitted(requests) == len(requests)):
+            kind = type(requests[0].command)
+            if kind in WRITES:
+                self.submit_writes(requests, requests[0].options.timeout_ms, partial(self.deliver, submission))
+                return
+            if kind in QUERIES and self._join_reads(submission):
+                return
+        _Progress(self, submission).go_on()
+
+    def submit_writes(
+        self,
+        requests: Sequence[Request],
+        timeout_ms: int,
+        deliver: Deliver,
+        on_decided: Callable[[WriteGroup], None] | None = None,
+    ) -> None:
+        """Hand a group of writes to the driver."""
+        deadline = Instant(self._driver.environment.now() + timeout_ms / 1000)
+        check = None if self.access is None else self.admit
+        self._driver.submit_writes(WriteGroup(requests, deadline, deliver, on_decided, check))
+
+    def _join_reads(self, submission: Submission) -> bool:
+        """Let queries wait with the others of this turn. False: they need more than a confirmation, or less."""
+        first = submission.requests[0]
+        options = first.options
+        if options.read != "fresh" or options.min_offset is not None or needs_task(first, self.oldest_in_memory):
+            return False
+        reads = self._turn_reads
+        if reads is not None and reads.options == options and reads.is_open:
+            reads.submissions.append(submission)
+            return True
+        self._turn_reads = reads = _TurnReads(self, options, [submission])
+        reads.group = ReadGroup(submission.requests, self.deadline_of(options), reads.serve, reads.refuse)
+        self.node.leadership.submit_reads(reads.group, options)
+        return True
+
+    # --- from other nodes ------------------------------------------------------------------------------------------
+
+    def submit_forwarded(
+        self, requests: Sequence[Request], timeout_ms: int, on_decided: Callable[[WriteGroup], None], on_answer: Deliver
+    ) -> None:
+        """Take what another node forwarded to this one as the leader: writes, or one command about the quorum."""
+        if all(type(request.command) in WRITES for request in requests):
+            self.submit_writes(requests, timeout_ms, on_answer, on_decided)
+        elif not self.node.leadership.is_ours:
+            on_answer([NotLeaderError(self._driver.leader_id)] * len(requests))
+        elif len(requests) > 1:
+            on_answer([RefusedError("INVALID_REQUEST", "only writes are forwarded together", kafka=42)] * len(requests))
+        elif (refusal := self.admit(requests[0])) is not None:
+            on_answer([refusal])
+        else:
+            self.start_slow(requests, on_answer)
+
+    # --- answers ---------------------------------------------------------------------------------------------------
+
+    def deliver(self, submission: Submission, results: Sequence[Result]) -> None:
+        """Answer a submission with what its sender may see of these results."""
+        _deliver(submission, results if self.access is None else self.shown(submission.requests, results))
+
+    def shown(self, requests: Sequence[Request], results: Sequence[Result]) -> Sequence[Result]:
+        """The parts of these results that the senders of the requests may see, by the ACLs of now."""
+        if self.access is None:
+            return results
+        image, access = self._driver.loader.image, self.access
+        return [access.shown(image, request, result) for request, result in zip(requests, results, strict=True)]
+
+    def serve(self, group: ReadGroup) -> None:
+        """Answer a group of queries from the image as it is now."""
+        group.finish(self.answers(self._driver.loader.image, group.requests))
+
+    def answers(self, image: MetadataImage, requests: Sequence[Request]) -> list[Result]:
+        """The answers to queries from this image, with a refusal for each that cannot be answered."""
+        results: list[Result] = []
+        origin: Origin | None = None
+        may_see_topic: MaySeeTopic = everybody
+        for request in requests:
+            if request.origin is not origin:
+                origin = request.origin
+                may_see_topic = self.topics_seen_by(origin)
+            try:
+                results.append(answer(image, request.command, may_see_topic))  # type: ignore[arg-type]
+            except RefusedError as refusal:
+                results.append(refusal.with_traceback(None))  # the traceback would keep all requests in memory
+            except Exception as exc:
+                results.append(failed_to_answer(exc, request.command))
+        return results
+
+    def topics_seen_by(self, origin: Origin) -> MaySeeTopic:
+        """Which topics the sender of a request may see, by the ACLs of now."""
+        return everybody if self.access is None else self.access.topics_seen_by(self._driver.loader.image, origin)
+
+    def deadline_of(self, options: Options) -> Instant:
+        """When the time of a group that starts now is over."""
+        return Instant(self._driver.environment.now() + options.timeout_ms / 1000)
+
+    @property
+    def oldest_in_memory(self) -> int:
+        """Changes from this offset on are in the image; older ones must be read from the log."""
+        return self._driver.loader.image.recent_changes.start_offset
+
+
+def _deliver(submission: Submission, results: Sequence[Result]) -> None:
+    """Answer a submission; if the adapter fails over the results, with a refusal for each request."""
+    try:
+        submission.answer(results)
+    except Exception as exc:
+        refusal = failed_to_answer(exc, submission)
+        try:
+            submission.answer([refusal] * len(results))
+        except Exception as again:
+            failed_to_answer(again, submission)
+
+
+@attrs.define(eq=False)
+class _TurnReads:
+    """Submissions that came in one turn, have only reads, and wait for the same confirmation.
+
+    There are no more of them than clients, as each has one submission at a time.
+    """
+
+    owner: Submissions
+    options: Options
+    submissions: list[Submission]
+    group: ReadGroup = attrs.field(init=False)
+
+    @property
+    def is_open(self) -> bool:
+        """Whether further reads may still join: the confirmation was not asked for yet."""
+        group = self.group
+        return group.state is GroupState.QUEUED and group.ticket > self.owner.node.driver.core.read_tickets.asked
+
+    def serve(self, group: ReadGroup) -> None:
+        """Answer all from the image as it is now."""
+        group.state = GroupState.ANSWERED
+        owner = self.owner
+        image = owner.node.driver.loader.image
+        for submission in self._take_submissions():
+            owner.deliver(submission, owner.answers(image, submission.requests))
+
+    def _take_submissions(self) -> list[Submission]:
+        """All of them. None is kept in memory once it is answered."""
+        submissions, self.submissions = self.submissions, []
+        return submissions
+
+    def refuse(self, results: Sequence[Result]) -> None:
+        """The reads could not be confirmed: all results are the same refusal."""
+        for submission in self._take_submissions():
+            self.owner.deliver(submission, [results[0]] * len(submission.requests))
+
+
+@attrs.define(eq=False)
+class _Progress:
+    """Takes the groups of one submission through the node, one after the other."""
+
+    owner: Submissions
+    submission: Submission
+    results: list[Result] = attrs.Factory(list)
+    _can_start: bool = True
+    """Whether the last group that was started is answered."""
+    _is_starting: bool = False
+    _is_current: bool = False
+    """Whether this node has all ACLs that were acknowledged before the next request was refused for the first time."""
+    _kind: Way = "admin"
+    _end: int = 0
+    """The kind of the group that the next request belongs to, if it comes before this place."""
+
+    def go_on(self) -> None:
+        """Start groups as long as each is answered at once. This is a loop because a thousand nested calls are too
+        many."""
+        if self._is_starting:
+            return
+        self._is_starting = True
+        while self._can_start:
+            if len(self.results) == len(self.submission.requests):
+                _deliver(self.submission, self.results)
+                return
+            self._can_start = False
+            self._start_group()
+        self._is_starting = False
+
+    def take(self, results: Sequence[Result]) -> None:
+        """A group is answered."""
+        start = len(self.results)
+        self.results.extend(self.owner.shown(self.submission.requests[start : start + len(results)], results))
+        self._can_start = True
+        self.go_on()
+
+    def _start_group(self) -> None:
+        owner, requests = self.owner, self.submission.requests
+        oldest = owner.oldest_in_memory
+        start = len(self.results)
+        if start >= self._end:  # otherwise a part of the group was refused
+            self._kind, self._end = next_group(requests, start, oldest)
+        requests = requests[start : self._end]
+        first = requests[0]
+        if owner.access is not None:
+            requests = requests[: owner.count_admitted(requests)]
+            if not requests:
+                self._refuse(first)
+                return
+            self._is_current = False
+        if self._kind == "write":
+            owner.submit_writes(requests, first.options.timeout_ms, self.take)
+        elif self._kind == "query" and not needs_task(first, oldest):
+            group = ReadGroup(requests, owner.deadline_of(first.options), owner.serve, self.take)
+            owner.node.leadership.submit_reads(group, first.options)
+        elif (result := admin.answer_at_once(owner.node, first, owner.topics_seen_by(first.origin))) is not None:
+            self.take([result])
+        else:
+            owner.start_slow(requests, self.take)
+
+    def _refuse(self, request: Request) -> None:
+        """Refuse a request by the ACLs that this node has, once it is sure to have all that were acknowledged."""
+        refusal = self.owner.admit(request)
+        assert refusal is not None
+        if self._is_current or not request.origin.principal or request.options.read == "local":
+            self._is_current = False
+            self.take([refusal])
+            return
+
+        def look_again(results: Sequence[Result]) -> None:
+            if results:
+                self.take([refusal])  # there is no leader to ask
+                return
+            self._is_current = self._can_start = True
+            self.go_on()
+
+        group = ReadGroup(
+            (request,), self.owner.deadline_of(request.options), lambda group: group.finish(()), look_again
+        )
+        self.owner.node.leadership.submit_reads(group, Options())
