@@ -314,6 +314,18 @@ def test_partitions_are_the_same_if_they_are_replayed_together_or_one_by_one(see
     assert list(together.partitions.rows()) == list(alone.partitions.rows())
 
 
+def test_an_operation_changes_the_offset_of_a_topic_once_and_its_creation_not_at_all() -> None:
+    def partitions(*numbers: int) -> list[Record]:
+        first, *others = (partition_record(partition_id=number) for number in numbers)
+        return [with_origin(first, OriginTag(len(numbers))), *others]
+
+    image = MetadataImage()
+    created = [r.TopicRecord("t", T1), r.ConfigRecord(2, "t", "retention.ms", "1"), partition_record()]
+    told = image.replay(0, 1, 0, [*created, *partitions(1, 2), *partitions(3, 4)])
+    rows = [(change.offset, change.row.offset, change.row.partitions) for change in told if change.kind == "topic"]
+    assert rows == [(0, 0, 0), (2, 0, 1), (3, 3, 2), (4, 3, 3), (5, 5, 4), (6, 5, 5)]
+
+
 # --- transactions
 
 

@@ -15,7 +15,7 @@ from yakt.image.image import MetadataImage
 from yakt.image.partition_table import PartitionOverlay, PartitionTable
 from yakt.image.replay import REPLAY
 from yakt.image.replay.function import runs, untagged_values
-from yakt.image.state import NO_TOPIC, State
+from yakt.image.state import State
 from yakt.image.tables import HASH_MASK, Journal, Overlay, Table
 from yakt.metadata.records import AbortTransactionRecord, Record
 
@@ -27,7 +27,7 @@ class MetadataDelta(State):
 
     def __init__(self, image: MetadataImage) -> None:
         self.image = image
-        self.end_offset = image.end_offset
+        self.end_offset = self.operation_offset = image.end_offset
         self.shared = image.shared
         self.kraft_version = image.kraft_version
         self.voters = image.voters
@@ -64,7 +64,7 @@ class MetadataDelta(State):
         the records belong to the same operation as the ones before.
         """
         if not is_continued:
-            self.filling_topic = NO_TOPIC
+            self.operation_offset = base_offset
         try:
             if len(records) == 1 and (kind := type(records[0])) in REPLAY and values and not records[0].tags:
                 REPLAY[kind](self, ((records[0], base_offset, values[0]),))  # as most decisions are

@@ -5,7 +5,6 @@ the decision, and must not reach the log.
 """
 
 from collections.abc import Generator, Iterable, Sequence
-from itertools import repeat
 
 from yakt.batch import BATCH_SIZE_MAX
 from yakt.controller.decision import NO_OPERATION, DecisionContext, QuorumRecords
@@ -54,35 +53,50 @@ class RecordWriter:
         `encoded` are the records' values if they have been replayed already, by `replay_in_slices`.
         Raises RefusedError for more records or bytes than an operation may have, and for records that do not fit.
         """
-        context, first, count = self._context, records[0], len(records)
+        count = len(records)
         if count > RECORDS_MAX:
             raise too_many_records(count)
         try:
-            untagged = codec.encode_quickly(first)
-            if untagged is not None:
-                values = [untagged[:-1] + origin.section]
-            else:
-                values = [codec.encode(with_tags(first, origin.tags), self._delta.metadata_version)]
-            size = len(values[0]) + RECORD_OVERHEAD
-            if count > 1:
-                values += encoded[1:] or map(codec.encode, records[1:], repeat(self._delta.metadata_version))
-                size = sum(map(len, values)) + RECORD_OVERHEAD * count
+            tagged, untagged = self._encode_first(records[0], origin)
+            rest = encoded[1:]
+            if count > 1 and not rest:
+                level = self._delta.metadata_version
+                rest = [codec.encode(record, level) for record in records[1:]]
+            values = [tagged, *rest]
+            size = sum(map(len, values)) + RECORD_OVERHEAD * count
             if size > OPERATION_SIZE_MAX:
                 raise errors.policy_violation(f"the operation has {size} bytes, at most {BATCH_SIZE_MAX} are allowed")
             if not encoded:
-                self._delta.replay(context.next_offset, records, [untagged, *values[1:]] if count > 1 else (untagged,))
+                self._delta.replay(self._context.next_offset, records, [untagged, *rest])
         except (ReplayError, CodecError) as exc:
             raise invalid_decision(exc) from exc
-        batches = self._batches
-        last = batches[-1] if batches else None
-        if type(last) is not list or len(last) + count > RECORDS_MAX or self._last_batch_size + size > BATCH_SIZE_MAX:
-            batches.append(values)
-            self._last_batch_size = BATCH_OVERHEAD + size
-        else:
+        self._add_to_batch(values, size)
+        self._context.next_offset += count
+        self.wrote_at = self._context.now
+
+    def _encode_first(self, record: Record, origin: EncodedOrigin) -> tuple[bytes, bytes | None]:
+        """The value of an operation's first record with the origin, and without it if that comes for free.
+
+        The hash is made from the second. To encode a record once for both saves a tenth of a busy CONFIG SET.
+        """
+        untagged = codec.encode_quickly(record)
+        if untagged is None:
+            return codec.encode(with_tags(record, origin.tags), self._delta.metadata_version), None
+        return untagged[:-1] + origin.section, untagged  # Its last byte says that it has no tagged fields.
+
+    def _add_to_batch(self, values: list[bytes], size: int) -> None:
+        """Add an operation to the last batch if that has room for it, or else begin a new one."""
+        last = self._batches[-1] if self._batches else None
+        if (
+            type(last) is list
+            and len(last) + len(values) <= RECORDS_MAX
+            and self._last_batch_size + size <= BATCH_SIZE_MAX
+        ):
             last += values
             self._last_batch_size += size
-        context.next_offset += count
-        self.wrote_at = context.now
+        else:
+            self._batches.append(values)
+            self._last_batch_size = BATCH_OVERHEAD + size
 
     def write_own(self, records: list[Record], reason: str) -> None:
         """Write what the controller does without being asked, as several operations if one may not have as many."""

@@ -28,10 +28,9 @@ from yakt.image.row_records import (
     hash_topic,
 )
 from yakt.image.shared_values import SharedValues
-from yakt.image.state import NO_TOPIC, State
+from yakt.image.state import State
 from yakt.image.tables import Change, CopiedRows, CountingTable, Journal, PinnedRows, RowHash, Table
 from yakt.metadata import records as r
-from yakt.metadata.codec import has_own_tags
 from yakt.metadata.records import Record
 from yakt.metadata.rows import ScramRow
 from yakt.metadata.tags import image_hash_of, origin_tag_of, remembered_request
@@ -128,7 +127,7 @@ class MetadataImage(State):
             )
         self.begin_batch(timestamp_ms)
         if not goes_on:
-            self.filling_topic = NO_TOPIC
+            self.operation_offset = base_offset
         try:
             self.replay_on(self, base_offset, records, values)
         except ReplayError:
@@ -179,6 +178,10 @@ class MetadataImage(State):
         self.recent_changes.extend(changed)
         return changed
 
+    def forget_changes(self) -> None:
+        """Keep the effects of the changes since the last batch, but tell nobody of them."""
+        self._journal.take(len(self._journal.changes))
+
     def abandon_batch(self) -> None:
         """A record did not fit. Forget the changes before it, which would keep their tables in memory for ever."""
         self._journal.undo(0)
@@ -190,7 +193,7 @@ class MetadataImage(State):
         for kind, run in runs(records, offsets, values):
             try:
                 if state.transaction is None and kind in REPLAY:
-                    REPLAY[kind](state, self._untagged(state, run, has_own_tags(kind)))
+                    REPLAY[kind](state, self._untagged(state, run))
                     continue
                 for record, offset, _ in run:
                     if state.transaction is not None:
@@ -203,25 +206,18 @@ class MetadataImage(State):
             except (ReplayError, CodecError) as exc:
                 raise ReplayError(f"offset {next(offsets) - 1}, {kind.__name__}: {exc}") from exc
 
-    def _untagged(self, state: State, run: Run, has_others: bool) -> Run:
-        """Take note of the tagged fields that Kafka does not define, and pass on the values without them.
-
-        `has_others`: Kafka defines some for these records, so the section of tagged fields cannot simply be cut off.
-        """
-        last: Tags = ()
-        size = None
-        for entry in run:
-            record, offset, value = entry
-            tags = record.tags
-            if not tags:
-                yield entry
-                continue
-            state.filling_topic = NO_TOPIC  # a record with tagged fields begins an operation
-            if size is None or tags != last:
-                last, size = tags, self._known_tags.get(tags)
-            if size is None:
+    def _untagged(self, state: State, run: Run) -> Run:
+        """Take note of the tagged fields that Kafka does not define, and pass on no value that has them."""
+        for record, offset, value in run:
+            if not record.tags:
+                yield record, offset, value
+            elif (size := self._known_tags.get(record.tags)) is None:
                 self._take_tags(state, offset, record)
-            yield record, offset, None if size is None or value is None or has_others else value[:-size] + b"\0"
+                yield record, offset, None
+            else:
+                state.operation_offset = offset
+                # A ConfigRecord has no tagged fields of its own: without the origin, its value ends with their count.
+                yield record, offset, value[:-size] + b"\0" if value and type(record) is r.ConfigRecord else None
 
     def _replay_in_transaction(self, state: State, held: list[tuple[int, Record]], offset: int, record: Record) -> None:
         match record:
@@ -246,6 +242,7 @@ class MetadataImage(State):
         origin = origin_tag_of(record)
         if origin is None:
             return
+        state.operation_offset = offset
         if origin.request:
             request = remembered_request(origin, offset)
             state.requests.put((request.client, request.id), request, request.offset)

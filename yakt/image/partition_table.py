@@ -73,7 +73,7 @@ class PartitionTable(Table[PartitionKey, PartitionRow], Partitions):
         """The image's brokers, which explain why a leader or an ISR changed."""
 
     def apply(self, changes: Iterable[Change]) -> None:
-        Table.apply(self, self._indexed(changes))  # much faster than `super()` before Python 3.12
+        super().apply(self._indexed(changes))
 
     def contents(self) -> list[dict[Any, Any]]:
         return [self._by_broker, self.items]
@@ -97,7 +97,8 @@ class PartitionTable(Table[PartitionKey, PartitionRow], Partitions):
                 for broker_id in old.replicas:
                     self._count_stale(broker_id)
             else:
-                counts.replace(old, row)
+                counts.subtract(old)
+                counts.add(row)
                 self._index(key, conditions_of(old), conditions_of(row))
                 if old.replicas != row.replicas:
                     self._move(key, old.replicas, row.replicas)

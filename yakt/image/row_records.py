@@ -15,7 +15,6 @@ from functools import lru_cache
 import google_crc32c
 import msgspec
 
-from yakt.ids import Uuid
 from yakt.metadata.codec import encode
 from yakt.metadata.features import CORDONED_LEVEL, ELR_LEVEL, METADATA_LEVEL
 from yakt.metadata.records import (
@@ -126,13 +125,8 @@ def with_sorted_end_points(record: Record) -> Record:
     return msgspec.structs.replace(record, end_points=tuple(sorted(record.end_points, key=lambda point: point.name)))
 
 
-@lru_cache(maxsize=16)
-def _hash_topic(name: str, topic_id: Uuid) -> int:
-    return hash_record(TopicRecord(name, topic_id))
-
-
 def hash_topic(_key: str, row: TopicRow, _part: str | None) -> int:
-    return _hash_topic(row.name, row.id)
+    return hash_record(topic_record(row))
 
 
 @lru_cache(maxsize=256)
@@ -156,6 +150,17 @@ def hash_partition(_key: object, row: PartitionRow, _part: str | None) -> int:
             row.leader_epoch, row.partition_epoch, size, *row.directories, b"\0",
         )
     )  # fmt: skip
+
+
+def hashed_partition_value(record: PartitionRecord, value: bytes | None) -> bytes | None:
+    """The value of a PartitionRecord as `hash_partition` would encode its row; None if that cannot be told from it."""
+    if value is None or not record.directories:
+        return None
+    if value[:3] == PARTITION_PREFIX:
+        return value
+    if value[:3] == ELR_PARTITION_PREFIX and record.eligible_leader_replicas is record.last_known_elr is None:
+        return PARTITION_PREFIX + value[3:]
+    return None
 
 
 def hash_config(key: ConfigKey, row: ConfigsRow, part: str | None) -> int:

@@ -128,7 +128,6 @@ class SnapshotLoader:
         self.image = MetadataImage()
         """It is not complete before `finish`."""
         self.image.take_control(control)
-        self.image.recent_changes.recording = False
         self.image.begin_batch(timestamp_ms)
         self._offset = end_offset - 1
         self._epoch = epoch
@@ -156,7 +155,7 @@ class SnapshotLoader:
                 number = self._count + len(loaded) - length_hint(offsets) - 1
                 raise ReplayError(f"record {number} of the snapshot, {kind.__name__}: {exc}") from exc
         self._count += len(loaded)
-        image.end_batch(offset + 1, self._epoch)  # or the changes of the whole snapshot would be kept until the end
+        image.forget_changes()  # or the changes of the whole snapshot would be kept until the end
 
     def _restore(self, tag: StateTag) -> None:
         """Take over rows that Kafka has no record for; the reverse of `_state_tags`."""
@@ -176,7 +175,6 @@ class SnapshotLoader:
         image = self.image
         image.end_batch(self._offset + 1, self._epoch)
         image.exact_from = self._offset + 1
-        image.recent_changes.recording = True
         image.recent_changes.begin_at(self._offset + 1)
         return image
 

@@ -32,8 +32,6 @@ from yakt.metadata.rows import (
     TopicRow,
 )
 
-NO_TOPIC = ("", -1)
-
 
 class State(ABC):
     """One version of the metadata. It holds the effects of all records below `end_offset`."""
@@ -71,8 +69,8 @@ class State(ABC):
     """The voters according to the log; None if the configuration names them."""
     suggestions_left: float = inf
     """How many more unknown names may be compared with all existing ones to suggest the right name."""
-    filling_topic: tuple[str, int] = NO_TOPIC
-    """The topic whose partitions the current operation creates, and the offset at which its next record would be."""
+    operation_offset: int = 0
+    """Where the operation that is being replayed begins: at a record with an origin, or else with its batch."""
     shared: SharedValues
     transaction: list[tuple[int, Record]] | None
     """The records of an open transaction with their offsets, which have no effect yet; None if none is open."""

@@ -1,8 +1,8 @@
 """Tables of rows by key, in three forms: the image's own, an overlay of uncommitted changes, and a pinned old version.
 
-A `put` on either of the first two makes a `Change`. An image's table applies the change at once. An overlay keeps it
-until the record's offset is committed; then the same change is applied to the image, so that nothing is decoded or
-worked out twice. A pinned version cannot be changed. All tables of one state note their changes in one `Journal`.
+The first two take changes: one with `put`, or many with `apply`. An image's table carries a change out at once. An
+overlay keeps it until the record's offset is committed; then the same change is applied to the image, so that nothing
+is decoded or worked out twice. All tables of one state note their changes in one `Journal`.
 """
 
 from abc import ABC, abstractmethod
@@ -13,6 +13,7 @@ from typing import Any, Generic, TypeVar
 
 import msgspec
 
+from yakt.image.row_records import hash_value
 from yakt.metadata.acls import resource_text
 from yakt.metadata.rows import entity_name, quota_name
 
@@ -131,25 +132,9 @@ class Rows(ABC, Generic[K, R]):
     def apply(self, changes: Iterable[Change]) -> None:
         """Carry out changes. Each is done before the next is asked for, so a generator of them may read the table."""
 
-    def put(
-        self,
-        key: K,
-        row: R | None,
-        offset: int,
-        hashed: int | None = None,
-        part: str | None = None,
-        implied: bool = False,
-        removed: bool = False,
-    ) -> None:
-        """Set a row, or remove it with None, on behalf of the record at `offset`.
-
-        `removed` says that only `part` of the row is removed. The other arguments are fields of Change; `hashed` is
-        computed where it is not given.
-        """
-        base, old = self.base, self.get(key)
-        if hashed is None:
-            hashed = 0 if base.hash_of is None else _hash_difference(base.hash_of, key, old, row, part)
-        self.apply((Change(offset, base, key, row, old, part, hashed, implied, removed or row is None),))
+    def put(self, key: K, row: R | None, offset: int, *, implied: bool = False) -> None:
+        """Set a row, or remove it with None, on behalf of the record at `offset`. `implied` is that of Change."""
+        self.apply((self.base.change(key, self.get(key), row, offset, implied=implied),))
 
     @abstractmethod
     def changed_offset(self, key: K) -> int | None:
@@ -217,6 +202,31 @@ class Table(Rows[K, R]):
     def base(self) -> "Table[K, R]":  # type: ignore[override]  # as an attribute it would be a reference cycle
         return self
 
+    def change(
+        self,
+        key: K,
+        old: R | None,
+        row: R | None,
+        offset: int,
+        encoded: bytes | None = None,
+        part: str | None = None,
+        weight: int = 0,
+        implied: bool = False,
+        removed: bool = False,
+    ) -> Change:
+        """The change from `old` to `row`, with what it adds to the hash; any form of this table can apply it.
+
+        `encoded` is the value that the hash of the row, or of its `part`, is made from; without it, the row is encoded
+        for that. `removed` says that only `part` of the row is removed.
+        """
+        hashed = 0
+        if self.hash_of is not None:
+            if row is not None:
+                hashed = self.hash_of(key, row, part) if encoded is None else hash_value(encoded)
+            if old is not None:
+                hashed -= self.hash_of(key, old, part)
+        return Change(offset, self, key, row, old, part, hashed, implied, removed or row is None, weight)
+
     def apply(self, changes: Iterable[Change]) -> None:
         items, journal = self.items, self.journal.changes
         for change in changes:
@@ -283,12 +293,6 @@ class CountingTable(Table[K, R]):
     def apply(self, changes: Iterable[Change]) -> None:
         super().apply(changes)
         self.changes += 1
-
-
-def _hash_difference(hash_of: RowHash, key: Any, old: Any, row: Any, part: str | None) -> int:
-    """What replacing `old` by `row` adds to the image's hash."""
-    hashed = 0 if row is None else hash_of(key, row, part)
-    return hashed if old is None else hashed - hash_of(key, old, part)
 
 
 def _offset_of(row: Any) -> int:

@@ -302,11 +302,6 @@ def encode_quickly(record: Record) -> bytes | None:
     return None if encoder is None or record.tags else encoder(record)
 
 
-def has_own_tags(kind: type) -> bool:
-    """Whether Kafka defines tagged fields for this class of records."""
-    return kind not in _UNTAGGED
-
-
 def decode(value: bytes) -> Record:
     """The record with this value. Raises CodecError for anything that Kafka's reader would not accept."""
     return decode_versioned(value)[0]

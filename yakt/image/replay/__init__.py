@@ -2,10 +2,10 @@
 
 The leader replays its decisions on the delta, and every node replays committed records on its image, with the same
 functions. Each is a function of the state, the record and its offset alone: no ids are made here and no clock is read.
-A function takes a run of records of its type, so that those which come by the thousand need no call each.
+A function says what becomes of rows; the tables see to hashes, indexes and the journal.
 
-`value` is the record's value without the tagged fields that Kafka does not define, or None if those bytes are not at
-hand. A new row whose snapshot record is this very record takes its hash from them, which saves encoding it again.
+Most take one record. Those for configs and partitions take a run of records with their values, from which the tables
+compute hashes without encoding the rows again.
 """
 
 from yakt.image.replay import brokers, configs, producers, security, topics
@@ -15,14 +15,14 @@ from yakt.metadata import records as r
 from yakt.metadata.tags import state_tag_of
 
 
-def no_op(state: State, record: r.NoOpRecord, offset: int, value: bytes | None) -> None:
+def no_op(state: State, record: r.NoOpRecord, offset: int) -> None:
     """Kafka has no record for producers that are registered by hand: they are in a tagged field of NoOpRecord."""
     tag = state_tag_of(record) if record.tags else None
     if tag is not None:
         producers.registrations(state, tag.producers, offset)
 
 
-def nothing(state: State, record: object, offset: int, value: bytes | None) -> None:
+def nothing(state: State, record: object, offset: int) -> None:
     """ZooKeeper migrations have no part in YAKt's state."""
 
 

@@ -20,7 +20,7 @@ def _find(state: State, broker_id: int, epoch: int) -> BrokerRow:
     return row
 
 
-def register(state: State, record: r.RegisterBrokerRecord, offset: int, value: bytes | None) -> None:
+def register(state: State, record: r.RegisterBrokerRecord, offset: int) -> None:
     before = state.brokers.get(record.broker_id)
     extra = registration_tag_of(record) if record.tags else None
     if extra is None:  # written by a Kafka controller: count the change as YAKt would have
@@ -68,7 +68,7 @@ def _move_directories(
             state.directories.put(directory, broker_id, offset)
 
 
-def unregister(state: State, record: r.UnregisterBrokerRecord, offset: int, value: bytes | None) -> None:
+def unregister(state: State, record: r.UnregisterBrokerRecord, offset: int) -> None:
     row = _find(state, record.broker_id, record.broker_epoch)
     state.brokers.put(record.broker_id, None, offset)
     _move_directories(state, row.id, row.directories, (), offset)
@@ -90,7 +90,7 @@ def _closed_broker(row: BrokerRow, offset: int) -> ClosedBroker:
     )
 
 
-def change(state: State, record: r.BrokerRegistrationChangeRecord, offset: int, value: bytes | None) -> None:
+def change(state: State, record: r.BrokerRegistrationChangeRecord, offset: int) -> None:
     row = _find(state, record.broker_id, record.broker_epoch)
     _put_changed(
         state,
@@ -103,12 +103,12 @@ def change(state: State, record: r.BrokerRegistrationChangeRecord, offset: int, 
     )
 
 
-def fence(state: State, record: r.FenceBrokerRecord, offset: int, value: bytes | None) -> None:
+def fence(state: State, record: r.FenceBrokerRecord, offset: int) -> None:
     row = _find(state, record.id, record.epoch)
     _put_changed(state, row, offset, fenced=True, shutting_down=row.shutting_down, directories=row.directories)
 
 
-def unfence(state: State, record: r.UnfenceBrokerRecord, offset: int, value: bytes | None) -> None:
+def unfence(state: State, record: r.UnfenceBrokerRecord, offset: int) -> None:
     row = _find(state, record.id, record.epoch)
     _put_changed(state, row, offset, fenced=False, shutting_down=row.shutting_down, directories=row.directories)
 
@@ -123,36 +123,20 @@ def _put_changed(
     directories: tuple[Uuid, ...],
     cordoned: tuple[Uuid, ...] | None = None,
 ) -> None:
-    state.brokers.put(
-        row.id,
-        BrokerRow(
-            row.id,
-            row.epoch,
-            row.incarnation,
-            row.end_points,
-            row.features,
-            row.rack,
-            fenced,
-            shutting_down,
-            directories,
-            offset,
-            row.registered_offset,
-            row.changes,
-            row.session_ms,
-            row.protocol,
-            row.cordoned if cordoned is None else cordoned,
-        ),
-        offset,
+    cordoned = row.cordoned if cordoned is None else cordoned
+    changed = replace(
+        row, fenced=fenced, shutting_down=shutting_down, directories=directories, cordoned=cordoned, offset=offset
     )
+    state.brokers.put(row.id, changed, offset)
     if directories is not row.directories:
         _move_directories(state, row.id, row.directories, directories, offset)
 
 
-def register_controller(state: State, record: r.RegisterControllerRecord, offset: int, value: bytes | None) -> None:
+def register_controller(state: State, record: r.RegisterControllerRecord, offset: int) -> None:
     """Kafka writes the features into snapshots in another order than into the log, as those of brokers."""
     features = tuple(sorted(record.features, key=lambda feature: feature.name))
-    put_record(state.controllers, record.controller_id, replace(record, features=features), offset, None)
+    put_record(state.controllers, record.controller_id, replace(record, features=features), offset)
 
 
-def unregister_controller(state: State, record: r.UnregisterControllerRecord, offset: int, value: bytes | None) -> None:
+def unregister_controller(state: State, record: r.UnregisterControllerRecord, offset: int) -> None:
     remove(state.controllers, record.controller_id, f"controller {record.controller_id}", offset)

@@ -7,7 +7,6 @@ from typing import Any, TypeVar
 import msgspec
 
 from yakt.errors import ReplayError
-from yakt.image.row_records import hash_value
 from yakt.image.state import State
 from yakt.image.tables import Rows
 from yakt.metadata.records import Record
@@ -42,12 +41,12 @@ def untagged_values(records: Sequence[Record], values: Sequence[bytes | None]) -
     return values
 
 
-def each(replay: Callable[[State, Any, int, bytes | None], None]) -> Replay:
+def each(replay: Callable[[State, Any, int], None]) -> Replay:
     """The replay function that calls this one for each record of a run."""
 
     def replay_run(state: State, run: Run) -> None:
-        for record, offset, value in run:
-            replay(state, record, offset, value)
+        for record, offset, _ in run:
+            replay(state, record, offset)
 
     return replay_run
 
@@ -57,10 +56,9 @@ def untagged(value: T) -> T:
     return msgspec.structs.replace(value, tags=()) if value.tags else value  # type: ignore[attr-defined,type-var]
 
 
-def put_record(rows: Rows[K, RecordRow[R]], key: K, record: R, offset: int, value: bytes | None) -> None:
+def put_record(rows: Rows[K, RecordRow[R]], key: K, record: R, offset: int) -> None:
     """Keep the record itself as the row."""
-    hashed = None if value is None or rows.get(key) is not None else hash_value(value)
-    rows.put(key, RecordRow(untagged(record), offset), offset, hashed)
+    rows.put(key, RecordRow(untagged(record), offset), offset)
 
 
 def remove(rows: Rows[K, RecordRow[R]], key: K, what: str, offset: int) -> None:

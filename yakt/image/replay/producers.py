@@ -9,7 +9,7 @@ from yakt.metadata.rows import NextProducerIdRow, ProducerRow
 from yakt.metadata.tags import ProducerState
 
 
-def producer_ids(state: State, record: r.ProducerIdsRecord, offset: int, value: bytes | None) -> None:
+def producer_ids(state: State, record: r.ProducerIdsRecord, offset: int) -> None:
     row = state.next_producer_id.get(0)
     if row is not None and record.next_producer_id <= row.next:
         raise ReplayError(f"the next producer id is {record.next_producer_id}, but {row.next} came before")

@@ -2,13 +2,14 @@
 
 from collections.abc import Iterator
 
-import msgspec
+from msgspec.structs import replace
 
 from yakt.errors import ReplayError
 from yakt.ids import Uuid
 from yakt.image.partition_table import HAS_ELR
 from yakt.image.replay.function import Run
-from yakt.image.row_records import ELR_PARTITION_PREFIX, PARTITION_PREFIX, hash_partition, hash_value
+from yakt.image.row_records import hashed_partition_value
+from yakt.image.shared_values import SharedValues
 from yakt.image.state import State
 from yakt.image.tables import Change
 from yakt.metadata import records as r
@@ -16,19 +17,15 @@ from yakt.metadata.directories import MIGRATING
 from yakt.metadata.rows import TOPIC_CONFIG, PartitionRow, TopicRow
 from yakt.metadata.topic_names import metric_name
 
-PREFIX_SIZE = len(PARTITION_PREFIX)
 
-
-def topic(state: State, record: r.TopicRecord, offset: int, value: bytes | None) -> None:
+def topic(state: State, record: r.TopicRecord, offset: int) -> None:
     name = record.name
     if state.topics.get(name) is not None:
         raise ReplayError(f"topic {name} is created, but already exists")
     other = state.topic_names.get(record.topic_id)
     if other is not None:
         raise ReplayError(f"topic {name} is created with the id of topic {other}")
-    hashed = None if value is None else hash_value(value)
-    state.topics.put(name, TopicRow(name, record.topic_id, 0, 0, offset, offset), offset, hashed)
-    state.filling_topic = (name, offset + 1)
+    state.topics.put(name, TopicRow(name, record.topic_id, 0, 0, offset, offset), offset)
     state.topic_names.put(record.topic_id, name, offset)
     in_metrics = metric_name(name)
     if "_" in in_metrics:
@@ -36,15 +33,12 @@ def topic(state: State, record: r.TopicRecord, offset: int, value: bytes | None)
         state.topics_by_metric_name.put(in_metrics, (*alike, name), offset)
 
 
-def remove_topic(state: State, record: r.RemoveTopicRecord, offset: int, value: bytes | None) -> None:
+def remove_topic(state: State, record: r.RemoveTopicRecord, offset: int) -> None:
     row = state.topic_by_id(record.topic_id)
     if row is None:
         raise ReplayError("a topic is deleted, but does not exist")
     table = state.partitions.base
-    state.partitions.apply(
-        Change(offset, table, old.key, None, old, None, -hash_partition(None, old, None), True, True)
-        for old in state.partitions_of(row)
-    )
+    state.partitions.apply(table.change(old.key, old, None, offset, implied=True) for old in state.partitions_of(row))
     if state.configs.get((TOPIC_CONFIG, row.name)) is not None:
         state.configs.put((TOPIC_CONFIG, row.name), None, offset, implied=True)
     in_metrics = metric_name(row.name)
@@ -60,67 +54,56 @@ def partitions(state: State, run: Run) -> None:
 
 
 def _new_partitions(state: State, run: Run) -> Iterator[Change]:
-    """The changes that PartitionRecords make. A topic's row counts them once for each operation."""
-    table, get, share = state.partitions.base, state.partitions.get, state.shared.setdefault
-    topic: TopicRow | None = None
-    count = replication = filling_offset = last_offset = 0
-    record: r.PartitionRecord
+    """Of the partitions that an operation gives a topic, the first changes the topic's row, so that a reader of changes
+    hears of the topic before them. The others are counted after the last. Kafka's snapshots have them in any order."""
+    table, get, topic = state.partitions.base, state.partitions.get, None
+    count = replication = last_offset = 0
     for record, offset, value in run:
-        number, replicas, directories = record.partition_id, record.replicas, record.directories
+        number = record.partition_id
         if topic is None or record.topic_id != topic.id or record.tags:
             if topic is not None:
-                _count_partitions(state, topic, count, replication, last_offset, topic.offset)
+                _resize(state, topic, count, replication, last_offset, changed=topic.offset)
             topic = state.topic_by_id(record.topic_id)
             if topic is None:
                 raise ReplayError(f"partition {number} is created for a topic that does not exist")
             count, replication = topic.partitions, topic.replication
-            filling_offset = state.filling_topic[1] if state.filling_topic[0] == topic.name else -1
-        if number >= count or not number:  # Kafka writes them into snapshots in no particular order
-            if number >= count:
-                count = number + 1
-            if not number:
-                replication = len(replicas)
-            if offset != filling_offset and offset != topic.offset:
-                topic = _count_partitions(state, topic, count, replication, offset, offset)
-            filling_offset = offset + 1
-        elif number < 0:
-            raise ReplayError(f"topic {topic.name} is given partition {number}")
-        if len(directories) != len(replicas):
-            if directories:
-                raise ReplayError(_wrong_count(topic.name, number, len(directories), len(replicas)))
-            directories, value = (MIGRATING,) * len(replicas), None
-        replicas = share(replicas, replicas)
-        isr, elr, last_known_elr = record.isr, record.eligible_leader_replicas, record.last_known_elr
-        row = PartitionRow(
-            topic.name,
-            topic.id,
-            number,
-            replicas,
-            replicas if isr == replicas else share(isr, isr),
-            record.removing_replicas,
-            record.adding_replicas,
-            record.leader,
-            record.leader_recovery_state,
-            record.leader_epoch,
-            record.partition_epoch,
-            state.shared[directories],
-            offset,
-            share(elr, elr) if elr else (),
-            share(last_known_elr, last_known_elr) if last_known_elr else (),
-        )
+        row = _new_partition(state.shared, topic, record, offset)
+        if number >= count:
+            count = number + 1
+        if number == 0:
+            replication = len(row.replicas)
+        if topic.offset < state.operation_offset:
+            topic = _resize(state, topic, count, replication, offset, changed=offset)
         key, last_offset = (topic.id, number), offset
-        if value is not None and value[:PREFIX_SIZE] == PARTITION_PREFIX:
-            hashed = hash_value(value)
-        elif value is not None and value[:PREFIX_SIZE] == ELR_PARTITION_PREFIX and elr is last_known_elr is None:
-            hashed = hash_value(PARTITION_PREFIX + value[PREFIX_SIZE:])
-        else:
-            hashed = hash_partition(key, row, None)
-        if (old := get(key)) is not None:
-            hashed -= hash_partition(key, old, None)
-        yield Change(offset, table, key, row, old, None, hashed)
+        yield table.change(key, get(key), row, offset, hashed_partition_value(record, value))
     assert topic is not None
-    state.filling_topic = (topic.name, filling_offset)
-    _count_partitions(state, topic, count, replication, last_offset, topic.offset)
+    _resize(state, topic, count, replication, last_offset, changed=topic.offset)
+
+
+def _new_partition(shared: SharedValues, topic: TopicRow, record: r.PartitionRecord, offset: int) -> PartitionRow:
+    if record.partition_id < 0:
+        raise ReplayError(f"topic {topic.name} is given partition {record.partition_id}")
+    replicas = shared.setdefault(record.replicas, record.replicas)
+    directories = record.directories or (MIGRATING,) * len(replicas)
+    if len(directories) != len(replicas):
+        raise ReplayError(_wrong_count(topic.name, record.partition_id, len(directories), len(replicas)))
+    return PartitionRow(
+        topic.name,
+        topic.id,
+        record.partition_id,
+        replicas,
+        replicas if record.isr == replicas else shared[record.isr],
+        record.removing_replicas,
+        record.adding_replicas,
+        record.leader,
+        record.leader_recovery_state,
+        record.leader_epoch,
+        record.partition_epoch,
+        shared[directories],
+        offset,
+        shared[record.eligible_leader_replicas] if record.eligible_leader_replicas else (),
+        shared[record.last_known_elr] if record.last_known_elr else (),
+    )
 
 
 def change_partitions(state: State, run: Run) -> None:
@@ -129,48 +112,48 @@ def change_partitions(state: State, run: Run) -> None:
 
 
 def _changed_partitions(state: State, run: Run) -> Iterator[Change]:
-    table, get, share = state.partitions.base, state.partitions.get, state.shared.setdefault
-    record: r.PartitionChangeRecord
+    table = state.partitions.base
     for record, offset, _ in run:
         key = (record.topic_id, record.partition_id)
-        old = get(key)
+        old = state.partitions.get(key)
         if old is None:
             name = state.topic_names.get(record.topic_id)
             which = f"topic {name}" if name is not None else "an unknown topic"
             raise ReplayError(f"partition {record.partition_id} of {which} is changed, but does not exist")
-        replicas, directories, isr = old.replicas, old.directories, record.isr
-        if record.replicas is not None or record.directories is not None:
-            replicas, directories = _moved(old, record)
-            replicas, directories = share(replicas, replicas), state.shared[directories]
-        elr, last_known_elr = record.eligible_leader_replicas, record.last_known_elr
-        # A record that names a leader begins a new leader epoch, even if the leader stays the same.
-        is_leader_named = record.leader != r.NO_LEADER_CHANGE
-        row = PartitionRow(
-            old.topic,
-            old.topic_id,
-            old.partition,
-            replicas,
-            old.isr if isr is None else replicas if isr == replicas else share(isr, isr),
-            old.removing if record.removing_replicas is None else record.removing_replicas,
-            old.adding if record.adding_replicas is None else record.adding_replicas,
-            record.leader if is_leader_named else old.leader,
-            old.recovery if record.leader_recovery_state < 0 else record.leader_recovery_state,
-            old.leader_epoch + 1 if is_leader_named else old.leader_epoch,
-            old.partition_epoch + 1,
-            directories,
-            offset,
-            old.elr if elr is None else share(elr, elr),
-            old.last_known_elr if last_known_elr is None else share(last_known_elr, last_known_elr),
-        )
-        yield Change(
-            offset, table, key, row, old, None, hash_partition(key, row, None) - hash_partition(key, old, None)
-        )
-        if not old.partition and len(replicas) != len(old.replicas):
-            topic = state.topics.get(old.topic)
+        row = _changed_partition(state.shared, old, record, offset)
+        yield table.change(key, old, row, offset)
+        if row.partition == 0 and len(row.replicas) != len(old.replicas):
+            topic = state.topics.get(row.topic)
             assert topic is not None
-            changed_offset = topic.offset if state.filling_topic == (topic.name, offset) else offset
-            state.filling_topic = (topic.name, offset + 1)
-            _count_partitions(state, topic, topic.partitions, len(replicas), offset, changed_offset)
+            changed = offset if topic.offset < state.operation_offset else topic.offset
+            _resize(state, topic, topic.partitions, len(row.replicas), offset, changed=changed)
+
+
+def _changed_partition(
+    shared: SharedValues, old: PartitionRow, record: r.PartitionChangeRecord, offset: int
+) -> PartitionRow:
+    replicas, directories, isr = old.replicas, old.directories, record.isr
+    if record.replicas is not None or record.directories is not None:
+        replicas, directories = (shared[ids] for ids in _moved(old, record))
+    # A record that names a leader begins a new leader epoch, even if the leader stays the same.
+    is_leader_named = record.leader != r.NO_LEADER_CHANGE
+    return PartitionRow(
+        old.topic,
+        old.topic_id,
+        old.partition,
+        replicas,
+        old.isr if isr is None else replicas if isr == replicas else shared.setdefault(isr, isr),
+        old.removing if record.removing_replicas is None else record.removing_replicas,
+        old.adding if record.adding_replicas is None else record.adding_replicas,
+        record.leader if is_leader_named else old.leader,
+        old.recovery if record.leader_recovery_state < 0 else record.leader_recovery_state,
+        old.leader_epoch + 1 if is_leader_named else old.leader_epoch,
+        old.partition_epoch + 1,
+        directories,
+        offset,
+        old.elr if record.eligible_leader_replicas is None else shared[record.eligible_leader_replicas],
+        old.last_known_elr if record.last_known_elr is None else shared[record.last_known_elr],
+    )
 
 
 def _moved(row: PartitionRow, record: r.PartitionChangeRecord) -> tuple[tuple[int, ...], tuple[Uuid, ...]]:
@@ -184,16 +167,14 @@ def _moved(row: PartitionRow, record: r.PartitionChangeRecord) -> tuple[tuple[in
     return replicas, record.directories
 
 
-def clear_elr(state: State, record: r.ClearElrRecord, offset: int, value: bytes | None) -> None:
+def clear_elr(state: State, record: r.ClearElrRecord, offset: int) -> None:
     """Clear the eligible leader replicas of one topic's partitions, or of all. Each one that had some is changed."""
     name = record.topic_name
     if name and state.topics.get(name) is None:
         raise ReplayError(f"eligible leader replicas of topic {name} are cleared, but it does not exist")
     for row in state.partitions.having(HAS_ELR):
         if not name or row.topic == name:
-            cleared = msgspec.structs.replace(
-                row, partition_epoch=row.partition_epoch + 1, offset=offset, elr=(), last_known_elr=()
-            )
+            cleared = replace(row, partition_epoch=row.partition_epoch + 1, offset=offset, elr=(), last_known_elr=())
             state.partitions.put(row.key, cleared, offset)
 
 
@@ -201,16 +182,14 @@ def _wrong_count(topic: str, number: int, directories: int, replicas: int) -> st
     return f"partition {topic}:{number} has {replicas} replicas, but {directories} directories"
 
 
-def _count_partitions(
-    state: State, topic: TopicRow, count: int, replication: int, offset: int, changed_offset: int
-) -> TopicRow:
+def _resize(state: State, topic: TopicRow, count: int, replication: int, offset: int, *, changed: int) -> TopicRow:
     """Note in the topic's row how many partitions and replicas it has, and return the row.
 
-    This change is implied by that of the partition at `offset`. All partitions that one operation adds to a topic
-    change the topic's offset once, to that of the first: so a reader of changes hears of the topic before them.
+    This change is implied by that of the partition at `offset`. `changed` is the topic's own offset afterwards, which
+    an operation changes at most once.
     """
     if count == topic.partitions and replication == topic.replication:
         return topic
-    row = TopicRow(topic.name, topic.id, count, replication, changed_offset, topic.created_offset)
-    state.topics.put(topic.name, row, offset, implied=True, hashed=0)  # a TopicRecord has neither number
+    row = TopicRow(topic.name, topic.id, count, replication, changed, topic.created_offset)
+    state.topics.put(topic.name, row, offset, implied=True)
     return row
