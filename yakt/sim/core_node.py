@@ -176,7 +176,7 @@ class CoreNode(SimulatedNode):
                 return
             if self.scheduler.trace:
                 self.log(f"   {effect}")
-            self._effect_handlers[type(effect)](effect)
+            self._effect_handlers.get(type(effect), lambda _: None)(effect)
         if self.core is not core:
             return
         self.checker.stepped(self)

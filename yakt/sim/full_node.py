@@ -205,6 +205,19 @@ class DriverDisk:
     def remember_voter(self, voter: ReplicaKey) -> None:
         self._disk.directories[voter.id] = voter.directory_id
 
+    def note_committed(self, end_offset: Offset) -> None:
+        pass
+
+    def save_voters(self, voters: Sequence[NodeId]) -> None:
+        pass
+
+    def save_history_id(self, history_id: Uuid) -> None:
+        pass
+
+    def begin_probe(self) -> Flush:
+        self._disk.flushing = self._disk.durable_end
+        return SimulatedFlush()
+
     def read(self, start_offset: Offset, end_offset: Offset, max_bytes: int) -> Sequence[RecordBatch]:
         batches_max = self._node.parameters.fetch_batches
         batches = self._disk.read(start_offset, end_offset, batches_max)
@@ -450,6 +463,9 @@ class FullNode(SimulatedNode):
     def _flushed(self, incarnation: int, flush: Flush) -> None:
         if incarnation == self.incarnation and self.can_run_now(self._flushed, incarnation, flush):
             self._run(self.driver.flushed, flush)
+
+    def disconnect(self, peer: NodeId) -> None:
+        self.network.disconnect(self.id, peer)
 
     def voters_changed(self) -> None:
         pass
