@@ -132,7 +132,7 @@ def test_it_warns_of_what_kafkas_brokers_can_lose_before_it_writes(
     said = capsys.readouterr().err
     assert said.startswith("warning: Kafka's brokers can lose acknowledged records")
     assert "--newer PATH prevents this" in said
-    assert "restart each broker that was restarted since the backup" in said
+    assert "restart each broker that was started since the backup" in said
 
 
 def test_brokers_that_only_a_command_has_registered_need_no_warning(

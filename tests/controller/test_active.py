@@ -10,10 +10,11 @@ from yakt.controller.partition_jobs import SLICE
 from yakt.controller.record_writer import RECORDS_MAX
 from yakt.errors import RefusedError
 from yakt.ids import Instant
+from yakt.image import snapshot
 from yakt.metadata import commands as c
 from yakt.metadata import records as r
 from yakt.metadata.answers import Answer
-from yakt.metadata.codec import decode_batch
+from yakt.metadata.codec import decode, decode_batch
 from yakt.metadata.entities import Entity
 from yakt.metadata.request import Request
 from yakt.metadata.tags import origin_tag_of
@@ -81,6 +82,21 @@ def test_if_offset_refuses_what_changed_at_or_after_it(cluster: Cluster) -> None
     with pytest.raises(RefusedError):  # its removal is a change too
         cluster.do(c.CreateTopic("t"), if_offset=read_at + 1)
     assert cluster.do(c.CreateTopic("t"), if_offset=cluster.image.end_offset)
+
+
+def test_if_offset_past_the_end_of_the_log_overwrites_nothing(cluster: Cluster) -> None:
+    cluster.do(metrics("x", "a"))
+    assert code_of(cluster.submit(metrics("x", "b"), if_offset=cluster.image.end_offset + 1)) == "CONFLICT"
+
+
+def test_if_offset_from_before_a_restore_does_not_take_a_lost_entity_for_unchanged(cluster: Cluster) -> None:
+    lost_end = cluster.image.end_offset + 50
+    values = [[decode(value) for value in group] for group in snapshot.values_of(cluster.image)]
+    cluster.image, cluster.follower = (snapshot.load(values, 1_000_000_000, cluster.epoch) for _ in range(2))
+    cluster.lead()
+    assert code_of(cluster.submit(metrics("x", "b"), if_offset=lost_end)) == "CONFLICT"
+    assert cluster.submit(metrics("x", "b"), if_offset=cluster.image.end_offset).wrote
+    assert cluster.submit(metrics("y", "b"), if_offset=0).wrote
 
 
 def test_if_offset_sees_what_is_not_committed(cluster: Cluster) -> None:

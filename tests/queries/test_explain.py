@@ -274,3 +274,16 @@ def test_a_broker_with_many_replicas_names_a_few(cluster: Cluster) -> None:
 )
 def test_durations(seconds: float, said: str) -> None:
     assert duration(seconds) == said
+
+
+def test_a_broker_whose_registration_a_restore_has_lost_is_to_be_restarted() -> None:
+    cluster = Cluster()
+    epoch = register(cluster, 11, (A,))
+    cluster.do(c.FenceBroker(11))
+    with pytest.raises(RefusedError):
+        cluster.do(c.HeartbeatBroker(11, epoch=epoch + 1000))
+    told = " ".join(of_broker(cluster, 11))
+    assert f"sends heartbeats with epoch {epoch + 1000}, but is registered with epoch {epoch}" in told
+    assert "Restart the broker" in told
+    assert "no heartbeat has arrived" not in told
+    assert "If that is STALE_BROKER_EPOCH" in " ".join(of_broker(cluster, 11, leads=False))

@@ -155,7 +155,7 @@ def _warning(latest: Backup) -> str:
         "- The brokers delete topics and partitions that were created since then.\n"
         "--newer PATH prevents this, where PATH is the data directory of the broker whose log ends last. Nothing is "
         "lost before the nodes start: until then you can empty their directories, and restore again.\n"
-        "Without it, also restart each broker that was restarted since the backup: until then it stays fenced."
+        "Without it, also restart each broker that was started since the backup: until then it stays fenced."
     )
 
 

@@ -71,13 +71,27 @@ def fence_record(row: BrokerRow) -> BrokerRegistrationChangeRecord:
     return BrokerRegistrationChangeRecord(row.id, row.epoch, fenced=1)
 
 
+def _find_registration(state: State, broker_id: int, epoch: int, context: DecisionContext) -> BrokerRow:
+    """Raises RefusedError for another epoch than that of the registration. A later one is remembered for EXPLAIN."""
+    row = state.brokers.get(broker_id)
+    if row is not None and epoch > row.epoch:
+        context.sessions.lost_epochs[broker_id] = epoch
+    else:
+        context.sessions.lost_epochs.pop(broker_id, None)
+    return find_broker(state, broker_id, epoch)
+
+
 def heartbeat(state: State, command: HeartbeatBroker, context: DecisionContext) -> Decision:
     """BROKER HEARTBEAT. Records are written only if the state of the broker, or of its log directories, changes.
 
     Where more partitions than a slice are affected, the others are changed afterwards, as a job. A broker that shuts
     down is told to wait for that.
     """
-    row = find_broker(state, command.id, command.epoch)
+    row = (
+        find_broker(state, command.id)
+        if command.epoch is None
+        else _find_registration(state, command.id, command.epoch, context)
+    )
     applied_offset = CAUGHT_UP if command.at is None else command.at
     is_caught_up = applied_offset >= row.registered_offset
     session = context.sessions.get(row.id, row.epoch)

@@ -4,19 +4,32 @@ from typing import assert_never
 
 from yakt.controller import quotas, scram
 from yakt.controller.decision import QuorumView
+from yakt.controller.delta import MetadataDelta
 from yakt.image.lookups import config_resource
 from yakt.image.state import State
 from yakt.metadata import commands as c
 from yakt.metadata import errors
 
 
-def check_unchanged(state: State, quorum: QuorumView | None, command: c.Command, if_offset: int) -> None:
-    """Raise RefusedError (CONFLICT) if the command's subject changed at or after `if_offset`."""
+def check_unchanged(state: MetadataDelta, quorum: QuorumView | None, command: c.Command, if_offset: int) -> None:
+    """Raise RefusedError (CONFLICT) if the command's subject changed at or after `if_offset`, or may have."""
+    if if_offset > state.end_offset:
+        raise errors.conflict(
+            f"if-offset={if_offset} is past the end of the log, {state.end_offset}, so it is not the offset of a read "
+            "of this cluster; read it again"
+        )
     subject, changed_offset = _last_change(state, quorum, command)
     if changed_offset is not None and changed_offset >= if_offset:
         raise errors.conflict(
             f"{subject} changed at offset {changed_offset}, which is not below if-offset={if_offset}; read it again",
             changed=changed_offset,
+        )
+    known_from = state.image.exact_from
+    if 0 < if_offset < known_from:  # at offset 0 nothing existed, so nothing can have been deleted since
+        raise errors.conflict(
+            f"{subject} may have changed since if-offset={if_offset}: changes are known only from offset "
+            f"{known_from} on, as after a restore; read it again",
+            changed=known_from - 1,
         )
 
 

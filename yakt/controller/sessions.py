@@ -55,6 +55,8 @@ class BrokerSessions:
         """The length of the shortest session."""
         self.check_interval_s = CHECK_INTERVAL_MAX_S
         """The longest time between two checks."""
+        self.lost_epochs: dict[int, int] = {}
+        """By broker, the epoch of its last heartbeat if that was later than its registration: a restore has lost it."""
 
     def __len__(self) -> int:
         return len(self._sessions)

@@ -3,7 +3,7 @@
 Each line is a sentence or two, or `Type: ` followed by a command.
 """
 
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from typing import Protocol
 
 import msgspec
@@ -40,6 +40,11 @@ class Session(Protocol):
 
 class Sessions(Protocol):
     """The sessions of all brokers, which only the leader has."""
+
+    @property
+    def lost_epochs(self) -> Mapping[int, int]:
+        """By broker, the epoch of a heartbeat that was later than its registration."""
+        ...
 
     def get(self, broker_id: int, epoch: int) -> Session | None: ...
 
@@ -391,12 +396,27 @@ def _unfencing(context: ExplainContext, row: BrokerRow, then: str | None) -> Ite
     elif is_simulated(row, context.settings):
         yield f"Broker {row.id} is fenced, and was registered with a command. A heartbeat unfences it{after}."
         yield type_(f"BROKER HEARTBEAT {row.id}")
+    elif (lost := _lost_epoch(context, row)) is not None:
+        yield (
+            f"Broker {row.id} sends heartbeats with epoch {lost}, but is registered with epoch {row.epoch}: its last "
+            f"registration was lost in a restore or a recovery. Restart the broker, so that it registers again{after}."
+        )
+        yield type_(f"BROKER SHOW {row.id}")
     else:
         yield (
             f"Broker {row.id} is fenced. It is a Kafka process, and unfences itself with a heartbeat once it runs and "
-            f"reaches the controller{after}. If it does not, its own log says why."
+            f"reaches the controller{after}. If it does not, its own log says why. If that is STALE_BROKER_EPOCH, as "
+            "after a restore, restart it."
         )
         yield type_(f"BROKER SHOW {row.id}")
+
+
+def _lost_epoch(context: ExplainContext, row: BrokerRow) -> int | None:
+    """The epoch with which a Kafka process sends heartbeats, if it is later than that of its registration."""
+    if is_simulated(row, context.settings):
+        return None
+    epoch = None if context.sessions is None else context.sessions.lost_epochs.get(row.id)
+    return epoch if epoch is not None and epoch > row.epoch else None
 
 
 def _session(context: ExplainContext, row: BrokerRow) -> Iterator[str]:
@@ -406,7 +426,9 @@ def _session(context: ExplainContext, row: BrokerRow) -> Iterator[str]:
         yield (f"Its session lasts {length} from each heartbeat. Only the leader knows when it ends: {context.leader}.")
         return
     left_s = context.sessions.left_s(row.id, row.epoch, context.now)
-    if left_s <= 0:
+    if left_s <= 0 and _lost_epoch(context, row) is not None:
+        yield "It has no session: its heartbeats are refused."
+    elif left_s <= 0:
         yield f"It has no session: no heartbeat has arrived within the last {length}."
     else:
         yield f"Its session lasts {length} from each heartbeat, and ends in {duration(left_s)} if no other arrives."
