@@ -12,7 +12,7 @@ import attrs
 from yakt.errors import CodecError
 from yakt.ids import Epoch, Offset, OffsetAndEpoch
 from yakt.image.image import MetadataImage
-from yakt.image.unsupported_features import feature_levels, unsupported_features
+from yakt.image.unsupported_features import feature_levels, obstacles_in, unsupported_features
 from yakt.metadata.answers import Answer
 from yakt.metadata.queries import ShowSummary
 from yakt.metadata.tags import BackupTag
@@ -42,6 +42,8 @@ class Backup:
     """With control records; None for a directory."""
     notes: tuple[str, ...] = ()
     """What was left out of a log, in words."""
+    is_saved: bool = False
+    """Whether `yakt snapshot save` has made it, so that the cluster has moved to YAKt already."""
 
     @property
     def is_directory(self) -> bool:
@@ -51,7 +53,8 @@ class Backup:
     @property
     def problems(self) -> list[str]:
         """Why a node of this release could not use the metadata."""
-        return list(unsupported_features(feature_levels(self.image)))
+        obstacles = [] if self.is_saved else obstacles_in(self.image)
+        return [*unsupported_features(feature_levels(self.image)), *obstacles]
 
 
 def read_backup(path: Path) -> Backup:
@@ -69,7 +72,7 @@ def read_backup(path: Path) -> Backup:
         raise UnreadableError(f"{path}: no such file") from None
     image, tag = loaded.image, found or BackupTag(snapshot_id.offset)
     voters = _voters_of(image) or tuple(sorted(tag.voters))
-    return Backup(path, snapshot_id, image, tag.cluster, voters, file.size, loaded.count)
+    return Backup(path, snapshot_id, image, tag.cluster, voters, file.size, loaded.count, is_saved=found is not None)
 
 
 def _read_directory(path: Path) -> Backup:

@@ -27,6 +27,7 @@ from yakt.image.unsupported_features import feature_levels, unsupported_features
 from yakt.offline.files import UnreadableError, find_logs
 from yakt.offline.log_reader import LogFileError
 from yakt.offline.replay import load_image
+from yakt.server.moving_in import check_movable
 from yakt.storage import format as fmt
 from yakt.storage.store import Store, open_store
 
@@ -175,6 +176,7 @@ def _opened(directory: Path) -> Iterator[_Opened]:
         raise StorageError(f"{path}: directory.id is missing: start the node once, and stop it")
 
     node_id, configured = properties.node_id, quorum_state.voters
+    check_movable(directory)
     with keeping_owner(directory):
         store = open_store(directory, properties.cluster_id, node_id, no_uuid, voters=configured)
         try:

@@ -28,6 +28,7 @@ from yakt.config.settings import (
     FilePath,
     Form,
     Listener,
+    ListenerName,
     LogConfig,
     NodeConfig,
     QuorumConfig,
@@ -81,6 +82,7 @@ class _PeerTable(_ListenerTable):
 @attrs.frozen
 class _KafkaTable(_ListenerTable):
     protocol: SecurityProtocol | None = None
+    listener_name: ListenerName = ""
 
 
 @attrs.frozen
@@ -504,7 +506,9 @@ def _listeners(
             protocol = table.protocol if isinstance(table, _KafkaTable) else None
             if protocol is not None:
                 uses_tls = _has_tls(protocol)
-            listeners[name] = Listener(listen, advertised, uses_tls, has_sasl=(protocol or "").startswith("SASL_"))
+            has_sasl = (protocol or "").startswith("SASL_")
+            known_as = table.listener_name.upper() if isinstance(table, _KafkaTable) else ""  # as Kafka compares them
+            listeners[name] = Listener(listen, advertised, uses_tls, has_sasl, known_as)
     return listeners
 
 

@@ -42,6 +42,9 @@ SecurityProtocol: TypeAlias = Annotated[
     str, Form("(SASL_)?(PLAINTEXT|SSL)", 'choose "PLAINTEXT", "SSL", "SASL_PLAINTEXT" or "SASL_SSL"')
 ]
 """How Kafka's clients connect: with TLS or not, and with a login by SASL or not."""
+ListenerName: TypeAlias = Annotated[
+    str, Form(r"[A-Za-z0-9_.-]{1,255}", "one name of the brokers' controller.listener.names, such as CONTROLLER")
+]
 FilePath: TypeAlias = Annotated[Path, "file"]
 _Replication: TypeAlias = Annotated[int, Between(1, 2**15 - 1)]
 
@@ -101,6 +104,8 @@ class Listener:
     tls: TlsUse = False
     has_sasl: bool = False
     """Whether clients log in with SASL, which Kafka's do."""
+    listener_name: str = ""
+    """What Kafka's brokers call this listener, in capitals; "" if it is not set."""
 
     @property
     def security_protocol(self) -> SecurityProtocol:

@@ -10,6 +10,7 @@ from collections.abc import Callable, Generator, Iterable, Iterator, Sequence
 from typing import TypeAlias, cast
 
 import msgspec
+from msgspec.structs import replace
 
 from yakt.controller.background import BackgroundWork
 from yakt.controller.decide import DECIDE
@@ -32,6 +33,7 @@ from yakt.controller.sessions import BrokerSessions
 from yakt.errors import CodecError, RefusedError, ReplayError
 from yakt.ids import Instant, Offset, Uuid
 from yakt.image.image import MetadataImage
+from yakt.image.listener_names import listener_names
 from yakt.image.tables import Change
 from yakt.metadata import codec
 from yakt.metadata.answers import Answer, Pairs, Result, Row
@@ -90,6 +92,10 @@ class ActiveController:
     ) -> None:
         self.image = image
         self.epoch = epoch
+        self.listener_names = (
+            (settings.listener_name,) if settings.listener_name else listener_names(image, settings.node_id)
+        )
+        """The names under which the nodes are written down for brokers; none: as each describes itself."""
         self.sessions = BrokerSessions(now)
         self.delta = MetadataDelta(image)
         self.delta.end_offset = next_offset
@@ -346,7 +352,9 @@ class ActiveController:
         """Register the nodes of the quorum as they describe themselves to their peers, where that is new."""
         context = self._context
         context.now, context.now_ms = now, now_ms
-        for record in controllers:
+        for described in controllers:
+            points = tuple(replace(at, name=name) for at in described.end_points[:1] for name in self.listener_names)
+            record = replace(described, end_points=points or described.end_points)
             context.controllers_met.add(record.controller_id)
             row = self.delta.controllers.get(record.controller_id)
             if row is None or row.record != record:

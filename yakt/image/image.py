@@ -95,6 +95,7 @@ class MetadataImage(State):
         self.scram = self.scram_table = CountingTable[tuple[str, int], ScramRow]("scram", journal, hash_record_row)
         self.tokens = table("token", hash_record_row, watched=True)
         self.producers = table("producer", watched=True)
+        self.zk_migration = table("migration")  # not hashed: the snapshots of Kafka 4 and of earlier releases lack it
         self.closed = self.closed_table = ClosedBrokerTable(journal)
         self.requests = self.request_table = RequestTable(journal)
         self.tables += [self.partition_table, self.acl_table, self.scram_table, self.closed_table, self.request_table]

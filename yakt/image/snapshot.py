@@ -20,7 +20,7 @@ from yakt.image.replay import REPLAY, producers
 from yakt.image.replay.function import runs, untagged_values
 from yakt.metadata import codec
 from yakt.metadata.features import METADATA_VERSION
-from yakt.metadata.records import ConfigRecord, NoOpRecord, Record
+from yakt.metadata.records import ConfigRecord, NoOpRecord, Record, ZkMigrationStateRecord
 from yakt.metadata.tags import ProducerState, RegistrationTag, StateTag, state_record, state_tag_of, with_registration
 
 BATCH_RECORDS_MAX = 250
@@ -38,6 +38,7 @@ def records(state: MetadataImage | PinnedImage) -> Iterator[Record]:
     Topics and configs come in the order of their tables, because sorting a million of them would take too long.
     """
     yield from map(rr.feature_record, sorted(state.features.rows(), key=lambda row: row.name != METADATA_VERSION))
+    yield from (migration.record for migration in state.zk_migration.rows())
     for broker in state.brokers.rows():
         yield with_registration(
             rr.broker_record(broker), RegistrationTag(broker.changes, broker.session_ms, broker.protocol)
@@ -105,7 +106,9 @@ def values_of(state: MetadataImage | PinnedImage) -> Iterator[list[bytes]]:
     size = 0
     level = state.metadata_version
     for record in records(state):
-        value = codec.encode(record, level)
+        value = (
+            codec.encode_version(record, 0) if type(record) is ZkMigrationStateRecord else codec.encode(record, level)
+        )
         values.append(value)
         size += len(value)
         if len(values) >= BATCH_RECORDS_MAX or size >= BATCH_SIZE:

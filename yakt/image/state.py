@@ -12,7 +12,7 @@ from yakt.image.shared_values import SharedValues
 from yakt.image.tables import Rows
 from yakt.metadata.acls import Acl
 from yakt.metadata.features import METADATA_LEVEL, METADATA_VERSION
-from yakt.metadata.records import Record
+from yakt.metadata.records import Record, ZkMigrationStateRecord
 from yakt.metadata.rows import (
     AclRow,
     BrokerRow,
@@ -26,6 +26,7 @@ from yakt.metadata.rows import (
     ProducerRow,
     QuotaKey,
     QuotaRow,
+    RecordRow,
     RememberedRequest,
     ScramRow,
     TokenRow,
@@ -62,6 +63,8 @@ class State(ABC):
     """Credentials by user and mechanism."""
     tokens: Rows[str, TokenRow]
     requests: Rows[RequestKey, RememberedRequest]
+    zk_migration: Rows[int, RecordRow[ZkMigrationStateRecord]]
+    """One row with key 0 in a cluster that came from ZooKeeper. Only Kafka's controllers need it, if it moves back."""
     end_offset: int
     kraft_version: int
     """The level of kraft.version. It is written in control records (KIP-853), so it has no row in `features`."""

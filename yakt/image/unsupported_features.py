@@ -1,9 +1,12 @@
-"""Finds features whose level this release does not support, because Kafka or a newer release wrote the log."""
+"""Finds what this release does not support in a log that Kafka or a newer release wrote."""
 
 from collections.abc import Iterator, Mapping
 
 from yakt.image.state import State
 from yakt.metadata.features import KRAFT_VERSION, METADATA_VERSION, OFF, SUPPORTED, is_way_back, kafka_release
+
+_MIGRATING = (1, 2)
+"""MIGRATION and PRE_MIGRATION of Kafka's ZkMigrationState (KIP-866)."""
 
 
 def feature_levels(state: State) -> dict[str, int]:
@@ -28,3 +31,33 @@ def unsupported_features(levels: Mapping[str, int]) -> Iterator[str]:
             f"{name} is at level {level}, but this release of YAKt {support}: go on with the controllers that "
             f"wrote this log{way_out}, or use a release of YAKt that supports {needed}"
         )
+
+
+def obstacles_to_moving(level: int | None, migration_state: int, *, has_brokers: bool) -> Iterator[str]:
+    """One line for each reason why YAKt must not lead a cluster of Kafka's: its records would be wrong for it.
+
+    `level` is that of metadata.version, None if the log has none, and `migration_state` that of the last
+    ZkMigrationStateRecord, or 0.
+    """
+    least = SUPPORTED[METADATA_VERSION].least
+    if level is None and has_brokers:
+        level = 1  # releases before 3.3 wrote none
+    if level is not None and level < least:
+        yield (
+            f"{METADATA_VERSION} is at level {level}, but YAKt needs {least} or higher: go on with Kafka's "
+            f"controllers, raise it there (kafka-features.sh upgrade --metadata {kafka_release(least)}), and "
+            "move the cluster then"
+        )
+    if migration_state in _MIGRATING:
+        yield (
+            "the cluster is in the middle of its migration from ZooKeeper, which YAKt cannot carry on: go on with "
+            "Kafka's controllers, finalize the migration there, and move the cluster then"
+        )
+
+
+def obstacles_in(state: State) -> list[str]:
+    """The same for the metadata of a whole log."""
+    level, migration = state.features.get(METADATA_VERSION), state.zk_migration.get(0)
+    migration_state = 0 if migration is None else migration.record.zk_migration_state
+    has_brokers = len(state.brokers) > 0
+    return list(obstacles_to_moving(None if level is None else level.level, migration_state, has_brokers=has_brokers))

@@ -4,6 +4,7 @@ from collections.abc import Sequence
 
 from yakt.errors import RefusedError
 from yakt.ids import ZERO_UUID
+from yakt.image.listener_names import DEFAULT_NAME, listener_names
 from yakt.kafka.error_codes import ErrorCode
 from yakt.kafka.fetch import METADATA_TOPIC
 from yakt.kafka.messages import cluster as wire
@@ -20,8 +21,6 @@ RESULTS_UNTIL = 2
 """From this version on, a successful UpdateFeatures response does not list the features."""
 DOWNGRADES = {1: "", 2: "safe", 3: "unsafe"}
 """How SetFeatures may lower a level, by Kafka's upgrade type. 1 is an upgrade."""
-LISTENER = "CONTROLLER"
-"""The name under which brokers look up the listener of a controller."""
 
 
 def describe_cluster(request: wire.DescribeClusterRequest, context: RequestContext) -> wire.DescribeClusterResponse:
@@ -39,14 +38,14 @@ def describe_cluster(request: wire.DescribeClusterRequest, context: RequestConte
             error_message=f"Unsupported endpoint type {request.endpoint_type}",
             endpoint_type=request.endpoint_type,
         )
-    nodes = []
+    nodes, name = [], listener_name(context)
     for row in context.image.controllers.rows():
         record = row.record
         assert isinstance(record, RegisterControllerRecord)
         nodes += [
             wire.DescribeClusterBroker(record.controller_id, end_point.host, end_point.port)
             for end_point in record.end_points
-            if end_point.name == LISTENER
+            if end_point.name == name
         ]
     is_registered = any(node.broker_id == context.leader_id for node in nodes)
     return wire.DescribeClusterResponse(
@@ -123,12 +122,18 @@ def _replicas(
 
 
 def _nodes(statistics: Statistics, context: RequestContext) -> tuple[wire.DescribeQuorumNode, ...]:
-    nodes = []
+    nodes, name = [], listener_name(context)
     for voter in statistics.voters:
         address = context.find_address(voter.id)
-        listeners = () if address is None else (wire.DescribeQuorumListener(LISTENER, address.host, address.port),)
+        listeners = () if address is None else (wire.DescribeQuorumListener(name, address.host, address.port),)
         nodes.append(wire.DescribeQuorumNode(voter.id, listeners))
     return tuple(nodes)
+
+
+def listener_name(context: RequestContext) -> str:
+    """The name under which brokers and tools look up the listener of a node."""
+    names = listener_names(context.image, context.leader_id)
+    return names[0] if names else DEFAULT_NAME
 
 
 def update_features(request: wire.UpdateFeaturesRequest, context: RequestContext) -> Plan:

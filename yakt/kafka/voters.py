@@ -10,7 +10,7 @@ from typing import TypeVar
 
 from yakt.errors import RefusedError
 from yakt.ids import ZERO_UUID, NodeId, ReplicaKey, Uuid
-from yakt.kafka.cluster import LISTENER
+from yakt.kafka.cluster import listener_name
 from yakt.kafka.error_codes import ErrorCode
 from yakt.kafka.messages import voters as wire
 from yakt.kafka.plan import Plan, attempt, error_of, message_of, refusal
@@ -33,7 +33,7 @@ def add_raft_voter(request: wire.AddRaftVoterRequest, context: RequestContext) -
         _check_cluster(request.cluster_id, context)
         _check_leader(context)
         _check_voter(request.voter_id, request.voter_directory_id)
-        _check_listeners(request.listeners)
+        _check_listeners(request.listeners, context)
         _check_kraft_version("adding", context)
         return AddVoter(request.voter_id, request.voter_directory_id)
 
@@ -94,7 +94,7 @@ def _check_update(request: wire.UpdateRaftVoterRequest, context: RequestContext)
         raise refusal(ErrorCode.UNKNOWN_LEADER_EPOCH, f"This node is in epoch {quorum.epoch}.")
     _check_leader(context)
     _check_voter(request.voter_id, request.voter_directory_id)
-    _check_listeners(request.listeners)
+    _check_listeners(request.listeners, context)
     levels = request.k_raft_version_feature
     lowest, highest = levels.min_supported_version, levels.max_supported_version
     if not 0 <= lowest <= highest:
@@ -124,12 +124,13 @@ def _check_voter(node: int, directory: Uuid) -> None:
         raise errors.invalid_request("The request needs the voter's node id, 0 or more, and its directory id.")
 
 
-def _check_listeners(listeners: Sequence[wire.RaftVoterListener]) -> None:
-    if not any(listener.name == LISTENER for listener in listeners):
+def _check_listeners(listeners: Sequence[wire.RaftVoterListener], context: RequestContext) -> None:
+    name = listener_name(context)
+    if not any(listener.name == name for listener in listeners):
         names = ", ".join(listener.name[:64] for listener in listeners[:3]) or "none"
         raise errors.invalid_request(
-            f"The voter needs a listener named {LISTENER}, but the request has {names}: set "
-            f"controller.listener.names={LISTENER} in the properties file."
+            f"The voter needs a listener named {name}, but the request has {names}: set "
+            f"controller.listener.names={name} in the properties file."
         )
 
 

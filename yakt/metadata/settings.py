@@ -10,6 +10,8 @@ class ControllerSettings:
     node_id: int
     cluster_id: str
     controller_ids: frozenset[int] = frozenset()
+    listener_name: str = ""
+    """The name under which brokers look for the nodes; "" keeps what the log has."""
     default_partitions: int = 1
     default_replication: int = 1
     min_insync_replicas: int = 1

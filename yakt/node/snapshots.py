@@ -125,6 +125,8 @@ class Snapshots:
     def _is_due(self) -> bool:
         newest = self.store.newest_snapshot
         end_offset = self.driver.loader.end_offset
+        if self.driver.loader.image.transaction is not None:
+            return False
         if end_offset == 0 or (newest is not None and newest.id.offset >= end_offset):
             return False
         # Without this a node with a large image would write snapshots most of the time.
@@ -154,12 +156,15 @@ class Snapshots:
             self._kept_promise = trio.Event()
 
     def _next_id(self) -> OffsetAndEpoch:
-        """The id of a snapshot of what is applied now. Raises RefusedError before the first commit."""
+        """The id of a snapshot of what is applied now. Raises RefusedError while there can be none."""
         loader = self.driver.loader
         if loader.end_offset < self.store.start_offset:
             raise RefusedError("CONFLICT", "this node is loading a snapshot of the leader", retry=True)
         if loader.end_offset == 0:
             raise RefusedError("CONFLICT", "nothing is committed yet, so there is nothing to write", retry=True)
+        if loader.image.transaction is not None:
+            # The snapshot would lack the records of the transaction so far, and its end would fit nothing.
+            raise RefusedError("CONFLICT", "the log ends inside a transaction of Kafka's controllers", retry=True)
         return OffsetAndEpoch(loader.epoch, loader.end_offset)
 
     async def rows(self) -> list[Row]:

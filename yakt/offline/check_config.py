@@ -9,7 +9,7 @@ from yakt.config.exposure import port_warnings
 from yakt.config.file import load_config
 from yakt.config.settings import Config
 from yakt.errors import ConfigError
-from yakt.image.unsupported_features import feature_levels, unsupported_features
+from yakt.image.unsupported_features import feature_levels, obstacles_in, unsupported_features
 from yakt.net.listening import find_address_problem
 from yakt.offline.files import UnreadableError, find_logs
 from yakt.offline.log_reader import LogFileError
@@ -67,9 +67,9 @@ def _data_problems(path: Path, config: Config) -> Iterator[str]:
         return
     try:
         [log] = find_logs([config.node.data])
-        yield from (
-            f"{path}: {problem} @ $.node.data" for problem in unsupported_features(feature_levels(load_image(log)))
-        )
+        image = load_image(log)
+        for problem in (*unsupported_features(feature_levels(image)), *obstacles_in(image)):
+            yield f"{path}: {problem} @ $.node.data"
     except (LogFileError, UnreadableError) as exc:
         # The node may be running, or its data may belong to another user.
         print(f"{path}: the log could not be checked: {exc}; try yakt log {config.node.data} --verify", file=sys.stderr)

@@ -19,10 +19,10 @@ from yakt.ids import Offset, OffsetAndEpoch
 from yakt.image import snapshot
 from yakt.image.image import MetadataImage
 from yakt.image.row_records import with_sorted_end_points
-from yakt.image.unsupported_features import feature_levels, unsupported_features
+from yakt.image.unsupported_features import feature_levels, obstacles_in, unsupported_features
 from yakt.line.replies import format_value
 from yakt.metadata.codec import decode, encode, kind_of, shown_record
-from yakt.metadata.records import NoOpRecord, Record
+from yakt.metadata.records import NoOpRecord, Record, ZkMigrationStateRecord
 from yakt.metadata.tags import state_tag_of
 from yakt.offline.files import LogFiles
 from yakt.offline.log_reader import LogFileError, LogFileReader
@@ -74,6 +74,16 @@ def verify(files: LogFiles) -> Iterator[Finding]:
         )
     if files.segments:
         yield from _Rebuild(files, loaded).run()
+    else:
+        yield from _check_newest(files, loaded)
+
+
+def _check_newest(files: LogFiles, loaded: Mapping[OffsetAndEpoch, LoadedSnapshot]) -> Iterator[Finding]:
+    """Whether a node can go on from the newest snapshot, where no records follow it."""
+    if loaded:
+        image = loaded[max(loaded)].image
+        for problem in (*unsupported_features(feature_levels(image)), *obstacles_in(image)):
+            yield _trouble(f"{files.name}: {problem}")
 
 
 @attrs.define
@@ -105,6 +115,7 @@ class _Rebuild:
         if self.failed:
             return
         if self.image is None:
+            yield from _check_newest(self.files, self.loaded)
             if reader.batches_seen:
                 yield _note(
                     f"{self.files.name}: the log starts at offset {reader.start_offset}, and there is no snapshot of "
@@ -113,7 +124,7 @@ class _Rebuild:
             return
         for snapshot_id in self.loaded:
             yield _note(f"{self.files.name}: snapshot {_name(snapshot_id)} ends outside of the log: not compared")
-        for problem in unsupported_features(feature_levels(self.image)):
+        for problem in (*unsupported_features(feature_levels(self.image)), *obstacles_in(self.image)):
             yield _trouble(f"{self.files.name}: {problem}")
         pairs = {"from": began, "to": self.image.end_offset, "hashes": self.hashes}
         hashed = f"{self.image.hash:#018x}"
@@ -216,12 +227,12 @@ def _values(state: MetadataImage, has_tags: bool) -> Counter[bytes]:
     """The records that a snapshot of this state has, without YAKt's own if `has_tags` is false."""
     values = (value for group in snapshot.values_of(state) for value in group)
     if has_tags:
-        return Counter(value for value in values if not _has_requests(decode(value)))
+        return Counter(value for value in values if not _may_be_missing(decode(value)))
     records = (with_sorted_end_points(decode(value)) for value in values)
     return Counter(
         encode(replace(record, tags=tuple(pair for pair in record.tags if pair[0] < YAKT_TAGS)), state.metadata_version)
         for record in records
-        if not isinstance(record, NoOpRecord)
+        if not isinstance(record, NoOpRecord | ZkMigrationStateRecord)
     )
 
 
@@ -232,10 +243,10 @@ def _voters(state: MetadataImage, has_tags: bool) -> Voters | None:
     return replace(state.voters, voters=tuple(replace(voter, peer_address="") for voter in state.voters.voters))
 
 
-def _has_requests(record: Record) -> bool:
-    """Whether it holds remembered requests, or their clock: releases differ in how long they remember requests."""
+def _may_be_missing(record: Record) -> bool:
+    """Whether releases differ in keeping it: remembered requests, their clock, and the state of a migration."""
     tag = state_tag_of(record) if isinstance(record, NoOpRecord) else None
-    return tag is not None and bool(tag.requests or tag.clock_ms)
+    return isinstance(record, ZkMigrationStateRecord) or (tag is not None and bool(tag.requests or tag.clock_ms))
 
 
 def _identity(record: Record) -> str:

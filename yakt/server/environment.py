@@ -19,7 +19,6 @@ from yakt.raft.events import ObserverId
 from yakt.raft.messages import Message
 from yakt.raft.voters import VoterSet
 from yakt.server.forwarded import request_of
-from yakt.server.registration import LISTENER
 from yakt.storage.store import Store
 
 
@@ -85,10 +84,7 @@ class ServerEnvironment:
         addresses = self.links.addresses(node)
         if addresses is not None and addresses.kafka is not None:
             return Address.parse(addresses.kafka)
-        for endpoint in self.voters.endpoints(node):
-            if endpoint.name == LISTENER:
-                return Address(endpoint.host, endpoint.port)
-        return None
+        return next((Address(point.host, point.port) for point in self.voters.endpoints(node)), None)
 
     def link_trouble(self, node: NodeId) -> str | None:
         """Why there is no connection to a node; None while there is one."""

@@ -40,6 +40,7 @@ from yakt.server.certificates import CertificateKeeper, load_credentials
 from yakt.server.environment import ServerEnvironment
 from yakt.server.http_packages import install_command
 from yakt.server.listeners import OpenListener, open_listener
+from yakt.server.moving_in import check_movable
 from yakt.server.optional_listeners import OptionalListener, optional_listeners
 from yakt.server.peer_requests import PeerEventHandler
 from yakt.server.registration import FEATURES, endpoints_of, registration_of, security_settings, settings_hash
@@ -67,6 +68,7 @@ async def run(config: Config, *, stop: trio.Event | None = None) -> None:
     sys.setswitchinterval(0.0005)  # so that a worker thread continues soon after it has synced the log
     if config.http is not None and (install := install_command()):
         raise ConfigError([f"HTTP needs further packages: {install}; or remove the table [http] @ $.http"])
+    check_movable(config.node.data)
     store = open_store(
         config.node.data,
         config.cluster.id,
@@ -248,6 +250,7 @@ def controller_settings(config: Config) -> ControllerSettings:
     return ControllerSettings(
         cluster_id=config.cluster.id,
         node_id=config.node.id,
+        listener_name="" if config.kafka is None else config.kafka.listener_name,
         controller_ids=frozenset(voter.id for voter in config.cluster.voters),
         default_partitions=config.controller.default_partitions,
         default_replication=config.controller.default_replication,

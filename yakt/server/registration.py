@@ -8,19 +8,22 @@ from msgspec.structs import astuple
 from yakt.batch import Endpoint
 from yakt.config.settings import Config, ControllerConfig
 from yakt.ids import ZERO_UUID, Uuid
+from yakt.image.listener_names import DEFAULT_NAME
 from yakt.metadata.features import KRAFT_VERSION, SUPPORTED
 from yakt.metadata.records import ControllerEndpoint, ControllerFeature, RegisterControllerRecord
 from yakt.net.address import Address
 from yakt.peer.messages import Feature, Identity
 from yakt.raft.events import PeerMet
 
-LISTENER = "CONTROLLER"
-"""The name of the listener through which brokers reach controllers, as `controller.listener.names` has it."""
-
 _ACCESS_KEYS = {
     "required": "required of [access]", "super_users": "super_users of [access]", "principal": "principal of [tls]"
 }  # fmt: skip
-_SECURITY_KEYS = _ACCESS_KEYS | {"line": "tls of [line]", "http": "tls of [http]", "kafka": "protocol of [kafka]"}
+_SECURITY_KEYS = _ACCESS_KEYS | {
+    "line": "tls of [line]",
+    "http": "tls of [http]",
+    "kafka": "protocol of [kafka]",
+    "listener_name": "listener_name of [kafka]",
+}
 """What `security_settings` has, in words."""
 
 FEATURES = tuple(Feature(name, levels.least, levels.most) for name, levels in SUPPORTED.items())
@@ -34,14 +37,17 @@ def peer_met_event(identity: Identity) -> PeerMet:
 
 
 def endpoints_of(identity: Identity) -> tuple[Endpoint, ...]:
-    """Where brokers reach the node; empty if it has no Kafka listener, or if the address is not valid."""
+    """Where brokers reach the node; empty if it has no Kafka listener, or if the address is not valid.
+
+    The leader replaces the name by that of the cluster: see `yakt.image.listener_names`.
+    """
     if identity.kafka is None:
         return ()
     try:
         address = Address.parse(identity.kafka)
     except ValueError:
         return ()
-    return (Endpoint(LISTENER, address.host, address.port),)
+    return (Endpoint(DEFAULT_NAME, address.host, address.port),)
 
 
 def registration_of(identity: Identity) -> RegisterControllerRecord:
@@ -85,6 +91,8 @@ def security_settings(config: Config) -> str:
     for name, listener in config.listeners.items():
         if name != "peer":
             words.append(f"{name}={listener.security_protocol}")
+    if config.kafka is not None and config.kafka.listener_name:
+        words.append(f"listener_name={config.kafka.listener_name}")
     return " ".join(words)
 
 

@@ -12,6 +12,7 @@ from yakt.image.replay import brokers, configs, producers, security, topics
 from yakt.image.replay.function import Replay, each
 from yakt.image.state import State
 from yakt.metadata import records as r
+from yakt.metadata.rows import RecordRow
 from yakt.metadata.tags import state_tag_of
 
 
@@ -22,8 +23,10 @@ def no_op(state: State, record: r.NoOpRecord, offset: int) -> None:
         producers.registrations(state, tag.producers, offset)
 
 
-def nothing(state: State, record: object, offset: int) -> None:
-    """ZooKeeper migrations have no part in YAKt's state."""
+def zk_migration(state: State, record: r.ZkMigrationStateRecord, offset: int) -> None:
+    """State 0, of a cluster that never had ZooKeeper, is the same as none."""
+    if record.zk_migration_state or state.zk_migration.get(0) is not None:
+        state.zk_migration.put(0, RecordRow(record, offset) if record.zk_migration_state else None, offset)
 
 
 REPLAY: dict[type, Replay] = {
@@ -49,7 +52,7 @@ REPLAY: dict[type, Replay] = {
     r.DelegationTokenRecord: each(security.token),
     r.RemoveDelegationTokenRecord: each(security.remove_token),
     r.NoOpRecord: each(no_op),
-    r.ZkMigrationStateRecord: each(nothing),
+    r.ZkMigrationStateRecord: each(zk_migration),
     r.ClearElrRecord: each(topics.clear_elr),
 }
 """By record class. Transaction records are missing: they only decide when the records between them take effect."""

@@ -1,0 +1,61 @@
+"""What a node's snapshots do with the things that only Kafka's controllers write."""
+
+import pytest
+import trio
+import trio.testing
+
+from tests.node.cluster import Cluster, Node, at_once
+from yakt.batch import RecordBatch
+from yakt.config.settings import LogConfig
+from yakt.errors import RefusedError
+from yakt.ids import Uuid
+from yakt.metadata import records as r
+from yakt.metadata.codec import decode_values, encode_version
+from yakt.node.snapshots import CHECK_S, Snapshots
+from yakt.raft import events
+from yakt.wire import batch as wire
+
+
+def commit(node: Node, *records: r.Record) -> None:
+    """Append records past the node's own controller, and let it replay them as a follower would."""
+    driver = node.driver
+    offset = driver.core.log_end_offset
+    crc, body = wire.seal([encode_version(record, 0) for record in records], node.wall_ms())
+    node.store.offer(RecordBatch(offset, driver.core.epoch, len(records), crc, body))
+    driver.take(events.Proposed(offset, len(records), crc, body))
+    driver.loader.deactivate()
+    driver.loader.advance(driver.core.log_end_offset)
+
+
+def newest_records(node: Node) -> list[r.Record]:
+    batches = node.store.snapshot_batches(node.store.snapshots[-1][0])
+    return [record for batch in batches if not batch.control for record in decode_values(batch.body)[0]]
+
+
+async def test_no_snapshot_is_written_inside_a_transaction(autojump_clock: trio.testing.MockClock) -> None:
+    """A node could not start from it: the end of the transaction would fit nothing."""
+    node = Cluster(size=1).elect()
+    snapshots = Snapshots(node.store, node.driver, LogConfig(snapshot_bytes=1), at_once)
+    topic = r.TopicRecord("from-zookeeper", Uuid(b"t" * 16))
+    commit(node, r.BeginTransactionRecord("ZK Migration"), topic)
+    with pytest.raises(RefusedError, match="inside a transaction") as refused:
+        snapshots.request()
+    assert refused.value.retry
+    with trio.move_on_after(5 * CHECK_S):
+        await snapshots.run()
+    assert node.store.snapshots == ()
+    commit(node, r.EndTransactionRecord())
+    node.driver.end_turn()
+    with trio.move_on_after(5 * CHECK_S):
+        await snapshots.run()
+    assert topic in newest_records(node)
+
+
+async def test_a_snapshot_keeps_the_state_of_a_migration_and_its_hash_stays() -> None:
+    node = Cluster(size=1).elect()
+    before = node.driver.loader.image.hash
+    commit(node, r.ZkMigrationStateRecord(1), r.ZkMigrationStateRecord(3))
+    assert node.driver.loader.image.hash == before, "nodes of earlier releases compare it"
+    node.driver.end_turn()
+    await Snapshots(node.store, node.driver, LogConfig(), at_once).take()
+    assert r.ZkMigrationStateRecord(3) in newest_records(node)
