@@ -193,6 +193,9 @@ class Node:
     def voters_changed(self) -> None:
         pass
 
+    def disconnect(self, peer: NodeId) -> None:
+        self.cluster.mail.append((peer, self.id, lambda _: self.cluster.link(self, self.cluster.nodes[peer])))
+
     def line_address(self, node: NodeId) -> str | None:
         return f"127.0.0.1:{7200 + node}"
 
@@ -299,7 +302,11 @@ class Cluster:
     def link(self, one: Node, other: Node) -> None:
         """Connect two nodes."""
         for here, there in ((one, other), (other, one)):
-            here.driver.take(events.PeerMet(there.driver.core.me, there.endpoints, KRAFT_VERSIONS))
+            here.driver.take(
+                events.PeerMet(
+                    there.driver.core.me, there.endpoints, KRAFT_VERSIONS, standing=there.driver.core.standing
+                )
+            )
         for here, there in ((one, other), (other, one)):
             here.driver.take(events.LinkOpened(there.id, there.driver.core.recognizes_voter(here.driver.core.me)))
             here.driver.end_turn()

@@ -24,26 +24,33 @@ def fenced(node: Node) -> dict[int, bool]:
     return {row.id: row.fenced for row in node.driver.loader.active.delta.brokers.rows()}
 
 
-def finish_flushes(leader: Node) -> None:
-    leader.holds_flushes = False
-    for flush in leader.held:
-        flush.run()
-        leader.driver.flushed(flush)
-    leader.held.clear()
+def hold_flushes(cluster: Cluster) -> None:
+    """At all nodes: a leader whose disk alone is slow gives way."""
+    for node in cluster.up():
+        node.holds_flushes = True
+
+
+def finish_flushes(cluster: Cluster) -> None:
+    for node in cluster.up():
+        node.holds_flushes = False
+        for flush in node.held:
+            flush.run()
+            node.driver.flushed(flush)
+        node.held.clear()
 
 
 def test_brokers_that_send_heartbeats_are_not_fenced_while_the_disk_is_slow() -> None:
     cluster = Cluster()
     leader = cluster.elect()
     register(cluster, leader, 1, 2)
-    leader.holds_flushes = True
+    hold_flushes(cluster)
     leader.write("CONFIG SET client-metrics/a metrics=1")
     asked = []
     for _ in range(10):
         cluster.run(1)
         assert leader.held, "the flush is still running, so nothing is decided"
         asked.append(beat(leader, 1))
-    finish_flushes(leader)
+    finish_flushes(cluster)
     cluster.run(0.5)
     assert asked[-1].text.startswith("OK")  # the first of them have timed out by now
     assert not fenced(leader)[1]
@@ -57,7 +64,7 @@ def test_a_heartbeat_that_is_refused_because_the_queue_is_full_extends_the_sessi
     cluster = Cluster()
     leader = cluster.elect()
     register(cluster, leader, 1)
-    leader.holds_flushes = True
+    hold_flushes(cluster)
     leader.write("CONFIG SET client-metrics/a metrics=1")
     monkeypatch.setattr(driver, "QUEUE_MAX", 3)
     for number in range(3):
@@ -65,7 +72,7 @@ def test_a_heartbeat_that_is_refused_because_the_queue_is_full_extends_the_sessi
     for _ in range(4):
         cluster.run(1)
         assert "OVERLOADED" in beat(leader, 1).text
-    finish_flushes(leader)
+    finish_flushes(cluster)
     cluster.run(1.5)
     assert fenced(leader) == {1: False}
     cluster.run(1)

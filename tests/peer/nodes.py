@@ -50,6 +50,12 @@ class Node:
         self.events.append(("met", peer.node_id, counts))
         return counts
 
+    def stranger_met(self, peer: Identity) -> None:
+        self.events.append(("stranger met", peer.node_id))
+
+    def bytes_arrived(self, source: NodeId) -> None:
+        pass
+
     def link_opened(self, peer: NodeId, recognized_as_voter: bool) -> None:
         self.events.append(("link opened", peer, recognized_as_voter))
 

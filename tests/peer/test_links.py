@@ -17,15 +17,14 @@ from yakt.ids import Epoch, NodeId, Offset, Uuid
 from yakt.peer import codec, links
 from yakt.peer.codec import PeerApi
 from yakt.peer.connection import receive_hello, receive_welcome, send_hello
+from yakt.peer.dial import Dial, dial_tcp
 from yakt.peer.links import (
     BACK_OFF_MAX_S,
     BACK_OFF_MIN_S,
     HANDSHAKES_MAX,
     HANDSHAKES_PER_HOST_MAX,
-    Dial,
     Links,
     back_off,
-    dial_tcp,
     dial_text,
 )
 from yakt.peer.messages import (

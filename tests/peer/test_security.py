@@ -17,7 +17,7 @@ from yakt.ids import NodeId
 from yakt.net.credentials import Credentials
 from yakt.net.tls_socket import TlsStream
 from yakt.peer.connection import send_hello
-from yakt.peer.links import dial_tcp
+from yakt.peer.dial import dial_tcp
 from yakt.peer.messages import Identity
 from yakt.peer.security import PeerSecurity, name_problem
 

@@ -25,14 +25,23 @@ What happens to nodes:
     read 1                         node 1 receives a read
     transfer 1 [TO] / shutdown 1   an operator's request
     crash 1 [silently]             unflushed batches are lost; the others notice that the connection ends, or not
-    restart 1 [wiped]              with its old disk, or with an empty one
+    restart 1 [wiped]              with its old disk, or with an empty one; after `wiped_alone` it meets nobody
+    configure 1 1 2                the configuration of node 1 names these voters from its next start on
+    keep 1 / roll_back 1           copy the disk of node 1; put that copy back while the node is down
+    recover 1                      node 1, which is down, becomes the only voter of a new history
+    restore 1                      node 1, which is down, gets a new disk with a backup
+    hang 1 / block 1 300ms         the syncs of node 1 last until `flush 1`; its last step has waited for the disk
+    probe 1                        node 1 starts a sync of no records
+    bytes 1 -> 2                   a part of a response of node 1 arrives at node 2
     observer 4                     a new node starts, which the configuration does not name
     add 1 4 / remove 1 3           the leader 1 adds node 4 to the voters, or removes node 3
     roll_call 1                    the leader 1 begins a roll call; from now on, `add` and `remove` need it confirmed
     meet 1 2                       the two nodes connect
+    hello 1 -> 2                   only node 2 hears of the other
     lose 1 -> 2 / open 1 -> 2      node 1 loses, or opens, its connection for requests to node 2
     snapshot 1 5 / trim 1 5        node 1 has written a snapshot that ends at 5; has deleted the log before it
     send 2 -> 1 Fetch epoch=1 …    node 1 receives this request from node 2 (`o7 -> 1`: from the outside observer 7)
+    forget_commits                 stop checking that all nodes commit the same records
     random 1 0.5                   the random numbers of node 1 from now on
 
 Checks. They are independent of the recorded output:
@@ -45,6 +54,7 @@ Checks. They are independent of the recorded output:
 Random numbers are 0.1 x (id - 1), so that node 1 is the first to stand for election.
 """
 
+import copy
 import heapq
 import itertools
 from collections import defaultdict, deque
@@ -56,7 +66,7 @@ import msgspec
 from msgspec.structs import replace
 
 from yakt.batch import ControlRecord, Endpoint, KRaftVersion, LeaderChange, RecordBatch, Voter, Voters
-from yakt.ids import Epoch, Instant, NodeId, Offset, OffsetAndEpoch, ReplicaKey, Uuid
+from yakt.ids import ZERO_UUID, Epoch, Instant, NodeId, Offset, OffsetAndEpoch, ReplicaKey, Uuid
 from yakt.raft import invariants, messages, voter_changes
 from yakt.raft.core import KRAFT_VERSIONS, ElectionState, LogState, RaftConfig, RaftCore
 from yakt.raft.effects import (
@@ -64,16 +74,21 @@ from yakt.raft.effects import (
     ChangeLeader,
     Commit,
     ConfirmReads,
+    Disconnect,
     Effect,
     InstallSnapshot,
     RememberVoter,
     SaveElection,
+    SaveHistory,
+    SaveVoters,
     Send,
     Truncate,
     WriteSnapshot,
 )
 from yakt.raft.events import (
     AddVoterRequested,
+    Blocked,
+    BytesArrived,
     Event,
     Flushed,
     LinkLost,
@@ -81,6 +96,7 @@ from yakt.raft.events import (
     LogTrimmed,
     ObserverId,
     PeerMet,
+    ProbeStarted,
     Proposed,
     ReadRequested,
     Received,
@@ -132,6 +148,9 @@ class Disk:
     """The KRaftVersion and Voters records in the newest snapshot."""
     life: str = "a"
     bootstrap: tuple[ControlRecord, ...] = ()
+    voters: tuple[NodeId, ...] = ()
+    history_id: Uuid = ZERO_UUID
+    committed: Offset = Offset(0)
 
     @property
     def flushed_end(self) -> Offset:
@@ -155,6 +174,8 @@ class Disk:
             epochs=tuple(epochs),
             snapshots=tuple(sorted(self.snapshots.items())),
             control=tuple(control),
+            committed_offset=min(self.committed, self.flushed_end),
+            history_id=self.history_id,
         )
 
     def read(self, wanted: LogRange) -> tuple[RecordBatch, ...]:
@@ -170,6 +191,10 @@ class Node:
     chance: float = 0.0
     tickets: int = 0
     port: int | None = None
+    configured: tuple[NodeId, ...] = ()
+    """The voters in its configuration, if they are not those of the cluster."""
+    hangs: bool = False
+    kept: Disk | None = None
     roll_call: voter_changes.RollCall | None = None
 
     @property
@@ -187,8 +212,8 @@ class ScriptedCluster:
         self.links: dict[tuple[Source, Source], deque[tuple[Message, int]]] = defaultdict(deque)
         self.cuts: set[tuple[Source, Source]] = set()
         self.copies: dict[str, tuple[Source, Source, Message, int]] = {}
-        self.committed: dict[Offset, Epoch] = {}
-        """The epoch of each committed batch, by its base offset."""
+        self.committed: dict[tuple[Uuid, Offset], Epoch] | None = {}
+        """The epoch of each committed batch, by history and base offset. None if they may differ."""
         self.committed_end = Offset(0)
         self.output: list[str] = []
         self.effects: dict[NodeId, list[str]] = defaultdict(list)
@@ -238,6 +263,13 @@ class ScriptedCluster:
     def do_meet(self, number: str, other: str) -> None:
         self._meet(self._node(number), self._node(other))
 
+    def do_hello(self, source: str, _: str, to: str) -> None:
+        node = self._node(source)
+        assert node.core is not None
+        self._step(
+            self._node(to), PeerMet(self._key(node), node.endpoints, KRAFT_VERSIONS, standing=node.core.standing)
+        )
+
     def do_address(self, number: str, port: str) -> None:
         self._node(number).port = None if port == "none" else int(port)
 
@@ -253,7 +285,9 @@ class ScriptedCluster:
         end = Offset(0)
         for batch in batches:
             epoch, count = batch.split("x")
-            disk.batches.append(RecordBatch(end, Epoch(int(epoch)), int(count), 0, b""))
+            opens = not disk.batches or disk.batches[-1].leader_epoch != int(epoch)
+            control = (LeaderChange(NodeId(0), self.voters, ()),) if opens else ()
+            disk.batches.append(RecordBatch(end, Epoch(int(epoch)), int(count), 0, b"", control))
             end = disk.batches[-1].end_offset
         disk.flushed = len(disk.batches)
 
@@ -346,7 +380,53 @@ class ScriptedCluster:
         self.cuts.clear()
 
     def do_flush(self, number: str) -> None:
-        self._flush(self._node(number))
+        node = self._node(number)
+        node.hangs = False
+        if node.core is not None and node.core.quorum.pace.is_probing:
+            self._step(node, Flushed(node.disk.flushed_end))
+        self._flush(node)
+
+    def do_hang(self, number: str) -> None:
+        self._node(number).hangs = True
+
+    def do_probe(self, number: str) -> None:
+        self._step(self._node(number), ProbeStarted())
+
+    def do_block(self, number: str, duration: str) -> None:
+        self._step(self._node(number), Blocked(_seconds(duration)))
+
+    def do_bytes(self, source: str, _: str, to: str) -> None:
+        self._step(self._node(to), BytesArrived(NodeId(int(source))))
+
+    def do_configure(self, number: str, *voters: str) -> None:
+        self._node(number).configured = tuple(NodeId(int(voter)) for voter in voters)
+
+    def do_keep(self, number: str) -> None:
+        self._node(number).kept = copy.deepcopy(self._node(number).disk)
+
+    def do_roll_back(self, number: str) -> None:
+        self._node(number).disk = self._node(number).kept
+        self.do_forget_commits()
+
+    def do_forget_commits(self) -> None:
+        self.committed = None
+
+    def do_recover(self, number: str) -> None:
+        node = self._node(number)
+        self._begin_history(node, b"recovered-by-%03d" % node.id)
+        node.disk.snapshot_control = (KRaftVersion(1), Voters((Voter(node.id, self._key(node).directory_id, ()),)))
+
+    def do_restore(self, number: str) -> None:
+        node = self._node(number)
+        node.disk = Disk(life=chr(ord(node.disk.life) + 1), voters=self.voters)
+        self._begin_history(node, b"restored-history")
+
+    def _begin_history(self, node: Node, name: bytes) -> None:
+        disk = node.disk
+        disk.start = OffsetAndEpoch(Epoch(100), Offset(1000))
+        disk.batches, disk.flushed, disk.snapshots = [], 0, {disk.start: SNAPSHOT_SIZE}
+        disk.election, disk.history_id = ElectionState(disk.start.epoch), Uuid(name)
+        self.committed_end = max(self.committed_end, disk.start.offset)
 
     def do_propose(self, number: str, count: str = "1") -> None:
         node = self._node(number)
@@ -378,9 +458,9 @@ class ScriptedCluster:
 
     def do_restart(self, number: str, how: str = "") -> None:
         node = self._node(number)
-        if how == "wiped":
+        if how.startswith("wiped"):
             node.disk = Disk(life=chr(ord(node.disk.life) + 1))
-        others = self._up(but=node)
+        others = [other for other in self._up(but=node) if how != "wiped_alone"]
         self._start(node)
         for other in others:
             self._meet(node, other)
@@ -501,6 +581,10 @@ class ScriptedCluster:
             "voters_in_log": quorum.voters.is_in_log,
             "observer": not quorum.is_voter,
             "reads": quorum.reads.confirmed,
+            "leader_lost": core.is_leader_lost,
+            "distrusts": ",".join(f"{node}:{why.name}" for node, why in sorted(quorum.distrusted.items())),
+            "troubles": ",".join(f"{one.id}:{one.trouble}" for one in core.statistics(self.now).voters if one.trouble),
+            "fetch_bytes": quorum.fetch_bytes,
         }
         for condition in conditions:
             name, _, expected = condition.partition("=")
@@ -532,9 +616,11 @@ class ScriptedCluster:
     def _start(self, node: Node) -> None:
         node.tickets = 0
         node.is_down = False
+        if not (node.disk.voters and node.disk.recover().end_offset):
+            node.disk.voters = node.configured or self.voters
         node.core = RaftCore(
             me=self._key(node),
-            voters=self.voters,
+            voters=node.disk.voters,
             config=self.config,
             election=node.disk.election,
             log=node.disk.recover(),
@@ -550,7 +636,8 @@ class ScriptedCluster:
 
     def _meet(self, node: Node, other: Node) -> None:
         for one, two in ((node, other), (other, node)):
-            self._step(one, PeerMet(self._key(two), two.endpoints, KRAFT_VERSIONS))
+            assert two.core is not None
+            self._step(one, PeerMet(self._key(two), two.endpoints, KRAFT_VERSIONS, standing=two.core.standing))
         for one, two in ((node, other), (other, node)):
             assert two.core is not None
             self._step(one, LinkOpened(two.id, two.core.recognizes_voter(self._key(one))))
@@ -590,6 +677,10 @@ class ScriptedCluster:
                     disk.election = ElectionState(epoch, leader_id, voted)
                 case RememberVoter(voter=voter):
                     disk.directories[voter.id] = voter.directory_id
+                case SaveVoters(voters=voters):
+                    disk.voters = voters
+                case SaveHistory(history_id=history_id):
+                    disk.history_id = history_id
                 case Append(batches=batches):
                     disk.batches.extend(batches)
                     if self.arrivals is not None:
@@ -603,6 +694,7 @@ class ScriptedCluster:
                     self._post(node, to, message, correlation)
                 case Commit(high_watermark=high_watermark):
                     self._check_commit(node, high_watermark)
+                    disk.committed = high_watermark
                 case InstallSnapshot(snapshot_id=snapshot_id):
                     leader = self.nodes[core.quorum.leader_id or node.id]
                     disk.start, disk.snapshot_control = snapshot_id, leader.disk.snapshot_control
@@ -614,6 +706,13 @@ class ScriptedCluster:
         invariants.check(core.quorum)
         if any(isinstance(effect, InstallSnapshot) for effect in effects) and disk.snapshot_control:
             self._step(node, SnapshotLoaded(disk.start, disk.snapshot_control))
+        for effect in effects:
+            if (
+                isinstance(effect, Disconnect)
+                and self.nodes[effect.peer].core
+                and (node.id, effect.peer) not in self.cuts
+            ):
+                self._meet(node, self.nodes[effect.peer])
 
     def _fill(self, disk: Disk, ahead: list[RecordBatch], message: Message) -> Message:
         if isinstance(message, FetchResponse) and isinstance(message.records, LogRange):
@@ -637,22 +736,23 @@ class ScriptedCluster:
     def _check_commit(self, node: Node, high_watermark: Offset) -> None:
         """Committed records are on the disks of a majority of the leader's voters, and the same on all nodes."""
         assert node.core is not None
-        if node.core.quorum.election.leader_id == node.id:
+        if node.core.quorum.election.leader_id == node.id and high_watermark > node.disk.committed:
             voters = node.core.voter_ids
             durable = sum(self.nodes[voter].disk.flushed_end >= high_watermark for voter in voters)
             assert durable > len(voters) // 2, f"{high_watermark} is committed, but not on a majority"
             self.committed_end = max(self.committed_end, high_watermark)
         assert high_watermark <= self.committed_end, f"no leader has committed {high_watermark}"
         for batch in node.disk.batches:
-            if batch.end_offset <= high_watermark:
-                assert self.committed.setdefault(batch.base_offset, batch.leader_epoch) == batch.leader_epoch
+            if batch.end_offset <= high_watermark and self.committed is not None:
+                place = (node.disk.history_id, batch.base_offset)
+                assert self.committed.setdefault(place, batch.leader_epoch) == batch.leader_epoch
 
     def _flush_soon(self, node: Node) -> None:
         if self.arrivals is not None and node.disk.flushed < len(node.disk.batches):
             heapq.heappush(self.arrivals, (Instant(self.now + 0.001), next(self.counter), lambda: self._flush(node)))
 
     def _flush(self, node: Node) -> None:
-        if node.core is not None and node.disk.flushed < len(node.disk.batches):
+        if node.core is not None and not node.hangs and node.disk.flushed < len(node.disk.batches):
             node.disk.flushed = len(node.disk.batches)
             self._step(node, Flushed(node.disk.batches[-1].end_offset))
 
@@ -715,6 +815,11 @@ def _point(point: OffsetAndEpoch) -> str:
     return f"{point.offset}@{point.epoch}"
 
 
+def _is_prepared(record: ControlRecord) -> bool:
+    """Whether `log` has made the record, and no leader."""
+    return isinstance(record, LeaderChange) and not record.granting_voters
+
+
 def describe(value: object) -> str:
     """An effect or a part of one in short form: without defaults, and with offset and epoch as `offset@epoch`."""
     match value:
@@ -728,7 +833,7 @@ def describe(value: object) -> str:
         case ObserverId(number=number):
             return f"o{number}"
         case RecordBatch():
-            control = "".join(f" {describe(record)}" for record in value.control)
+            control = "".join(f" {describe(record)}" for record in value.control if not _is_prepared(record))
             return f"{value.base_offset}..{value.end_offset}@{value.leader_epoch}{control}"
         case LeaderChange(leader_id=leader_id, granting_voters=granting):
             return f"LeaderChange({leader_id} by {describe(granting)})"
@@ -737,7 +842,7 @@ def describe(value: object) -> str:
             return (
                 f"Voters({','.join(f'{voter.id}:{ports[voter.id]}' if ports else str(voter.id) for voter in voters)})"
             )
-        case messages.Error():
+        case messages.Error() | messages.FetcherState():
             return value.name
         case bytes():
             return f"<{len(value)} bytes>"
@@ -751,7 +856,7 @@ def describe(value: object) -> str:
             given = getattr(value, name)
             if name in ("fetch_offset", "last_fetched_epoch"):
                 continue
-            if name in ("cluster_id", "max_bytes", "voter") and not isinstance(value, RememberVoter):
+            if name in ("cluster_id", "max_bytes", "voter", "unlinked") and not isinstance(value, RememberVoter):
                 continue
             if given is None or (default not in (attrs.NOTHING, msgspec.NODEFAULT) and given == default):
                 continue

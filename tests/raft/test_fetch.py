@@ -1,9 +1,10 @@
 """Fetch, FetchSnapshot and ReadIndex: how a follower handles responses, and a leader requests."""
 
 import pytest
+from msgspec.structs import replace
 
 from tests.raft.replica import Replica, key
-from yakt.batch import RecordBatch
+from yakt.batch import KRaftVersion, LeaderChange, RecordBatch, Voter, Voters
 from yakt.ids import Epoch, NodeId, Offset, OffsetAndEpoch
 from yakt.raft.core import ElectionState, LogState
 from yakt.raft.effects import Append, Commit, Send, Truncate
@@ -11,6 +12,7 @@ from yakt.raft.events import Flushed, LinkLost, ObserverId, Proposed, ReadReques
 from yakt.raft.messages import (
     BeginQuorumEpochRequest,
     Error,
+    FetcherState,
     FetchRequest,
     FetchResponse,
     FetchSnapshotRequest,
@@ -30,7 +32,8 @@ def following() -> Replica:
 
 
 def batch(offset: int, epoch: int = 4, count: int = 1) -> RecordBatch:
-    return RecordBatch(Offset(offset), Epoch(epoch), count, 0, b"")
+    control = (LeaderChange(LEADER, (1, 2, 3), (2, 3)),)  # so that any of them may be the first of its epoch
+    return RecordBatch(Offset(offset), Epoch(epoch), count, 0, b"", control)
 
 
 def respond(replica: Replica, **fields: object) -> None:
@@ -49,6 +52,10 @@ def respond(replica: Replica, **fields: object) -> None:
         ((batch(5, epoch=5),), 0),
         ((batch(5, epoch=3), batch(6, epoch=4), batch(7, epoch=3)), 2),
         ((batch(5, count=0),), 0),
+        ((RecordBatch(5, 4, 1, 0, b""),), 0),
+        ((RecordBatch(5, 4, 1, 0, b"", (KRaftVersion(1),)),), 0),
+        ((batch(5), RecordBatch(6, 4, 1, 0, b"", (Voters(()),))), 1),
+        ((batch(5), RecordBatch(6, 4, 1, 0, b"", (Voters((Voter(2, key(2).directory_id, ()),) * 2),))), 1),
     ],
 )
 def test_only_batches_that_follow_the_log_are_appended(batches: tuple[RecordBatch, ...], fitting: int) -> None:
@@ -105,11 +112,29 @@ def test_a_lower_or_unknown_high_watermark_is_ignored(told: int | None) -> None:
     assert replica.core.high_watermark == 4
 
 
-def test_truncation_below_the_high_watermark_stops_the_node() -> None:
+def test_truncation_below_the_high_watermark_is_refused() -> None:
     replica = following()
     respond(replica, high_watermark=Offset(4))
-    with pytest.raises(AssertionError, match="all records below 4 are committed"):
-        respond(replica, diverging=OffsetAndEpoch(Epoch(1), Offset(2)))
+    respond(replica, diverging=OffsetAndEpoch(Epoch(1), Offset(2)))
+    assert (replica.effects, replica.core.log_end_offset, replica.core.is_leader_lost) == ([], 5, True)
+    replica.wait(0.02)
+    assert replica.sent(FetchRequest).state is FetcherState.REFUSING
+
+
+def test_records_of_the_leaders_own_epoch_are_never_truncated() -> None:
+    replica = following()
+    respond(replica, records=(batch(5), batch(6)))
+    replica.flush()
+    respond(replica, diverging=OffsetAndEpoch(Epoch(4), Offset(6)))
+    assert (replica.effects, replica.core.log_end_offset, replica.core.is_leader_lost) == ([], 7, True)
+
+
+def test_a_read_is_not_confirmed_before_the_leader_has_compared_the_logs() -> None:
+    replica = Replica.make(log=replace(LOG, committed_offset=5), election=ElectionState(Epoch(4), LEADER, None))
+    replica.step(ReadRequested(1))
+    confirmation = ReadIndexResponse(leader_id=LEADER, epoch=Epoch(4), offset=Offset(3))
+    replica.receive(LEADER, confirmation, replica.correlation(ReadIndexRequest, 3))
+    assert replica.core.read_tickets.confirmed == 0
 
 
 @pytest.mark.parametrize("change", ["correlation", "source", "epoch below"])

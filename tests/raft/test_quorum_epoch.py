@@ -78,10 +78,11 @@ def test_a_leader_that_receives_a_higher_epoch_is_deposed() -> None:
     assert (replica.core.role_name, replica.core.leader_id) == ("follower", 3)
 
 
-def test_two_leaders_of_one_epoch_stop_the_node() -> None:
+def test_a_second_leader_of_one_epoch_is_refused() -> None:
     replica = Replica.make(election=ElectionState(Epoch(4), NodeId(3), None))
-    with pytest.raises(AssertionError, match="epoch 4 has two leaders, 3 and 2"):
-        replica.receive(NodeId(2), BeginQuorumEpochRequest(epoch=Epoch(4), leader_id=NodeId(2)))
+    replica.receive(NodeId(2), BeginQuorumEpochRequest(epoch=Epoch(4), leader_id=NodeId(2)))
+    assert replica.sent(QuorumEpochResponse) == QuorumEpochResponse(error=Error.INVALID_REQUEST, leader_id=3, epoch=4)
+    assert replica.core.leader_id == 3
 
 
 def test_the_first_preferred_successor_stands_at_once_and_the_others_later() -> None:

@@ -2,7 +2,7 @@
 
 from tests.raft.replica import Replica, key
 from tests.raft.scripted import directory
-from yakt.batch import Endpoint, KRaftVersion, RecordBatch, Voter, Voters
+from yakt.batch import Endpoint, KRaftVersion, LeaderChange, RecordBatch, Voter, Voters
 from yakt.ids import Epoch, NodeId, Offset, OffsetAndEpoch
 from yakt.raft.core import ElectionState, LogState
 from yakt.raft.effects import Append
@@ -121,7 +121,7 @@ def test_a_node_whose_disk_was_replaced_is_a_voter_once_the_log_names_its_new_di
     correlation = replica.correlation(FetchRequest, 3)
     replica.step(LinkOpened(NodeId(2), recognized_as_voter=False))
     assert not replica.core.is_voter
-    batch = RecordBatch(Offset(0), Epoch(4), 1, 0, b"", (VOTERS,))
+    batch = RecordBatch(Offset(0), Epoch(4), 2, 0, b"", (LeaderChange(NodeId(3), (1, 2, 3), (2, 3)), VOTERS))
     response = FetchResponse(leader_id=NodeId(3), epoch=Epoch(4), records=(batch,))
     replica.receive(NodeId(3), response, correlation)
     assert replica.core.is_voter

@@ -85,6 +85,18 @@ class MemoryDisk:
     def save_election(self, epoch: Epoch, leader_id: NodeId | None, voted: ReplicaKey | None) -> None:
         pass
 
+    def note_committed(self, end_offset: Offset) -> None:
+        pass
+
+    def begin_probe(self) -> Flush:
+        return _MemoryFlush()
+
+    def save_voters(self, voters: Sequence[NodeId]) -> None:
+        raise AssertionError("these nodes have the same voters")
+
+    def save_history_id(self, history_id: Uuid) -> None:
+        raise AssertionError("these nodes are never restored")
+
     def remember_voter(self, voter: ReplicaKey) -> None:
         pass
 
@@ -167,6 +179,9 @@ class InProcessNode:
 
     def start_flush(self, flush: Flush) -> bool:
         return True
+
+    def disconnect(self, peer: NodeId) -> None:
+        raise AssertionError("these nodes trust one another")
 
     def voters_changed(self) -> None:
         pass

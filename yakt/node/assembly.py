@@ -54,7 +54,7 @@ def build_driver(
     """
     core = RaftCore(
         me=ReplicaKey(NodeId(settings.node_id), recovered.directory_id),
-        voters=tuple(voters),
+        voters=tuple(recovered.voters or voters),
         config=raft,
         election=ElectionState(recovered.epoch, recovered.leader_id, recovered.voted),
         log=LogState(
@@ -63,6 +63,8 @@ def build_driver(
             epochs=recovered.epochs,
             snapshots=recovered.snapshots,
             control=recovered.control,
+            committed_offset=recovered.committed_offset,
+            history_id=recovered.history_id,
         ),
         directories=recovered.directories,
         random=random,
@@ -70,6 +72,7 @@ def build_driver(
         cluster_id=settings.cluster_id,
         endpoints=endpoints,
         peer_address=peer_address,
+        named_in_file=tuple(voters),
     )
 
     def make_active(image: MetadataImage, epoch: Epoch, end: Offset, now: Instant, now_ms: int) -> ActiveController:
@@ -111,6 +114,7 @@ def build_service(
     link_trouble: Callable[[NodeId], str | None],
     random: Callable[[], float],
     certificate_trouble: Callable[[], str | None] = lambda: None,
+    disk_bytes: Callable[[], tuple[int, int] | None] = lambda: None,
     in_thread: Callable[[Callable[[], None]], Awaitable[None]] = trio.to_thread.run_sync,
     access: AccessRules | None = None,
 ) -> NodeService:
@@ -118,7 +122,8 @@ def build_service(
     started.
 
     `link_trouble` says why there is no connection to a node, and `certificate_trouble` whether the node's certificate
-    expires; `in_thread` runs what waits for the disk. Without `access`, everybody may do everything.
+    expires. `disk_bytes` returns the size of the file system and what is free. `in_thread` runs what waits for the
+    disk. Without `access`, everybody may do everything.
     """
     node = LocalNode(
         node_id=NodeId(settings.node_id),
@@ -129,7 +134,9 @@ def build_service(
         history=History(store, driver.loader),
         snapshots=Snapshots(store, driver, snapshots, in_thread, random),
         leadership=Leadership(driver),
-        explainer=Explainer(driver=driver, store=store, settings=settings, link_trouble=link_trouble),
+        explainer=Explainer(
+            driver=driver, store=store, settings=settings, link_trouble=link_trouble, disk_bytes=disk_bytes
+        ),
         certificate_trouble=certificate_trouble,
     )
     timer = Timer(driver)

@@ -36,6 +36,7 @@ from yakt.raft import effects as do
 from yakt.raft import events
 from yakt.raft.core import RaftCore
 from yakt.raft.messages import FetchResponse, FetchSnapshotResponse, LogRange, Message, SnapshotRange
+from yakt.raft.pace import SLOW_S
 
 QUEUE_MAX = 20_000
 """Commands that may wait to be decided; more are refused as OVERLOADED."""
@@ -175,8 +176,17 @@ class Driver:
         self.take(events.LinkLost(source))
         self.forwarding.give_up(lambda to: to == source)
 
+    def begin_probe(self) -> Flush | None:
+        """A sync that shows whether an idle disk still works; None if the disk is not idle. Run it, then call
+        `flushed`."""
+        if self._log_state is not FLUSHED or self.failure is not None:
+            return None
+        self._flush, self._log_state = self.disk.begin_probe(), FLUSHING
+        self.take(events.ProbeStarted())
+        return self._flush
+
     def flushed(self, flush: Flush) -> None:
-        """A flush that `Environment.start_flush` began is done."""
+        """A flush that `Environment.start_flush` or `begin_probe` began is done."""
         assert flush is self._flush
         self._flush = None
         self._log_state = FLUSHED if self._log_state is FLUSHING else APPENDED
@@ -250,6 +260,7 @@ class Driver:
         installed: OffsetAndEpoch | None = None
         last: Message | None = None
         filled: Message | None = None
+        synced_since: float | None = None
         for effect in effects:
             # Every commit takes several of these three. To compare types is much faster than to match a pattern.
             if type(effect) is do.Send:
@@ -258,17 +269,24 @@ class Driver:
                     filled = self._with_bytes(last)
                 self.environment.send(effect.to, filled, effect.correlation)
             elif type(effect) is do.Append:
+                if synced_since is None and (len(effect.batches) > 1 or effect.batches[0].control):
+                    synced_since = self.environment.now()  # The first batch of an epoch needs several syncs.
                 self.disk.append(effect.batches)
                 self._log_state = APPENDED if self._flush is None else FLUSHING_OLDER
             elif type(effect) is do.Commit:
                 self.high_watermark = effect.high_watermark
+                self.disk.note_committed(effect.high_watermark)
                 self.proposals.committed(effect.high_watermark)
             else:
                 if type(effect) is do.InstallSnapshot:
                     installed = effect.snapshot_id
+                if synced_since is None and type(effect) is not do.ConfirmReads:
+                    synced_since = self.environment.now()
                 self._carry_out_rare(effect)
         if installed is not None and (control := self.disk.snapshot_control(installed)):
             self.take(events.SnapshotLoaded(installed, control))
+        if synced_since is not None and (seconds := self.environment.now() - synced_since) >= SLOW_S:
+            self.take(events.Blocked(seconds))
 
     def _carry_out_rare(self, effect: do.RareEffect) -> None:
         """Carry out an effect that does not come with every commit."""
@@ -285,6 +303,12 @@ class Driver:
                 self.disk.truncate(end_offset)
             case do.RememberVoter(voter=voter):
                 self.disk.remember_voter(voter)
+            case do.SaveVoters(voters=voters):
+                self.disk.save_voters(voters)
+            case do.SaveHistory(history_id=history_id):
+                self.disk.save_history_id(history_id)
+            case do.Disconnect(peer=peer):
+                self.environment.disconnect(peer)
             case do.WriteSnapshot(snapshot_id=snapshot_id, position=position, data=data):
                 self.disk.write_snapshot_part(snapshot_id, position, data)
             case do.InstallSnapshot(snapshot_id=snapshot_id):

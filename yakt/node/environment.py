@@ -8,7 +8,7 @@ from typing import Any, Protocol
 
 from yakt.batch import ControlRecord, RecordBatch
 from yakt.errors import RefusedError
-from yakt.ids import Epoch, Instant, NodeId, Offset, OffsetAndEpoch, ReplicaKey
+from yakt.ids import Epoch, Instant, NodeId, Offset, OffsetAndEpoch, ReplicaKey, Uuid
 from yakt.node.request_groups import WriteGroup
 from yakt.raft import events
 from yakt.raft.messages import Message
@@ -29,8 +29,8 @@ class Flush(Protocol):
 
 
 class Disk(Protocol):
-    """The part of storage that the driver needs. Except for `append`, what a function writes is durable when it
-    returns. Raises StorageError."""
+    """The part of storage that the driver needs. Except for `append` and `note_committed`, what a function writes is
+    durable when it returns. Raises StorageError."""
 
     def offer(self, batch: RecordBatch) -> None:
         """Let `read` find a batch that is about to be appended: it is sent to followers before it is written."""
@@ -39,6 +39,13 @@ class Disk(Protocol):
     def append(self, batches: Sequence[RecordBatch]) -> None: ...
     def begin_flush(self) -> Flush | None: ...
     def finish_flush(self, flush: Any) -> Offset: ...
+    def begin_probe(self) -> Flush:
+        """A sync of no records, which shows whether the disk works, and makes `note_committed` durable."""
+        ...
+
+    def note_committed(self, end_offset: Offset) -> None: ...
+    def save_voters(self, voters: Sequence[NodeId]) -> None: ...
+    def save_history_id(self, history_id: Uuid) -> None: ...
     def truncate(self, end_offset: Offset) -> None: ...
     def save_election(self, epoch: Epoch, leader_id: NodeId | None, voted: ReplicaKey | None) -> None: ...
     def remember_voter(self, voter: ReplicaKey) -> None: ...
@@ -77,6 +84,10 @@ class Environment(Protocol):
 
     def voters_changed(self) -> None:
         """The log names other voters, or other addresses: connect to those that are new."""
+        ...
+
+    def disconnect(self, peer: NodeId) -> None:
+        """Close the connections with a node. They are opened again, with new hellos."""
         ...
 
     def line_address(self, node: NodeId) -> str | None: ...

@@ -12,15 +12,19 @@ from yakt.metadata.entities import Entity, TopicPartition
 from yakt.metadata.settings import ControllerSettings
 from yakt.node.driver import Driver
 from yakt.node.past.log_rows import origin_pairs
+from yakt.node.quorum import conflicts
 from yakt.node.quorum.health import QuorumHealth, name_of, other_directory
 from yakt.queries import explain
 from yakt.queries.explain import ExplainContext, duration, type_
 from yakt.queries.in_words import numbers
 from yakt.queries.pages import MaySeeTopic, everybody
+from yakt.raft.peers import Distrust
 from yakt.raft.statistics import ReplicaStatistics, Statistics
 from yakt.storage.store import Store
 
 _ROLES = {"prospective": "asks the others for votes", "candidate": "is a candidate"}
+ROOM_BYTES = 64 << 20
+"""A node warns if less is free than this or a fifth of its file system, besides the room for two snapshots."""
 
 
 @attrs.frozen(kw_only=True)
@@ -31,6 +35,8 @@ class Explainer:
     store: Store
     settings: ControllerSettings
     link_trouble: Callable[[NodeId], str | None] = lambda _node: None
+    disk_bytes: Callable[[], tuple[int, int] | None] = lambda: None
+    """Returns the size of the file system with the data directory, and what is free."""
 
     def explain(self, subject: Entity | TopicPartition, may_see_topic: MaySeeTopic = everybody) -> list[str]:
         """EXPLAIN of a partition or a broker. Raises RefusedError if there is none."""
@@ -76,6 +82,21 @@ class Explainer:
         answered."""
         return list(self._write(health))
 
+    def troubles(self) -> list[str]:
+        """What an operator has to see to at this node, whether or not the quorum works."""
+        quorum, now = self.driver.core.quorum, self.driver.environment.now()
+        found = conflicts.describe(quorum, now)
+        if quorum.disk_hangs(now):
+            found.append(f"the disk of this node, {quorum.me.id}, does not finish a sync: see the kernel's log (dmesg)")
+        total, free = self.disk_bytes() or (0, 0)
+        newest = self.store.newest_snapshot
+        if total and free < min(total // 5, ROOM_BYTES) + 2 * (0 if newest is None else newest.size):
+            found.append(
+                f"the disk of this node, {quorum.me.id}, is nearly full, and the node ends when it is: make room, or "
+                "lower retention_bytes of [log]; delete nothing in the data directory"
+            )
+        return found
+
     def no_leader(self) -> str:
         """Why there is no leader: which voters cannot be reached, and what to do."""
         statistics = self.driver.core.statistics(self.driver.environment.now())
@@ -83,6 +104,21 @@ class Explainer:
         lost = [node for node in voters if node != me and self.link_trouble(node) is not None]
         majority = len(voters) // 2 + 1
         needed = len(voters) if statistics.needs_all_votes else majority
+        quorum = self.driver.core.quorum
+        if quorum.is_second_cluster or quorum.disk_hangs(statistics.now):
+            return "no leader is known to this node"
+        if any(peer.refusal is not None for peer in quorum.peers.values()):
+            return "this node follows no leader"
+        if strangers := [node for node in conflicts.strangers(quorum, statistics.now) if node in voters]:
+            return f"no leader: writes need {majority} of {len(voters)} voters, and {strangers} have another history"
+        replaced = [node for node in voters if quorum.distrusted.get(node) is Distrust.OTHER_DISK and node not in lost]
+        replaced += [me] if me in voters and not statistics.is_voter else []
+        if replaced and len(voters) - len(replaced) - len(lost) < needed:
+            return (
+                f"no leader: writes need {majority} of {len(voters)} voters, and {sorted(replaced)} no longer have the "
+                "disks that vote; start the other voters, or, if most disks are lost, use yakt recover "
+                "on one that is left"
+            )
         if len(voters) - len(lost) >= needed:
             return f"no leader is known; {needed} of {len(voters)} voters can elect one, and so many are connected"
         names = " and ".join(self._peer_name(node) for node in lost)
@@ -108,8 +144,10 @@ class Explainer:
         statistics = core.statistics(self.driver.environment.now())
         majority = len(core.voter_ids) // 2 + 1
         leader = self.driver.leader_id
-        if core.is_leader:
-            yield from self._write_as_leader(statistics, majority)
+        if health is not None and not health.can_commit and not core.is_leader:
+            yield "A write sent here now would not commit: the leader cannot count on a majority of the voters."
+        elif core.is_leader:
+            yield from self._write_as_leader(statistics, majority, can_commit=health is None or health.can_commit)
         elif leader is not None:
             yield from self._write_as_follower(statistics, leader, majority)
         else:
@@ -119,19 +157,22 @@ class Explainer:
             if health.tolerates:
                 more = "1 more voter fails" if health.tolerates == 1 else f"{health.tolerates} more voters fail"
                 yield f"Writes go on if {more}."
-        elif not core.is_voter:
+        elif not core.is_voter and not core.quorum.is_second_cluster:
             yield _sentence(self.no_vote())
+        yield from map(_sentence, self.troubles())
         if leader is not None and len(core.voter_ids) > 1:
             yield type_("QUORUM SHOW")
         yield "HEALTH makes sure: it asks the leader and a majority, and waits for them for up to a second."
         yield type_("HEALTH")
 
-    def _write_as_leader(self, statistics: Statistics, majority: int) -> Iterator[str]:
+    def _write_as_leader(self, statistics: Statistics, majority: int, *, can_commit: bool) -> Iterator[str]:
         driver, count = self.driver, len(statistics.voters)
         within = driver.core.quorum.config.fetch_timeout
         others = [replica for replica in statistics.voters if replica.id != statistics.me.id]
         fetching = [one for one in others if one.last_fetch is not None and statistics.now - one.last_fetch <= within]
-        if len(fetching) + 1 < majority:
+        if len(fetching) + 1 >= majority and not can_commit:
+            yield f"A write sent here now would not commit: this node and {majority - 1} more must be able to store it."
+        elif len(fetching) + 1 < majority:
             yield (
                 f"A write sent here now would not commit: {majority} of {count} voters must have it on disk, "
                 f"and of the others {_fetching(fetching)} within the last {duration(within)}."

@@ -43,8 +43,13 @@ class NodeFigures:
     @property
     def disk_bytes(self) -> tuple[int, int] | None:
         """The size of the file system with the data directory, and what is free for this node; None if unknown."""
-        try:
-            usage = shutil.disk_usage(self._data)
-        except OSError:
-            return None
-        return usage.total, usage.free
+        return disk_bytes(self._data)
+
+
+def disk_bytes(path: Path) -> tuple[int, int] | None:
+    """The size of the file system with `path`, and what is free for this user; None if unknown."""
+    try:
+        usage = shutil.disk_usage(path)
+    except OSError:
+        return None
+    return usage.total, usage.free

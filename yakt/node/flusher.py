@@ -3,6 +3,9 @@
 A fast disk syncs in about 150 µs. A worker thread would double that, as two threads have to be woken, and take much
 longer while the event loop is busy. But a slow disk would stop the event loop. So the last syncs decide: one slow sync
 now and then is ignored, several make the next one go to a thread.
+
+While there is nothing to flush, a probe is synced once a second, always in the thread. So a disk that hangs is noticed
+before a write depends on it.
 """
 
 import time
@@ -22,13 +25,23 @@ SLOW_MAX = 3
 """How many of them may be slow before the next sync goes to a thread."""
 STALL_S = 0.05
 """After a sync that takes so long, all of the remembered ones count as slow."""
+PROBE_S = 1.0
 
 
 class Flusher:
     """Runs one flush at a time. `on_done` is called after each that ran in a thread."""
 
-    def __init__(self, on_done: Callable[[Flush], None], *, inline: bool = True) -> None:
+    def __init__(
+        self,
+        on_done: Callable[[Flush], None],
+        begin_probe: Callable[[], Flush | None] = lambda: None,
+        *,
+        inline: bool = True,
+    ) -> None:
         self._on_done = on_done
+        self._begin_probe = begin_probe
+        self._has_synced = False
+        """Whether a flush has run since `run` last looked."""
         self._inline = inline
         self._recent: deque[bool] = deque([True] * REMEMBERED, maxlen=REMEMBERED)
         """Whether each of the last syncs was slow. They count as slow until a node has seen fast ones."""
@@ -55,11 +68,17 @@ class Flusher:
         this returns, and `start` leaves none afterwards."""
         try:
             while True:
-                await self._wanted.wait()
+                self._has_synced = False
+                with trio.move_on_after(PROBE_S):
+                    await self._wanted.wait()
                 self._wanted = trio.Event()
-                assert self._next is not None
-                await trio.to_thread.run_sync(self._timed, self._next)
-                self._finish()
+                if self._next is not None:
+                    await trio.to_thread.run_sync(self._timed, self._next)
+                    self._finish()
+                elif not self._has_synced and (probe := self._begin_probe()) is not None:
+                    self._next = probe
+                    await trio.to_thread.run_sync(probe.run)
+                    self._finish()
         except trio.Cancelled:
             self._stopping = True
             if self._next is not None:  # no thread has begun it
@@ -76,6 +95,7 @@ class Flusher:
         start = time.perf_counter()
         flush.run()
         took = time.perf_counter() - start
+        self._has_synced = True
         self.seconds.observe(took)
         if took >= STALL_S:
             self._recent.extend([True] * REMEMBERED)

@@ -1,4 +1,5 @@
-"""Logs each new leader, and once each: the loss of the leader with its reason, and that this node has no vote."""
+"""Logs each new leader, and once each: the loss of the leader with its reason, that this node has no vote, and what
+else an operator has to see to."""
 
 import trio
 
@@ -23,6 +24,8 @@ class LeaderLog:
         self._lost_at: float | None = None
         self._is_loss_logged = False
         self._is_observer_logged = False
+        self._gave_way_in: Epoch | None = None
+        self._troubles: list[str] = []
 
     async def run(self) -> None:
         """Look once a second, until cancelled."""
@@ -32,6 +35,13 @@ class LeaderLog:
 
     def check(self, now: float) -> None:
         """Log what has changed."""
+        troubles, gave_way_in = self._explainer.troubles(), self._driver.core.quorum.gave_way_in
+        for trouble in troubles:
+            if trouble not in self._troubles:
+                logger.warning(trouble)
+        if gave_way_in != self._gave_way_in:
+            logger.warning("this node resigned, because a sync of its disk took too long", epoch=gave_way_in)
+        self._troubles, self._gave_way_in = troubles, gave_way_in
         leader_id = self._driver.leader_id
         if leader_id is not None:
             leader = (leader_id, self._driver.core.epoch)

@@ -16,7 +16,7 @@ import attrs
 import msgspec
 
 from yakt.errors import CodecError
-from yakt.ids import OffsetAndEpoch, ReplicaKey
+from yakt.ids import OffsetAndEpoch, ReplicaKey, Uuid
 from yakt.peer.messages import (
     Feature,
     ForwardRequest,
@@ -35,6 +35,7 @@ from yakt.raft.messages import (
     BeginQuorumEpochRequest,
     EndQuorumEpochRequest,
     Error,
+    FetcherState,
     FetchRequest,
     FetchResponse,
     FetchSnapshotRequest,
@@ -43,6 +44,7 @@ from yakt.raft.messages import (
     QuorumEpochResponse,
     ReadIndexRequest,
     ReadIndexResponse,
+    Standing,
     VoteRequest,
     VoteResponse,
 )
@@ -111,6 +113,14 @@ _LINES = MAPPED(ARRAY(BYTES), lambda lines: lines, lambda lines: _checked(lines)
 _REPLICA = struct_of(ReplicaKey, id=INT32, directory_id=UUID)
 _PEER_ADDRESS = struct_of(PeerAddress, node_id=INT32, address=STRING)
 _FEATURE = struct_of(Feature, name=STRING, min_level=INT16, max_level=INT16)
+_NO_HISTORY = Uuid(b"\xff" * 16)
+_STANDING = struct_of(
+    Standing,
+    history_id=MAPPED(UUID, lambda said: said or _NO_HISTORY, lambda sent: None if sent == _NO_HISTORY else sent),
+    voters=ARRAY(INT32),
+    voters_offset=INT64,
+    named_in_file=ARRAY(INT32),
+)
 
 IDENTITY = struct_of(
     Identity,
@@ -129,6 +139,7 @@ IDENTITY = struct_of(
     release=field(STRING, tag=3),
     kafka_protocol=field(INT16, tag=4),
     security=field(STRING, tag=5),
+    standing=field(NULLABLE(_STANDING), tag=6),
 )
 WELCOME = struct_of(
     Welcome,
@@ -150,6 +161,9 @@ FETCH_REQUEST = struct_of(
     high_watermark=OPTIONAL(INT64),
     read_round=INT64,
     cluster_id=NULLABLE_STRING,
+    state=field(MAPPED(INT16, int, FetcherState), tag=0),
+    unlinked=field(ARRAY(INT32), tag=1),
+    abstains=field(BOOL, tag=2),
 )
 FETCH_RESPONSE = struct_of(
     FetchResponse,

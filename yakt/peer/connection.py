@@ -29,7 +29,7 @@ class ConnectionLimits:
     """Timeouts of a connection, in seconds, and the size of its outgoing queue, in bytes."""
 
     hello_timeout_s: float = 5.0
-    """For the whole exchange of hellos, including the time to connect."""
+    """For the whole exchange of hellos, with the handshake of TLS."""
     ping_after_s: float = 5.0
     """After this time without a byte from the peer, a Ping is sent."""
     silence_timeout_s: float = 10.0
@@ -47,7 +47,7 @@ class PeerConnection:
 
     If `dialled`, this node opened the connection, so it sends requests over it and receives responses; otherwise the
     reverse. Pings go both ways. `receive` is called with each message and its correlation id, `turn_ended` after all
-    the messages that one read has brought.
+    the messages that one read has brought. `bytes_arrived` is called if a read has ended inside a response.
     """
 
     def __init__(
@@ -61,6 +61,7 @@ class PeerConnection:
         limits: ConnectionLimits,
         receive: Callable[["PeerConnection", PeerMessage, int], None],
         turn_ended: Callable[[], None],
+        bytes_arrived: Callable[[NodeId], None] = lambda _: None,
     ) -> None:
         self.peer = peer
         self.dialled = dialled
@@ -72,6 +73,7 @@ class PeerConnection:
         self._limits = limits
         self._receive = receive
         self._turn_ended = turn_ended
+        self._bytes_arrived = bytes_arrived
         self._outbox = Outbox(limits.outbox_bytes_max, direct_write(stream))
         self._outbox_filled = trio.Event()
         self._scope = trio.CancelScope()
@@ -150,6 +152,8 @@ class PeerConnection:
             except RemoteProtocolError:
                 self._turn_ended()  # for the messages before the bad one; any other error ends the node
                 raise
+            if self.dialled and decoder.pending:
+                self._bytes_arrived(self.node)
             self._turn_ended()
         self.close(
             "the peer closed the connection inside a frame" if decoder.pending else "the peer closed the connection"
@@ -167,6 +171,8 @@ class PeerConnection:
             return  # the time at which a response came is noted already
         if codec.is_request(message) is self.dialled:
             raise RemoteProtocolError(f"{type(message).__name__} was sent in the wrong direction")
+        if self.reason is not None:
+            return  # What this node knew of the peer may no longer be true.
         if not self.dialled:
             unanswered = self._unanswered
             unanswered[frame.correlation] = frame.api

@@ -8,6 +8,9 @@ import attrs
 from yakt.errors import RemoteProtocolError
 from yakt.ids import NodeId, ReplicaKey
 from yakt.peer.messages import Identity, Refusal, Welcome
+from yakt.raft.trust import are_strangers
+
+_OTHER_HISTORY = "the two nodes have different histories, after a restore or a recovery; HEALTH says what to do"
 
 
 @attrs.frozen
@@ -23,6 +26,11 @@ def negotiate(ours: Identity, theirs: Identity) -> int | None:
     """The highest protocol version that both nodes speak; None if they have none in common."""
     highest = min(ours.protocol_max, theirs.protocol_max)
     return highest if highest >= max(ours.protocol_min, theirs.protocol_min) else None
+
+
+def is_stranger(me: Identity, other: Identity) -> bool:
+    """Whether the other node has this cluster's id, but another history."""
+    return other.cluster_id == me.cluster_id and are_strangers(me.standing, other.standing)
 
 
 def check_hello(me: Identity, hello: Identity, connected: ReplicaKey | None, *, has_place: bool) -> Verdict:
@@ -46,6 +54,8 @@ def check_hello(me: Identity, hello: Identity, connected: ReplicaKey | None, *, 
         )
     if hello.node_id < 0:
         return refuse(Refusal.NOT_A_MEMBER, f"{hello.node_id} is not the id of a node: it must be 0 or more")
+    if is_stranger(me, hello):
+        return refuse(Refusal.HISTORY, _OTHER_HISTORY)
     if not has_place:
         return refuse(Refusal.NOT_A_MEMBER, "too many observers are connected: stop some, or add them as voters")
     if connected is not None and connected != hello.key:
@@ -69,6 +79,8 @@ def check_welcome(me: Identity, welcome: Welcome, dialled: NodeId) -> int:
         raise RemoteProtocolError(f"it belongs to cluster {_quote(theirs.cluster_id)}, not {me.cluster_id!r}")
     if theirs.node_id != dialled:
         raise RemoteProtocolError(f"it is node {theirs.node_id}, not {dialled}: check the voters' addresses")
+    if is_stranger(me, theirs):
+        raise RemoteProtocolError(_OTHER_HISTORY)
     if negotiate(me, theirs) != welcome.protocol:
         raise RemoteProtocolError(f"it chose protocol {welcome.protocol}, but {_disjoint(me, theirs)}")
     return welcome.protocol

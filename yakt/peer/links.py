@@ -14,18 +14,16 @@ Which data directory belongs to a voter's id is known to the core; `PeerEvents.p
 """
 
 from collections import Counter
-from collections.abc import Awaitable, Callable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import AsyncExitStack, contextmanager
-from typing import Protocol, TypeAlias
+from typing import Protocol
 
 import attrs
 import trio
 
 from yakt.errors import RemoteProtocolError
-from yakt.ids import Instant, NodeId, ReplicaKey
+from yakt.ids import ZERO_UUID, Instant, NodeId, ReplicaKey
 from yakt.logger import logger
-from yakt.net.address import Address
-from yakt.net.connect_errors import connect_error
 from yakt.net.log_limiter import LogLimiter
 from yakt.peer import codec
 from yakt.peer.connection import (
@@ -36,8 +34,9 @@ from yakt.peer.connection import (
     receive_welcome,
     send_hello,
 )
+from yakt.peer.dial import Dial, dial_text
 from yakt.peer.direct import keep_alive, remote_address
-from yakt.peer.hello import check_hello, check_welcome
+from yakt.peer.hello import check_hello, check_welcome, is_stranger
 from yakt.peer.messages import (
     Addresses,
     ForwardRequest,
@@ -51,7 +50,7 @@ from yakt.peer.messages import (
     Welcome,
 )
 from yakt.peer.security import PeerSecurity
-from yakt.raft.messages import Message, Request
+from yakt.raft.messages import Message, Request, Standing
 
 OBSERVERS_MAX = 100
 """Connected nodes that neither the configuration nor the log names."""
@@ -61,11 +60,11 @@ TOLD_SIZE_MAX = 2000
 """The addresses that a node tells another, in characters."""
 TOLD_FAILURES_MAX = 100
 """A node that only others have named is forgotten after so many attempts in a row to reach it, within two minutes."""
-Dial: TypeAlias = Callable[[], Awaitable[trio.abc.Stream]]
-"""Opens a stream to one member. Raises OSError if it cannot be reached."""
 
 BACK_OFF_MIN_S = 0.02
 BACK_OFF_MAX_S = 1.0
+BACK_OFF_REFUSED_S = 0.2
+"""The longest wait for a voter whose host is up. It has to hear from its cluster before `RaftConfig.founding_wait`."""
 HANDSHAKES_MAX = 64
 """Accepted connections that have not finished their hello, in all."""
 HANDSHAKES_PER_HOST_MAX = 16
@@ -79,6 +78,12 @@ class PeerEvents(Protocol):
 
     def peer_met(self, peer: Identity) -> bool:
         """A hello of `peer` came in. Returns whether this node recognizes it as a voter."""
+
+    def stranger_met(self, peer: Identity) -> None:
+        """A hello of a node of another history came in. The connection is closed."""
+
+    def bytes_arrived(self, source: NodeId) -> None:
+        """A part of a response of `source` has arrived, and the rest has not."""
 
     def link_opened(self, peer: NodeId, recognized_as_voter: bool) -> None:
         """Requests to `peer` can be sent. `recognized_as_voter`: it counts this node as a voter."""
@@ -129,6 +134,8 @@ class _Member:
     known: Identity | None = None
     """From its last hello."""
     trouble: str | None = None
+    was_refused: bool = False
+    """Its host answered the last attempt, but nothing listened there."""
     logged_troubles: set[str] = attrs.field(factory=set)
     """Why it could not be reached since it last was, as the log says."""
     reached_us: trio.Event = attrs.field(factory=trio.Event)
@@ -187,31 +194,6 @@ class _Handshakes:
                 del self._by_host[host]
 
 
-def dial_tcp(host: str, port: int) -> Dial:
-    """Dial a member over TCP. The host name is resolved anew each time."""
-
-    async def dial() -> trio.abc.Stream:
-        try:
-            return await trio.open_tcp_stream(host, port)
-        except OSError as exc:
-            raise OSError(f"{Address(host, port)}: {connect_error(exc).strerror or exc}") from None
-
-    return dial
-
-
-def dial_text(address: str) -> Dial:
-    """Dial a node at an address that it, the log or another node has told."""
-
-    async def dial() -> trio.abc.Stream:
-        try:
-            host, port = Address.parse(address)
-        except ValueError as exc:
-            raise OSError(f"{address!r} is no address: {exc}") from None
-        return await dial_tcp(host, port)()
-
-    return dial
-
-
 class Links:
     """All links of one node. `members` are the other voters of the configuration, each with the function that dials
     it."""
@@ -225,9 +207,14 @@ class Links:
         random: Callable[[], float],
         limits: ConnectionLimits = DEFAULT_LIMITS,
         security: PeerSecurity | None = None,
+        standing: Callable[[], Standing | None] = lambda: None,
     ) -> None:
-        """Without `security`, the links are not encrypted, and any node of the cluster may connect."""
+        """Without `security`, the links are not encrypted, and any node of the cluster may connect.
+
+        `standing` returns the part of this node's hello that changes.
+        """
         self._me = me
+        self._standing = standing
         self._security = security
         self._members = {node: _Member(dial) for node, dial in members.items()}
         """Those that are named, and those that are connected."""
@@ -283,6 +270,22 @@ class Links:
             del member.forwarded[next(iter(member.forwarded))]
         return True
 
+    def disconnect(self, node: NodeId) -> None:
+        """Close the connections with a node, so that both exchange new hellos."""
+        member = self._members.get(node, _Member())
+        for connection in (member.dialled, member.accepted):
+            if connection is not None:
+                connection.close("the two nodes have to exchange new hellos")
+
+    def _hello(self) -> Identity:
+        return attrs.evolve(self._me, standing=self._standing())
+
+    def _check_still_true(self, hello: Identity) -> None:
+        """Raise RemoteProtocolError if this node has entered a named history since it sent `hello`."""
+        then, now = (None if said is None else said.history_id for said in (hello.standing, self._standing()))
+        if (then or ZERO_UUID) != (now or ZERO_UUID):
+            raise RemoteProtocolError("the two nodes have to exchange new hellos")
+
     def addresses(self, node: NodeId) -> Addresses | None:
         """The other addresses of `node`, from its last hello; None if there was none."""
         known = self.identity(node)
@@ -334,7 +337,9 @@ class Links:
             failures = 0 if member.known is not None and lived >= BACK_OFF_MAX_S else failures + 1
             if failures >= TOLD_FAILURES_MAX:
                 member.told_address = ""
-            with trio.move_on_after(back_off(failures, self._random())):
+            pause = back_off(failures, self._random())
+            is_voter = member.configured is not None or member.logged_address
+            with trio.move_on_after(min(pause, BACK_OFF_REFUSED_S) if member.was_refused and is_voter else pause):
                 await member.reached_us.wait()
         member.is_dialling = False
         self._forget_observers()
@@ -342,13 +347,16 @@ class Links:
     async def _dial_once(self, node: NodeId, member: _Member, dial: Dial) -> None:
         """Dial a member and serve the connection until it ends; afterwards `trouble` says why it ended."""
         stream: trio.abc.Stream | None = None
+        member.was_refused = False
         try:
-            with trio.fail_after(self._limits.hello_timeout_s):
-                stream, welcome = await self._reach(node, member, dial)
-            protocol = check_welcome(self._me, welcome, node)
+            stream, welcome = await self._reach(node, member, dial)
+            if is_stranger(self._hello(), welcome.identity):
+                self._meet_stranger(welcome.identity)
+            protocol = check_welcome(self._hello(), welcome, node)
         except trio.TooSlowError:
             self._unreachable(node, member, f"no answer for {self._limits.hello_timeout_s:g} s")
         except (OSError, trio.BrokenResourceError, RemoteProtocolError) as exc:
+            member.was_refused = isinstance(exc, ConnectionRefusedError)
             self._unreachable(node, member, describe(exc))
         else:
             await self._serve_dialled(stream, member, welcome, protocol)
@@ -377,11 +385,14 @@ class Links:
         """Exchange hellos on a connection that was dialled. It is closed if that fails."""
         try:
             keep_alive(stream)
-            if security is not None:
-                stream = await security.dial(stream)
-                security.check(stream, node, member.logged_address)
-            await send_hello(stream, self._me)
-            return stream, await receive_welcome(stream)
+            with trio.fail_after(self._limits.hello_timeout_s):
+                if security is not None:
+                    stream = await security.dial(stream)
+                    security.check(stream, node, member.logged_address)
+                await send_hello(stream, hello := self._hello())
+                welcome = await receive_welcome(stream)
+            self._check_still_true(hello)
+            return stream, welcome
         except BaseException:
             await trio.aclose_forcefully(stream)
             raise
@@ -460,7 +471,10 @@ class Links:
                 self._security.check(stream, hello.node_id, logged)
             has_place = member is not None or self._has_place
             connected = None if member is None else member.counted
-            verdict = check_hello(self._me, hello, connected, has_place=has_place)
+            me = self._hello()
+            verdict = check_hello(me, hello, connected, has_place=has_place)
+            if verdict.refusal is Refusal.HISTORY:
+                self._meet_stranger(hello)
             if verdict.refusal is Refusal.NONE:
                 member = self._members.setdefault(hello.node_id, _Member())
                 recognizes = self._meet(member, hello)
@@ -471,12 +485,13 @@ class Links:
                     message=verdict.message,
                     protocol=verdict.protocol,
                     recognized_as_voter=recognizes,
-                    identity=self._me,
+                    identity=me,
                     others=() if verdict.refusal is not Refusal.NONE else self._addresses_for(hello.node_id),
                 ),
             )
         if member is None or verdict.refusal is not Refusal.NONE:
             raise RemoteProtocolError(verdict.message)
+        self._check_still_true(me)
         member = self._members.setdefault(hello.node_id, member)
         connection = self._connection(stream, hello, verdict.protocol, dialled=False, recognizes_peer=recognizes)
         if member.accepted is not None:
@@ -522,6 +537,10 @@ class Links:
         self._events.turn_ended()
         return recognized
 
+    def _meet_stranger(self, peer: Identity) -> None:
+        self._events.stranger_met(peer)
+        self._events.turn_ended()
+
     def _connection(
         self, stream: trio.abc.Stream, peer: Identity, protocol: int, *, dialled: bool, recognizes_peer: bool
     ) -> PeerConnection:
@@ -534,6 +553,7 @@ class Links:
             limits=self._limits,
             receive=self._receive,
             turn_ended=self._events.turn_ended,
+            bytes_arrived=self._events.bytes_arrived,
         )
 
     def _receive(self, connection: PeerConnection, message: PeerMessage, correlation: int) -> None:

@@ -61,6 +61,8 @@ class Identity:
     security: str = ""
     """Its settings of [access] and TLS, as `yakt.server.registration` writes them; empty from a node that does not say
     so."""
+    standing: raft.Standing | None = None
+    """Its history and its voters; None from a node that does not say so."""
 
     @property
     def key(self) -> ReplicaKey:
@@ -88,6 +90,8 @@ class Refusal(IntEnum):
     """The dialling node has the id of the accepting one."""
     IMPOSTOR = 5
     """A replica with this id, whose data directory is the known one, is connected at this moment."""
+    HISTORY = 6
+    """The two have different histories (see `yakt.raft.trust`)."""
 
 
 class PeerAddress(msgspec.Struct, frozen=True):

@@ -19,6 +19,7 @@ Where to read on:
 3. One module for each exchange of messages, with both of its ends: `vote`, `quorum_epoch`, `fetch` (with
    `parked_fetches`), `fetch_snapshot`, `reads`. Then `leadership_transfer`, `voter_records` and `voter_changes`.
 4. `quorum`, `log`, `voters`: the state that all of these share.
+5. What Raft does not provide for: `trust` (restored, recovered and lost disks), `slow_disk` and `pace`.
 
 `tests/raft/testdata` has transcripts of elections, diverging logs and more.
 """
@@ -35,8 +36,10 @@ from yakt.raft import (
     parked_fetches,
     quorum_epoch,
     reads,
+    slow_disk,
     statistics,
     transitions,
+    trust,
     vote,
     voter_changes,
     voter_records,
@@ -44,12 +47,15 @@ from yakt.raft import (
 from yakt.raft.effects import Append, ChangeVoters, Commit, Effect, Effects
 from yakt.raft.events import (
     AddVoterRequested,
+    Blocked,
+    BytesArrived,
     Event,
     Flushed,
     LinkLost,
     LinkOpened,
     LogTrimmed,
     PeerMet,
+    ProbeStarted,
     Proposed,
     RareEvent,
     ReadRequested,
@@ -59,6 +65,7 @@ from yakt.raft.events import (
     SnapshotCreated,
     SnapshotLoaded,
     Source,
+    StrangerMet,
     TimerFired,
     TransferRequested,
     VoterRecordsRequested,
@@ -75,10 +82,13 @@ from yakt.raft.messages import (
     QuorumEpochResponse,
     ReadIndexRequest,
     ReadIndexResponse,
+    Standing,
     VoteRequest,
     VoteResponse,
 )
-from yakt.raft.quorum import ElectionState, Quorum, RaftConfig, ReadTickets, SealControl, VoterInfo
+from yakt.raft.pace import Pace
+from yakt.raft.peers import Distrust
+from yakt.raft.quorum import EPOCH_MAX, ElectionState, Quorum, RaftConfig, ReadTickets, SealControl, VoterInfo
 from yakt.raft.roles import (
     NEVER,
     Candidate,
@@ -101,11 +111,12 @@ __all__ = ["KRAFT_VERSIONS", "ElectionState", "LogState", "RaftConfig", "RaftCor
 class RaftCore:
     """One replica.
 
-    `voters` are the configured ones, in any order. They are used while the log has no VotersRecord.
+    `voters` are those that the data directory knows, in any order. They are used while the log has no VotersRecord.
     `election`, `log` and `directories` (of the voters that have connected before) are what was found on disk.
     `random` returns numbers in [0, 1), uniformly distributed.
     `seal_control` encodes control records as the CRC and the body of a batch.
     `endpoints` are this node's listeners for Kafka's brokers, and `peer_address` is where the other nodes reach it.
+    `named_in_file` are the voters of the configuration.
     """
 
     def __init__(
@@ -122,6 +133,7 @@ class RaftCore:
         cluster_id: str,
         endpoints: tuple[Endpoint, ...] = (),
         peer_address: str = "",
+        named_in_file: tuple[NodeId, ...] = (),
     ) -> None:
         voter_set = VoterSet(me, voters, directories)
         for offset, record in log.control:
@@ -139,8 +151,12 @@ class RaftCore:
             election=election,
             epoch=election.epoch,
             role=Unattached(NEVER, NEVER),
-            # Snapshots hold committed records only. Whether the rest of the log is committed is not known yet.
-            high_watermark=raft_log.start_offset if newest is None else newest.offset,
+            # Snapshots hold committed records only.
+            high_watermark=max(log.committed_offset, raft_log.start_offset if newest is None else newest.offset),
+            history_id=log.history_id,
+            pace=Pace(unit=config.election_timeout, slack_max=8 * config.fetch_timeout),
+            fetch_bytes=config.fetch_bytes,
+            named_in_file=tuple(sorted(named_in_file)),
             correlation=int(random() * 2**30),
             peer_info={me: VoterInfo(endpoints, KRAFT_VERSIONS, peer_address)},
         )
@@ -154,32 +170,56 @@ class RaftCore:
         if quorum.high_watermark > 0:
             effects.add(Commit(quorum.high_watermark))
         if quorum.is_voter and not quorum.voters.others:
-            vote.start_election(quorum, effects)
+            if quorum.log.end_offset == 0 and quorum.config.founding_wait and isinstance(quorum.role, Unattached):
+                quorum.role.deadline = Instant(now + quorum.config.founding_wait)
+            else:
+                vote.start_election(quorum, effects)
         self._enter_role(effects, before)
+        if quorum.log.flushed_end < quorum.log.end_offset:
+            quorum.pace.sync_since = now
         return effects.in_order
 
     def step(self, now: Instant, event: Event) -> list[Effect]:
         """Handle one event at the time `now`, which never decreases. Returns what to do, in order.
 
-        Raises AssertionError in cases that a correct driver and correct voters never cause. The node must then stop.
+        Raises AssertionError in cases that a correct driver never causes. The node must then stop.
         """
         quorum = self.quorum
-        voters = quorum.voters
+        voters, log, pace = quorum.voters, quorum.log, quorum.pace
         effects = Effects(now)
-        before, voters_before = quorum.role, voters.record
+        before, voters_before, had_log = quorum.role, voters.record, log.end_offset > 0
         # Every commit takes several of these three. To compare types is much faster than to match a pattern.
         if type(event) is Received:
-            if quorum.unreachable and isinstance(event.source, int):
-                quorum.unreachable.discard(event.source)
-            self._receive(effects, event.source, event.message, event.correlation)
+            source = event.source
+            if (
+                quorum.distrusted
+                and isinstance(source, int)
+                and source in quorum.distrusted
+                and trust.ignores(quorum, effects, source, event.message)
+            ):
+                return effects.in_order
+            if pace.sync_since != NEVER and quorum.disk_hangs(now) and slow_disk.sits_out(quorum, event.message):
+                return effects.in_order
+            if quorum.unreachable and isinstance(source, int):
+                quorum.unreachable.discard(source)
+            self._receive(effects, source, event.message, event.correlation)
         elif type(event) is Flushed:
             self._on_flushed(effects, event.end_offset)
         elif type(event) is Proposed:
             self._propose(effects, event)
         else:
             self._take_rare(effects, event)
+            if quorum.is_second_cluster:
+                transitions.become_observer(quorum, effects)
         if voters.record is not voters_before:
             effects.add(ChangeVoters())
+        if voters.record is not voters_before or had_log != (log.end_offset > 0):
+            trust.judge_peers(quorum)
+        if log.flushed_end < log.end_offset or pace.is_probing:
+            if pace.sync_since == NEVER:
+                pace.sync_since = now
+        else:
+            pace.sync_since = NEVER
         if not voters.includes_me:
             voter_changes.resign_if_removed(quorum, effects)
         if quorum.role is not before:
@@ -198,13 +238,17 @@ class RaftCore:
                 self._on_connected(effects, peer, recognized_as_voter=recognized_as_voter)
             case LinkLost(source=source):
                 self._on_disconnected(effects, source)
-            case PeerMet(peer=replica):
-                if replica.id != quorum.me.id:
-                    quorum.admit_voter(effects, replica)
-                    info = VoterInfo(event.endpoints, event.kraft_versions, event.peer_address)
-                    voter_records.on_peer_info(quorum, replica, info)
-                    if isinstance(quorum.role, Leader):
-                        voter_changes.forget_other_disks(quorum.role, replica)
+            case PeerMet():
+                self._on_peer_met(effects, event)
+            case StrangerMet(peer=replica, standing=standing):
+                trust.on_stranger_met(quorum, effects, replica, standing)
+            case BytesArrived(source=peer):
+                if peer not in quorum.distrusted:
+                    fetch.on_bytes_arrived(quorum, effects, peer)
+            case ProbeStarted():
+                quorum.pace.is_probing = True
+            case Blocked(seconds=seconds):
+                slow_disk.on_blocked(quorum, effects, seconds)
             case VoterRecordsRequested(kraft_version=kraft_version):
                 if isinstance(quorum.role, Leader):
                     voter_records.append(quorum, effects, quorum.role, kraft_version)
@@ -282,9 +326,11 @@ class RaftCore:
     def _on_flushed(self, effects: Effects, end_offset: Offset) -> None:
         """More of the log is durable: a leader may commit records, and a follower may acknowledge them."""
         quorum = self.quorum
-        if not quorum.log.flush(end_offset):
-            return
         role = quorum.role
+        has_hung = quorum.disk_hangs(effects.now)
+        quorum.pace.on_synced(effects.now)
+        if not quorum.log.flush(end_offset) and not has_hung:
+            return
         if isinstance(role, Leader):
             fetch.advance_high_watermark(quorum, effects, role)
         elif isinstance(role, Follower) and role.download is None and end_offset == quorum.log.end_offset:
@@ -296,10 +342,13 @@ class RaftCore:
         quorum = self.quorum
         now = effects.now
         quorum.extend_timers_after_pause(now, late=now - self.deadline)
+        may_begin_epoch = quorum.epoch < EPOCH_MAX and not quorum.disk_hangs(now)
         match quorum.role:
             case Leader() as leader:
                 if now >= leader.check_quorum_deadline and quorum.needs_others:
                     transitions.become_resigned(quorum, effects)
+                    return
+                if quorum.pace.sync_since != NEVER and slow_disk.give_way_if_due(quorum, effects, leader):
                     return
                 parked_fetches.on_timer(quorum, effects, leader)
                 if now >= leader.spared_until and leader.open_read_round is not None:
@@ -309,7 +358,7 @@ class RaftCore:
                 leadership_transfer.on_timer(quorum, effects, leader)
             case Follower() | Unattached() as role:
                 if now >= role.deadline:
-                    if quorum.may_stand and not quorum.is_shutting_down:
+                    if quorum.may_stand and not quorum.is_shutting_down and may_begin_epoch:
                         if isinstance(role, Follower):
                             quorum.unreachable.add(role.leader_id)
                         vote.start_election(quorum, effects)
@@ -318,6 +367,8 @@ class RaftCore:
                     if isinstance(role, Follower) and not quorum.may_stand:
                         role.leader_contact = LeaderContact.SEARCHING
                         role.download, role.inflight, role.request_at = None, None, now
+                    elif isinstance(role, Follower) and not may_begin_epoch:
+                        role.leader_contact = LeaderContact.LOST
                 if now >= role.request_at:
                     self._send_requests(effects)
                 if isinstance(role, Follower) and now >= role.read_index_at:
@@ -325,7 +376,9 @@ class RaftCore:
             case Prospective() | Candidate() as role:
                 vote.on_timer(quorum, effects, role)
             case Resigned() as role:
-                if now >= role.deadline:
+                if now >= role.deadline and not may_begin_epoch:
+                    role.deadline = quorum.election_deadline(now)
+                elif now >= role.deadline:
                     transitions.end_resignation(quorum, effects)
                 elif now >= role.request_at:
                     quorum_epoch.send_end_requests(quorum, effects, role)
@@ -358,14 +411,31 @@ class RaftCore:
         if isinstance(quorum.role, Follower):
             reads.send_read_index(quorum, effects, quorum.role)
 
+    def _on_peer_met(self, effects: Effects, event: PeerMet) -> None:
+        """Remember what a node says of itself, unless it is of another history."""
+        quorum, replica = self.quorum, event.peer
+        if replica.id == quorum.me.id:
+            return
+        trust.on_peer_met(quorum, effects, replica, event.standing)
+        if quorum.distrusted.get(replica.id) is Distrust.OTHER_HISTORY:
+            return
+        if quorum.admit_voter(effects, replica):
+            trust.judge_peers(quorum)
+        voter_records.on_peer_info(
+            quorum, replica, VoterInfo(event.endpoints, event.kraft_versions, event.peer_address)
+        )
+        if isinstance(quorum.role, Leader):
+            voter_changes.forget_other_disks(quorum.role, replica)
+
     def _on_connected(self, effects: Effects, peer: NodeId, *, recognized_as_voter: bool) -> None:
         """Requests can be sent to `peer`: send now what could not be sent before."""
         quorum = self.quorum
         quorum.unreachable.discard(peer)
-        is_configured = not quorum.voters.is_in_log and quorum.voters.includes_me
-        if not recognized_as_voter and is_configured and not quorum.disk_replaced:
-            quorum.disk_replaced = True
-            transitions.become_observer(quorum, effects)
+        quorum.linked.add(peer)
+        if not recognized_as_voter and quorum.is_voter:
+            trust.on_not_recognized(quorum, effects, peer)
+            if not self.is_voter:
+                transitions.become_observer(quorum, effects)
         match quorum.role:
             case Unattached() if quorum.election.leader_id == peer:  # Its address was unknown.
                 transitions.become_follower(quorum, effects, quorum.epoch, peer)
@@ -395,6 +465,7 @@ class RaftCore:
                 role.parked.pop(source, None)
             return
         quorum.unreachable.add(source)
+        quorum.linked.discard(source)
         if not isinstance(role, Follower | Unattached):
             return  # These roles repeat their requests by timer, and when the peer is connected again.
         retry_at = Instant(effects.now + quorum.config.retry_backoff)
@@ -432,7 +503,16 @@ class RaftCore:
 
     def recognizes_voter(self, replica: ReplicaKey) -> bool:
         """Whether this node counts `replica` as a voter. A voter's id with another directory id is an observer."""
-        return self.quorum.voters.includes(replica)
+        return self.quorum.voters.includes(replica) and not self.is_of_other_history(replica.id)
+
+    def is_of_other_history(self, node: NodeId) -> bool:
+        """Whether the last hello of this node showed that it has to be ignored altogether."""
+        return self.quorum.distrusted.get(node) is Distrust.OTHER_HISTORY
+
+    @property
+    def standing(self) -> Standing:
+        """What this node says in its hello."""
+        return trust.standing(self.quorum)
 
     @property
     def me(self) -> ReplicaKey:
@@ -462,10 +542,11 @@ class RaftCore:
 
     @property
     def is_leader_lost(self) -> bool:
-        """Whether the last known leader has stopped answering this node, and no other is known."""
+        """Whether the last known leader has stopped answering this node or is not trusted, and no other is known."""
         role = self.quorum.role
         if isinstance(role, Follower):
-            return role.leader_contact in (LeaderContact.LOST, LeaderContact.SEARCHING)
+            is_silent = role.leader_contact in (LeaderContact.LOST, LeaderContact.SEARCHING)
+            return is_silent or role.leader_id in self.quorum.distrusted
         return isinstance(role, Prospective)
 
     @property

@@ -1,8 +1,8 @@
 """The effects that `RaftCore.step` returns: what the driver must do, in this order.
 
-Each effect must be complete before the next one starts. SaveElection, RememberVoter, Truncate and InstallSnapshot are
-complete when their result is durable. Append is complete when the batches are written: they become durable later, which
-the driver reports with the event `Flushed`.
+Each effect must be complete before the next one starts. SaveElection, SaveVoters, SaveHistory, RememberVoter, Truncate
+and InstallSnapshot are complete when their result is durable. Append is complete when the batches are written: they
+become durable later, which the driver reports with the event `Flushed`.
 """
 
 from typing import TypeAlias, final
@@ -10,7 +10,7 @@ from typing import TypeAlias, final
 import msgspec
 
 from yakt.batch import RecordBatch
-from yakt.ids import Epoch, Instant, NodeId, Offset, OffsetAndEpoch, ReplicaKey
+from yakt.ids import Epoch, Instant, NodeId, Offset, OffsetAndEpoch, ReplicaKey, Uuid
 from yakt.raft.events import Source
 from yakt.raft.messages import Message
 
@@ -27,6 +27,24 @@ class RememberVoter(msgspec.Struct, frozen=True):
     """Store the directory id of a voter that has connected for the first time (see `yakt.raft.voters`)."""
 
     voter: ReplicaKey
+
+
+class SaveVoters(msgspec.Struct, frozen=True):
+    """Store who votes while the log has no Voters record."""
+
+    voters: tuple[NodeId, ...]
+
+
+class SaveHistory(msgspec.Struct, frozen=True):
+    """Store which history the log belongs to (see `yakt.raft.trust`)."""
+
+    history_id: Uuid
+
+
+class Disconnect(msgspec.Struct, frozen=True):
+    """Close the connections with `peer`, so that the two exchange new hellos."""
+
+    peer: NodeId
 
 
 @final
@@ -56,7 +74,7 @@ class Send(msgspec.Struct, frozen=True, gc=False):
 
 @final
 class Commit(msgspec.Struct, frozen=True, gc=False):
-    """All records below `high_watermark` are committed. It only increases."""
+    """All records below `high_watermark` are committed. It only increases, and is stored without a sync."""
 
     high_watermark: Offset
 
@@ -107,6 +125,9 @@ RareEffect: TypeAlias = (
     | ChangeLeader
     | ChangeVoters
     | RememberVoter
+    | SaveVoters
+    | SaveHistory
+    | Disconnect
     | WriteSnapshot
     | InstallSnapshot
 )

@@ -6,7 +6,7 @@ import msgspec
 
 from yakt.batch import ControlRecord, Endpoint
 from yakt.ids import NodeId, Offset, OffsetAndEpoch, ReplicaKey
-from yakt.raft.messages import Message
+from yakt.raft.messages import Message, Standing
 
 
 class ObserverId(msgspec.Struct, frozen=True):
@@ -33,19 +33,31 @@ class PeerMet(msgspec.Struct, frozen=True):
 
     `endpoints` are its listeners for Kafka's brokers, `kraft_versions` is the range of kraft.version that it supports,
     both ends inclusive, and `peer_address` is where the other nodes reach it. A VotersRecord contains all of them.
+    `standing` is None from a release that does not send one.
     """
 
     peer: ReplicaKey
     endpoints: tuple[Endpoint, ...] = ()
     kraft_versions: tuple[int, int] = (0, 0)
     peer_address: str = ""
+    standing: Standing | None = None
+
+
+class StrangerMet(msgspec.Struct, frozen=True):
+    """A node of another history has introduced itself, and the connection was closed.
+
+    A node of this history with the same id may be connected all the while.
+    """
+
+    peer: ReplicaKey
+    standing: Standing
 
 
 class LinkOpened(msgspec.Struct, frozen=True):
     """Requests can now be sent to `peer`.
 
-    `recognized_as_voter` is false if the peer does not count this replica as a voter, because it knows another
-    directory id for this node.
+    `recognized_as_voter` is false if the peer does not count this replica as a voter: its voter set lacks this node,
+    or has another directory id for it.
     """
 
     peer: NodeId
@@ -56,6 +68,22 @@ class LinkLost(msgspec.Struct, frozen=True):
     """The connection for requests to `source` has ended. Requests sent over it will not be answered."""
 
     source: Source
+
+
+class BytesArrived(msgspec.Struct, frozen=True):
+    """A part of a response of `source` has arrived, and the rest has not."""
+
+    source: NodeId
+
+
+class ProbeStarted(msgspec.Struct, frozen=True):
+    """There is nothing to flush, so a sync has started that shows whether the disk works. `Flushed` will follow."""
+
+
+class Blocked(msgspec.Struct, frozen=True):
+    """The effects of the last step have waited for the disk for so many seconds, and nothing else ran meanwhile."""
+
+    seconds: float
 
 
 class TimerFired(msgspec.Struct, frozen=True):
@@ -157,7 +185,11 @@ RareEvent: TypeAlias = (
     | ReadRequested
     | LinkOpened
     | LinkLost
+    | BytesArrived
+    | ProbeStarted
+    | Blocked
     | PeerMet
+    | StrangerMet
     | SnapshotCreated
     | LogTrimmed
     | SnapshotLoaded

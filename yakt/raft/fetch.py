@@ -3,17 +3,22 @@
 A follower has one Fetch in flight. Its offset acknowledges all records below, so it never exceeds what is durable, and
 the next Fetch waits until the records of the last response are flushed. A leader that has nothing new parks the Fetch
 (see `yakt.raft.parked_fetches`).
+
+Over a slow link, or with a slow disk, that can take longer than either side waits for the other. Then the bytes that
+arrive show the follower that the leader is alive, and it sends requests that only show the same to the leader
+(`FetcherState`). It also asks for less at a time.
 """
 
 from collections.abc import Sequence
 
-from yakt.batch import RecordBatch
-from yakt.ids import Instant, NodeId, Offset
-from yakt.raft import parked_fetches, reads, transitions
+from yakt.batch import LeaderChange, RecordBatch, Voters
+from yakt.ids import Instant, NodeId, Offset, OffsetAndEpoch
+from yakt.raft import parked_fetches, reads, transitions, trust
 from yakt.raft.effects import Append, Effects, Send, Truncate
 from yakt.raft.events import Source
 from yakt.raft.log import Diverges, Mismatch
-from yakt.raft.messages import Error, FetchRequest, FetchResponse, FetchSnapshotRequest, LogRange
+from yakt.raft.messages import Error, FetcherState, FetchRequest, FetchResponse, FetchSnapshotRequest, LogRange
+from yakt.raft.peers import Distrust
 from yakt.raft.quorum import Quorum
 from yakt.raft.roles import (
     NEVER,
@@ -25,6 +30,8 @@ from yakt.raft.roles import (
     SnapshotDownload,
     Unattached,
 )
+
+READY = FetcherState.READY  # An Enum's members are slow to look up.
 
 # As follower
 
@@ -50,28 +57,60 @@ def send_request(quorum: Quorum, effects: Effects, role: Follower | Unattached) 
     if to is None:
         role.request_at = NEVER
         return
-    end = log.durable_end
-    request = FetchRequest(
-        replica=quorum.me,
-        epoch=quorum.epoch,
-        fetch_offset=end.offset,
-        last_fetched_epoch=end.epoch,
-        max_wait_ms=max_wait_ms,
-        max_bytes=quorum.config.fetch_bytes,
-        high_watermark=quorum.high_watermark,
-        read_round=role.read_round if isinstance(role, Follower) else 0,
-        cluster_id=quorum.cluster_id,
-    )
+    request = _request(quorum, role, max_wait_ms, _state(quorum, effects.now, to))
     correlation = quorum.next_correlation()
+    if isinstance(role, Follower):
+        role.is_receiving = False
     role.inflight = InflightFetch(to, correlation, request)
     role.request_at = Instant(effects.now + quorum.config.request_timeout)
     effects.add(Send(to, request, correlation))
 
 
+def _request(quorum: Quorum, role: Follower | Unattached, max_wait_ms: int, state: FetcherState) -> FetchRequest:
+    end, voters = quorum.log.durable_end, quorum.voters
+    return FetchRequest(
+        replica=quorum.me,
+        epoch=quorum.epoch,
+        fetch_offset=end.offset,
+        last_fetched_epoch=end.epoch,
+        max_wait_ms=max_wait_ms,
+        max_bytes=quorum.fetch_bytes,
+        high_watermark=quorum.high_watermark,
+        read_round=role.read_round if isinstance(role, Follower) else 0,
+        cluster_id=quorum.cluster_id,
+        state=state,
+        unlinked=quorum.unlinked,
+        abstains=quorum.disk_replaced and voters.includes_me and not quorum.is_voter,
+    )
+
+
+def _state(quorum: Quorum, now: Instant, to: NodeId) -> FetcherState:
+    if quorum.distrusted and quorum.distrusted.get(to) is Distrust.LACKS_COMMITTED:
+        return FetcherState.REFUSING
+    if quorum.pace.sync_since != NEVER and quorum.disk_hangs(now):
+        return FetcherState.DISK_HANGS
+    return READY if quorum.log.flushed_end == quorum.log.end_offset else FetcherState.SYNCING
+
+
 def repeat_request(quorum: Quorum, effects: Effects, role: Follower, inflight: InflightFetch) -> None:
-    """Send the same request again, with the same correlation id: a late response to the first one still counts."""
+    """Send the same request again, with the same correlation id: a late response to the first one still counts.
+
+    If the response has begun to arrive, the leader must not queue it a second time.
+    """
     role.request_at = Instant(effects.now + quorum.config.request_timeout)
-    effects.add(Send(inflight.to, inflight.request, inflight.correlation))
+    if role.is_receiving:
+        quorum.fetch_bytes = min(quorum.fetch_bytes, max(quorum.fetch_bytes // 2, quorum.config.fetch_bytes_min))
+        effects.add(Send(inflight.to, _request(quorum, role, 0, FetcherState.RECEIVING), 0))
+    else:
+        effects.add(Send(inflight.to, inflight.request, inflight.correlation))
+
+
+def on_bytes_arrived(quorum: Quorum, effects: Effects, source: NodeId) -> None:
+    """A response is arriving, so its sender is alive."""
+    role = quorum.role
+    if isinstance(role, Follower) and role.leader_id == source and role.inflight is not None:
+        role.is_receiving = True
+        confirm_leader(quorum, effects, role)
 
 
 def _random_node(quorum: Quorum) -> NodeId | None:
@@ -88,6 +127,9 @@ def take_inflight(quorum: Quorum, source: Source, correlation: int) -> InflightF
     if inflight is None or inflight.to != source or inflight.correlation != correlation:
         return None
     role.inflight = None
+    if quorum.fetch_bytes < quorum.config.fetch_bytes:
+        # Each `request_timeout` that the response took has halved it.
+        quorum.fetch_bytes = min(quorum.fetch_bytes * 5 // 4, quorum.config.fetch_bytes)
     return inflight
 
 
@@ -127,35 +169,64 @@ def on_response(quorum: Quorum, effects: Effects, source: Source, response: Fetc
     confirm_leader(quorum, effects, role)
     if response.read_round > role.read_round:
         role.read_round = response.read_round
-    if not _matches_log(quorum, request):
+    if request.state is not READY or not _matches_log(quorum, request):
         role.request_at = Instant(effects.now + quorum.config.request_timeout)  # `Flushed` may send it earlier.
         return
     if response.diverging is not None:
-        end_offset = quorum.log.find_truncation(response.diverging)
-        assert end_offset >= quorum.high_watermark, (
-            f"leader {source} truncates to {end_offset}, but all records below {quorum.high_watermark} are committed"
-        )
-        quorum.log.truncate(end_offset)
-        quorum.voters.truncate(end_offset)
-        effects.add(Truncate(end_offset))
-    elif response.snapshot_id is not None:
-        if response.snapshot_id.offset <= quorum.high_watermark or response.snapshot_id.epoch > quorum.epoch:
-            # A leader that lacks what is committed here: this log is of another history, and waiting does not help.
-            role.request_at = Instant(effects.now + quorum.config.request_timeout)
+        if not _truncate(quorum, effects, role, response.diverging):
             return
-        role.download = SnapshotDownload(response.snapshot_id)
-        role.request_at = effects.now  # At the end of this step, the core sends the first FetchSnapshot.
+    elif response.snapshot_id is not None:
+        _begin_download(quorum, effects, role, response.snapshot_id)
         return
     else:
         role.is_log_prefix = True
         assert type(response.records) is not LogRange, "the response has no records, only their range"
-        if response.records and not _append(quorum, effects, response.records):
+        if response.records and not _append(quorum, effects, role, response.records):
             role.request_at = Instant(effects.now + quorum.config.retry_backoff)
             return
         if response.high_watermark is not None:
             quorum.learn_high_watermark(effects, response.high_watermark)
     role.request_at = Instant(effects.now + quorum.config.request_timeout)
     send_request(quorum, effects, role)
+
+
+def _truncate(quorum: Quorum, effects: Effects, role: Follower, point: OffsetAndEpoch) -> bool:
+    """Remove the records that the leader does not have. Returns whether any were removed.
+
+    A correct leader has all committed records, and all of its own epoch.
+    """
+    log = quorum.log
+    end_offset = log.find_truncation(point)
+    if end_offset < quorum.high_watermark or log.last_epoch == quorum.epoch:
+        _refuse(quorum, effects, role, end_offset)
+        return False
+    if end_offset >= log.end_offset:
+        role.request_at = Instant(effects.now + quorum.config.retry_backoff)
+        return False
+    log.truncate(end_offset)
+    quorum.voters.truncate(end_offset)
+    effects.add(Truncate(end_offset))
+    return True
+
+
+def _begin_download(quorum: Quorum, effects: Effects, role: Follower, snapshot_id: OffsetAndEpoch) -> None:
+    """At the end of this step, the core sends the first FetchSnapshot."""
+    if snapshot_id.offset <= quorum.high_watermark:
+        _refuse(quorum, effects, role, snapshot_id.offset)
+    elif not 0 <= snapshot_id.epoch <= quorum.epoch:
+        role.request_at = Instant(effects.now + quorum.config.request_timeout)
+    else:
+        last = quorum.last_download
+        if last is None or (last.snapshot_id, last.epoch) != (snapshot_id, quorum.epoch):
+            quorum.last_download = SnapshotDownload(snapshot_id, quorum.epoch)
+        role.download, role.request_at = quorum.last_download, effects.now
+
+
+def _refuse(quorum: Quorum, effects: Effects, role: Follower, offset: Offset) -> None:
+    """Keep the log as it is, and tell the leader so. The fetch timer will end, and another node may be elected."""
+    trust.refuse(quorum, effects, role.leader_id, Offset(max(0, offset)))
+    role.leader_contact, role.is_log_prefix = LeaderContact.LOST, False
+    role.request_at = Instant(effects.now + quorum.config.retry_backoff)
 
 
 def confirm_leader(quorum: Quorum, effects: Effects, role: Follower) -> None:
@@ -165,7 +236,7 @@ def confirm_leader(quorum: Quorum, effects: Effects, role: Follower) -> None:
     quorum.fast_election_round = 0
 
 
-def _append(quorum: Quorum, effects: Effects, batches: Sequence[RecordBatch]) -> bool:
+def _append(quorum: Quorum, effects: Effects, role: Follower, batches: Sequence[RecordBatch]) -> bool:
     """Append the batches up to the first that does not follow the log. Returns whether all were appended."""
     appended: list[RecordBatch] = []
     log = quorum.log
@@ -174,11 +245,28 @@ def _append(quorum: Quorum, effects: Effects, batches: Sequence[RecordBatch]) ->
             break
         if not log.last_epoch <= batch.leader_epoch <= quorum.epoch:
             break
+        if (batch.control or batch.leader_epoch != log.last_epoch) and not _is_well_formed(quorum, batch):
+            break
+        if log.end_offset == 0:
+            trust.join(quorum, effects, role.leader_id)
+        if batch.control and batch.leader_epoch == quorum.epoch and isinstance(batch.control[0], LeaderChange):
+            trust.take_voters(quorum, effects, batch.control[0].voters)
         quorum.append(batch)
         appended.append(batch)
     if appended:
         effects.add(Append(tuple(appended)))
     return len(appended) == len(batches)
+
+
+def _is_well_formed(quorum: Quorum, batch: RecordBatch) -> bool:
+    """Whether an epoch starts with its LeaderChange record, and every voter set has voters, each of them once."""
+    log = quorum.log
+    is_after_snapshot = batch.base_offset == log.start_offset > 0
+    opens = bool(batch.control) and isinstance(batch.control[0], LeaderChange)
+    if batch.leader_epoch != log.last_epoch and not opens and not is_after_snapshot:
+        return False
+    sets = [[voter.id for voter in record.voters] for record in batch.control if isinstance(record, Voters)]
+    return all(ids and len(set(ids)) == len(ids) and min(ids) >= 0 for ids in sets)
 
 
 # As leader
@@ -219,10 +307,11 @@ def find_voter(
         and replica is not None
         and (voters.includes(replica) or quorum.admit_voter(effects, replica))
     ):
-        leader.fetched.add(source)
+        if type(request) is not FetchRequest or request.state is not FetcherState.REFUSING:
+            leader.fetched.add(source)
         if len(leader.fetched) + voters.includes_me >= voters.majority:
             leader.fetched.clear()
-            leader.check_quorum_deadline = Instant(effects.now + quorum.config.check_quorum_timeout)
+            leader.check_quorum_deadline = quorum.check_quorum_deadline(effects.now)
         return leader.followers.get(source)
     if replica is not None:
         progress = leader.observers.get(replica)
@@ -272,9 +361,17 @@ def on_request(quorum: Quorum, effects: Effects, source: Source, request: FetchR
         effects.add(Send(source, parked_fetches.error_response(quorum, error), correlation))
         return
     voter = find_voter(quorum, effects, leader, request, source)
-    mismatch = quorum.log.find_mismatch(request.fetch_offset, request.last_fetched_epoch)
     progress = leader.observers.get(request.replica) if voter is None and request.replica is not None else voter
+    if progress is not None:
+        progress.state, progress.unlinked, progress.abstains = request.state, request.unlinked, request.abstains
+    if request.state is not READY:
+        _on_sign_of_life(quorum, effects, leader, source, request, correlation, progress)
+        return
+    mismatch = quorum.log.find_mismatch(request.fetch_offset, request.last_fetched_epoch)
     if mismatch is not None:
+        point = quorum.log.end_of_epoch(request.last_fetched_epoch)
+        if isinstance(source, int) and point.offset < (request.high_watermark or 0):
+            mismatch = Diverges(point)  # A snapshot would hide from it that this log lacks what it has committed.
         if progress is not None:
             _note_fetch_time(quorum, effects, progress, Offset(-1))
         effects.add(Send(source, _mismatch_response(quorum, leader, mismatch), correlation))
@@ -300,6 +397,27 @@ def on_request(quorum: Quorum, effects: Effects, source: Source, request: FetchR
     if old is not None and old.correlation != correlation:
         effects.add(Send(source, parked_fetches.response_to(quorum, leader, old.request), old.correlation))
     parked_fetches.respond_or_park(quorum, effects, leader, source, request, correlation, is_voter=voter is not None)
+
+
+def _on_sign_of_life(
+    quorum: Quorum,
+    effects: Effects,
+    leader: Leader,
+    source: Source,
+    request: FetchRequest,
+    correlation: int,
+    progress: ReplicaProgress | None,
+) -> None:
+    """A fetch whose sender can take no records now. It acknowledges none, but returns its read round."""
+    if progress is not None:
+        progress.last_fetch = effects.now
+        if progress.read_round < request.read_round <= leader.read_round:
+            progress.read_round = request.read_round
+        if leader.open_read_round is not None:
+            reads.confirm(quorum, effects, leader)
+    if request.state is not FetcherState.RECEIVING:
+        response = FetchResponse(quorum.me.id, quorum.epoch, read_round=leader.read_round)
+        effects.add(Send(source, response, correlation))
 
 
 def _mismatch_response(quorum: Quorum, leader: Leader, mismatch: Mismatch) -> FetchResponse:

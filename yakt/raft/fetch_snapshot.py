@@ -1,10 +1,10 @@
 """FetchSnapshot (KIP-630): a follower downloads a snapshot if the leader's log no longer has the records it needs."""
 
 from yakt.ids import Instant
-from yakt.raft import fetch, transitions
+from yakt.raft import fetch, transitions, trust
 from yakt.raft.effects import Effects, InstallSnapshot, Send, WriteSnapshot
 from yakt.raft.events import Source
-from yakt.raft.messages import Error, FetchSnapshotRequest, FetchSnapshotResponse, SnapshotRange
+from yakt.raft.messages import Error, FetcherState, FetchSnapshotRequest, FetchSnapshotResponse, SnapshotRange
 from yakt.raft.quorum import Quorum
 from yakt.raft.roles import Follower, InflightFetch, Leader
 
@@ -21,11 +21,11 @@ def send_request(quorum: Quorum, effects: Effects, role: Follower) -> None:
         epoch=quorum.epoch,
         snapshot_id=download.snapshot_id,
         position=download.position,
-        max_bytes=quorum.config.snapshot_chunk_bytes,
+        max_bytes=min(quorum.config.snapshot_chunk_bytes, quorum.fetch_bytes),
         cluster_id=quorum.cluster_id,
     )
     correlation = quorum.next_correlation()
-    role.inflight = InflightFetch(role.leader_id, correlation, request)
+    role.inflight, role.is_receiving = InflightFetch(role.leader_id, correlation, request), False
     role.request_at = Instant(effects.now + quorum.config.request_timeout)
     effects.add(Send(role.leader_id, request, correlation))
 
@@ -43,7 +43,8 @@ def on_response(
     role = quorum.role
     if transitions.learn_leader(quorum, effects, response.epoch, response.leader_id):
         return
-    assert isinstance(role, Follower)
+    if not isinstance(role, Follower):
+        return
     download = role.download
     data = response.data
     assert isinstance(data, bytes), "the response has no bytes, only their range"
@@ -55,8 +56,9 @@ def on_response(
         or response.position != download.position
         or not data
         or response.position + len(data) > response.size
+        or download.snapshot_id.offset <= quorum.high_watermark
     ):
-        role.download = None
+        role.download = quorum.last_download = None
         role.request_at = Instant(effects.now + quorum.config.retry_backoff)
         return
     fetch.confirm_leader(quorum, effects, role)
@@ -65,9 +67,10 @@ def on_response(
     if download.position < response.size:
         send_request(quorum, effects, role)
         return
-    role.download = None
+    role.download = quorum.last_download = None
     snapshot_id = download.snapshot_id
-    assert snapshot_id.offset > quorum.high_watermark, "the snapshot ends below the high watermark"
+    if quorum.log.end_offset == 0:
+        trust.join(quorum, effects, role.leader_id)
     quorum.log.restart_at(snapshot_id, response.size)
     quorum.voters.truncate(quorum.high_watermark)
     effects.add(InstallSnapshot(snapshot_id))
@@ -86,7 +89,7 @@ def on_request(
         assert isinstance(leader, Leader)
         voter = fetch.find_voter(quorum, effects, leader, request, source)
         if voter is not None:
-            voter.last_fetch = effects.now
+            voter.last_fetch, voter.state = effects.now, FetcherState.READY
         known_size = quorum.log.snapshots.get(request.snapshot_id)
         if known_size is None:
             error = Error.SNAPSHOT_NOT_FOUND

@@ -10,7 +10,7 @@ from typing import TypeAlias
 import msgspec
 
 from yakt.batch import ControlRecord
-from yakt.ids import Epoch, Offset, OffsetAndEpoch
+from yakt.ids import ZERO_UUID, Epoch, Offset, OffsetAndEpoch, Uuid
 
 
 class LogState(msgspec.Struct, frozen=True):
@@ -21,6 +21,7 @@ class LogState(msgspec.Struct, frozen=True):
     end offset - 1, and those of the 0-0 checkpoint, which is not among the snapshots, have offset -1. Other kinds of
     record are ignored.
     An empty log after a snapshot starts and ends at the snapshot's end offset.
+    All records below `committed_offset` are known to be committed. For `history_id`, see `yakt.raft.trust`.
     """
 
     start_offset: Offset = Offset(0)
@@ -28,6 +29,8 @@ class LogState(msgspec.Struct, frozen=True):
     epochs: tuple[OffsetAndEpoch, ...] = ()
     snapshots: tuple[tuple[OffsetAndEpoch, int], ...] = ()
     control: tuple[tuple[Offset, ControlRecord], ...] = ()
+    committed_offset: Offset = Offset(0)
+    history_id: Uuid = ZERO_UUID
 
 
 class Diverges(msgspec.Struct, frozen=True):

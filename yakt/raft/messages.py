@@ -12,7 +12,7 @@ from typing import TypeAlias, final
 import msgspec
 
 from yakt.batch import RecordBatch
-from yakt.ids import Epoch, NodeId, Offset, OffsetAndEpoch, ReplicaKey
+from yakt.ids import Epoch, NodeId, Offset, OffsetAndEpoch, ReplicaKey, Uuid
 
 
 class Error(IntEnum):
@@ -28,6 +28,33 @@ class Error(IntEnum):
     POSITION_OUT_OF_RANGE = 99
     INCONSISTENT_CLUSTER_ID = 104
     INVALID_VOTER_KEY = 125
+
+
+class Standing(msgspec.Struct, frozen=True):
+    """Where a node stands, as it says in its hello (see `yakt.raft.trust`).
+
+    `history_id` is None while its log is empty, and zero if the cluster was never restored or recovered.
+    `voters_offset` is that of the Voters record that names `voters`, or -1. `named_in_file` are the voters of its
+    configuration.
+    """
+
+    history_id: Uuid | None
+    voters: tuple[NodeId, ...]
+    voters_offset: Offset
+    named_in_file: tuple[NodeId, ...] = ()
+
+
+class FetcherState(IntEnum):
+    """Whether the sender of a Fetch can take records now. If it cannot, the request only shows that it is alive."""
+
+    READY = 0
+    RECEIVING = 1
+    """A response is arriving slowly. This request is not answered."""
+    SYNCING = 2
+    """The records of the last response are not durable yet."""
+    DISK_HANGS = 3
+    REFUSING = 4
+    """It has committed records that the leader lacks."""
 
 
 class VoteRequest(msgspec.Struct, frozen=True, kw_only=True):
@@ -89,6 +116,9 @@ class FetchRequest(msgspec.Struct, frozen=True, gc=False):
     record before `fetch_offset` (0 if there is none). The leader may delay its response by up to `max_wait_ms` until it
     has records, or a high watermark above `high_watermark` (KIP-1166; None: a new high watermark is no reason to
     respond). `read_round` is the last one received from this leader (0: none).
+
+    The last three fields are YAKt's own, and tell the leader how many voters it can count on. `unlinked` are the voters
+    that the sender has no connection to. `abstains`: it would not vote, because a voter knows it by another disk.
     """
 
     replica: ReplicaKey | None
@@ -100,6 +130,9 @@ class FetchRequest(msgspec.Struct, frozen=True, gc=False):
     high_watermark: Offset | None = None
     read_round: int = 0
     cluster_id: str | None = None
+    state: FetcherState = FetcherState.READY
+    unlinked: tuple[NodeId, ...] = ()
+    abstains: bool = False
 
 
 @final

@@ -8,10 +8,12 @@ import attrs
 import msgspec
 
 from yakt.batch import ControlRecord, Endpoint, RecordBatch
-from yakt.ids import Epoch, Instant, NodeId, Offset, ReplicaKey
+from yakt.ids import Epoch, Instant, NodeId, Offset, ReplicaKey, Uuid
 from yakt.raft.effects import Commit, Effects, RememberVoter
 from yakt.raft.log import RaftLog
-from yakt.raft.roles import Follower, Leader, Role
+from yakt.raft.pace import Pace
+from yakt.raft.peers import Distrust, Peer
+from yakt.raft.roles import Follower, Leader, Role, SnapshotDownload
 from yakt.raft.voters import VoterSet
 
 SealControl: TypeAlias = Callable[[tuple[ControlRecord, ...]], tuple[int, bytes]]
@@ -32,6 +34,8 @@ class RaftConfig:
     """A voter that has not fetched successfully for this long stands for election."""
     fetch_bytes: int = 1024 * 1024
     """What a follower asks for at a time. A larger batch is sent as a whole."""
+    fetch_bytes_min: int = 16 * 1024
+    """Over a slow link a follower asks for less, down to this."""
     snapshot_chunk_bytes: int = 1024 * 1024
     response_bytes_max: int = 8 * 1024 * 1024
     observer_fetches_max: int = 1000
@@ -50,6 +54,9 @@ class RaftConfig:
     """An observer that has not fetched for this long is no longer listed. The value is Kafka's."""
     kraft_version: int = 0
     """A leader raises kraft.version to this level as soon as all voters support it. It never lowers it."""
+    founding_wait: float = 0.0
+    """A single voter without a log waits this long before it begins a cluster. If it has only lost its disk, the other
+    nodes of its cluster can tell it so meanwhile."""
 
     fetch_max_wait_ms: int = attrs.field(init=False)
     request_timeout: float = attrs.field(init=False)
@@ -127,7 +134,20 @@ class Quorum:
     role: Role
     high_watermark: Offset
     """This node knows that all records below are committed. It never decreases."""
+    history_id: Uuid
+    """Which history the log belongs to, unless it is empty (see `yakt.raft.trust`)."""
+    pace: Pace
+    fetch_bytes: int
+    """How much to ask for in the next Fetch or FetchSnapshot."""
+    last_download: SnapshotDownload | None = None
+    """The one that was begun last. It goes on if its leader offers the same snapshot again."""
     reads: ReadTickets = attrs.Factory(ReadTickets)
+    peers: dict[NodeId, Peer] = attrs.Factory(dict)
+    distrusted: dict[NodeId, Distrust] = attrs.Factory(dict)
+    strangers: dict[NodeId, Peer] = attrs.Factory(dict)
+    """Nodes whose last hello was of another history."""
+    named_in_file: tuple[NodeId, ...] = ()
+    """The voters of the configuration, ascending. They are only told to others, who compare."""
     peer_info: dict[ReplicaKey, VoterInfo]
     """Of this node, and of the nodes that have connected since it started."""
     disk_replaced: bool = False
@@ -135,7 +155,13 @@ class Quorum:
 
     The old disk held votes and acknowledged records that this node cannot know. See `is_voter`.
     """
+    is_second_cluster: bool = False
+    """This node takes itself for the only voter, but other nodes know it as one of their voters, by another disk."""
+    gave_way_in: Epoch | None = None
+    """The last epoch in which this node resigned because its disk was slow."""
     is_shutting_down: bool = False
+    linked: set[NodeId] = attrs.Factory(set)
+    """Nodes that this one has a connection to, for its requests."""
     unreachable: set[NodeId] = attrs.Factory(set)
     """Voters whose connection has ended, or that did not answer fetches: no votes are expected from them."""
     fast_election_round: int = 0
@@ -157,7 +183,8 @@ class Quorum:
         At kraft.version 0, a node cannot know from its own disk that this was replaced, so the other voters tell it. At
         1, the log names the directory ids, so a new VotersRecord makes a node with a replaced disk a voter again.
         """
-        return self.voters.includes_me and (self.voters.is_in_log or not self.disk_replaced)
+        voters = self.voters
+        return voters.includes_me and (voters.is_in_log or not self.disk_replaced) and not self.is_second_cluster
 
     @property
     def may_stand(self) -> bool:
@@ -178,9 +205,19 @@ class Quorum:
         return tuple(sorted({*self.voters.others, *self.voters.configured, *met} - {self.me.id}))
 
     @property
+    def unlinked(self) -> tuple[NodeId, ...]:
+        """The other voters that this node has no connection to."""
+        others = self.voters.others
+        return () if self.linked.issuperset(others) else tuple(node for node in others if node not in self.linked)
+
+    @property
     def needs_others(self) -> bool:
         """Whether a majority needs voters besides this node."""
         return self.voters.majority > self.voters.includes_me
+
+    def disk_hangs(self, now: Instant) -> bool:
+        """Whether a sync has been running for much longer than it should."""
+        return now - self.pace.sync_since >= self.config.check_quorum_timeout + self.pace.slack
 
     def next_correlation(self) -> int:
         """A new correlation id. They start at a random number, so that requests from before a restart do not match."""
@@ -189,7 +226,7 @@ class Quorum:
 
     def election_deadline(self, now: Instant) -> Instant:
         """The end of a new election timer, whose random length makes split votes unlikely (Raft paper, 5.2)."""
-        return Instant(now + self.config.election_timeout * (1 + self.random()))
+        return Instant(now + self.config.election_timeout * (1 + self.random()) + self.pace.slack)
 
     def fast_election_deadline(self, now: Instant) -> Instant:
         """When to make the next attempt in a fast election: a random wait, whose maximum doubles with each attempt."""
@@ -203,7 +240,12 @@ class Quorum:
         Followers of a leader that hangs have all heard from it last at the same time. The random part of the timer
         keeps them from standing for election at the same time.
         """
-        return Instant(now + self.config.fetch_timeout + self.config.fast_election_backoff * self.random())
+        timeout = self.config.fetch_timeout + self.pace.slack
+        return Instant(now + timeout + self.config.fast_election_backoff * self.random())
+
+    def check_quorum_deadline(self, now: Instant) -> Instant:
+        """When a leader resigns, unless a majority fetches from it before."""
+        return Instant(now + self.config.check_quorum_timeout + self.pace.slack)
 
     def extend_timers_after_pause(self, now: Instant, late: float) -> None:
         """Restart the timers that measure how long others were silent, if this node itself was paused.
@@ -217,7 +259,7 @@ class Quorum:
         self.no_extension_until = Instant(now + 2 * self.config.check_quorum_timeout)
         match self.role:
             case Leader() as leader:
-                leader.check_quorum_deadline = Instant(now + self.config.check_quorum_timeout)
+                leader.check_quorum_deadline = self.check_quorum_deadline(now)
             case Follower() as follower if self.may_stand:
                 follower.deadline = self.fetch_deadline(now)
             case _:
@@ -291,6 +333,7 @@ class Quorum:
         """All records below `offset` are committed."""
         assert self.high_watermark < offset <= self.log.end_offset, f"high watermark {offset} outside the log"
         self.high_watermark = offset
+        self.pace.on_commit()
         if len(self.voters.history) > 2:
             self.voters.forget_before(offset)
         effects.add(Commit(offset))

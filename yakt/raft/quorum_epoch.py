@@ -60,6 +60,8 @@ def _check(quorum: Quorum, source: Source, request: BeginQuorumEpochRequest | En
         return Error.INVALID_REQUEST
     if request.epoch < quorum.epoch:
         return Error.FENCED_LEADER_EPOCH
+    if request.epoch == quorum.epoch and quorum.election.leader_id not in (None, request.leader_id):
+        return Error.INVALID_REQUEST  # A second leader of this epoch can only be of another history.
     if not quorum.voters.is_in_log and request.leader_id not in quorum.reachable:
         return Error.INVALID_REQUEST
     return Error.NONE

@@ -126,7 +126,9 @@ def on_response(
     role.read_index = None
     if transitions.learn_leader(quorum, effects, response.epoch, response.leader_id):
         return
-    if response.error is not Error.NONE or response.epoch != quorum.epoch:
+    # Until the leader has compared the logs, what this node has applied may be of another history.
+    is_unchecked = not role.is_log_prefix and quorum.high_watermark > 0
+    if response.error is not Error.NONE or response.epoch != quorum.epoch or is_unchecked:
         role.read_index_at = Instant(effects.now + quorum.config.retry_backoff)
         return
     if role.is_log_prefix:

@@ -11,9 +11,9 @@ from typing import ClassVar, TypeAlias
 import attrs
 import msgspec
 
-from yakt.ids import Instant, NodeId, Offset, OffsetAndEpoch, ReplicaKey
+from yakt.ids import Epoch, Instant, NodeId, Offset, OffsetAndEpoch, ReplicaKey
 from yakt.raft.events import Source
-from yakt.raft.messages import FetchRequest, FetchSnapshotRequest
+from yakt.raft.messages import FetcherState, FetchRequest, FetchSnapshotRequest
 
 NEVER = Instant(inf)
 
@@ -88,6 +88,8 @@ class SnapshotDownload(msgspec.Struct):
     """A snapshot that is being fetched. `position` bytes of it are written."""
 
     snapshot_id: OffsetAndEpoch
+    epoch: Epoch
+    """That of the leader which sends it. Another node's snapshot with the same id may have other bytes."""
     position: int = 0
 
 
@@ -110,6 +112,8 @@ class Follower:
     inflight: InflightFetch | None = None
     download: SnapshotDownload | None = None
     leader_contact: LeaderContact = LeaderContact.UNCONFIRMED
+    is_receiving: bool = False
+    """A part of the response to `inflight` has arrived, so the request must not be repeated."""
     is_log_prefix: bool = False
     """The leader has found this log to be a prefix of its own, so its high watermark applies to this log too."""
     read_round: int = 0
@@ -135,6 +139,10 @@ class ReplicaProgress:
     """Of the BeginQuorumEpoch request that waits for its response."""
     fell_back: bool = False
     """The last fetch was below `end_offset`: the replica has lost records, or an old request came late."""
+    state: FetcherState = FetcherState.READY
+    unlinked: tuple[NodeId, ...] = ()
+    abstains: bool = False
+    """These three are as its last Fetch said."""
 
 
 class ParkedFetch(msgspec.Struct):
@@ -193,6 +201,8 @@ class Leader:
     next_read_indexes: dict[NodeId, int] = attrs.Factory(dict)
     """ReadIndex requests (correlations, by sender) that arrived too late for the open round."""
     transfer: LeadershipTransfer | None = None
+    others_wait_since: Instant = NEVER
+    """Since when a majority has had the records that this node is still syncing (see `yakt.raft.slow_disk`)."""
     may_owe_voter_records: bool = True
     """KRaftVersion and Voters records may be due: see `yakt.raft.voter_records`."""
 

@@ -1,20 +1,34 @@
 """A replica's view of itself and, if it leads, of the others: for STATUS, HEALTH, metrics and DescribeQuorum."""
 
+from enum import StrEnum, auto
 from math import isinf
 
 import msgspec
 
 from yakt.ids import Epoch, Instant, NodeId, Offset, OffsetAndEpoch, ReplicaKey, Uuid
 from yakt.raft import voter_records
+from yakt.raft.messages import FetcherState
 from yakt.raft.quorum import Quorum
 from yakt.raft.roles import Follower, Leader, LeaderContact, ReplicaProgress, Resigned
+
+
+class Trouble(StrEnum):
+    """Why a replica that fetches cannot be counted on. The values are those of QUORUM SHOW."""
+
+    DISK_HANGS = auto()
+    BEHIND = auto()
+    """It has not had the whole log for three fetch timeouts."""
+    REFUSES = auto()
+    """It has committed records that the leader lacks."""
+    ABSTAINS = auto()
+    """It would not vote, because another voter knows it by another disk."""
 
 
 class ReplicaStatistics(msgspec.Struct, frozen=True):
     """One replica as its leader sees it. What the leader does not know is None.
 
     `fell_back`: the replica's last fetch was below what it had acknowledged in this epoch. Its disk may have lost
-    records.
+    records. `unlinked` are the voters that it has no connection to.
     """
 
     id: NodeId
@@ -23,6 +37,8 @@ class ReplicaStatistics(msgspec.Struct, frozen=True):
     last_fetch: Instant | None
     last_caught_up: Instant | None
     fell_back: bool = False
+    trouble: Trouble | None = None
+    unlinked: tuple[NodeId, ...] = ()
 
 
 class Statistics(msgspec.Struct, frozen=True, kw_only=True):
@@ -97,9 +113,26 @@ def _voter(quorum: Quorum, leader: Leader | None, voter: NodeId, now: Instant) -
     key = quorum.voters.key(voter)
     directory_id = None if key is None else key.directory_id
     if voter == quorum.me.id:
-        return ReplicaStatistics(voter, directory_id, quorum.log.flushed_end, now, now)
+        trouble = Trouble.DISK_HANGS if quorum.disk_hangs(now) else None
+        return ReplicaStatistics(voter, directory_id, quorum.log.flushed_end, now, now, trouble=trouble)
     progress = None if leader is None else leader.followers.get(voter)
-    return _replica(voter, directory_id, progress or ReplicaProgress())
+    if progress is None:
+        return _replica(voter, directory_id, ReplicaProgress())
+    return msgspec.structs.replace(
+        _replica(voter, directory_id, progress), trouble=_trouble(quorum, progress, now), unlinked=progress.unlinked
+    )
+
+
+def _trouble(quorum: Quorum, progress: ReplicaProgress, now: Instant) -> Trouble | None:
+    if progress.state is FetcherState.REFUSING:
+        return Trouble.REFUSES
+    if progress.state is FetcherState.DISK_HANGS:
+        return Trouble.DISK_HANGS
+    if progress.abstains:
+        return Trouble.ABSTAINS
+    is_late = now - progress.last_caught_up > 3 * quorum.config.fetch_timeout + quorum.pace.slack
+    is_fetching = now - progress.last_fetch <= quorum.config.fetch_timeout
+    return Trouble.BEHIND if is_late and is_fetching and progress.end_offset < quorum.log.end_offset else None
 
 
 def _observers(quorum: Quorum, leader: Leader, now: Instant) -> tuple[ReplicaStatistics, ...]:

@@ -18,7 +18,8 @@ the end of the step.
 """
 
 from yakt.batch import ControlRecord, KRaftVersion, LeaderChange, RecordBatch
-from yakt.ids import Epoch, Instant, NodeId, ReplicaKey
+from yakt.ids import Epoch, NodeId, ReplicaKey
+from yakt.raft import trust
 from yakt.raft.effects import Append, ChangeLeader, Effects, SaveElection
 from yakt.raft.quorum import ElectionState, Quorum
 from yakt.raft.roles import (
@@ -50,6 +51,8 @@ def _enter(quorum: Quorum, effects: Effects, role: Role, election: ElectionState
         assert before.voted in (None, election.voted), f"a second vote in epoch {before.epoch}"
     was_leader = isinstance(quorum.role, Leader)
     leader_before = (quorum.leader_id, quorum.epoch)
+    if election.epoch > before.epoch:
+        quorum.pace.on_new_epoch()
     quorum.role = role
     quorum.election, quorum.epoch = election, election.epoch
     leader = (quorum.leader_id, quorum.epoch)
@@ -150,12 +153,15 @@ def become_leader(quorum: Quorum, effects: Effects) -> None:
     leader = Leader(
         epoch_start_offset=start,
         followers={voter: ReplicaProgress() for voter in quorum.voters.others},
-        check_quorum_deadline=Instant(now + quorum.config.check_quorum_timeout),
+        check_quorum_deadline=quorum.check_quorum_deadline(now),
         begin_at=now,
     )
     _enter(quorum, effects, leader, ElectionState(quorum.epoch, quorum.me.id, quorum.me))
+    if start == 0:
+        trust.join(quorum, effects, quorum.me.id)
+    granting = tuple(sorted(candidate.granted.intersection(quorum.voters.ids)))
     records: tuple[ControlRecord, ...] = (
-        LeaderChange(quorum.me.id, quorum.voters.ids, tuple(sorted(candidate.granted.intersection(quorum.voters.ids)))),
+        LeaderChange(quorum.me.id, quorum.voters.ids, granting, history_id=quorum.history_id),
     )
     if quorum.voters.record is not None and quorum.voters.record_offset == BOOTSTRAP_OFFSET:
         # The voter set is only in the 0-0 checkpoint of each node, so the first leader copies it into the log
@@ -175,6 +181,7 @@ def become_follower(quorum: Quorum, effects: Effects, epoch: Epoch, leader_id: N
     quorum.fast_election_round = 0
     role = _follower_or_unattached(quorum, effects, leader_id)
     _enter(quorum, effects, role, ElectionState(epoch, leader_id, voted))
+    trust.on_leader_named(quorum, leader_id)
 
 
 def become_resigned(quorum: Quorum, effects: Effects, first: NodeId | None = None) -> None:
@@ -206,20 +213,20 @@ def become_observer(quorum: Quorum, effects: Effects) -> None:
 def learn_leader(quorum: Quorum, effects: Effects, epoch: Epoch, leader_id: NodeId | None) -> bool:
     """Take over a higher epoch, or the leader of the current one, from a message. Returns whether the role changed.
 
-    Raises AssertionError if the current epoch has another leader already, as Kafka raises IllegalStateException.
+    A second leader of the current epoch is not believed: it can only be of another history.
     """
+    if leader_id is not None and leader_id < 0:
+        return False
     if epoch > quorum.epoch:
         if leader_id is None or leader_id == quorum.me.id:
             become_unattached(quorum, effects, epoch)
         else:
             become_follower(quorum, effects, epoch, leader_id)
         return True
-    if epoch == quorum.epoch and leader_id is not None:
-        known = quorum.election.leader_id
-        assert known in (None, leader_id), f"epoch {epoch} has two leaders, {known} and {leader_id}"
-        if known is None and leader_id != quorum.me.id:
-            become_follower(quorum, effects, epoch, leader_id)
-            return True
+    if epoch == quorum.epoch and quorum.election.leader_id is None and leader_id not in (None, quorum.me.id):
+        assert leader_id is not None
+        become_follower(quorum, effects, epoch, leader_id)
+        return True
     return False
 
 

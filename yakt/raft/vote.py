@@ -108,7 +108,7 @@ def _decide(quorum: Quorum, effects: Effects, source: Source, request: VoteReque
         transitions.become_unattached(quorum, effects, request.epoch)
     if request.voter is not None and request.voter != quorum.me:
         return Error.INVALID_VOTER_KEY, False
-    if quorum.disk_replaced and not quorum.voters.is_in_log:
+    if (quorum.disk_replaced and not quorum.voters.is_in_log) or quorum.is_second_cluster:
         return Error.NONE, False
     is_up_to_date = OffsetAndEpoch(request.last_epoch, request.log_end_offset) >= quorum.log.end
     if request.pre_vote:
@@ -146,7 +146,7 @@ def _count_votes(quorum: Quorum, effects: Effects) -> None:
     """Change the role if the election is decided. A single voter goes from Prospective to Leader here."""
     role = quorum.role
     if isinstance(role, Prospective):
-        if quorum.is_elected_by(role.granted):
+        if quorum.is_elected_by(role.granted) and quorum.epoch < EPOCH_MAX:
             transitions.become_candidate(quorum, effects)
         elif _cannot_win(quorum, role):
             transitions.end_pre_vote(quorum, effects)

@@ -1,9 +1,10 @@
 """The voter set, and which directory id each voter is known by.
 
-At kraft.version 0, the configuration names the voters by node id alone. Kafka leaves it at that, so a voter that lost
-its disk could vote twice in an epoch, or elect a leader without records that it once acknowledged. YAKt therefore
-stores the directory id with which each voter connects for the first time, or last before the first election. From then
-on, a node with that voter's id but another directory id is an observer.
+At kraft.version 0, the configuration names the first voters by node id alone, and the data directory keeps them: an
+edit of the file changes nothing once there is a log. In Kafka, a voter that lost its disk could then vote twice in an
+epoch, or elect a leader without records that it once acknowledged. YAKt therefore stores the directory id with which
+each voter connects for the first time, or last before the first election. From then on, a node with that voter's id but
+another directory id is an observer.
 
 At kraft.version 1, the newest VotersRecord in the log names both ids. It counts as soon as it is in the log, whether it
 is committed or not, until it is truncated (KIP-853). `yakt.raft.voter_records` has the rules for writing such records.
@@ -24,7 +25,7 @@ VoterRecord: TypeAlias = KRaftVersion | Voters
 class VoterSet:
     """The voter set in force, and the records that apply again when later ones are truncated.
 
-    `configured` are the voters of the configuration, and `directories` the directory ids stored so far.
+    `configured` are the voters of kraft.version 0, and `directories` the directory ids stored so far.
     """
 
     def __init__(self, me: ReplicaKey, configured: Iterable[NodeId], directories: Mapping[NodeId, Uuid]) -> None:
@@ -68,7 +69,7 @@ class VoterSet:
 
     @property
     def is_in_log(self) -> bool:
-        """Whether the log names the voters. Otherwise the configuration does."""
+        """Whether the log names the voters. Otherwise they are those of `configured`."""
         return self.record is not None
 
     def key(self, voter: NodeId) -> ReplicaKey | None:
@@ -92,6 +93,11 @@ class VoterSet:
     def remember(self, replica: ReplicaKey) -> None:
         """Know a configured voter by this directory id from now on."""
         self.known_directories[replica.id] = replica.directory_id
+        self._update()
+
+    def configure(self, voters: tuple[NodeId, ...]) -> None:
+        """Replace the voters of kraft.version 0 by these, which are ascending."""
+        self.configured = voters
         self._update()
 
     def read(self, offset: Offset, record: ControlRecord) -> None:

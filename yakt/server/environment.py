@@ -36,7 +36,7 @@ class ServerEnvironment:
 
     store: Store
     peer_addresses: dict[NodeId, str]
-    """From the configuration."""
+    """From the configuration, or else from the data directory."""
     links: Links | None = None
     flusher: Flusher | None = None
     voters: VoterSet | None = None
@@ -66,6 +66,10 @@ class ServerEnvironment:
         assert self.voters is not None
         record = self.voters.record
         self.links.name_voters({} if record is None else {one.id: one.peer_address for one in record.voters})
+
+    def disconnect(self, peer: NodeId) -> None:
+        assert self.links is not None
+        self.links.disconnect(peer)
 
     def line_address(self, node: NodeId) -> str | None:
         assert self.links is not None

@@ -8,29 +8,33 @@ import uuid
 from collections.abc import Mapping
 from contextlib import suppress
 
+import attrs
 import trio
 
 from yakt import __version__
 from yakt.config.exposure import port_warnings
-from yakt.config.settings import Config
+from yakt.config.settings import Config, LogConfig
 from yakt.errors import ConfigError, YaktError
-from yakt.ids import Uuid
+from yakt.ids import NodeId, Uuid
 from yakt.image.access import AccessRules
 from yakt.line.port import accept as line_accept
 from yakt.line.port import listener as line_listener
 from yakt.logger import logger
 from yakt.metadata.rows import PROTOCOLS
 from yakt.metadata.settings import ControllerSettings
+from yakt.net.address import Address
 from yakt.net.credentials import Credentials
 from yakt.node.assembly import build_driver, build_service
 from yakt.node.driver import Driver
+from yakt.node.figures import disk_bytes
 from yakt.node.flusher import Flusher
 from yakt.node.interface import Traffic
 from yakt.node.leader_log import LeaderLog
 from yakt.node.leadership import Leadership
 from yakt.node.service import NodeService
 from yakt.peer.codec import PROTOCOL_MAX, PROTOCOL_MIN
-from yakt.peer.links import Links, dial_tcp
+from yakt.peer.dial import dial_text
+from yakt.peer.links import Links
 from yakt.peer.messages import Identity
 from yakt.peer.security import PeerSecurity
 from yakt.raft import events
@@ -50,6 +54,8 @@ from yakt.storage.store import LogLimits, Store, open_store
 
 STOP_S = 3.0
 """The limit for each part of an orderly stop: handing over the leadership, and ending HTTP responses."""
+FOUNDING_WAIT_S = 0.3
+PIECE_BYTES_MIN = 256 * 1024
 
 
 def new_uuid() -> Uuid:
@@ -76,7 +82,7 @@ async def run(config: Config, *, stop: trio.Event | None = None) -> None:
         new_uuid,
         voters={voter.id: str(voter.address) for voter in config.cluster.voters},
         limits=LogLimits(
-            segment_bytes=config.log.segment_bytes,
+            segment_bytes=log_settings(config).segment_bytes,
             retention_bytes=config.log.retention_bytes,
             retention_ms=config.log.retention_ms,
         ),
@@ -152,13 +158,10 @@ async def _run(config: Config, store: Store, stop: trio.Event) -> None:
     driver.register_controller(registration_of(identity))
     if driver.core.voters.is_in_log:
         logger.info("the log names the voters", voters=driver.core.voter_ids)
-        if len(config.cluster.voters) == 1 < len(driver.core.voter_ids):
-            logger.warning(
-                "the configuration names only one voter: add the others to `voters`, or this node would begin a new "
-                "cluster of its own if it lost its disk"
-            )
+    else:  # The directory may know voters that the configuration no longer names.
+        environment.peer_addresses |= {voter: address for voter, address in recovered.voters.items() if address}
     environment.voters = driver.core.voters
-    environment.flusher = Flusher(driver.flushed)
+    environment.flusher = Flusher(driver.flushed, driver.begin_probe)
     async with trio.open_nursery() as nursery:
         # Signals come first: a process that waits for the line "serving" may stop this one as soon as it reads it.
         if credentials is None:
@@ -173,23 +176,21 @@ async def _run(config: Config, store: Store, stop: trio.Event) -> None:
             settings,
             nursery,
             version=__version__,
-            snapshots=config.log,
+            snapshots=log_settings(config),
             observers=environment.observers,
             link_trouble=environment.link_trouble,
             random=chance,
             access=AccessRules(config.super_users) if config.access.required else None,
             certificate_trouble=lambda: None if credentials is None else credentials.trouble(),
+            disk_bytes=lambda: disk_bytes(config.node.data),
         )
         environment.links = links = Links(
             identity,
-            {
-                voter.id: dial_tcp(voter.address.host, voter.address.port)
-                for voter in config.cluster.voters
-                if voter.id != config.node.id
-            },
+            {voter: dial_text(at) for voter, at in environment.peer_addresses.items() if voter != config.node.id},
             PeerEventHandler(identity, driver, service),
             random=chance,
-            security=None if credentials is None else peer_security(config, credentials),
+            security=None if credentials is None else peer_security(config, credentials, environment.peer_addresses),
+            standing=lambda: driver.core.standing,
         )
         environment.voters_changed()
         nursery.start_soon(environment.flusher.run)
@@ -220,6 +221,9 @@ async def _run(config: Config, store: Store, stop: trio.Event) -> None:
         else:
             nursery.start_soon(_serve_http, further["http"], running, http, connections["http"], http_done)
         memory.begin_serving()
+        if driver.core.voter_ids == (config.node.id,) and not driver.core.log_end_offset:
+            with trio.move_on_after(2 * FOUNDING_WAIT_S):  # A single voter leads when it says that it serves.
+                await service.node.leadership.wait_change()
         _announce(config, line, opened)
         nursery.start_soon(service_manager.report, driver, stop)
         await stop.wait()
@@ -230,9 +234,9 @@ async def _run(config: Config, store: Store, stop: trio.Event) -> None:
         nursery.cancel_scope.cancel()
 
 
-def peer_security(config: Config, credentials: Credentials) -> PeerSecurity:
+def peer_security(config: Config, credentials: Credentials, addresses: Mapping[NodeId, str]) -> PeerSecurity:
     """Whose certificates the links believe."""
-    hosts = {voter.id: voter.address.host for voter in config.cluster.voters}
+    hosts = {voter: Address.parse(address).host for voter, address in addresses.items()}
     return PeerSecurity(credentials, config.cluster.id, hosts, is_optional=config.peer.tls == "optional")
 
 
@@ -242,6 +246,20 @@ def raft_config(config: Config) -> RaftConfig:
         election_timeout=config.quorum.election_timeout_ms / 1000,
         fetch_timeout=config.quorum.fetch_timeout_ms / 1000,
         kraft_version=config.quorum.kraft_version,
+        founding_wait=FOUNDING_WAIT_S if config.peer.listen.port else 0.0,  # nobody knows a port that is chosen now
+    )
+
+
+def log_settings(config: Config) -> LogConfig:
+    """The table `[log]`, with segments and distances between snapshots that fit into what is kept.
+
+    Only whole segments before a snapshot can be deleted, so larger ones would fill a small disk.
+    """
+    log = config.log
+    return attrs.evolve(
+        log,
+        segment_bytes=min(log.segment_bytes, max(log.retention_bytes // 4, PIECE_BYTES_MIN)),
+        snapshot_bytes=min(log.snapshot_bytes, max(log.retention_bytes // 2, PIECE_BYTES_MIN)),
     )
 
 

@@ -30,6 +30,13 @@ class PeerEventHandler:
         self.driver.register_controller(registration_of(peer))
         return self.driver.core.recognizes_voter(peer.key)
 
+    def stranger_met(self, peer: Identity) -> None:
+        assert peer.standing is not None
+        self.driver.take(events.StrangerMet(peer.key, peer.standing))
+
+    def bytes_arrived(self, source: NodeId) -> None:
+        self.driver.take(events.BytesArrived(source))
+
     def _compare(self, peer: Identity) -> None:
         known, found = self.service.node.differences, differences(self.me, peer)
         for text in found:

@@ -33,7 +33,9 @@ FEATURES = tuple(Feature(name, levels.least, levels.most) for name, levels in SU
 def peer_met_event(identity: Identity) -> PeerMet:
     """The event that tells the core about a hello."""
     ranges = {feature.name: (feature.min_level, feature.max_level) for feature in identity.features}
-    return PeerMet(identity.key, endpoints_of(identity), ranges.get(KRAFT_VERSION, (0, 0)), identity.peer)
+    return PeerMet(
+        identity.key, endpoints_of(identity), ranges.get(KRAFT_VERSION, (0, 0)), identity.peer, identity.standing
+    )
 
 
 def endpoints_of(identity: Identity) -> tuple[Endpoint, ...]:

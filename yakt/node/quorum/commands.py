@@ -6,14 +6,14 @@ from itertools import chain
 import trio
 
 from yakt.errors import RefusedError
-from yakt.ids import NodeId, format_uuid
-from yakt.metadata.answers import Answer, Pairs, Result, Row
+from yakt.ids import NodeId
+from yakt.metadata.answers import Answer, Result, Row
 from yakt.metadata.queries import ShowQuorum
 from yakt.metadata.request import THIS_NODE, Options, Request
 from yakt.node.local_node import LocalNode
-from yakt.node.quorum.health import QuorumHealth, assess
+from yakt.node.quorum import conflicts, health
+from yakt.node.quorum.health import QuorumHealth
 from yakt.raft import events
-from yakt.raft.statistics import ReplicaStatistics, Statistics
 
 HEALTH_S = 1.0
 """How long these commands wait for the leader."""
@@ -35,22 +35,26 @@ async def show_health(node: LocalNode) -> Answer:
         else:
             reasons.append(f"node {leader} leads, but did not confirm it: {refusal.message}")
     is_known = ready or node.driver.core.is_leader
-    health = await quorum_health(node, began + HEALTH_S) if is_known else None
-    if health is not None:
-        reasons += health.problems
-    elif not node.driver.core.is_voter:
+    found = await quorum_health(node, began + HEALTH_S) if is_known else None
+    quorum = node.driver.core.quorum
+    if found is not None:
+        reasons += found.problems
+        ready &= found.can_commit
+    elif not quorum.is_voter and not quorum.is_second_cluster:
         reasons.append(node.explainer.no_vote())
+    ready &= not quorum.disk_hangs(node.driver.environment.now())
+    reasons += node.explainer.troubles()
     reasons += chain.from_iterable(node.differences.values())
     if (trouble := node.certificate_trouble()) is not None:
         reasons.append(trouble)
-    tolerates = None if health is None else health.tolerates
+    tolerates = None if found is None else found.tolerates
     return Answer(pairs={"ready": ready, "reasons": reasons, "tolerates": tolerates if ready else 0})
 
 
 async def quorum_health(node: LocalNode, deadline: float) -> QuorumHealth | None:
     """How many voters may be lost, as the leader sees it; None if it does not answer by `deadline`."""
     rows = await leader_rows(node, deadline)
-    return None if rows is None else assess(rows, node.driver.core.quorum.config.fetch_timeout * 1000)
+    return None if rows is None else _assess(node, rows)
 
 
 async def leader_rows(node: LocalNode, deadline: float) -> Sequence[Row] | None:
@@ -66,10 +70,10 @@ async def leader_rows(node: LocalNode, deadline: float) -> Sequence[Row] | None:
 
 async def explain_write(node: LocalNode) -> Answer:
     """EXPLAIN write: what this node knows, and how many more voters may be lost, if the leader can say so."""
-    health = None
+    found = None
     if node.leadership.leader_id is not None:
-        health = await quorum_health(node, trio.current_time() + HEALTH_S)
-    lines = node.explainer.explain_write(health)
+        found = await quorum_health(node, trio.current_time() + HEALTH_S)
+    lines = node.explainer.explain_write(found)
     return Answer({"offset": node.driver.loader.end_offset}, [Row("text", {"text": line}) for line in lines])
 
 
@@ -84,20 +88,21 @@ async def show_quorum(node: LocalNode, request: Request) -> Result:
     driver = node.driver
     statistics = driver.core.statistics(driver.environment.now())
     rows = replica_rows(node)
-    tolerates = assess(rows, driver.core.quorum.config.fetch_timeout * 1000).tolerates if driver.core.is_leader else 0
+    found = _assess(node, rows)
     return Answer(
         pairs={
             "leader": driver.leader_id,
             "epoch": driver.core.epoch,
             "high_watermark": driver.high_watermark,
             "time": driver.environment.wall_ms(),
-            "tolerates": tolerates,
+            "tolerates": found.tolerates if driver.core.is_leader else 0,
             "kraft_version": statistics.kraft_version,
             **(
                 {"kraft_version_waits_for": list(statistics.kraft_version_waits_for)}
                 if statistics.kraft_version_waits_for
                 else {}
             ),
+            **({"hint": f"QUORUM REPLACE id={found.to_replace[0]}"} if found.to_replace else {}),
         },
         rows=rows,
     )
@@ -124,37 +129,14 @@ def show_figures(node: LocalNode, history: bool) -> Answer:
 
 def replica_rows(node: LocalNode) -> list[Row]:
     """The voters and observers, as far as this node knows them."""
-    statistics = node.driver.core.statistics(node.driver.environment.now())
-    rows = [_replica_row(node, statistics, replica, "voter") for replica in statistics.voters]
-    return rows + [_replica_row(node, statistics, replica, "observer") for replica in statistics.observers]
+    driver, environment = node.driver, node.driver.environment
+    return health.replica_rows(driver.core.statistics(environment.now()), driver.leader_id, environment.peer_address)
 
 
-def _replica_row(node: LocalNode, statistics: Statistics, replica: ReplicaStatistics, kind: str) -> Row:
-    """A row for a replica. Only the leader knows the progress of other replicas."""
-    role: str | None = None
-    if replica.id == node.node_id and kind == "voter":
-        role = statistics.role
-    elif replica.id == node.driver.leader_id:  # None once it has stopped answering
-        role = "leader"
-    elif replica.last_fetch is not None:
-        role = "follower" if kind == "voter" else "observer"
-    lag = fetched_ms = None
-    if replica.end_offset is not None:
-        lag = max(0, statistics.log_end_offset - replica.end_offset)
-    if replica.last_fetch is not None:
-        fetched_ms = int((statistics.now - replica.last_fetch) * 1000)
-    pairs: Pairs = {
-        "id": replica.id,
-        "role": role,
-        "end": replica.end_offset,
-        "lag": lag,
-        "last_fetch_ms": fetched_ms,
-        "address": node.driver.environment.peer_address(replica.id),
-        "directory": None if replica.directory_id is None else format_uuid(replica.directory_id),
-    }
-    if replica.fell_back:
-        pairs["fell_back"] = True
-    return Row(kind=kind, pairs=pairs)
+def _assess(node: LocalNode, rows: Sequence[Row]) -> QuorumHealth:
+    quorum = node.driver.core.quorum
+    strangers = conflicts.strangers(quorum, node.driver.environment.now())
+    return health.assess(rows, quorum.config.fetch_timeout * 1000, strangers)
 
 
 async def transfer(node: LocalNode, to: int | None) -> Answer:

@@ -1,50 +1,128 @@
-"""How many more voters the quorum can lose, and what to do about the voters that do not count now.
+"""How many more voters the quorum can lose, and what to do about the voters that do not count now. Pure.
 
 It is computed from the rows of QUORUM SHOW, which a node gets from the leader, so that it is the same at every node.
+`tolerates` is a promise: with any that many voters stopped, a write commits. Where that is in doubt, it says less.
 """
 
 import math
-from collections.abc import Sequence
+from collections.abc import Callable, Collection, Sequence
 
 import attrs
 
+from yakt.ids import NodeId, format_uuid
 from yakt.metadata.answers import Pairs, Row
 from yakt.queries.explain import duration
+from yakt.raft.statistics import ReplicaStatistics, Statistics, Trouble
+
+_TROUBLES: dict[object, str] = {
+    Trouble.DISK_HANGS: "has waited too long for a sync: see to its disk",
+    Trouble.BEHIND: "is behind, and counts again once it has caught up: QUORUM SHOW tells how far",
+    Trouble.REFUSES: "has committed records that the leader lacks, and does not follow it: its own HEALTH says more",
+    Trouble.ABSTAINS: "would not vote, because a voter knows it by another disk: QUORUM REMOVE it, then QUORUM ADD it",
+}
 
 
 @attrs.frozen
 class QuorumHealth:
-    """`tolerates` is how many more voters may be lost before writes stop. `problems` are sentences for people."""
+    """`tolerates` is how many more voters may be lost before writes stop. `problems` are sentences for people.
 
+    `to_replace` are the voters that run with another disk than the one that votes.
+    """
+
+    can_commit: bool
     tolerates: int
     problems: tuple[str, ...]
+    to_replace: tuple[object, ...] = ()
 
 
-def assess(rows: Sequence[Row], fetch_timeout_ms: float) -> QuorumHealth:
-    """Judge a quorum by the leader's rows. A voter counts while it fetches from the leader."""
+def replica_rows(
+    statistics: Statistics, leader_id: NodeId | None, peer_address: Callable[[NodeId], str | None]
+) -> list[Row]:
+    """The rows of QUORUM SHOW. Only the leader knows the progress of other replicas."""
+    return [
+        Row(kind, _replica_pairs(statistics, replica, kind, leader_id, peer_address(replica.id)))
+        for kind, replicas in (("voter", statistics.voters), ("observer", statistics.observers))
+        for replica in replicas
+    ]
+
+
+def _replica_pairs(
+    statistics: Statistics, replica: ReplicaStatistics, kind: str, leader_id: NodeId | None, address: str | None
+) -> Pairs:
+    role: str | None = None
+    if replica.id == statistics.me.id and kind == "voter":
+        role = statistics.role
+    elif replica.id == leader_id:  # None once it has stopped answering
+        role = "leader"
+    elif replica.last_fetch is not None:
+        role = "follower" if kind == "voter" else "observer"
+    pairs: Pairs = {
+        "id": replica.id,
+        "role": role,
+        "end": replica.end_offset,
+        "lag": None if replica.end_offset is None else max(0, statistics.log_end_offset - replica.end_offset),
+        "last_fetch_ms": None if replica.last_fetch is None else int((statistics.now - replica.last_fetch) * 1000),
+        "address": address,
+        "directory": None if replica.directory_id is None else format_uuid(replica.directory_id),
+    }
+    if replica.fell_back:
+        pairs["fell_back"] = True
+    if replica.trouble is not None:
+        pairs["trouble"] = replica.trouble.value
+    if replica.unlinked:
+        pairs["unlinked"] = list(replica.unlinked)
+    return pairs
+
+
+def assess(rows: Sequence[Row], fetch_timeout_ms: float, strangers: Collection[object] = ()) -> QuorumHealth:
+    """Judge a quorum by the leader's rows. `strangers` are nodes that are known to run with another history.
+
+    A voter counts while it fetches from the leader, and its disk and its log advance.
+    """
     voters = [row.pairs for row in rows if row.kind == "voter"]
     observers = {row.pairs["id"]: row.pairs for row in rows if row.kind == "observer"}
     majority = len(voters) // 2 + 1
-    problems = [
-        _problem(voter, has_other_directory=voter["id"] in observers)
-        for voter in voters
-        if not _counts(voter, observers.get(voter["id"]), fetch_timeout_ms)
-    ]
-    count = len(voters) - len(problems)
-    if count < majority:
+    counting = [voter for voter in voters if _counts(voter, observers.get(voter["id"]), fetch_timeout_ms)]
+    missing = [voter for voter in voters if voter not in counting]
+    to_replace = tuple(voter["id"] for voter in missing if _has_other_disk(voter, observers.get(voter["id"])))
+    problems = [_problem(voter, fetch_timeout_ms, to_replace, strangers) for voter in missing]
+    # Without the leader, voters that cannot reach one another elect nobody.
+    linked: list[Pairs] = []
+    for voter in sorted(counting, key=lambda one: one["role"] != "leader"):
+        cut_off = [other["id"] for other in linked if other["role"] != "leader" and not _are_linked(voter, other)]
+        if cut_off:
+            name = name_of(voter["id"], voter["address"])
+            problems.append(f"{name} and node {cut_off[0]} cannot reach one another, which an election may need")
+        else:
+            linked.append(voter)
+    if len(counting) < majority:
         problems.append(f"writes need {majority} of {len(voters)} voters")
-    elif problems and count == majority:
+    elif problems and len(linked) <= majority:
         problems.append(f"no further voter may be lost: writes need {majority} of {len(voters)} voters")
-    return QuorumHealth(max(0, count - majority), tuple(problems))
+    can_commit = len(counting) >= majority and all(voter["role"] != "leader" for voter in missing)
+    return QuorumHealth(can_commit, max(0, len(linked) - majority) if can_commit else 0, tuple(problems), to_replace)
 
 
 def _counts(voter: Pairs, observer: Pairs | None, fetch_timeout_ms: float) -> bool:
     """Whether the voter counts; `observer` is the node with its id and another directory, which it may have become."""
+    if voter.get("trouble"):
+        return False
     if voter["role"] == "leader":
         return True
-    if observer is not None and _silence_ms(observer) < _silence_ms(voter):
-        return False
-    return _silence_ms(voter) <= fetch_timeout_ms and not voter.get("fell_back")
+    return (
+        _silence_ms(voter) <= fetch_timeout_ms and not voter.get("fell_back") and not _has_other_disk(voter, observer)
+    )
+
+
+def _has_other_disk(voter: Pairs, observer: Pairs | None) -> bool:
+    return observer is not None and _silence_ms(observer) <= _silence_ms(voter)
+
+
+def _are_linked(one: Pairs, other: Pairs) -> bool:
+    return not any(
+        isinstance(unlinked := sender.get("unlinked"), list) and receiver["id"] in unlinked
+        for sender, receiver in ((one, other), (other, one))
+    )
 
 
 def _silence_ms(replica: Pairs) -> float:
@@ -53,11 +131,17 @@ def _silence_ms(replica: Pairs) -> float:
     return silent_ms if isinstance(silent_ms, int) else math.inf
 
 
-def _problem(voter: Pairs, *, has_other_directory: bool) -> str:
+def _problem(
+    voter: Pairs, fetch_timeout_ms: float, to_replace: Collection[object], strangers: Collection[object]
+) -> str:
     """Why a voter does not count, and what to do."""
     name = name_of(voter["id"], voter["address"])
-    if has_other_directory:
+    if voter["id"] in to_replace:
         return f"{name} is an observer and does not vote: {other_directory(voter['id'])}"
+    if voter["id"] in strangers:
+        return f"{name} does not count, because it has another history"
+    if voter.get("trouble") and _silence_ms(voter) <= 3 * fetch_timeout_ms:
+        return f"{name} {_TROUBLES.get(voter['trouble'], 'cannot be counted on: QUORUM SHOW says why')}"
     if voter.get("fell_back"):
         return f"{name} has lost records that it had confirmed, and counts again once it has caught up"
     silent_ms = voter["last_fetch_ms"]

@@ -7,7 +7,7 @@ import attrs
 from yakt.batch import Voters
 from yakt.controller.decision import QuorumRecords, VoterChange
 from yakt.errors import RefusedError
-from yakt.ids import ZERO_UUID, Instant, NodeId, ReplicaKey, Uuid, format_uuid
+from yakt.ids import ZERO_UUID, Instant, NodeId, Offset, ReplicaKey, Uuid, format_uuid
 from yakt.metadata import errors
 from yakt.metadata.commands import AddVoter, RemoveVoter
 from yakt.metadata.request import Request
@@ -41,8 +41,11 @@ class VoterPlanner:
         following = [(at, record) for at, record in self.core.voters.history if at > offset]
         if following and following[0][0] == offset + 1:  # with a KRaftVersionRecord before the first VotersRecord
             return next(at + 1 for at, record in following if isinstance(record, Voters))
-        is_in_snapshot = offset < self.core.quorum.log.start_offset
-        return offset + 1 if is_in_snapshot else None
+        if offset < self.core.quorum.log.start_offset:
+            return offset + 1
+        # The core forgets voter sets that later ones have replaced. A leader writes nothing between the two records.
+        epoch = self.core.epoch_at(Offset(offset + 1))
+        return offset + 2 if epoch is not None and epoch == self.core.epoch_at(Offset(offset)) else None
 
     def _addition(self, command: AddVoter, now: Instant) -> VoterChange:
         node, core = NodeId(command.id), self.core
