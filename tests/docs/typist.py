@@ -3,10 +3,12 @@
 In a block marked `console`:
 
 - A line that begins with `$ ` is a command. The lines below it, up to the next command, are what it prints; `…` stands
-  for any text, alone on a line for any lines. Numbers and ids may differ. A command with nothing below it may print
-  anything, but no `ERR` line, and its exit status is 0.
+  for any text, alone on a line for any lines. Only ids, offsets, epochs and times may differ. A command with nothing
+  below it may print anything.
+- Its exit status is 0, unless its comment says `exit status N`. It prints no `ERR` line, unless the page shows one or
+  it is a loop with `until`.
 - A command whose comment says `Ctrl-C ends it` stays in its terminal until the page is over. The page goes on as soon
-  as it has printed what is shown.
+  as it has printed what is shown. Ctrl-C must then end it without a failure.
 - A command whose comment says `after Ctrl-C in the terminal of TEXT` is typed when all commands that have TEXT in them,
   and still ran, have been ended in this way.
 - `export` holds for all commands after it.
@@ -29,7 +31,15 @@ STAYS = "Ctrl-C ends it"
 _INTERRUPTED = re.compile(r"# after Ctrl-C in the terminal of (\S+)")
 _BLOCK = re.compile(r"^```console\n(.*?)^```$", re.MULTILINE | re.DOTALL)
 _REPLY = re.compile(r"OK\b|ERR |[-*] |  |@")
-_VARIES = re.compile(r"[A-Za-z0-9_-]{22}(?![A-Za-z0-9_-])|[0-9]+(?:\.[0-9]+)?")
+_STATUS = re.compile(r"#.*\bexit status ([0-9]+)")
+_VARIES = re.compile(
+    r"""(?:id|Id|UUID|directory|cluster)["=: ]+(?P<id>[\w-]{22})(?![\w-])
+    | (?:offset|Offset|\bsince|\bepoch|_ms)["=: ]+(?P<offset>[0-9]+)
+    | (?P<time>\b[0-9]+(?:\.[0-9]+)?(?=\ m?s\b)
+        | \b(?:[0-9]{4}-[0-9-]{5}[T ])?[0-9]{2}:[0-9]{2}:[0-9]{2}(?:\.[0-9]+)?)""",
+    re.VERBOSE,
+)
+_ANY = {"id": r"[\w-]{22}", "offset": "[0-9]+", "time": "[0-9][0-9T:. -]*?"}
 _ESCAPES = re.compile(r"\x1b\[[0-9;?]*[A-Za-z]|\r")
 
 
@@ -63,11 +73,15 @@ def steps_of(page: str) -> list[Step]:
 
 
 def _pattern(line: str) -> str:
-    """A regular expression for a shown line: numbers and ids vary, `…` is any text."""
+    """A regular expression for a shown line: ids, offsets and times vary, `…` is any text."""
     parts = []
     for part in line.rstrip().split("…"):
-        places = _VARIES.split(part)
-        parts.append(r"[A-Za-z0-9_.-]+".join(re.escape(place) for place in places))
+        pattern, position = "", 0
+        for found in _VARIES.finditer(part):
+            kind = found.lastgroup or ""
+            pattern += re.escape(part[position : found.start(kind)]) + _ANY[kind]
+            position = found.end(kind)
+        parts.append(pattern + re.escape(part[position:]))
     return r"[^\r\n]*".join(parts)
 
 
@@ -131,12 +145,17 @@ class Typist:
 
     def _interrupt(self, text: str) -> None:
         """Press Ctrl-C in each terminal whose command has this text, the last first."""
+        failed = []
         for terminal, command in reversed(list(self._terminals.items())):
             if text in command:
                 del self._terminals[terminal]
                 terminal.sendintr()
                 terminal.expect(pexpect.EOF)
                 terminal.close()
+                if terminal.exitstatus not in (0, 128 + signal.SIGINT) and terminal.signalstatus != signal.SIGINT:
+                    how = f"exit status {terminal.exitstatus}, signal {terminal.signalstatus}"
+                    failed.append(f"{command}: {how}\n{terminal.before}")
+        assert not failed, "\n".join(failed)
 
     def _open(self, command: str) -> "pexpect.spawn[str]":
         return pexpect.spawn(
@@ -149,7 +168,7 @@ class Typist:
         for line in step.shown or ("…",):
             if line.strip() != "…":
                 try:
-                    terminal.expect(_pattern(line))
+                    terminal.expect(_pattern(line) + (r"(?=[^0-9])" if line[-1:].isdigit() else ""))
                 except (pexpect.TIMEOUT, pexpect.EOF):
                     raise AssertionError(f"{step.text}: no line like {line!r} in\n{terminal.before}") from None
 
@@ -178,8 +197,8 @@ class Typist:
             cwd=self._directory, env=self._environment, stdin=subprocess.DEVNULL, stdout=subprocess.PIPE,
             stderr=subprocess.STDOUT, text=True, errors="replace", timeout=COMMAND_S, check=False,
         )  # fmt: skip
-        if step.shown:
-            assert (found := differences(step.shown, done.stdout)) is None, f"{step.text}: {found}"
-        else:
-            assert done.returncode == 0, f"{step.text}: exit status {done.returncode}\n{done.stdout}"
+        assert (found := differences(step.shown, done.stdout)) is None, f"{step.text}: {found}"
+        status = int(said[1]) if (said := _STATUS.search(step.text)) else 0
+        assert done.returncode == status, f"{step.text}: exit status {done.returncode}\n{done.stdout}"
+        if not step.text.startswith("until ") and not any(line.startswith("ERR ") for line in step.shown):
             assert not re.search(r"^ERR ", done.stdout, re.MULTILINE), f"{step.text}:\n{done.stdout}"
