@@ -14,6 +14,7 @@ from yakt.bench.cluster import own_cluster, sync_ms
 from yakt.bench.cluster_benchmark import BESIDE_BROKERS, KINDS, WRITES, ClusterBenchmark, note
 from yakt.bench.load import Shape
 from yakt.bench.swarm_process import run_swarm
+from yakt.client.exit_status import TROUBLE
 from yakt.client.login import ask_login
 from yakt.client.tls import choose_for_process
 from yakt.errors import ConfigError
@@ -21,7 +22,6 @@ from yakt.net.address import Address
 
 SHAPES = "1,16,128,8x16,1000,10x100"
 DEFAULT_KINDS = "writes,topics,reads,local,brokers,failover"
-FOUND_TROUBLE = 5
 
 
 def add_arguments(parser: argparse.ArgumentParser) -> None:
@@ -176,7 +176,7 @@ def _measure(
         else:
             _print(report)
         benchmark.cleanup()
-    return FOUND_TROUBLE if any(run["errors"] for run in report["runs"]) else 0
+    return TROUBLE if any(run["errors"] for run in report["runs"]) else 0
 
 
 def _fill(

@@ -17,6 +17,7 @@ from statistics import mean
 import attrs
 
 from yakt.bench.scaled_cluster import EPOCH, LARGE, SESSION_MS, START_MS, PartitionCost, Scale, ScaledCluster
+from yakt.client.exit_status import TROUBLE
 from yakt.errors import ConfigError
 from yakt.image import snapshot
 from yakt.image.image import MetadataImage
@@ -24,7 +25,6 @@ from yakt.metadata.codec import decode_batch
 from yakt.server.memory import THRESHOLDS
 from yakt.wire.batch import read_batches
 
-FOUND_TROUBLE = 5
 SMALL = 5
 """The number of partitions of a small topic."""
 BYTES_MAX = 530.0
@@ -188,7 +188,7 @@ def run(arguments: argparse.Namespace) -> int:
         print(f"memory: {used / scale.all_partitions:.0f} bytes a partition, {used / 1e6:.0f} MB in all")
         for line in over:
             print(f"over the budget: {line}")
-    return FOUND_TROUBLE if arguments.check and over else 0
+    return TROUBLE if arguments.check and over else 0
 
 
 def _print(costs: Sequence[PartitionCost]) -> None:

@@ -15,12 +15,12 @@ import msgspec
 from yakt.bench.in_process import NODES, InProcessCluster
 from yakt.bench.load import Shape
 from yakt.bench.workloads import Ask, Brokers, ConfigSet, Heartbeat, PartitionIsr, TopicCreate, Workload
+from yakt.client.exit_status import TROUBLE
 from yakt.server.memory import THRESHOLDS
 
 SHAPES = (Shape(1, 1), Shape(16, 1), Shape(128, 1), Shape(8, 16), Shape(10, 100))
 SECONDS = 1.0
 CYCLES_MIN = 50
-FOUND_TROUBLE = 5
 BUDGET: Mapping[tuple[str, str], float] = {
     ("CONFIG SET", "1x1"): 32,
     ("CONFIG SET", "10x100"): 3.7,
@@ -173,4 +173,4 @@ def run(kinds: Sequence[str], shapes: Sequence[Shape], seconds: float, *, check:
         print(f"A reference is a fixed piece of Python that took {costs[-1].reference_us:.1f} µs here.")
         for line in over:
             print(f"over the budget: {line}")
-    return FOUND_TROUBLE if check and over else 0
+    return TROUBLE if check and over else 0

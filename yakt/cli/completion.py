@@ -62,7 +62,7 @@ to try it in this shell:
   zsh    source <(yakt completion zsh)
   fish   yakt completion fish | source
 The first lines of each script say where to save it."""
-    parser.add_argument("shell", choices=SCRIPTS)
+    parser.add_argument("shell", choices=SCRIPTS, help="the shell that the script is for")
     parser.add_argument("--line", help=argparse.SUPPRESS)
 
 

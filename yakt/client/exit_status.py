@@ -6,8 +6,14 @@ if TYPE_CHECKING:
     from yakt.line.replies import ReplyLine
 
 DONE, REFUSED, USAGE, NOT_REACHED, UNKNOWN, TROUBLE = range(6)
-"""0 done; 1 refused or failed; 2 wrong usage; 3 no server reached, or no leader: nothing was applied; 4 the outcome is
-unknown; 5 done, but a check found trouble, or the output could not be written."""
+MEANINGS = {
+    DONE: "The command was carried out.",
+    REFUSED: "It was refused, or it failed.",
+    USAGE: "It was not understood.",
+    NOT_REACHED: "No node was reached, or there is no leader. Nothing was applied.",
+    UNKNOWN: "The outcome is unknown: a write may have been applied.",
+    TROUBLE: "It was carried out, but a check found trouble, or the output could not be written.",
+}
 
 _STATUSES = {"UNKNOWN_COMMAND": USAGE, "BAD_SYNTAX": USAGE, "NO_LEADER": NOT_REACHED}
 

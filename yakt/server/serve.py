@@ -20,7 +20,9 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
     """Declare what may follow `yakt serve`."""
     parser.add_argument("config", type=Path, help="the node's configuration, such as conf/node1.toml")
     parser.add_argument("--log-format", choices=("text", "json"), default="text", help="the format of log lines")
-    parser.add_argument("--log-level", choices=LEVELS, default="info", help="the lowest level logged")
+    parser.add_argument(
+        "--log-level", choices=LEVELS, default="info", help="the lowest level logged; debug logs no more than info"
+    )
 
 
 def run(arguments: argparse.Namespace) -> int:

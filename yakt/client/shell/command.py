@@ -27,8 +27,8 @@ PROMPT_PACKAGES = ("prompt_toolkit", "rich")
 """Installed with the extra `shell`; lines from a pipe need neither."""
 
 
-def main(argv: Sequence[str] | None = None) -> int:
-    """Run the shell; the exit status."""
+def make_parser() -> argparse.ArgumentParser:
+    """The arguments of `yakt-shell`."""
     parser = argparse.ArgumentParser(
         prog="yakt-shell",
         description="Type commands to a cluster. If standard input is a pipe, carry out its lines and exit.",
@@ -47,8 +47,13 @@ def main(argv: Sequence[str] | None = None) -> int:
         help="log in as this user (default: $YAKT_USER); the password is $YAKT_PASSWORD, or asked for",
     )
     parser.add_argument("--json", action="store_true", help="print replies as JSON objects, one a line")
+    return parser
+
+
+def main(argv: Sequence[str] | None = None) -> int:
+    """Run the shell; the exit status."""
     escape_unknown_characters()
-    arguments = parser.parse_args(argv)
+    arguments = make_parser().parse_args(argv)
     try:
         servers = find_servers(arguments.server)
         environment = os.environ.get

@@ -1,0 +1,218 @@
+"""Makes the reference pages of the manual from the declarations in the code."""
+
+import argparse
+import re
+import types
+import typing
+from collections.abc import Callable, Iterable, Iterator, Sequence
+from pathlib import Path
+from typing import Annotated, Any, Literal, get_args, get_origin
+
+import attrs
+
+from yakt.cli import SUBCOMMANDS, load_subcommand
+from yakt.client import exit_status, one_shot
+from yakt.client.servers import DEFAULT_SERVERS
+from yakt.client.shell.command import make_parser
+from yakt.config import file
+from yakt.config.example import format_example
+from yakt.config.settings import Between, Form
+from yakt.kafka.apis import APIS
+from yakt.net.address import Address
+
+MADE = "<!-- Made from the code by `tools/test --rewrite tests/docs/test_reference_pages.py`. Do not edit it here. -->"
+
+
+def _page(title: str, *parts: str) -> str:
+    return "\n\n".join([f"# {title}", MADE, *filter(None, parts)]) + "\n"
+
+
+def _table(heads: Sequence[str], rows: Iterable[Sequence[object]]) -> str:
+    lines = [" | ".join(str(cell).replace("|", "\\|") for cell in row) for row in (heads, *rows)]
+    return "\n".join([f"| {lines[0]} |", "|---" * len(heads) + "|", *(f"| {line} |" for line in lines[1:])])
+
+
+def _sentence(text: str) -> str:
+    return text[:1].upper() + text[1:] + ("" if text.endswith(".") else ".")
+
+
+# --- configuration.md -------------------------------------------------------------------------------------------------
+
+_LISTENER_KEYS = {
+    "listen": "The address to listen on.",
+    "advertised": "The address that others connect to.",
+    "tls": "Whether this listener uses TLS. By default it does if there is a table [tls].",
+}
+_SETTING = re.compile(r"(?:# )?(?:\[(?P<table>\w+)\]|(?P<key>\w+) = (?:\[.*\]|\"[^\"]*\"|\S+))\s*(?:# (?P<remark>.*))?")
+
+
+def _explanations() -> dict[str, str]:
+    """The comments of the example file, by `table` and `table.key`. One above several keys explains the first."""
+    text = format_example(1, 1, "", "id", Path("data"), Path("node1.toml"))
+    found: dict[str, str] = {}
+    table, above, last = "", list[str](), ""
+    for line in text[text.index("\n[") :].splitlines():
+        setting = _SETTING.fullmatch(line)
+        if setting is None:
+            above += [line[2:]] if line.startswith("# ") else []
+            continue
+        remark = _sentence(setting["remark"]) if setting["remark"] else ""
+        if setting["table"]:
+            table, last = setting["table"], ""
+            found[table] = " ".join([remark, *above]).strip()
+        else:
+            key = setting["key"]
+            last = key if above else last
+            meaning = " ".join(above) or _LISTENER_KEYS.get(key) or (f"See `{last}`." if last else "")
+            remark = re.sub("^(Default: |(?=[0-9]))", "The default is ", remark)
+            found[f"{table}.{key}"] = f"{meaning} {remark}".strip()
+        above = []
+    return found
+
+
+def _values(kind: Any) -> str:
+    """What a setting of this type may be."""
+    origin, arguments = get_origin(kind), get_args(kind)
+    if origin is Annotated:
+        match arguments[1]:
+            case Between(least, most, unit):
+                return (f"at least {least}" if most >= 2**63 - 1 else f"{least} to {most}") + f" {unit}".rstrip()
+            case Form(_, words):
+                return words.removeprefix("choose ")
+            case word:
+                return f"a {word}"
+    if origin in (typing.Union, types.UnionType):
+        return " or ".join(_values(one) for one in arguments if one is not type(None))
+    if origin is Literal:
+        return " or ".join(f'"{one}"' for one in arguments)
+    if origin is tuple:
+        return f"a list of {_values(arguments[0])}"
+    if attrs.has(kind):
+        return "`{ " + ", ".join(f"{field.name} = …" for field in attrs.fields(kind)) + " }`"
+    return {bool: "true or false", Address: "HOST:PORT", Path: "a directory", str: "text", int: "a number"}[kind]
+
+
+def _default(value: object) -> str:
+    if value is attrs.NOTHING:
+        return "required"
+    if isinstance(value, bool | tuple):
+        return f"`{str(list(value) if isinstance(value, tuple) else value).lower()}`"
+    return "" if value is None else f'`"{value}"`' if isinstance(value, str) else f"`{value}`"
+
+
+def configuration() -> str:
+    """Raises AssertionError for a setting that the example file does not explain."""
+    explained, parts = _explanations(), list[str]()
+    for table, declared in file._TABLES.items():
+        rows = []
+        for field in attrs.fields(declared):
+            meaning = explained.get(f"{table}.{field.name}") or _LISTENER_KEYS.get(field.name)
+            assert meaning, f"yakt/config/example.toml does not explain {field.name} in [{table}]"
+            rows.append((f"`{field.name}`", _values(field.type), _default(field.default), meaning))
+        parts += [f"## [{table}]", explained[table], _table(("key", "values", "default", "meaning"), rows)]
+    return _page(
+        "Configuration",
+        "A node reads one file in TOML: `yakt serve FILE`. `yakt example-config DIRECTORY` writes files to start\n"
+        "from, and `yakt check-config FILE…` checks them. "
+        f"The tables {' and '.join(f'[{name}]' for name in file._REQUIRED)} are required.",
+        *parts,
+    )
+
+
+# --- cli.md -----------------------------------------------------------------------------------------------------------
+
+VARIABLES = {
+    "YAKT_SERVER": f"The nodes that clients ask, as `--server`. The default is `{DEFAULT_SERVERS}`.",
+    "YAKT_USER": "The user as whom clients log in, as `--user`.",
+    "YAKT_PASSWORD": "That user's password. Without it, a command at a terminal asks for it.",
+    "YAKT_CA": "The file with the authorities that clients trust, as `--ca`. With it, they use TLS.",
+    "YAKT_CERT": "The file with the client's certificate, as `--cert`.",
+    "YAKT_KEY": "The file with its key, as `--key`.",
+    "YAKT_KAFKA": "Where `yakt dev --brokers` keeps the releases of Kafka that it downloads.",
+    "XDG_CACHE_HOME": "Without `YAKT_KAFKA`, they are kept in `yakt/kafka` below it. The default is `~/.cache`.",
+    "KAFKA_HOME": "An unpacked release of Kafka for `yakt dev --brokers`, instead of a download.",
+    "JAVA_HOME": "The Java for `yakt dev --brokers`, instead of the one on `PATH`.",
+    "XDG_STATE_HOME": "The shell keeps its history in `yakt/history` below it. The default is `~/.local/state`.",
+    "XDG_RUNTIME_DIR": "Swarms keep their sockets in `yakt` below it, or else in the temporary directory.",
+    "NOTIFY_SOCKET": "Set by systemd. A node reports there that it is ready, and what it does.",
+    "PYTHON": "The Python with which the scripts in `tools/` create `.venv`. The default is `python3`.",
+}
+
+
+def _form(action: argparse.Action) -> str:
+    """An argument as it is typed."""
+    value = action.metavar or ("|".join(map(str, action.choices)) if action.choices else action.dest.upper())
+    if not action.option_strings:
+        return {"?": "[{}]", "*": "[{} …]", "+": "{} …"}.get(str(action.nargs), "{}").format(value)
+    return ", ".join(action.option_strings) + ("" if action.nargs == 0 else f" {value}")
+
+
+def _sections(parser: argparse.ArgumentParser, summary: str = "") -> Iterator[str]:
+    """The section of a command, and those of the commands below it."""
+    below = [action for action in parser._actions if isinstance(action, argparse._SubParsersAction)]
+    own = [one for one in parser._actions if one not in below and one.dest != "help" and one.help != argparse.SUPPRESS]
+    words = " ".join([parser.prog, *(_form(one) for one in own if not one.option_strings)])
+    yield f"## {parser.prog}"
+    yield " ".join((parser.description or _sentence(summary)).split())
+    if own:
+        yield f"`{words}{' [OPTION …]' if any(one.option_strings for one in own) else ''}`"
+        yield _table(("argument", "meaning"), [(f"`{_form(one)}`", _meaning(one)) for one in own])
+    if parser.epilog:
+        yield f"```text\n{parser.epilog.strip()}\n```"
+    for action in below:
+        summaries = {one.dest: one.help or "" for one in action._choices_actions}
+        for name, child in action.choices.items():
+            yield from _sections(child, summaries.get(name, ""))
+
+
+def _meaning(action: argparse.Action) -> str:
+    assert action.help, f"{_form(action)} has no help"
+    has_default = action.default and action.nargs != 0 and "default" not in action.help
+    return action.help % vars(action) + (f" (default: {action.default})" if has_default else "")
+
+
+def cli() -> str:
+    options = [(f"`{name}`", f"followed by {needed}") for name, needed in one_shot._NEEDS.items()]
+    return _page(
+        "The command line",
+        "In a checkout, `yakt` is `tools/yakt`, and `yakt-shell` is `tools/yakt-shell`.\n"
+        "`yakt COMMAND --help` explains a command, and `yakt --version` prints the release.",
+        _table(
+            ("command", "what it does"), [(f"[{name}](#yakt-{name})", one.summary) for name, one in SUBCOMMANDS.items()]
+        ),
+        "## Exit statuses",
+        _table(("status", "meaning"), exit_status.MEANINGS.items()),
+        "## Variables of the environment",
+        _table(("variable", "meaning"), [(f"`{name}`", text) for name, text in VARIABLES.items()]),
+        "## A line for the cluster",
+        "Any other words are sent to a node as a line of the line protocol: `yakt topic create orders partitions=6`.\n"
+        "`yakt help` lists these commands, and [lines.md](lines.md) introduces them.",
+        _table(("option", "meaning"), [*options, ("`--json`", "print the reply as JSON objects, one a line")]),
+        *(part for name, one in SUBCOMMANDS.items() for part in _sections(load_subcommand(name, one)[1])),
+        *_sections(make_parser()),
+    )
+
+
+# --- kafka-apis.md ----------------------------------------------------------------------------------------------------
+
+
+def kafka_apis() -> str:
+    rows = [
+        (
+            api.key,
+            api.name,
+            f"{api.min_version} to {api.max_version}" if api.min_version < api.max_version else api.min_version,
+            "yes" if api.is_forwardable else "",
+        )
+        for api in sorted(APIS.values(), key=lambda api: api.key)
+    ]
+    return _page(
+        "Kafka's APIs and their versions",
+        "The Kafka listener of a node answers these requests. *Forwarded* are those that a broker may also pass on\n"
+        "for its clients, in an Envelope. The two of SASL are offered only where clients log in.\n"
+        "[kafka.md](kafka.md) tells how to connect brokers and tools.",
+        _table(("key", "API", "versions", "forwarded"), rows),
+    )
+
+
+PAGES: dict[str, Callable[[], str]] = {"configuration.md": configuration, "cli.md": cli, "kafka-apis.md": kafka_apis}
