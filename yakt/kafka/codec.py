@@ -2,6 +2,7 @@
 examples."""
 
 import struct
+from collections.abc import Mapping
 from functools import cache
 from typing import Any
 
@@ -40,12 +41,12 @@ class Header(msgspec.Struct, frozen=True, gc=False):
         return self.api.min_version <= self.version <= self.api.max_version
 
 
-def decode_header(frame: bytes) -> Header:
-    """The header of a request. Raises CodecError if it is malformed, or names an API that is not supported."""
+def decode_header(frame: bytes, apis: Mapping[int, Api] = APIS) -> Header:
+    """The header of a request. Raises CodecError if it is malformed, or names an API that is not one of `apis`."""
     if len(frame) < _HEAD.size:
         raise CodecError(f"{len(frame)} bytes are too few for a request header", 0)
     key, version, correlation, client_size = _HEAD.unpack_from(frame)
-    api = APIS.get(key)
+    api = apis.get(key)
     if api is None:
         raise CodecError(f"API key {key} is not supported", 0)
     position = _HEAD.size + max(client_size, 0)
@@ -105,7 +106,7 @@ def encode_response(header: Header, body: Any) -> bytes:
     if header.version < api.max_version:
         body = at_version(api.response, body, header.version)
     # The header of an ApiVersions response never has tagged fields, so that an old client can read the error (KIP-511).
-    tags = _NO_TAGS if api.is_flexible(header.version) and api is not API_VERSIONS else b""
+    tags = _NO_TAGS if api.is_flexible(header.version) and api.key != API_VERSIONS.key else b""
     return _CORRELATION.pack(header.correlation) + tags + api.response_codec(header.version).encode(body)
 
 
@@ -115,7 +116,7 @@ def encode_unsupported(header: Header, body: Any) -> bytes:
 
 
 def encode_request(api: Api, version: int, correlation: int, client_id: str | None, body: Any) -> bytes:
-    """A request, for clients in tests."""
+    """A request, as a client sends it."""
     name = b"" if client_id is None else client_id.encode()
     head = _HEAD.pack(api.key, version, correlation, -1 if client_id is None else len(name)) + name
     tags = _NO_TAGS if api.is_flexible(version) else b""
@@ -123,12 +124,12 @@ def encode_request(api: Api, version: int, correlation: int, client_id: str | No
 
 
 def decode_response(api: Api, version: int, frame: bytes) -> tuple[int, Any]:
-    """The correlation id and body of a response, for clients in tests. Raises CodecError."""
+    """The correlation id and body of a response. Raises CodecError."""
     if len(frame) < _CORRELATION.size:
         raise CodecError(f"{len(frame)} bytes are too few for a response header", 0)
     (correlation,) = _CORRELATION.unpack_from(frame)
     position = _CORRELATION.size
-    if api.is_flexible(version) and api is not API_VERSIONS:
+    if api.is_flexible(version) and api.key != API_VERSIONS.key:
         _, position = _TAGGED_SECTION.read(frame, position, len(frame))
     body, end = api.response_codec(version).read(frame, position, len(frame))
     if end != len(frame):
