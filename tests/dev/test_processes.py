@@ -19,10 +19,11 @@ from yakt.dev import die_with_parent, tour
 from yakt.dev.cluster import Cluster, open_cluster
 from yakt.dev.configs import dev_configs, for_brokers
 from yakt.dev.feed import Feed
-from yakt.dev.processes import ENDING_SIGNALS, ProcessError, describe_end
+from yakt.dev.processes import ProcessError, describe_end
 from yakt.dev.releases import Release
 from yakt.errors import ConfigError
 from yakt.ids import NodeId
+from yakt.terminal import ENDING_SIGNALS
 
 pytestmark = pytest.mark.processes
 

@@ -264,3 +264,12 @@ def test_a_swarm_ends_if_its_cluster_does_not_answer() -> None:
     assert swarm.machine.stage is Stage.GONE
     assert swarm.told[-1].kind == "gone"
     assert swarm.told[-1].pairs["ids"]
+
+
+def test_a_broker_that_was_stopped_for_some_seconds_never_came_back() -> None:
+    swarm = ready()
+    swarm.order("stop 2 for=5")
+    swarm.run(4)
+    assert swarm.fenced() == {1002}
+    swarm.run(6)
+    assert swarm.fenced() == set()

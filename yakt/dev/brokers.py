@@ -14,6 +14,7 @@ from yakt.dev.releases import Release
 
 HEAP = "384m"
 _STARTED = "Kafka Server started"
+_CREATE = "  topic create orders partitions=3                    typed here"
 
 
 @attrs.define(eq=False, kw_only=True)
@@ -108,19 +109,16 @@ def describe_tools(release: Release, directory: Path, broker: BrokerProcess, log
     """
     release.write_tools(directory)
     at = broker.address
-    create = "  topic create orders partitions=3                    typed here"
     describe = f"  {_shown(directory)}/kafka-topics.sh --bootstrap-server {at} --describe --topic orders"
     if login is not None:
-        return "\n".join([f"Kafka clients log in at {at}:", create, f"{describe} --command-config {_shown(login)}"])
-    return "\n".join(
-        [
-            f"Kafka clients connect to {at}:",
-            create,
-            f"  echo hello | kcat -b {at} -P -t orders",
-            f"  kcat -b {at} -C -t orders -e",
-            describe,
-        ]
-    )
+        return "\n".join([f"Kafka clients log in at {at}:", _CREATE, f"{describe} --command-config {_shown(login)}"])
+    return f"{describe_clients(at)}\n{describe}"
+
+
+def describe_clients(at: str) -> str:
+    """How to create a topic, write to it and read from it, at the broker with this address."""
+    examples = [_CREATE, f"  echo hello | kcat -b {at} -P -t orders", f"  kcat -b {at} -C -t orders -e"]
+    return "\n".join([f"Kafka clients connect to {at}:", *examples])
 
 
 def _shown(path: Path) -> str:

@@ -5,23 +5,28 @@ import functools
 import shutil
 import tempfile
 import time
-from collections.abc import AsyncIterator, Callable, Sequence
+from collections.abc import AsyncIterator, Callable, Mapping, Sequence
+from contextlib import asynccontextmanager
 from pathlib import Path
 
 import trio
 
+from yakt.broker.cluster import open_brokers
+from yakt.broker.limits import BROKERS_MAX, MEMORY, memory_size
 from yakt.client.output import OUTPUT_ERRORS
 from yakt.client.tls import choose_for_process
 from yakt.config.settings import Config
 from yakt.dev.cluster import Cluster, open_cluster, serve_command
 from yakt.dev.configs import BASE_PORT, check_ports, dev_configs, for_brokers
-from yakt.dev.keyboard import Keyboard
-from yakt.dev.processes import open_ending_signals
 from yakt.dev.releases import DEFAULT, TRIED, Release, find_release
 from yakt.dev.run import DevRun
 from yakt.dev.secure import ADMIN, broker_properties, secured
+from yakt.dev.simulated import SimulatedRun
 from yakt.errors import ConfigError
 from yakt.server.http_packages import install_command
+from yakt.terminal import Keyboard, open_ending_signals
+
+PORT_MAX = 65_535
 
 
 def add_arguments(parser: argparse.ArgumentParser) -> None:
@@ -49,6 +54,18 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
         help="also run N stock Kafka brokers, 1 to 9, with the ids 11, 12, …, on PORT + 400 + id; needs Java",
     )
     parser.add_argument(
+        "--simulated",
+        type=int,
+        metavar="N",
+        help=f"also run N simulated Kafka brokers, 1 to {BROKERS_MAX}, with the ids and ports of --brokers; they "
+        "need no Java, keep records in memory, and fail on order",
+    )
+    parser.add_argument(
+        "--simulated-memory",
+        metavar="SIZE",
+        help=f"the memory for their records, beyond which the oldest are deleted (default: {MEMORY >> 20}MiB)",
+    )
+    parser.add_argument(
         "--kafka-version",
         metavar="X.Y.Z[,…]",
         help="the release of the brokers, or several in turn (default: that in $KAFKA_HOME, else "
@@ -72,13 +89,20 @@ def run(arguments: argparse.Namespace) -> int:
         raise ConfigError(["yakt dev: --tour runs without brokers; leave out --brokers"])
     if arguments.kafka_version and not arguments.brokers:
         raise ConfigError(["yakt dev: --kafka-version needs --brokers, for instance --brokers 3"])
+    memory = _check_simulated(arguments)
     releases = _find_releases(arguments.brokers, arguments.kafka_version)
     directory = _make_directory(arguments.data)
     try:
         configs = dev_configs(directory, nodes=arguments.nodes, base_port=arguments.base_port)
         ports: dict[int, int] = {}
-        if releases:
-            configs, ports = for_brokers(configs, len(releases))
+        if releases or arguments.simulated:
+            configs, ports = for_brokers(configs, len(releases) or arguments.simulated)
+        if arguments.simulated and arguments.base_port == 0:
+            ports = dict.fromkeys(ports, 0)  # there may be more brokers than the free range has ports
+        if max(ports.values(), default=0) > PORT_MAX:
+            raise ConfigError(
+                [f"yakt dev: the brokers need ports up to {max(ports.values())}; use a lower --base-port"]
+            )
         certs = directory / "certs"
         if arguments.secure:
             configs = secured(configs, certs, ports)
@@ -86,11 +110,14 @@ def run(arguments: argparse.Namespace) -> int:
         choose_for_process(*files)
         check_ports(configs, ports)
         nodes = "1 node starts" if len(configs) == 1 else f"{len(configs)} nodes start"
-        then = f", then {len(ports)} Kafka broker{'s' if len(ports) > 1 else ''}" if ports else ""
+        kind = "simulated Kafka" if arguments.simulated else "Kafka"
+        then = f", then {len(ports)} {kind} broker{'s' if len(ports) > 1 else ''}" if ports else ""
         kept = "kept" if arguments.data is not None else "removed at the end"
         print(f"yakt dev: {nodes}{then}; data and logs in {directory}, {kept}", flush=True)
         if install := install_command():
             print(f"yakt dev: without the HTTP API and its page, which need further packages: {install}", flush=True)
+        if arguments.simulated:
+            return trio.run(functools.partial(run_dev, configs, directory, False, simulated=ports, memory=memory))
         brokers = [(*place, release) for place, release in zip(ports.items(), releases, strict=True)]
         secure = certs if arguments.secure else None
         return trio.run(functools.partial(run_dev, configs, directory, arguments.tour, brokers=brokers, certs=secure))
@@ -102,6 +129,23 @@ def run(arguments: argparse.Namespace) -> int:
     finally:
         if arguments.data is None:
             shutil.rmtree(directory, ignore_errors=True)
+
+
+def _check_simulated(arguments: argparse.Namespace) -> int:
+    """The bytes that the records of simulated brokers may take. Raises ConfigError."""
+    if arguments.simulated is None:
+        if arguments.simulated_memory is not None:
+            raise ConfigError(["yakt dev: --simulated-memory needs --simulated, for instance --simulated 3"])
+        return MEMORY
+    if not 1 <= arguments.simulated <= BROKERS_MAX:
+        raise ConfigError([f"yakt dev: --simulated {arguments.simulated} is not from 1 to {BROKERS_MAX}"])
+    for other in ("brokers", "secure", "tour"):
+        if getattr(arguments, other):
+            raise ConfigError([f"yakt dev: --simulated does not work together with --{other}; leave out one of them"])
+    try:
+        return MEMORY if arguments.simulated_memory is None else memory_size(arguments.simulated_memory)
+    except ValueError as exc:
+        raise ConfigError([f"yakt dev: --simulated-memory {exc}"]) from None
 
 
 def _first(group: BaseExceptionGroup[BaseException]) -> BaseException:
@@ -137,10 +181,13 @@ async def run_dev(
     command: Callable[[Path], list[str]] = serve_command,
     brokers: Sequence[tuple[int, int, Release]] = (),
     certs: Path | None = None,
+    simulated: Mapping[int, int] | None = None,
+    memory: int = MEMORY,
 ) -> int:
     """Run these nodes and brokers (id, port, release) until told to stop; the exit status.
 
-    Nodes that are `secured` have their certificates and passwords in `certs`.
+    Nodes that are `secured` have their certificates and passwords in `certs`. `simulated` has the ports of simulated
+    brokers by id, and `memory` is for their records.
 
     `command` returns the command line that runs the node with a configuration file.
     """
@@ -153,7 +200,7 @@ async def run_dev(
                 if certs is not None:
                     broker.more = broker_properties(certs, broker_id, broker.address)
             dev = DevRun(cluster, _say, _report, stop, certs, is_new)
-            async with trio.open_nursery() as nursery:
+            async with _open_simulated(configs, simulated, memory) as dev.simulated, trio.open_nursery() as nursery:
                 nursery.start_soon(_stop_on_signal, signals, stop, cluster)
                 status = await (dev.run_tour() if is_tour else dev.run_live(Keyboard()))
                 if not is_tour:
@@ -161,6 +208,17 @@ async def run_dev(
                 await cluster.stop()
                 nursery.cancel_scope.cancel()
     return status
+
+
+@asynccontextmanager
+async def _open_simulated(
+    configs: Sequence[Config], ports: Mapping[int, int] | None, memory: int
+) -> AsyncIterator[SimulatedRun | None]:
+    if not ports:
+        yield None
+        return
+    async with open_brokers(configs, ports, memory, _report) as brokers:
+        yield SimulatedRun(brokers, _say, _report)
 
 
 async def _stop_on_signal(signals: AsyncIterator[int], stop: trio.Event, cluster: Cluster) -> None:

@@ -42,6 +42,10 @@ class Feed:
                 nursery.start_soon(self._follow_role, node)
             nursery.start_soon(self._follow_changes)
 
+    def skip_to(self, offset: int) -> None:
+        """Report no change below this offset. Call it before `run`."""
+        self._next_offset = offset
+
     def best_node(self) -> NodeProcess | None:
         """The node to ask: the leader if it answers, else any node that does, else one that runs."""
         leader = self.leadership.leader

@@ -7,14 +7,13 @@ to its log file; a process counts as serving when it has written the line that s
 
 import contextlib
 import functools
-import math
 import os
 import signal
 import subprocess
 import sys
 from abc import ABC, abstractmethod
 from collections import deque
-from collections.abc import AsyncIterator, Callable, Iterable, Iterator, Sequence
+from collections.abc import Callable, Iterable, Sequence
 from pathlib import Path
 from typing import Literal, TypeAlias
 
@@ -30,11 +29,6 @@ _LAST_LINES = 12
 _LINE_SIZE_MAX = 4096
 _STACK_FRAME = "\tat "
 """How a line of a Java stack trace begins; `last_lines` leaves them out."""
-
-ENDING_SIGNALS = (signal.SIGINT, signal.SIGTERM, signal.SIGHUP, signal.SIGQUIT)
-"""Ctrl-C, `kill`, a closed terminal and Ctrl-\\ end `yakt dev` and `yakt swarm` in order, and leave nothing behind."""
-TWICE_S = 0.5
-"""A person needs longer to press Ctrl-C again. The command `timeout` sends its signal twice at once."""
 
 State: TypeAlias = Literal["down", "starting", "serving", "paused", "dying"]
 Report: TypeAlias = Callable[[str], None]
@@ -220,22 +214,6 @@ class Process(ABC):
 def _pipe_to_children() -> int:
     """The reading end of a pipe that stays open, and empty, for as long as this process lives."""
     return os.pipe()[0]
-
-
-@contextlib.contextmanager
-def open_ending_signals() -> Iterator[AsyncIterator[int]]:
-    """Receive ENDING_SIGNALS; those that follow another within TWICE_S are left out."""
-
-    async def distinct(signals: AsyncIterator[int]) -> AsyncIterator[int]:
-        last = -math.inf
-        async for number in signals:
-            now = trio.current_time()
-            if now - last >= TWICE_S:
-                last = now
-                yield number
-
-    with trio.open_signal_receiver(*ENDING_SIGNALS) as signals:
-        yield distinct(signals)
 
 
 async def wait_serving(processes: Sequence[Process], limit_s: float) -> None:

@@ -6,6 +6,7 @@ from pathlib import Path
 import attrs
 import trio
 
+from yakt.broker import orders
 from yakt.client.output import printable_line
 from yakt.client.replies import Reply
 from yakt.client.tls import find_tls
@@ -14,13 +15,14 @@ from yakt.client.trio_connection import TrioConnection
 from yakt.dev import tour
 from yakt.dev.brokers import BrokerProcess, describe_tools
 from yakt.dev.cluster import Cluster, NodeProcess
-from yakt.dev.commands import HELP, ClusterLine, CommandError, DevCommand, ProcessCommand, parse_command
+from yakt.dev.commands import HELP, PROCESS_VERBS, ClusterLine, CommandError, DevCommand, ProcessCommand, parse_command
 from yakt.dev.feed import Feed
-from yakt.dev.keyboard import Keyboard
 from yakt.dev.processes import ProcessError, Report
 from yakt.dev.secure import ADMIN, client_properties, describe_access, set_up_users
+from yakt.dev.simulated import SimulatedRun
 from yakt.errors import YaktError
 from yakt.line.replies import format_value
+from yakt.terminal import Keyboard
 
 REPLY_S = 15.0
 STATUS_S = 1.0
@@ -42,6 +44,7 @@ class DevRun:
     """Of a cluster with `--secure`."""
     is_new: bool = False
     """Whether the cluster had no data before."""
+    simulated: SimulatedRun | None = None
     feed: Feed = attrs.field(init=False)
 
     def __attrs_post_init__(self) -> None:
@@ -85,6 +88,9 @@ class DevRun:
                 self.say(f"yakt dev: the users cannot be set up: {exc}")
                 return 1
         self.say(self._describe_nodes())
+        if self.simulated is not None:
+            await self.simulated.start(is_new=self.is_new)
+            self.feed.skip_to(self.simulated.brokers.image.end_offset)
         async with trio.open_nursery() as nursery:
             nursery.start_soon(self.feed.run)
             nursery.start_soon(self._obey_keyboard, keyboard)
@@ -155,6 +161,8 @@ class DevRun:
             scheme = "https" if first.config.http.tls else "http"
             lines.append(f"In a browser: {scheme}://{first.config.http.advertised}/")
         address = first.line_address
+        if self.simulated is None and not self.cluster.brokers:
+            lines.append("For Kafka clients, add brokers: --simulated 3 needs no Java, --brokers 3 runs real ones.")
         lines.append(
             f"From elsewhere: nc {address.host} {address.port}. "
             "Type help for the commands that can be typed here; Ctrl-C ends it."
@@ -172,6 +180,10 @@ class DevRun:
             self.stop.set()
 
     async def _obey(self, text: str) -> None:
+        words = text.split()
+        is_for_node = len(words) == 2 and words[1] in map(str, self.cluster.nodes) and words[0].lower() in PROCESS_VERBS
+        if self.simulated is not None and not is_for_node and self.simulated.obey(text):
+            return
         match parse_command(text):
             case ProcessCommand(verb="kill", id=process_id):
                 await self.cluster.kill(process_id)
@@ -195,8 +207,10 @@ class DevRun:
                     self.say(await _describe_status(node))
                 for broker in self.cluster.brokers.values():
                     self.say(f"broker {broker.id} is {broker.state}, at {broker.address}")
+                if self.simulated is not None:
+                    self.say(self.simulated.describe())
             case DevCommand(verb="help"):
-                self.say(HELP)
+                self.say(HELP if self.simulated is None else f"{HELP}\n\n{orders.HELP}")
             case DevCommand(verb="quit"):
                 self.stop.set()
             case ClusterLine(line=line):

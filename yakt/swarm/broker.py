@@ -138,6 +138,11 @@ class SimulatedBroker:
         self.recovers_at = self._flaps_at = self._gives_up_at = NEVER
         self.reason = ""
 
+    def _end_shutdown(self) -> None:
+        recovers_at = self.recovers_at
+        self._become(BrokerPhase.DOWN, NEVER)
+        self.recovers_at = recovers_at
+
     def _return_to_normal(self, now: Instant) -> None:
         self.is_lagging = self.is_flapping = False
         self._flaps_at = NEVER
@@ -149,11 +154,11 @@ class SimulatedBroker:
     @property
     def wakes_at(self) -> Instant:
         """When to call `act` next."""
-        return min(self.due, self.recovers_at)
+        return self.due if self.phase is BrokerPhase.STOPPING else min(self.due, self.recovers_at)
 
     def act(self, now: Instant, seen_offset: int) -> SwarmRequest | None:
         """The request that is due, if any; `seen_offset` is the last offset of the log that the swarm has read."""
-        if now >= self.recovers_at:
+        if now >= self.recovers_at and self.phase is not BrokerPhase.STOPPING:
             self.start(now)
         if now < self.due:
             return None
@@ -161,7 +166,7 @@ class SimulatedBroker:
         match self.phase:
             case BrokerPhase.REGISTERING:
                 return self._ask(
-                    f"REGISTER {self.id} host=b{self.id}{self.settings.host_suffix} port=9092 rack={self.rack} "
+                    f"REGISTER {self.id} {self._whereabouts()} rack={self.rack} "
                     f"session={self.settings.session_ms} incarnation={self.incarnation}"
                 )
             case BrokerPhase.RUNNING:
@@ -174,7 +179,7 @@ class SimulatedBroker:
             case BrokerPhase.STOPPING if now < self._gives_up_at:
                 return self._ask(f"{self._heartbeat(seen_offset)} shutdown=true")
             case BrokerPhase.STOPPING:
-                self._become(BrokerPhase.DOWN, NEVER)
+                self._end_shutdown()
                 return None
             case BrokerPhase.LEAVING:
                 return self._ask(f"UNREGISTER {self.id}")
@@ -183,6 +188,9 @@ class SimulatedBroker:
 
     def _ask(self, words: str) -> SwarmRequest:
         return SwarmRequest(f"BROKER {words} timeout={TIMEOUT_MS}", BrokerStep(self.id, self.generation), "heartbeats")
+
+    def _whereabouts(self) -> str:
+        return f"host=b{self.id}{self.settings.host_suffix} port=9092"
 
     def _heartbeat(self, seen_offset: int) -> str:
         return f"HEARTBEAT {self.id} epoch={self.epoch} at={self.seen_offset if self.is_lagging else seen_offset}"
@@ -206,7 +214,7 @@ class SimulatedBroker:
                 self._complete_heartbeat(now, result)
             case BrokerPhase.STOPPING:
                 if is_replaced(result) or (isinstance(result, Answer) and result.pairs.get("shutdown") is True):
-                    self._become(BrokerPhase.DOWN, NEVER)
+                    self._end_shutdown()
                 else:
                     self.due = Instant(now + RETRY_S)
             case BrokerPhase.LEAVING:

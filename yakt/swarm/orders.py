@@ -57,11 +57,17 @@ def read_order(text: str, settings: SwarmSettings, random: RandomFloat) -> Order
             return question  # type: ignore[no-any-return]  # get_args has no better type
     for action in get_args(Action):
         if verb == action:
-            return _read_action(action, rest, settings, random)
+            return Order(action, *read_brokers(action, rest, settings, random))
     raise OrderError(f"there is no order {first}; the orders are {', '.join((*ACTIONS, *QUESTIONS))}")
 
 
-def _read_action(action: Action, words: Sequence[str], settings: SwarmSettings, random: RandomFloat) -> Order:
+def read_brokers(
+    verb: str, words: Sequence[str], settings: SwarmSettings, random: RandomFloat, *, has_positions: bool = True
+) -> tuple[tuple[int, ...], float | None]:
+    """The ids that the words after a verb name, and the seconds of `for=`. Raises OrderError.
+
+    With `has_positions`, a number that is not an id in this swarm is a position, counted from 1.
+    """
     ids: dict[int, None] = {}
     for_s = None
     for word in words:
@@ -79,40 +85,39 @@ def _read_action(action: Action, words: Sequence[str], settings: SwarmSettings, 
                     raise OrderError(f"there is no rack {value}; the racks are r1 to r{settings.racks}")
                 ids.update(dict.fromkeys(found))
             case _:
-                ids.update(dict.fromkeys(_numbered(word, settings)))
+                ids.update(dict.fromkeys(_numbered(word, settings, has_positions)))
     if not ids:
-        raise OrderError(
-            f"{action} needs brokers, for instance: {action} 3, {action} 5-9, {action} any=2, {action} rack=r1"
-        )
-    return Order(action, tuple(ids), for_s)
+        examples = ("3", "5-9") if has_positions else (str(settings.base_id), "all")
+        shown = ", ".join(f"{verb} {who}" for who in (*examples, "any=2", "rack=r1"))
+        raise OrderError(f"{verb} needs brokers, for instance: {shown}")
+    return tuple(ids), for_s
 
 
-def _numbered(word: str, settings: SwarmSettings) -> Sequence[int]:
-    """`3`, `1003` or `5-9`. A number that is not an id in this swarm is a position, counted from 1."""
+def _numbered(word: str, settings: SwarmSettings, has_positions: bool) -> Sequence[int]:
+    """`3`, `1003` or `5-9`."""
     found = _RANGE.fullmatch(word)
     if found is None:
-        raise OrderError(f"{word} is not a broker; use an id, a position, a range such as 5-9, all, rack=r2 or any=4")
-    first, last = (_broker(int(text), settings) for text in (found[1], found[2] or found[1]))
+        others = "a position, a range such as 5-9" if has_positions else "a range such as 11-13"
+        raise OrderError(f"{word} is not a broker; use an id, {others}, all, rack=r2 or any=4")
+    first, last = (_broker(int(text), settings, has_positions) for text in (found[1], found[2] or found[1]))
     if last < first:
         raise OrderError(f"{word}: the second number is smaller than the first")
     return range(first, last + 1)
 
 
-def _broker(number: int, settings: SwarmSettings) -> int:
+def _broker(number: int, settings: SwarmSettings, has_positions: bool) -> int:
     if number in settings.ids:
         return number
-    if 1 <= number <= settings.brokers:
+    if has_positions and 1 <= number <= settings.brokers:
         return settings.ids[number - 1]
-    raise OrderError(
-        f"there is no broker {number}: the ids are {settings.ids[0]} to {settings.ids[-1]}, "
-        f"the positions 1 to {settings.brokers}"
-    )
+    positions = f", the positions 1 to {settings.brokers}" if has_positions else ""
+    raise OrderError(f"there is no broker {number}: the ids are {settings.ids[0]} to {settings.ids[-1]}{positions}")
 
 
 def _by_chance(count: int, settings: SwarmSettings, random: RandomFloat) -> list[int]:
     left = list(settings.ids)
     if not 1 <= count <= len(left):
-        raise OrderError(f"any={count} is not from 1 to {len(left)}, the size of the swarm")
+        raise OrderError(f"any={count} is not from 1 to {len(left)}, the number of brokers")
     return [left.pop(int(random() * len(left))) for _ in range(count)]
 
 

@@ -12,8 +12,6 @@ import trio
 from yakt.client.output import Output
 from yakt.client.replies import Event
 from yakt.client.trio_client import open_client
-from yakt.dev.keyboard import Keyboard
-from yakt.dev.processes import open_ending_signals
 from yakt.errors import ConfigError, RefusedError
 from yakt.ids import Instant
 from yakt.metadata.answers import Pairs
@@ -33,6 +31,7 @@ from yakt.swarm.machine import (
 )
 from yakt.swarm.orders import HELP, Order, OrderError, Question, read_order
 from yakt.swarm.settings import Notice, SwarmRequest, SwarmSettings
+from yakt.terminal import Keyboard, open_ending_signals
 
 TICK_S = 0.02
 """What is due within one tick is sent together."""

@@ -1,10 +1,22 @@
-"""Lines from standard input, be it a terminal, a pipe, a file, /dev/null or closed. Reading can be cancelled."""
+"""What a program in the foreground gets from its user: typed lines, and the signals that end it.
+
+Standard input may be a terminal, a pipe, a file, /dev/null or closed. Reading can be cancelled.
+"""
 
 import codecs
+import contextlib
+import math
 import os
+import signal
 import sys
+from collections.abc import AsyncIterator, Iterator
 
 import trio
+
+ENDING_SIGNALS = (signal.SIGINT, signal.SIGTERM, signal.SIGHUP, signal.SIGQUIT)
+"""Ctrl-C, `kill`, a closed terminal and Ctrl-\\ end `yakt dev` and `yakt swarm` in order, and leave nothing behind."""
+TWICE_S = 0.5
+"""A person needs longer to press Ctrl-C again. The command `timeout` sends its signal twice at once."""
 
 _LINE_SIZE_MAX = 1 << 16
 _STDIN = 0
@@ -48,6 +60,22 @@ class Keyboard:
         except OSError:  # the terminal was closed
             self._is_open = False
             return b""
+
+
+@contextlib.contextmanager
+def open_ending_signals() -> Iterator[AsyncIterator[int]]:
+    """Receive ENDING_SIGNALS; those that follow another within TWICE_S are left out."""
+
+    async def distinct(signals: AsyncIterator[int]) -> AsyncIterator[int]:
+        last = -math.inf
+        async for number in signals:
+            now = trio.current_time()
+            if now - last >= TWICE_S:
+                last = now
+                yield number
+
+    with trio.open_signal_receiver(*ENDING_SIGNALS) as signals:
+        yield distinct(signals)
 
 
 def _decode(line: bytes) -> str:

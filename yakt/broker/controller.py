@@ -1,0 +1,232 @@
+"""The brokers' side of the nodes' Kafka listener: one metadata image for all, and requests to the controller."""
+
+from collections.abc import Callable, Sequence
+from itertools import cycle
+from typing import Any
+
+import trio
+
+from yakt.batch import RecordBatch, SnapshotHeader
+from yakt.errors import CodecError, RemoteProtocolError
+from yakt.image.image import MetadataImage
+from yakt.image.snapshot import SnapshotLoader
+from yakt.image.tables import Change
+from yakt.kafka import apis, codec
+from yakt.kafka.apis import Api
+from yakt.kafka.error_codes import ErrorCode
+from yakt.kafka.fetch import METADATA_TOPIC, METADATA_TOPIC_ID
+from yakt.kafka.messages import cluster, connections, fetch
+from yakt.metadata.codec import decode_values
+from yakt.net.address import Address
+from yakt.wire.batch import split, timestamp_ms
+from yakt.wire.codec import codec_of
+from yakt.wire.frame import FrameDecoder, encode_frame
+from yakt.wire.schema import schema_of
+
+CLIENT_ID = "simulated-brokers"
+FETCH_WAIT_MS = 500
+FETCH_S = 2.5
+"""A node that does not answer a Fetch in this time may be paused, so the next one is asked."""
+RETRY_S = 0.05
+REQUESTS_MAX = 32
+"""Requests to the controller at one time. Each has a connection to itself."""
+RESPONSE_SIZE_MAX = 100 * 1024 * 1024
+
+_LOST = (OSError, trio.BrokenResourceError, trio.TooSlowError, RemoteProtocolError)
+_ANONYMOUS = bytes(2) + codec_of(schema_of(connections.Principal)).encode(connections.Principal("User", "ANONYMOUS"))
+_LOOPBACK = bytes((127, 0, 0, 1))
+
+
+class _Connection:
+    """A connection to one node, which is opened by its first request. After an exception it must be closed."""
+
+    def __init__(self, address: Address) -> None:
+        self.address = address
+        self._stream: trio.SocketStream | None = None
+        self._frames = FrameDecoder(RESPONSE_SIZE_MAX)
+
+    async def ask(self, api: Api, body: Any) -> Any:
+        """The response to a request of the highest version. Raises one of `_LOST`."""
+        if self._stream is None:
+            self._stream = await trio.open_tcp_stream(self.address.host, self.address.port)
+        request = codec.encode_request(api, api.max_version, 0, CLIENT_ID, body)
+        await self._stream.send_all(b"".join(encode_frame((request,))))
+        while data := await self._stream.receive_some():
+            for frame in self._frames.feed(bytes(data)):
+                return codec.decode_response(api, api.max_version, frame)[1]
+        raise ConnectionResetError(f"{self.address} has closed the connection")
+
+    def close(self) -> None:
+        if self._stream is not None:
+            self._stream.socket.close()
+
+
+class Controller:
+    """Whichever node leads. Requests are repeated until one does, so callers set the timeouts."""
+
+    def __init__(self, nodes: Sequence[Address]) -> None:
+        self.image = MetadataImage()
+        """All that is committed. A snapshot replaces it, so do not keep it over an `await`."""
+        self._nodes = cycle(nodes)
+        self._leader = next(self._nodes)
+        """The leader as far as is known, else the node to try."""
+        self._epoch = 0
+        self._high_watermark = -1
+        self._uncommitted: list[RecordBatch] = []
+        self._advanced = trio.Event()
+        self._idle: list[_Connection] = []
+        self._requests: set[trio.CancelScope] = set()
+        self._limiter = trio.Semaphore(REQUESTS_MAX)
+
+    # --- requests
+
+    async def ask(self, api: Api, body: Any) -> Any:
+        """The active controller's response, for an API whose responses have an error code as a whole."""
+        async with self._limiter:
+            while True:
+                connection = self._idle.pop() if self._idle else _Connection(self._leader)
+                response = None
+                with trio.CancelScope() as scope:
+                    self._requests.add(scope)
+                    try:
+                        response = await connection.ask(api, body)
+                    except _LOST:
+                        pass
+                    finally:
+                        self._requests.remove(scope)
+                        if response is not None and connection.address == self._leader:
+                            self._idle.append(connection)
+                        else:
+                            connection.close()
+                if response is not None and response.error_code != ErrorCode.NOT_CONTROLLER:
+                    return response
+                await trio.sleep(RETRY_S)
+
+    async def forward(self, frame: bytes) -> bytes:
+        """The response to a client's request, once `image` has its effect. Raises CodecError if it is malformed."""
+        response = await self._envelop(frame)
+        await self.catch_up()
+        return response
+
+    async def administer(self, api: Api, body: Any) -> Any:
+        """As `forward`, for a request of the brokers themselves."""
+        response = await self.forward(codec.encode_request(api, api.max_version, 0, CLIENT_ID, body))
+        return codec.decode_response(api, api.max_version, response)[1]
+
+    async def catch_up(self) -> None:
+        """Wait until `image` has everything that is committed now."""
+        api = apis.DESCRIBE_QUORUM
+        topic = cluster.DescribeQuorumTopic(METADATA_TOPIC, (cluster.DescribeQuorumPartition(0),))
+        frame = codec.encode_request(api, api.max_version, 0, CLIENT_ID, cluster.DescribeQuorumRequest((topic,)))
+        _, quorum = codec.decode_response(api, api.max_version, await self._envelop(frame))
+        while self.image.end_offset < quorum.topics[0].partitions[0].high_watermark:
+            await self._advanced.wait()
+
+    async def _envelop(self, frame: bytes) -> bytes:
+        envelope = connections.EnvelopeRequest(frame, _ANONYMOUS, _LOOPBACK)
+        response: connections.EnvelopeResponse = await self.ask(apis.ENVELOPE, envelope)
+        if response.error_code or response.response_data is None:
+            raise CodecError(f"the controller cannot read the request: {ErrorCode(response.error_code).name}")
+        return response.response_data
+
+    # --- the metadata log
+
+    async def follow(self, on_change: Callable[[Sequence[Change] | None], None]) -> None:
+        """Keep `image` up to date until cancelled. `on_change` gets what has changed, or None after a snapshot."""
+        try:
+            while True:
+                connection = _Connection(self._leader)
+                try:
+                    while connection.address == self._leader:
+                        await self._fetch(connection, on_change)
+                except _LOST:
+                    self._turn_to(next(self._nodes))
+                    await trio.sleep(RETRY_S)
+                finally:
+                    connection.close()
+        finally:
+            self._close_idle()
+
+    def _turn_to(self, address: Address) -> None:
+        """Send all requests to this node, also those that wait for another one, which may be paused."""
+        if address != self._leader:
+            self._leader = address
+            self._close_idle()
+            for scope in self._requests:
+                scope.cancel()
+
+    def _close_idle(self) -> None:
+        while self._idle:
+            self._idle.pop().close()
+
+    async def _fetch(self, connection: _Connection, on_change: Callable[[Sequence[Change] | None], None]) -> None:
+        last = self._uncommitted[-1] if self._uncommitted else None
+        position = fetch.FetchPartition(
+            current_leader_epoch=self._epoch,
+            fetch_offset=self.image.end_offset if last is None else last.end_offset,
+            last_fetched_epoch=self.image.epoch if last is None else last.leader_epoch,
+            high_watermark=self._high_watermark,
+        )
+        topic = fetch.FetchTopic(topic_id=METADATA_TOPIC_ID, partitions=(position,))
+        with trio.fail_after(FETCH_S):
+            response = await connection.ask(apis.FETCH, fetch.FetchRequest(max_wait_ms=FETCH_WAIT_MS, topics=(topic,)))
+        found: fetch.FetchPartitionResult = response.responses[0].partitions[0]
+        self._epoch = max(self._epoch, found.current_leader.leader_epoch)
+        if found.error_code:
+            if not response.node_endpoints or found.current_leader.leader_epoch < self._epoch:
+                raise RemoteProtocolError(f"{connection.address} does not know the leader")
+            self._turn_to(Address(response.node_endpoints[0].host, response.node_endpoints[0].port))
+            await trio.sleep(RETRY_S / 10)
+        elif found.diverging_epoch.end_offset >= 0:
+            self._uncommitted.clear()
+        elif found.snapshot_id.end_offset >= 0:
+            self.image = await self._fetch_snapshot(connection, found.snapshot_id)
+            self._uncommitted.clear()
+            on_change(None)
+        else:
+            self._high_watermark = found.high_watermark
+            self._uncommitted += split(found.records or b"")
+            if changes := self._replay():
+                on_change(changes)
+        self._advanced.set()
+        self._advanced = trio.Event()
+
+    def _replay(self) -> list[Change]:
+        """Apply the batches that the high watermark has passed."""
+        committed = [batch for batch in self._uncommitted if batch.end_offset <= self._high_watermark]
+        del self._uncommitted[: len(committed)]
+        changes: list[Change] = []
+        for batch in committed:
+            if batch.control:
+                self.image.skip(batch.end_offset, batch.leader_epoch, batch.control)
+            else:
+                records, values = decode_values(batch.body)
+                skipped = self.image.end_offset - batch.base_offset  # a snapshot may end within a batch
+                time_ms = timestamp_ms(batch.body)
+                changes += self.image.replay(
+                    self.image.end_offset, batch.leader_epoch, time_ms, records[skipped:], values[skipped:]
+                )
+        return changes
+
+    async def _fetch_snapshot(self, connection: _Connection, named: fetch.FetchSnapshotReference) -> MetadataImage:
+        snapshot_id = fetch.FetchedSnapshotId(named.end_offset, named.epoch)
+        data, size = bytearray(), 1
+        while len(data) < size:
+            topic = fetch.FetchSnapshotTopic(
+                METADATA_TOPIC, (fetch.FetchSnapshotPartition(0, self._epoch, snapshot_id, len(data)),)
+            )
+            with trio.fail_after(FETCH_S):
+                response = await connection.ask(apis.FETCH_SNAPSHOT, fetch.FetchSnapshotRequest(topics=(topic,)))
+            piece: fetch.FetchSnapshotPartitionResult = response.topics[0].partitions[0]
+            if piece.error_code:
+                raise RemoteProtocolError(f"{connection.address} no longer offers the snapshot")
+            data += piece.unaligned_records
+            size = piece.size
+        first, *batches = split(bytes(data))
+        header = first.control[0]
+        assert isinstance(header, SnapshotHeader)
+        loader = SnapshotLoader(named.end_offset, named.epoch, header.last_contained_log_timestamp, first.control)
+        for batch in batches:
+            if not batch.control:
+                loader.add(*decode_values(batch.body))
+        return loader.finish()

@@ -1,0 +1,20 @@
+"""How many simulated brokers there may be, and how much memory their records may take. It imports next to nothing."""
+
+import re
+
+BROKERS_MAX = 1000
+MEMORY = 256 * 2**20
+"""The default, in bytes."""
+MEMORY_MIN = 64 * 2**10
+
+_SIZE = re.compile(r"([0-9]{1,15}) ?(?:([kmg])(?:i?b)?|b)?", re.IGNORECASE)
+_UNITS = {"": 1, "k": 2**10, "m": 2**20, "g": 2**30}
+
+
+def memory_size(given: int | str) -> int:
+    """The bytes that a number or a text such as `64MiB` stands for. Raises ValueError."""
+    found = _SIZE.fullmatch(str(given))
+    size = 0 if found is None else int(found[1]) * _UNITS[(found[2] or "").lower()]
+    if not MEMORY_MIN <= size < 2**63:
+        raise ValueError(f"{given} is not a size of 64KiB or more; give bytes, or a number with a unit such as 64MiB")
+    return size

@@ -1,0 +1,274 @@
+"""`KafkaCluster`: starts `yakt.testing.process` as a child process, and gives it orders."""
+
+import json
+import os
+import selectors
+import shutil
+import socket
+import subprocess
+import tempfile
+import time
+from collections.abc import Callable, Mapping, Sequence
+from dataclasses import dataclass
+from pathlib import Path
+from typing import Any, Self
+
+from yakt.broker.limits import BROKERS_MAX, MEMORY, memory_size
+from yakt.client.blocking_client import BlockingClient
+from yakt.dev.own_command import yakt_command
+from yakt.errors import YaktError
+
+TIMEOUT_S = 60.0
+END_S = 30.0
+LOG_LINES = 20
+
+
+class KafkaClusterError(YaktError):
+    """The cluster does not run: it was not started, has failed, or is closed."""
+
+
+@dataclass(frozen=True)
+class PartitionState:
+    """A partition as clients see it. `leader` is -1 while there is none; `epoch` grows with every change."""
+
+    leader: int
+    leader_epoch: int
+    replicas: tuple[int, ...]
+    isr: tuple[int, ...]
+    epoch: int
+
+
+class KafkaCluster:
+    """Simulated Kafka brokers with the ids 11, 12, …, on a quorum of 1, 3 or 5 nodes with the ids 1, 2, ….
+
+    Use it in a `with` statement, or call `open` and `close`. It runs in child processes on free ports of 127.0.0.1, and
+    ends with this process at the latest. Any thread may call its methods.
+
+    An order returns when clients can see its effect. If that takes more than `timeout` seconds, it raises TimeoutError
+    with the end of the logs. An argument that makes no sense raises ValueError. Records may take `memory` bytes, which
+    can also be a text such as "64MiB"; beyond that the oldest are deleted.
+    """
+
+    def __init__(
+        self, brokers: int = 3, nodes: int = 1, *, memory: int | str = MEMORY, timeout: float = TIMEOUT_S
+    ) -> None:
+        if brokers not in range(1, BROKERS_MAX + 1):
+            raise ValueError(f"brokers={brokers!r} is not a number from 1 to {BROKERS_MAX}")
+        if nodes not in (1, 3, 5):
+            raise ValueError(f"nodes={nodes!r} is not 1, 3 or 5")
+        if not timeout > 0:
+            raise ValueError(f"timeout={timeout!r} is not a positive number of seconds")
+        self.timeout = timeout
+        self._arguments = [str(int(brokers)), str(int(nodes)), str(memory_size(memory))]
+        self._process: subprocess.Popen[bytes] | None = None
+        self._directory: Path | None = None
+        self._port = 0
+        self._addresses: dict[int, str] = {}
+        self._client: BlockingClient | None = None
+
+    def __enter__(self) -> Self:
+        return self.open()
+
+    def __exit__(self, *exc: object) -> None:
+        self.close()
+
+    def open(self) -> Self:
+        """Start the cluster, and wait until all brokers serve. Raises KafkaClusterError and TimeoutError."""
+        if self._directory is not None:
+            raise KafkaClusterError("this cluster is open already")
+        self._directory = Path(tempfile.mkdtemp(prefix="yakt-testing-"))
+        try:
+            with (self._directory / "brokers.log").open("wb") as log:
+                self._process = subprocess.Popen(
+                    yakt_command(
+                        str(self._directory), str(os.getpid()), *self._arguments, module="yakt.testing.process"
+                    ),
+                    stdin=subprocess.DEVNULL,
+                    stdout=subprocess.PIPE,
+                    stderr=log,
+                    # The settings of clients, such as a user and a password, are meant for another cluster.
+                    env={name: value for name, value in os.environ.items() if not name.startswith("YAKT_")},
+                    start_new_session=True,  # Ctrl-C is for the tests, which then close the cluster
+                )
+            assert self._process.stdout is not None
+            with self._process.stdout as output, selectors.DefaultSelector() as selector:
+                selector.register(output, selectors.EVENT_READ)
+                if not selector.select(self.timeout):
+                    raise self._too_slow("the start of the cluster")
+                started = self._decode(output.readline())
+            self._port = started["port"]
+            self._addresses = dict(started["brokers"])
+            self._client = BlockingClient(started["servers"], name="yakt-testing", timeout=self.timeout, user="")
+        except BaseException:
+            self.close()
+            raise
+        return self
+
+    def close(self) -> None:
+        """End all processes of the cluster, and remove its files."""
+        if self._client is not None:
+            self._client.close()
+        if self._process is not None:
+            self._process.terminate()
+            try:
+                self._process.wait(END_S)
+            except subprocess.TimeoutExpired:
+                self._process.kill()
+                self._process.wait()
+        if self._directory is not None:
+            shutil.rmtree(self._directory, ignore_errors=True)
+        self._client = self._process = self._directory = None
+
+    # --- what clients need
+
+    @property
+    def bootstrap_servers(self) -> str:
+        """The addresses of all brokers, as `host:port,host:port,…`."""
+        return ",".join(self.address(broker_id) for broker_id in self.broker_ids)
+
+    @property
+    def broker_ids(self) -> tuple[int, ...]:
+        """The ids of all brokers, whether or not they run."""
+        self._check_open()
+        return tuple(self._addresses)
+
+    def address(self, broker_id: int) -> str:
+        """The address of one broker, as `host:port`. It is the same after a restart."""
+        if broker_id not in self.broker_ids:
+            raise ValueError(
+                f"there is no broker {broker_id}: the ids are {self.broker_ids[0]} to {self.broker_ids[-1]}"
+            )
+        return self._addresses[broker_id]
+
+    @property
+    def client(self) -> BlockingClient:
+        """A client of the controller, for any command of the line protocol."""
+        return self._check_open()
+
+    # --- topics
+
+    def create_topic(
+        self,
+        name: str,
+        partitions: int | None = None,
+        *,
+        replication: int | None = None,
+        assignment: Sequence[Sequence[int]] | None = None,
+        configs: Mapping[str, str | int] | None = None,
+    ) -> None:
+        """Create a topic, by default with one partition and up to three replicas. Raises RefusedError.
+
+        `assignment` names the brokers of each partition instead, the leader first: `[[11, 12], [12, 13]]`.
+        """
+        replicas = None if assignment is None else [list(brokers) for brokers in assignment]
+        settings = {f"config.{key}": str(value) for key, value in (configs or {}).items()}
+        self.client.ask(
+            "TOPIC CREATE",
+            name,
+            timeout=None,
+            partitions=partitions,
+            replication=replication,
+            assignment=replicas,
+            **settings,
+        )
+        self._ask(f"the creation of {name}", "settle")
+
+    def partition(
+        self, topic: str, partition: int = 0, *, until: Callable[[PartitionState], object] | None = None
+    ) -> PartitionState:
+        """The state of a partition; with `until`, the first one for which this function is true."""
+        what, epoch, deadline = f"the wait for {topic}:{partition}", -1, time.monotonic() + self.timeout
+        while True:
+            leader, leader_epoch, replicas, isr, epoch = self._ask(
+                what, "partition", topic, partition, epoch, deadline=deadline
+            )
+            state = PartitionState(leader, leader_epoch, tuple(replicas), tuple(isr), epoch)
+            if until is None or until(state):
+                return state
+            what = f"the wait for a change of {topic}:{partition}, which is {state},"
+
+    # --- orders; all but `lag` and `fail` also take the id of a node
+
+    def kill(self, *ids: int, wait: bool = True) -> None:
+        """Crash brokers: their ports and connections close, and their logs are kept.
+
+        Their sessions are ended at once, so that other replicas lead when this returns. With `wait=False` the sessions
+        run out as in Kafka, which takes nine seconds, and metadata names the dead brokers until then.
+        """
+        self._order("kill", ids, wait)
+
+    def stop(self, *ids: int) -> None:
+        """Shut brokers down in order: they hand over the partitions that they lead, and then close their ports."""
+        self._order("stop", ids)
+
+    def start(self, *ids: int) -> None:
+        """Start brokers again, or end their pause or lag. They are in the ISRs when this returns, but lead nothing that
+        another replica leads."""
+        self._order("start", ids)
+
+    def pause(self, *ids: int) -> None:
+        """Suspend brokers with their connections open. They are fenced when their sessions run out."""
+        self._order("pause", ids)
+
+    def resume(self, *ids: int) -> None:
+        """End the pause of brokers."""
+        self._order("resume", ids)
+
+    def lag(self, *ids: int) -> None:
+        """Let brokers answer, but copy nothing until `start`. They leave the ISRs of partitions that others lead."""
+        self._order("lag", ids)
+
+    def fail(self, *ids: int, api: str, error: str, count: int = 1) -> None:
+        """Let the next `count` requests of an API fail at these brokers together, by default at all of them.
+
+        `api` and `error` are Kafka's names, such as "Produce" and "NOT_ENOUGH_REPLICAS"; the requests have no effect.
+        With the error "disconnect" they are carried out, and the connection closes instead of an answer. A `count` of 0
+        ends earlier orders for the API.
+        """
+        self._ask("the order to fail", "fail", ids or self.broker_ids, api, error, count)
+
+    def logs(self) -> str:
+        """The last lines in the log of the brokers, which names what they have refused, and in those of the nodes."""
+        lines = []
+        for path in sorted(self._directory.glob("*.log")) if self._directory else ():
+            last = path.read_text(encoding="utf-8", errors="replace").splitlines()[-LOG_LINES:]
+            lines += [f"{path.name}:", *(f"    {line}" for line in last)]
+        return "\n".join(lines)
+
+    # --- the child process
+
+    def _order(self, action: str, ids: Sequence[int], wait: bool = True) -> None:
+        if not ids:
+            raise ValueError(f"{action}() needs the id of a broker, for instance {action}(11)")
+        self._ask(f"{action} {' '.join(map(str, ids))}", "order", action, ids, wait)
+
+    def _ask(self, what: str, *request: object, deadline: float | None = None) -> Any:
+        """Each request has a connection to itself, so threads and interrupted calls cannot mix up the answers."""
+        self._check_open()
+        timeout = self.timeout if deadline is None else max(deadline - time.monotonic(), 0.001)
+        try:
+            with socket.create_connection(("127.0.0.1", self._port), timeout) as connection:
+                connection.sendall(json.dumps(request).encode() + b"\n")
+                with connection.makefile("rb") as answers:
+                    line = answers.readline()
+        except TimeoutError:
+            raise self._too_slow(what) from None
+        except ConnectionError:
+            line = b""
+        return self._decode(line)
+
+    def _decode(self, line: bytes) -> Any:
+        if not line.endswith(b"\n"):
+            raise KafkaClusterError(f"the cluster has ended unexpectedly; the end of its logs:\n{self.logs()}")
+        answer = json.loads(line)
+        if "refused" in answer:
+            raise ValueError(answer["refused"])
+        return answer["result"]
+
+    def _too_slow(self, what: str) -> TimeoutError:
+        return TimeoutError(f"{what} took more than {self.timeout:g} s; the end of the logs:\n{self.logs()}")
+
+    def _check_open(self) -> BlockingClient:
+        if self._client is None:
+            raise KafkaClusterError("this cluster is not open; use it in a `with` statement, or call open()")
+        return self._client

@@ -1,0 +1,166 @@
+"""The child process of a `KafkaCluster`: `python -m yakt.testing.process DIRECTORY PARENT BROKERS NODES MEMORY`.
+
+It runs the brokers, and the nodes as its own children. When all serve, it prints their addresses and a port for orders.
+An order is a connection to that port with one line of JSON each way. The process ends on SIGTERM or when its parent
+has, and then removes the directory.
+"""
+
+import contextlib
+import json
+import os
+import shutil
+import sys
+from collections.abc import AsyncIterator, Awaitable, Callable, Sequence
+from functools import partial
+from pathlib import Path
+from typing import Any
+
+import attrs
+import trio
+
+from yakt.broker.call import HOST
+from yakt.broker.cluster import SimulatedBrokers, open_brokers
+from yakt.broker.orders import Action, Order, fail_order
+from yakt.dev.cluster import Cluster, open_cluster
+from yakt.dev.configs import dev_configs, for_brokers
+from yakt.dev.processes import ProcessError
+from yakt.ids import NodeId
+from yakt.metadata.rows import PartitionRow
+from yakt.swarm.orders import OrderError
+from yakt.terminal import open_ending_signals
+
+PARENT_S = 0.2
+"""How often to look whether the parent still runs. A pipe would not tell: processes that it forks keep it open."""
+REQUEST_SIZE_MAX = 65_536
+
+
+@attrs.frozen
+class _Orders:
+    nodes: Cluster
+    brokers: SimulatedBrokers
+
+    async def serve(self, stream: trio.SocketStream) -> None:
+        """Answer one request, unless the parent gives up on it first."""
+
+        async def answer(line: bytes) -> None:
+            try:
+                reply = {"result": await self._obey(json.loads(line))}
+            except (OrderError, ProcessError, TypeError, ValueError) as exc:
+                reply = {"refused": str(exc)}
+            with contextlib.suppress(trio.BrokenResourceError):
+                await stream.send_all(json.dumps(reply).encode() + b"\n")
+
+        async with trio.open_nursery() as nursery:
+            line = b""
+            with contextlib.suppress(trio.BrokenResourceError):
+                while len(line) < REQUEST_SIZE_MAX and (data := await stream.receive_some()):
+                    line += data
+                    if line.endswith(b"\n"):
+                        nursery.start_soon(answer, line)
+            nursery.cancel_scope.cancel()
+
+    async def _obey(self, request: Any) -> object:
+        match request:
+            case ["order", action, ids, wait]:
+                await self._order(action, ids, wait)
+            case ["fail", ids, str(api), str(error), int(count)]:
+                self.brokers.obey(fail_order(ids, api, error, count))
+            case ["settle"]:
+                await self.brokers.wait_settled()
+            case ["partition", str(topic), int(number), int(epoch)]:
+                return await self._partition(topic, number, epoch)
+            case _:
+                raise ValueError(f"an argument has the wrong type: {request}")
+        return None
+
+    async def _order(self, action: Action, ids: Sequence[int], wait: bool) -> None:
+        nodes = [self.nodes.node(one) for one in ids if NodeId(one) in self.nodes.nodes and action != "lag"]
+        order = Order(action, tuple(one for one in ids if all(one != node.id for node in nodes)))
+        if order.ids:
+            self.brokers.obey(order)
+        for node in nodes:
+            if action in ("kill", "stop") and node.state != "down":
+                if action == "kill":
+                    await node.kill()
+                else:
+                    node.terminate()
+                await node.wait_until("down")
+            elif action == "pause":
+                node.pause()
+            elif action == "resume":
+                node.resume()
+            elif action == "start" and node.state in ("down", "paused"):
+                self.nodes.start(node.id)
+                await self.nodes.wait_serving(node.id)
+        if order.ids and wait:
+            await self.brokers.wait_visible(order)
+
+    async def _partition(self, name: str, number: int, known_epoch: int) -> tuple[object, ...]:
+        """The state of a partition, as soon as it has another epoch than the known one."""
+        brokers = self.brokers
+
+        def find() -> PartitionRow:
+            topic = brokers.image.topics.get(name)
+            row = None if topic is None else brokers.image.partitions.get((topic.id, number))
+            if row is None:
+                raise ValueError(f"there is no topic {name}" if topic is None else f"{name} has no partition {number}")
+            return row
+
+        await brokers.controller.catch_up()
+        await brokers.wait_until(lambda: find().partition_epoch != known_epoch)
+        row = find()
+        return row.leader, row.leader_epoch, row.replicas, row.isr, row.partition_epoch
+
+
+async def _run(directory: Path, broker_count: int, node_count: int, memory: int) -> None:
+    without_http = [attrs.evolve(one, http=None) for one in dev_configs(directory, nodes=node_count, base_port=0)]
+    configs, ports = for_brokers(without_http, broker_count)
+    async with (
+        open_cluster(configs, directory, _report) as nodes,
+        open_brokers(configs, dict.fromkeys(ports, 0), memory, _report) as brokers,
+    ):
+        try:
+            for node_id in nodes.nodes:
+                nodes.start(node_id)
+            await nodes.wait_serving()
+            await brokers.start(is_new=True)
+            [listener] = await trio.open_tcp_listeners(0, host=HOST)
+            started = {
+                "port": listener.socket.getsockname()[1],
+                "brokers": [(broker_id, str(broker.port.address)) for broker_id, broker in brokers.brokers.items()],
+                "servers": ",".join(str(node.line_address) for node in nodes.nodes.values()),
+            }
+            print(json.dumps({"result": started}), flush=True)
+            await trio.serve_listeners(_Orders(nodes, brokers).serve, [listener])
+        finally:
+            nodes.kill_all()  # their data is of no use any more
+
+
+async def _run_until_ended(parent: int, work: Callable[[], Awaitable[None]]) -> None:
+    async def wait_signal(signals: AsyncIterator[int]) -> None:
+        await anext(signals)
+        nursery.cancel_scope.cancel()
+
+    with open_ending_signals() as signals:
+        async with trio.open_nursery() as nursery:
+            nursery.start_soon(wait_signal, signals)
+            nursery.start_soon(work)
+            while os.getppid() == parent:  # noqa: ASYNC110
+                await trio.sleep(PARENT_S)
+            nursery.cancel_scope.cancel()
+
+
+def _report(line: str) -> None:
+    print(line, file=sys.stderr, flush=True)
+
+
+def main() -> None:
+    """Run the cluster. If it fails, the directory stays, so that the parent can read the logs."""
+    directory = Path(sys.argv[1])
+    parent, brokers, nodes, memory = map(int, sys.argv[2:])
+    trio.run(_run_until_ended, parent, partial(_run, directory, brokers, nodes, memory))
+    shutil.rmtree(directory, ignore_errors=True)
+
+
+if __name__ == "__main__":
+    main()
