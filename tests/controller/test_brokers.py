@@ -102,9 +102,9 @@ def test_an_ipv6_address_was_registered_with_its_brackets(cluster: Cluster, host
     assert row(cluster, 2).end_points[0].host == "::1"
 
 
-def test_a_broker_was_registered_with_the_id_of_a_voter(cluster: Cluster) -> None:
-    with pytest.raises(RefusedError, match="broker id 92 is taken by a voter of this quorum"):
-        cluster.do(c.RegisterBroker(92, "h", 1))
+def test_a_broker_with_the_id_of_a_voter_is_registered_with_a_hint(cluster: Cluster) -> None:
+    assert "node 92 votes in this quorum" in str(cluster.do(c.RegisterBroker(92, "h", 1))["hint"])
+    assert row(cluster, 92).id == 92
 
 
 def test_another_incarnation_waits_for_the_session_to_end(cluster: Cluster) -> None:

@@ -52,13 +52,6 @@ SESSION_MS_MAX = 7 * 24 * 3600 * 1000
 def register(state: State, command: RegisterBroker, context: DecisionContext) -> Decision:
     """BROKER REGISTER. A new incarnation begins fenced; one that registers again keeps its epoch and state."""
     _check_id(command.id)
-    if command.id in context.settings.controller_ids and not command.alive and state.brokers.get(command.id) is None:
-        # Registrations of the CRD API count as heartbeats. They stand for no process, and may have any id.
-        raise errors.invalid_request(
-            f"broker id {command.id} is taken by a voter of this quorum, and a broker with a voter's node.id does not "
-            "start; use another id",
-            key="id",
-        )
     _check_endpoint(command.port, command.rack, command.protocol)
     host = _host(command.host)
     if command.session_ms is not None and not SESSION_MS_MIN <= command.session_ms <= SESSION_MS_MAX:
@@ -82,6 +75,10 @@ def register(state: State, command: RegisterBroker, context: DecisionContext) ->
     )
     tag = RegistrationTag(0, command.session_ms, None if protocol in PROTOCOLS else protocol)
     decision = _register(state, record, tag, command.previous_epoch, context)
+    if command.id in context.settings.controller_ids:
+        decision.pairs["hint"] = (
+            f"node {command.id} votes in this quorum, and a Kafka broker cannot have a voter's id: give it another"
+        )
     return _unfence(state, command, record, decision, context) if command.alive else decision
 
 

@@ -7,7 +7,15 @@ from yakt.http.api_request import ApiRequest
 from yakt.http.crd.fields import Fields
 from yakt.http.crd.lookup import find_broker, uuids_now
 from yakt.http.crd.records import CHANGE_RECORD, change_fields, envelope, integer_of, with_top_level_ids
-from yakt.http.crd.replies import RouteReply, dry_run_reply, list_reply, read_times, record_reply
+from yakt.http.crd.replies import (
+    RouteReply,
+    dry_run_reply,
+    envelope_reply,
+    list_reply,
+    read_envelopes,
+    read_times,
+    record_reply,
+)
 from yakt.http.problems import bad_field
 from yakt.metadata.answers import Answer, Row
 from yakt.metadata.commands import ChangeBroker, FenceBroker, HeartbeatBroker, RegisterBroker, UnregisterBroker
@@ -37,7 +45,9 @@ async def register(request: ApiRequest, fields: Fields) -> RouteReply:
     if dry_run is not None:
         return dry_run
     row = await _read_back(request, broker_id, answer)
-    return await record_reply(request, Answer({"offset": answer.pairs["offset"]}, (row,)), 201)
+    (found,) = await read_envelopes(request, (row,))
+    hint = {"hint": answer.pairs["hint"]} if "hint" in answer.pairs else {}
+    return envelope_reply({**found, **hint}, answer, 201)
 
 
 async def list_all(request: ApiRequest, *, only_active: bool = False) -> RouteReply:
