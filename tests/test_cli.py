@@ -11,6 +11,7 @@ from pathlib import Path
 import pytest
 
 from yakt import __version__, cli
+from yakt.cli import main
 from yakt.errors import ConfigError, StorageError, YaktError
 
 pytestmark = pytest.mark.processes
@@ -96,3 +97,9 @@ def test_a_password_given_as_an_option_is_not_repeated(words: list[str], capsys:
     error = capsys.readouterr().err
     assert "YAKT_PASSWORD" in error
     assert "hunter2" not in error
+
+
+@pytest.mark.parametrize("words", [["log"], ["snapshot", "verify"], ["example-config"]])
+def test_a_path_that_the_system_refuses_is_one_line(words: list[str], capsys: pytest.CaptureFixture[str]) -> None:
+    assert main([*words, "a" * 5000]) == 1
+    assert capsys.readouterr().err.endswith(": File name too long\n")

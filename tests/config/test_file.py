@@ -407,3 +407,8 @@ def test_a_certificate_that_cannot_be_read_is_a_fault_with_its_line(tmp_path: Pa
     [line] = refused.value.problems
     assert line.startswith(f'{file}:11: "{tmp_path}/c.pem" cannot be read: No such file or directory; ')
     assert line.endswith(" @ $.tls.certificate")
+
+
+def test_a_number_with_thousands_of_digits_is_refused_in_one_line() -> None:
+    with pytest.raises(ConfigError, match="thousands of digits"):
+        parse_config(f"[node]\nid = {'9' * 5000}\n", "f")

@@ -138,7 +138,10 @@ def _guard(work: Callable[[], int]) -> int:
     except BrokenPipeError:  # the reader of the output has closed the pipe
         _die_of(signal.SIGPIPE)
     except OSError as exc:
-        if exc.errno not in OUTPUT_ERRORS or exc.filename is not None:
+        if exc.filename is not None:
+            print(f"yakt: {exc.filename}: {exc.strerror}", file=sys.stderr)
+            return REFUSED
+        if exc.errno not in OUTPUT_ERRORS:
             raise
         drop_output()
         complain(f"yakt: the output could not be written: {exc.strerror}")

@@ -154,6 +154,8 @@ def parse_config(text: str, source: str) -> Config:
         document = tomli.loads(text)
     except tomli.TOMLDecodeError as exc:
         raise ConfigError([f"{source}:{exc.lineno}: {_explain_syntax_error(exc)}"]) from None
+    except ValueError:
+        raise ConfigError([f"{source}: is not a configuration: it has a number with thousands of digits"]) from None
     except RecursionError:
         raise ConfigError([f"{source}: is not a configuration: it is nested too deeply"]) from None
     if not document:

@@ -4,6 +4,7 @@ for."""
 from collections.abc import Mapping
 
 from yakt.errors import RefusedError
+from yakt.metadata.limits import is_too_long
 
 _MESSAGES = {
     "TOPIC_EXISTS": "Topic '{topic}' already exists.",
@@ -43,4 +44,7 @@ def kafka_message(refused: RefusedError, messages: Mapping[str, str] = NO_MESSAG
     if refused.code == "NOT_LEADER" and details.get("leader") is None:
         return "No controller appears to be active."
     template = messages.get(refused.code) or _MESSAGES.get(refused.code)
-    return refused.message if template is None else template.format_map(details)
+    message = refused.message if template is None else template.format_map(details)
+    if not is_too_long(message):
+        return message
+    return f"{message[:1000]}…{message[-1000:]}"  # it repeats a very long name, and would not fit into the response

@@ -21,6 +21,8 @@ from yakt.net.address import Address
 
 INT32_MAX = 2**31 - 1
 INT64_MAX = 2**63 - 1
+REPLICAS_MAX = 2**15 - 1
+"""Kafka counts the replicas of a partition in 16 bits."""
 ENTITY_KINDS = ("topic", "broker", "group", "client-metrics")
 """What configs belong to."""
 NAMED_KINDS = frozenset(ENTITY_KINDS) - {"broker"}
@@ -421,7 +423,10 @@ class BrokerIds(msgspec.Struct, frozen=True):
         """See `ArgumentType.read`."""
         if not _are_ids(value):
             raise ValueError(f"must be a list of broker ids such as [1,2,3], not {shown(value)}")
-        return tuple(cast(list[int], value))
+        ids = tuple(cast(list[int], value))
+        if len(ids) > REPLICAS_MAX:
+            raise ValueError(f"must have at most {REPLICAS_MAX} brokers, and this has {len(ids)}")
+        return ids
 
     def write(self, value: object) -> Value:
         """See `ArgumentType.write`."""

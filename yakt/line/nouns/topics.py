@@ -3,7 +3,7 @@
 from collections.abc import Mapping
 
 from yakt.errors import RefusedError
-from yakt.line.arguments import INT32_MAX, Assignment, Boolean, Integer, Text
+from yakt.line.arguments import INT32_MAX, REPLICAS_MAX, Assignment, Boolean, Integer, Text
 from yakt.line.common_options import FULL
 from yakt.line.nouns.common_arguments import TOPIC_NAME
 from yakt.line.registry import CommandSpec, Example, FreeOptions, Option
@@ -47,7 +47,7 @@ TOPICS = (
             ),
             Option(
                 key="replication",
-                type=Integer(-1, 32767),
+                type=Integer(-1, REPLICAS_MAX),
                 text="the number of replicas of each partition (default: from the configuration)",
             ),
             Option(
