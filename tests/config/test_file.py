@@ -412,3 +412,10 @@ def test_a_certificate_that_cannot_be_read_is_a_fault_with_its_line(tmp_path: Pa
 def test_a_number_with_thousands_of_digits_is_refused_in_one_line() -> None:
     with pytest.raises(ConfigError, match="thousands of digits"):
         parse_config(f"[node]\nid = {'9' * 5000}\n", "f")
+
+
+def test_the_name_of_the_listener_is_in_capitals_as_kafka_compares_it() -> None:
+    assert parse_config(SMALL + '[kafka]\nlistener_name = "ctrl-9090"\n', "f").kafka.listener_name == "CTRL-9090"
+    assert parse_config(SMALL + "[kafka]\n", "f").kafka.listener_name == ""
+    with pytest.raises(ConfigError, match=r"one name of the brokers' controller\.listener\.names"):
+        parse_config(SMALL + '[kafka]\nlistener_name = "A,B"\n', "f")

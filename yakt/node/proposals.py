@@ -38,7 +38,7 @@ class Proposals:
         for values in active.take_batches():
             if isinstance(values, QuorumRecords):
                 end_offset = core.log_end_offset + values.count
-                self._take(_event_for(values))
+                self._take(_event_for(values, active.listener_names))
                 assert core.log_end_offset == end_offset, (
                     "the core wrote a different number of records than was decided"
                 )
@@ -55,7 +55,7 @@ class Proposals:
         """Let the core write its records about the voters, and the controller skip their offsets."""
         core = self._core
         base_offset = core.log_end_offset
-        self._take(events.VoterRecordsRequested())
+        self._take(events.VoterRecordsRequested(listener_names=active.listener_names))
         count = core.log_end_offset - base_offset
         if count:
             active.skip(count, core.voters.kraft_version)
@@ -73,10 +73,10 @@ class Proposals:
         self._uncommitted.clear()
 
 
-def _event_for(records: QuorumRecords) -> events.Event:
+def _event_for(records: QuorumRecords, listener_names: tuple[str, ...]) -> events.Event:
     change = records.change
     if change is None:
-        return events.VoterRecordsRequested(records.kraft_version)
+        return events.VoterRecordsRequested(records.kraft_version, listener_names)
     if change.is_added:
         return events.AddVoterRequested(change.voter, change.peer_address)
     return events.RemoveVoterRequested(change.voter)

@@ -251,6 +251,7 @@ class RaftCore:
                 slow_disk.on_blocked(quorum, effects, seconds)
             case VoterRecordsRequested(kraft_version=kraft_version):
                 if isinstance(quorum.role, Leader):
+                    quorum.listener_names = event.listener_names
                     voter_records.append(quorum, effects, quorum.role, kraft_version)
             case AddVoterRequested(voter=voter, peer_address=peer_address):
                 if isinstance(quorum.role, Leader):

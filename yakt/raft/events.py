@@ -108,10 +108,12 @@ class VoterRecordsRequested(msgspec.Struct, frozen=True):
     """This leader may append KRaftVersion and Voters records now, if any are due (see `yakt.raft.voter_records`).
 
     The driver sends this only while no data batch has been given offsets that are not appended yet.
-    `kraft_version` is the level that an operator has requested, or 0.
+    `kraft_version` is the level that an operator has requested, or 0. `listener_names` are the names under which
+    this and later records of the leader have the endpoints of voters; without any, these are as each voter says.
     """
 
     kraft_version: int = 0
+    listener_names: tuple[str, ...] = ()
 
 
 @final

@@ -150,6 +150,8 @@ class Quorum:
     """The voters of the configuration, ascending. They are only told to others, who compare."""
     peer_info: dict[ReplicaKey, VoterInfo]
     """Of this node, and of the nodes that have connected since it started."""
+    listener_names: tuple[str, ...] = ()
+    """Those of the last VoterRecordsRequested, which begins every leadership."""
     disk_replaced: bool = False
     """Another voter knows this node by another directory id, so this node's disk was replaced since it last voted.
 

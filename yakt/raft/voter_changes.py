@@ -193,8 +193,9 @@ def add(quorum: Quorum, effects: Effects, leader: Leader, voter: ReplicaKey, pee
     assert voter.id not in quorum.voters.ids
     info = quorum.peer_info[voter]
     lowest, highest = info.kraft_versions
+    endpoints = voter_records.named(quorum, info.endpoints)
     added = Voter(
-        voter.id, voter.directory_id, info.endpoints, lowest, highest, peer_address=peer_address or info.peer_address
+        voter.id, voter.directory_id, endpoints, lowest, highest, peer_address=peer_address or info.peer_address
     )
     _append(quorum, effects, leader, (*voter_records.described_voters(quorum), added))
     leader.observers.pop(voter, None)

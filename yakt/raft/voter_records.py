@@ -11,7 +11,7 @@ connected. A downgrade is not possible.
 
 from msgspec.structs import replace
 
-from yakt.batch import ControlRecord, KRaftVersion, RecordBatch, Voter, Voters
+from yakt.batch import ControlRecord, Endpoint, KRaftVersion, RecordBatch, Voter, Voters
 from yakt.ids import ZERO_UUID, NodeId, ReplicaKey
 from yakt.raft import parked_fetches
 from yakt.raft.effects import Append, Effects
@@ -92,6 +92,11 @@ def described_voters(quorum: Quorum) -> tuple[Voter, ...]:
     )
 
 
+def named(quorum: Quorum, endpoints: tuple[Endpoint, ...]) -> tuple[Endpoint, ...]:
+    """The listener of a node under each name by which the brokers of this cluster look it up."""
+    return tuple(replace(point, name=name) for point in endpoints[:1] for name in quorum.listener_names) or endpoints
+
+
 def _describe(quorum: Quorum, voter: Voter) -> Voter:
     """The voter with what it said of itself when it connected. What it did not say stays as it is."""
     info = quorum.peer_info.get(ReplicaKey(voter.id, voter.directory_id))
@@ -100,7 +105,7 @@ def _describe(quorum: Quorum, voter: Voter) -> Voter:
     lowest, highest = info.kraft_versions
     return replace(
         voter,
-        endpoints=info.endpoints or voter.endpoints,
+        endpoints=named(quorum, info.endpoints) or voter.endpoints,
         kraft_version_min=lowest,
         kraft_version_max=highest,
         peer_address=info.peer_address or voter.peer_address,

@@ -112,6 +112,11 @@ async def test_a_cluster_moves_to_yakt_and_back(
     listeners = {config.node.id: config.kafka.listen for config in configs if config.kafka is not None}
     voters = [f"{node_id}@{address}" for node_id, address in listeners.items()] if how == VOTERS else []
     found = {} if voters else {"controller.quorum.bootstrap.servers": ",".join(map(str, listeners.values()))}
+    name = "CTRL" if how == STANDALONE else "CONTROLLER"  # the nodes are not told: they have to keep what the log has
+    found |= {
+        "controller.listener.names": name,
+        "listener.security.protocol.map": f"PLAINTEXT:PLAINTEXT,{name}:PLAINTEXT",
+    }
     kafka = KafkaQuorum(
         tools,
         [
@@ -120,6 +125,7 @@ async def test_a_cluster_moves_to_yakt_and_back(
                 release=tools.release, log_path=tmp_path / f"kafka{config.node.id}.log", report=told.append,
                 more={
                     **AUTHORIZER, **found, "broker.session.timeout.ms": str(SESSION_MS),
+                    "listeners": f"{name}://{listeners[config.node.id]}",
                     "metadata.log.max.record.bytes.between.snapshots": "500",
                 },
             )
@@ -150,6 +156,11 @@ async def test_a_cluster_moves_to_yakt_and_back(
                     cluster.start(node_id)
                 await cluster.wait_serving()
                 async with open_client(",".join(str(node.line_address) for node in cluster.nodes.values())) as client:
+                    await _use(client)
+                    for node_id in cluster.nodes:  # the broker has to look the leader up in the log again
+                        await cluster.kill(node_id)
+                        cluster.start(node_id)
+                        await cluster.wait_serving(node_id)
                     epoch = await _use(client)
                     await run("topics", "--create", "--topic", "during")
                     await run("console-producer", "--topic", "during", stdin="from YAKt\n")
