@@ -2,7 +2,6 @@
 
 import itertools
 import shutil
-import sys
 from collections.abc import Sequence
 from pathlib import Path
 
@@ -10,10 +9,11 @@ import attrs
 import pytest
 import trio
 
+from tests.backup.commands import config_of, stop_all, yakt
 from tests.support.cluster import HANGS_S, ask, leader_of, ok, real_cluster, steady
 from yakt.backup.restored_state import EPOCH_JUMP
-from yakt.dev.cluster import Cluster, NodeProcess, open_cluster
-from yakt.dev.configs import dev_configs, format_config
+from yakt.dev.cluster import NodeProcess, open_cluster
+from yakt.dev.configs import dev_configs
 from yakt.line.replies import ReplyLine
 
 pytestmark = pytest.mark.processes
@@ -23,32 +23,10 @@ LOAD = 4
 BEFORE = 20
 
 
-async def yakt(*words: str, status: int = 0) -> str:
-    """Run the command as a process; what it printed."""
-    command = [sys.executable, "-m", "yakt", *words]
-    done = await trio.run_process(command, capture_stdout=True, capture_stderr=True, check=False)
-    said = (done.stdout + done.stderr).decode()
-    assert done.returncode == status, said
-    return said
-
-
 async def contents(node: NodeProcess, at: int | None = None) -> list[Sequence[ReplyLine]]:
     """All that the cluster knows, now or below an offset."""
     option = "" if at is None else f" at={at}"
     return [(await ask(node, f"{line} timeout=60000{option}"))[0] for line in LISTS]
-
-
-def config_of(node: NodeProcess, directory: Path) -> str:
-    """The configuration of a node, as a file."""
-    path = directory / f"restored{node.id}.toml"
-    path.write_text(format_config(node.config))
-    return str(path)
-
-
-async def stop_all(cluster: Cluster) -> None:
-    for node in cluster.nodes.values():
-        if node.state != "down":
-            await cluster.kill(node.id)
 
 
 async def test_a_cluster_that_lost_all_disks_is_restored(tmp_path: Path) -> None:

@@ -120,8 +120,7 @@ def _check_lost(
             "node too, and nothing is lost. Otherwise stop the others for good first"
         )
 
-    tls = None if config is None else config.tls
-    check_voters(addresses, opened.cluster_id, tls, conflict, is_unchecked=is_unchecked)
+    check_voters(addresses, opened.cluster_id, config, conflict, is_unchecked=is_unchecked)
 
 
 def _keep_old_log(directory: Path) -> None:

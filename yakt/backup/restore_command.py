@@ -79,7 +79,7 @@ def run(arguments: argparse.Namespace) -> int:
     check_voters(
         others,
         config.cluster.id,
-        config.tls,
+        config,
         lambda running, address: _conflict(running, address, config, state),
         is_unchecked=arguments.unchecked,
     )
@@ -123,7 +123,7 @@ def _check_newer(backup: Backup, newer: Backup) -> None:
 
 def _conflict(running: Running, address: str, config: Config, state: RestoredState) -> str | None:
     """Why this node must not be restored beside one that runs. One that is empty, or was restored alike, is fine."""
-    if running.log_end is not None and not 0 < running.log_end < state.snapshot_id.offset:
+    if running.has_data is False or running.history_id == state.history_id:
         return None
     me = config.node.id
     has = "its metadata is not from this restore" if running.has_data else "it does not say whether it has metadata"

@@ -20,9 +20,9 @@ from yakt.client.blocking_client import ReplyConnection
 from yakt.client.login import choose_login
 from yakt.client.output import complain
 from yakt.client.tls import find_tls
-from yakt.config.settings import TlsConfig
+from yakt.config.settings import Config, TlsConfig
 from yakt.errors import CodecError, RefusedError, RemoteProtocolError, YaktError
-from yakt.ids import ZERO_UUID, NodeId
+from yakt.ids import ZERO_UUID, NodeId, Uuid
 from yakt.net.address import Address
 from yakt.net.credentials import Credentials, CredentialsError
 from yakt.peer import codec
@@ -43,14 +43,15 @@ _HELLO = Identity(
 
 @attrs.frozen
 class Running:
-    """A node has answered. `log_end` is None if it did not say where its log ends."""
+    """A node has answered. `has_data` is None if it did not say whether its log is empty."""
 
     identity: Identity
-    log_end: int | None
+    has_data: bool | None
 
     @property
-    def has_data(self) -> bool | None:
-        return None if self.log_end is None else self.log_end > 0
+    def history_id(self) -> Uuid | None:
+        """None if its log is empty, or if its release does not say."""
+        return None if self.identity.standing is None else self.identity.standing.history_id
 
 
 @attrs.frozen
@@ -74,7 +75,7 @@ Finding: TypeAlias = Running | Silent | NotReached | None
 def check_voters(
     addresses: Mapping[NodeId, str],
     cluster_id: str,
-    tls: TlsConfig | None,
+    config: Config | None,
     conflict: Callable[[Running, str], str | None],
     *,
     is_unchecked: bool,
@@ -85,7 +86,7 @@ def check_voters(
     Raises RefusedError for that, and unless `is_unchecked` for an address at which something runs and cannot be asked.
     """
     with ThreadPoolExecutor() as threads:
-        findings = list(threads.map(lambda address: ask(address, tls), addresses.values()))
+        findings = list(threads.map(lambda address: ask(address, config), addresses.values()))
     for (node_id, address), finding in zip(addresses.items(), findings, strict=True):
         if isinstance(finding, Running) and finding.identity.cluster_id == cluster_id:
             if (why := conflict(finding, address)) is not None:
@@ -104,50 +105,51 @@ def check_voters(
             )
 
 
-def ask(address: str, tls: TlsConfig | None) -> Finding:
-    """What runs at the peer address of a node. `tls` has this node's own certificate, if there is one."""
+def ask(address: str, config: Config | None) -> Finding:
+    """What runs at the peer address of a node. `config` is that of this node, with its certificate."""
     if not address:
         return NotReached("the directory does not have its address, but the file that you name with --config does")
     try:
         place = Address.parse(address)
-        identity = _greet(place, None)
+        identity = _greet(place, _HELLO, None)
         if identity is None:  # a node with TLS closes the connection
-            return _ask_with_tls(place, tls)
+            return _ask_with_tls(place, config)
     except ConnectionRefusedError:
         return None
     except _NoAnswerError:
         return Silent(f"it did not answer within {ANSWER_S:g} s: stop it")
     except (OSError, ValueError) as exc:
         return NotReached(getattr(exc, "strerror", None) or str(exc))
-    return Running(identity, _log_end(identity, tls))
+    return Running(identity, _has_data(identity, None if config is None else config.tls))
 
 
 class _NoAnswerError(Exception):
     """The connection was accepted, and then nothing came."""
 
 
-def _ask_with_tls(address: Address, tls: TlsConfig | None) -> Finding:
+def _ask_with_tls(address: Address, config: Config | None) -> Finding:
     why = "it uses TLS: stop it, or let --config name a file with the table [tls] of this node"
-    if tls is not None:
+    if config is not None and (tls := config.tls) is not None:
+        hello = attrs.evolve(_HELLO, node_id=config.node.id)  # the id must be the one that the certificate is for
         try:
-            identity = _greet(address, Credentials(tls.certificate, tls.key, tls.authorities).for_dialling)
+            identity = _greet(address, hello, Credentials(tls.certificate, tls.key, tls.authorities).for_dialling)
         except CredentialsError as exc:
             why = f"it uses TLS, and this node's certificate cannot be used ({exc}): stop it, or mend that"
         else:
             if identity is not None:
-                return Running(identity, _log_end(identity, tls))
+                return Running(identity, _has_data(identity, tls))
             why = "it and this node do not accept each other's certificates: stop it, or mend the table [tls]"
     return Silent(why) if _speaks_tls(address) else NotReached("the connection was closed without an answer")
 
 
-def _greet(address: Address, tls: ssl.SSLContext | None) -> Identity | None:
+def _greet(address: Address, hello: Identity, tls: ssl.SSLContext | None) -> Identity | None:
     """What the node at this address says of itself; None if the connection ends without that. Raises OSError if there
     is no connection, and _NoAnswerError."""
     frames = FrameDecoder(codec.HELLO_SIZE_MAX)
     with socket.create_connection((address.host, address.port), timeout=ANSWER_S) as plain:
         try:
             with plain if tls is None else tls.wrap_socket(plain) as connection:
-                connection.sendall(codec.encode_hello(_HELLO))
+                connection.sendall(codec.encode_hello(hello))
                 while data := connection.recv(codec.HELLO_SIZE_MAX):
                     if received := frames.feed(data):
                         return codec.decode_welcome(received[0]).identity
@@ -172,8 +174,10 @@ def _speaks_tls(address: Address) -> bool:
     return True
 
 
-def _log_end(identity: Identity, tls: TlsConfig | None) -> int | None:
-    """Where the log of the node ends, as its line port says."""
+def _has_data(identity: Identity, tls: TlsConfig | None) -> bool | None:
+    """Whether the node's log has records. Earlier releases say that only at their line port, which may need a login."""
+    if identity.standing is not None:
+        return identity.standing.history_id is not None
     if identity.line is None:
         return None
     with contextlib.suppress(YaktError, ValueError, OSError):
@@ -187,5 +191,5 @@ def _log_end(identity: Identity, tls: TlsConfig | None) -> int | None:
             said = connection.hello.value("cluster", str), connection.hello.value("node", int)
             status = connection.ask("STATUS", deadline)
             if said == (identity.cluster_id, identity.node_id) and not isinstance(status, RefusedError):
-                return status.value("log_end", int)
+                return status.value("log_end", int) > 0
     return None

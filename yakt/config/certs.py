@@ -14,6 +14,7 @@ import tempfile
 from collections.abc import Mapping, Sequence
 from pathlib import Path
 
+from yakt.config.arguments import directory_path
 from yakt.errors import ConfigError
 from yakt.net.address import Address
 
@@ -46,7 +47,7 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
     add = actions.add_parser("add", help="make further certificates with the authority in that directory")
     renew = actions.add_parser("renew", help="renew all certificates that the authority in that directory has signed")
     for action in (new, add, renew):
-        action.add_argument("directory", type=Path, metavar="DIR", help="where the certificates and keys are")
+        action.add_argument("directory", type=directory_path, metavar="DIR", help="where the certificates and keys are")
         action.add_argument("--days", type=int, default=DAYS, help=f"how long they are valid (default: {DAYS})")
     for action in (new, add):
         action.add_argument(

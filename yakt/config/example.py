@@ -8,6 +8,7 @@ from collections.abc import Sequence
 from pathlib import Path
 from string import Template
 
+from yakt.config.arguments import directory_path
 from yakt.config.file import read_text
 from yakt.config.further_node import further_node
 from yakt.errors import ConfigError
@@ -19,7 +20,7 @@ SIZES = (1, 3, 5)
 
 def add_arguments(parser: argparse.ArgumentParser) -> None:
     """Declare the arguments of `yakt example-config`."""
-    parser.add_argument("directory", type=Path, help="where to write node1.toml, node2.toml and so on")
+    parser.add_argument("directory", type=directory_path, help="where to write node1.toml, node2.toml and so on")
     places = parser.add_mutually_exclusive_group()
     places.add_argument(
         "--nodes", type=int, choices=SIZES, default=3, help="how many nodes, all on this machine (default: 3)"

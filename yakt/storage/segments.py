@@ -123,20 +123,6 @@ class SegmentedLog:
             self.tail.add(batch)
         self._write(active, pieces)
 
-    def append_together(self, batches: Sequence[RecordBatch]) -> None:
-        """Write consecutive batches, of which a crash leaves all or none. The result is durable."""
-        assert self._flush is None, "a flush is in progress"
-        active = self.segments[-1]
-        size = sum(batch.size for batch in batches)
-        if active.size and active.size + size > self.segment_bytes:
-            active = self._roll()  # which would withdraw the announcement if it came later
-        self.point.intend_truncate(self.end_offset)
-        self.append(batches)
-        assert active is self.segments[-1], "the batches are larger than a segment"
-        self._opened(active).sync()
-        self.flushed_offset = self.end_offset
-        self.point.save(self.flushed_offset, durable=True)
-
     def _write(self, segment: Segment, pieces: list[bytes]) -> None:
         if pieces:
             file = self._opened(segment)

@@ -264,11 +264,6 @@ class Store:
         self._note_kraft_version(batches)
         self._log.append(batches)
 
-    def append_together(self, batches: Sequence[RecordBatch]) -> None:
-        """Write consecutive batches, of which a crash leaves all or none. The result is durable."""
-        self._note_kraft_version(batches)
-        self._log.append_together(batches)
-
     def _note_kraft_version(self, batches: Sequence[RecordBatch]) -> None:
         for batch in batches:
             for record in batch.control:

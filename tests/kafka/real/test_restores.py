@@ -1,0 +1,128 @@
+"""All three nodes are lost long after the last backup, and the brokers lose no acknowledged record."""
+
+import shutil
+from collections import defaultdict
+from collections.abc import Callable, Iterator
+from pathlib import Path
+
+import confluent_kafka
+import pytest
+
+from tests.kafka.lab.cluster import WAIT_S, KafkaCluster, running_cluster
+from tests.kafka.lab.releases import BEFORE_RELEASE, OLDEST_AND_NEWEST
+from tests.kafka.lab.tools import Tools
+from yakt import cli
+from yakt.backup.backup_file import read_backup
+from yakt.dev.configs import format_config
+
+pytestmark = [pytest.mark.processes, pytest.mark.slow]
+NODES, BROKERS = (1, 2, 3), (11, 12)
+RECORDS = 100
+
+
+@pytest.fixture(scope="module", params=OLDEST_AND_NEWEST)
+def two_brokers(
+    request: pytest.FixtureRequest, kafka_tools: Callable[[str], Tools], tmp_path_factory: pytest.TempPathFactory
+) -> Iterator[KafkaCluster]:
+    """One cluster for all tests of a release, so each but the first restores a cluster that was restored before."""
+    with running_cluster([request.param] * 2, tmp_path_factory.mktemp("restores"), kafka_tools) as cluster:
+        yield cluster
+
+
+class Records:
+    """Writes to topics of one partition with acks=all, and remembers what was acknowledged."""
+
+    def __init__(self, cluster: KafkaCluster) -> None:
+        self._settings = {"bootstrap.servers": cluster.bootstrap, "log_level": 0}
+        self.acknowledged: dict[str, list[bytes]] = defaultdict(list)
+
+    def produce(self, *topics: str) -> None:
+        producer = confluent_kafka.Producer({**self._settings, "acks": "all", "enable.idempotence": True})
+        refused: list[object] = []
+        for topic in topics:
+            for _ in range(RECORDS):
+                value = f"{topic} {len(self.acknowledged[topic])}".encode()
+                self.acknowledged[topic].append(value)
+                producer.produce(topic, value, on_delivery=lambda error, _: error is None or refused.append(error))
+        assert (producer.flush(WAIT_S), refused) == (0, [])
+
+    def read(self, topic: str) -> list[bytes]:
+        consumer = confluent_kafka.Consumer(
+            {**self._settings, "group.id": "unused", "enable.auto.commit": False, "enable.partition.eof": True}
+        )
+        consumer.assign([confluent_kafka.TopicPartition(topic, 0, confluent_kafka.OFFSET_BEGINNING)])
+        values: list[bytes] = []
+        while (message := consumer.poll(WAIT_S)) is not None and message.error() is None:
+            values.append(message.value())
+        consumer.close()
+        return values
+
+
+@pytest.mark.parametrize(
+    ("source", "brokers"),
+    [
+        ("directory", "running"),
+        ("newer", "stopped"),
+        pytest.param("directory", "stopped", marks=BEFORE_RELEASE),
+        pytest.param("newer", "running", marks=BEFORE_RELEASE),
+    ],
+)
+def test_every_acknowledged_record_is_read_back(
+    two_brokers: KafkaCluster, source: str, brokers: str, tmp_path: Path
+) -> None:
+    cluster, records = two_brokers, Records(two_brokers)
+    cluster.restore()
+    topics = led, shrunk, moved, later = [f"{source}-{brokers}-{name}" for name in ("led", "shrunk", "moved", "later")]
+
+    def wait_isr(topic: str, *members: int) -> None:
+        cluster.wait(f"TOPIC SHOW {topic}", lambda rows: sorted(rows[0]["isr"]) == list(members))  # type: ignore[type-var,arg-type]
+
+    for topic, replicas in ((led, "11,12"), (shrunk, "11,12"), (moved, "11")):
+        cluster.ask(f"TOPIC CREATE {topic} assignment=[[{replicas}]] config.min.insync.replicas=1")
+    records.produce(led, shrunk, moved)
+    backup = tmp_path / "backup"
+    assert cli.main(["snapshot", "save", str(backup), "--server", str(cluster.processes.node(1).line_address)]) == 0
+
+    cluster.ask(f"PARTITION LEADER {led}:0 to=12")
+    cluster.ask(f"PARTITION REASSIGN {moved}:0 replicas=[12]")
+    cluster.ask(f"TOPIC CREATE {later} assignment=[[12,11]] config.min.insync.replicas=1")
+    cluster.ask(f"CONFIG SET topic/{led} max.message.bytes=777777")
+    wait_isr(moved, 12)
+    records.produce(*topics)
+    cluster.terminate(11)
+    records.produce(*topics)
+    cluster.start(11)
+    for topic in (led, shrunk, later):
+        wait_isr(topic, *BROKERS)
+    if brokers == "stopped":  # only broker 11 has the last records, and the backup has both in sync
+        cluster.terminate(12)
+        wait_isr(shrunk, 11)
+        records.produce(led, shrunk, later)
+        cluster.terminate(11)
+
+    for node_id in NODES:
+        cluster.kill(node_id)
+    last = max((cluster.broker(broker).data[0] for broker in BROKERS), key=lambda path: read_backup(path).snapshot_id)
+    words = [str(last)] if source == "directory" else [str(backup), "--newer", str(last)]
+    for node_id, node in cluster.processes.nodes.items():
+        shutil.rmtree(node.config.node.data)
+        config = tmp_path / f"node{node_id}.toml"
+        config.write_text(format_config(node.config))
+        assert cli.main(["snapshot", "restore", *words, "--config", str(config)]) == 0
+    cluster.start(*NODES)
+    if brokers == "stopped":
+        cluster.wait("BROKER LIST", lambda rows: all(row["fenced"] for row in rows))
+        cluster.start(12)
+        cluster.start(11)
+    for topic in (led, shrunk, later):
+        wait_isr(topic, *BROKERS)
+
+    # The brokers follow the restored cluster, also those that were not restarted.
+    [leader] = [row.pairs["leader"] for row in cluster.ask(f"TOPIC SHOW {led}").rows]
+    cluster.ask(f"PARTITION LEADER {led}:0 to={11 if leader == 12 else 12}")
+    records.produce(*topics)
+    assert {topic: records.read(topic) for topic in topics} == records.acknowledged
+    assert [row.pairs["fenced"] for row in cluster.ask("BROKER LIST").rows] == [False, False]
+    is_set = any(row.pairs["value"] == "777777" for row in cluster.ask(f"CONFIG GET topic/{led}").rows)
+    assert is_set == (source == "directory"), "--newer goes back to the configs of the backup"
+    print(f"{sum(map(len, records.acknowledged.values()))} records were acknowledged, and all were read back")
