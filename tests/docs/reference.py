@@ -10,6 +10,7 @@ from typing import Annotated, Any, Literal, get_args, get_origin
 
 import attrs
 
+from tests.docs.error_codes import MEANINGS
 from yakt.cli import SUBCOMMANDS, load_subcommand
 from yakt.client import exit_status, one_shot
 from yakt.client.servers import DEFAULT_SERVERS
@@ -17,7 +18,12 @@ from yakt.client.shell.command import make_parser
 from yakt.config import file
 from yakt.config.example import format_example
 from yakt.config.settings import Between, Form
+from yakt.errors import RefusedError
+from yakt.http.problems import status_of
 from yakt.kafka.apis import APIS
+from yakt.line.common_options import PAGING, SHARED, keys_of
+from yakt.line.declarations import COMMANDS
+from yakt.line.help import help_lines
 from yakt.net.address import Address
 
 MADE = "<!-- Made from the code by `tools/test --rewrite tests/docs/test_reference_pages.py`. Do not edit it here. -->"
@@ -215,4 +221,41 @@ def kafka_apis() -> str:
     )
 
 
-PAGES: dict[str, Callable[[], str]] = {"configuration.md": configuration, "cli.md": cli, "kafka-apis.md": kafka_apis}
+# --- commands.md ------------------------------------------------------------------------------------------------------
+
+
+def commands() -> str:
+    """HELP of each command, and the error codes. The options that commands share are explained once."""
+    kinds = {"write": "writes", "read": "reads", "node": "commands about a node"}
+    shared = {option.key: option for options in (*SHARED.values(), PAGING) for option in options.values()}
+    takers = {key: ", ".join(kinds[kind] for kind in kinds if key in SHARED[kind]) or "lists" for key in shared}
+    sections = []
+    for spec in COMMANDS:
+        common = [key for key in keys_of(spec) if spec.option(key) is None]
+        lines = [line for line in help_lines(spec.words) if not line.startswith(tuple(f"    {key}=" for key in common))]
+        also = f"\n\nAlso takes {', '.join(f'`{key}=`' for key in common)}." if common else ""
+        sections.append(f"### {spec.name}\n\n```text\n" + "\n".join(lines) + f"\n```{also}")
+    return _page(
+        "Commands and error codes",
+        "All that can be typed at the line port, as `HELP` explains it. [lines.md](lines.md) tells how to type it.",
+        _table(("command", ""), ((f"[{s.name}](#{'-'.join(s.words).lower()})", s.text) for s in COMMANDS)),
+        "## Options that commands share",
+        _table(("option", "of", ""), ((f"`{k}={o.type.form}`", takers[k], o.text) for k, o in shared.items())),
+        "## Commands",
+        *sections,
+        "## Error codes",
+        "A refusal has the same code in an `ERR` line and over HTTP. Its `retry=` says whether the same request may\n"
+        "succeed later, and its `applied=` whether something may have been written.",
+        _table(
+            ("code", "HTTP status", "meaning"),
+            ((f"`{code}`", status_of(RefusedError(code, "")), text) for code, text in sorted(MEANINGS.items())),
+        ),
+    )
+
+
+PAGES: dict[str, Callable[[], str]] = {
+    "commands.md": commands,
+    "configuration.md": configuration,
+    "cli.md": cli,
+    "kafka-apis.md": kafka_apis,
+}

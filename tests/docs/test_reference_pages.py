@@ -5,6 +5,7 @@ from pathlib import Path
 
 import pytest
 
+from tests.docs.error_codes import MEANINGS
 from tests.docs.reference import PAGES, VARIABLES
 
 ROOT = Path(__file__).parents[2]
@@ -24,3 +25,11 @@ def test_the_variables_are_those_that_the_code_reads() -> None:
     read += re.findall(r"\$(YAKT_[A-Z]+)\b", source)  # as messages name them
     read += re.findall(r"\$\{([A-Z_]+):-", (ROOT / "tools" / "yakt").read_text(encoding="utf-8"))
     assert set(read) == set(VARIABLES)
+
+
+def test_the_error_codes_are_those_that_a_node_gives() -> None:
+    packages = ("controller", "http", "image", "line", "metadata", "node", "queries", "server")
+    source = "".join(
+        path.read_text(encoding="utf-8") for one in packages for path in (ROOT / "yakt" / one).rglob("*.py")
+    )
+    assert set(re.findall(r'RefusedError\(\s*"([A-Z_]+)"', source)) == MEANINGS.keys()

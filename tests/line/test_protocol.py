@@ -56,6 +56,9 @@ def pattern(line: str) -> str:
 
 
 async def test_every_exchange(port: int) -> None:
+    first = await connect(port)
+    async with first.stream:
+        assert (await first.ask("TOPIC LIST timeout=60000"))[-1].startswith("OK "), "the node has elected itself"
     played = 0
     for exchange in exchanges():
         typist = await connect(port)

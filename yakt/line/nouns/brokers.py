@@ -46,6 +46,7 @@ BROKERS = (
             ),
         ),
         reply=("offset", "epoch", "uuid", "fenced"),
+        notes=("If the id is that of a voter, the OK has a hint=: a Kafka broker cannot have such an id.",),
         examples=(
             Example(line="BROKER REGISTER 11 host=b1.local port=9092 rack=r1", text="as a broker does"),
             Example(
