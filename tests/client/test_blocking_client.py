@@ -86,7 +86,7 @@ def test_replies_have_typed_values(node: ListeningNode) -> None:
             deleted.value("offset", str)
         (row,) = client.ask("CONFIG GET", "topic/x").rows
         assert (row.kind, row.value("key", str)) == ("config", "a")
-        assert client.ask_line("PING").pairs == {}
+        assert client.ask_line("PING").pairs == client.ask_line("PING\r").pairs == {}
         with pytest.raises(RefusedError, match="no topic y"):
             client.ask("TOPIC SHOW", "y")
         with pytest.raises(RefusedError, match=r"did you mean TOPIC CREATE\?"):

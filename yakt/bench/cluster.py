@@ -146,14 +146,15 @@ def own_cluster(count: int, data: Path | None, *, keep: bool = False) -> Iterato
 
 def cpu_seconds_of(pid: int) -> float:
     """CPU time that a process has used so far; 0 when it is gone."""
-    if sys.platform != "linux":  # There is no /proc. Linux's ps would tell only whole seconds.
+    if sys.platform == "linux":  # Its ps would tell only whole seconds.
+        try:
+            fields = Path(f"/proc/{pid}/stat").read_text(encoding="ascii").rpartition(")")[2].split()
+        except OSError:
+            return 0.0
+        return (int(fields[11]) + int(fields[12])) / TICKS
+    else:
         said = subprocess.run(["ps", "-o", "time=", "-p", str(pid)], capture_output=True, text=True, check=False).stdout
         return sum(float(part) * 60.0**place for place, part in enumerate(reversed(said.strip().split(":"))) if part)
-    try:
-        fields = Path(f"/proc/{pid}/stat").read_text(encoding="ascii").rpartition(")")[2].split()
-    except OSError:
-        return 0.0
-    return (int(fields[11]) + int(fields[12])) / TICKS
 
 
 def sync_ms(directory: Path, count: int = 200) -> float:

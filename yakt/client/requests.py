@@ -69,7 +69,7 @@ def _answer_s(spec: CommandSpec, keys: Mapping[str, Argument]) -> float:
 
 def typed_request(line: str) -> ClientRequest:
     """The request for a line as a person types it, which is sent as it is. Raises ValueError for more than one line."""
-    if "\n" in line or "\r" in line:
+    if "\n" in line or "\r" in line.removesuffix("\r"):
         raise ValueError(f"more than one line: {line!r}")
     return ClientRequest(line, is_write=True, is_for_leader=False, is_repeatable=False, answer_s=math.inf)
 

@@ -58,16 +58,15 @@ class RecordWriter:
             raise too_many_records(count)
         try:
             tagged, untagged = self._encode_first(records[0], origin)
-            rest = encoded[1:]
-            if count > 1 and not rest:
+            values, size = [tagged], len(tagged) + RECORD_OVERHEAD
+            if count > 1:
                 level = self._delta.metadata_version
-                rest = [codec.encode(record, level) for record in records[1:]]
-            values = [tagged, *rest]
-            size = sum(map(len, values)) + RECORD_OVERHEAD * count
+                values += encoded[1:] or [codec.encode(record, level) for record in records[1:]]
+                size = sum(map(len, values)) + RECORD_OVERHEAD * count
             if size > OPERATION_SIZE_MAX:
                 raise errors.policy_violation(f"the operation has {size} bytes, at most {BATCH_SIZE_MAX} are allowed")
             if not encoded:
-                self._delta.replay(self._context.next_offset, records, [untagged, *rest])
+                self._delta.replay(self._context.next_offset, records, [untagged, *values[1:]])
         except (ReplayError, CodecError) as exc:
             raise invalid_decision(exc) from exc
         self._add_to_batch(values, size)

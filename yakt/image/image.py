@@ -36,6 +36,8 @@ from yakt.metadata.rows import ScramRow
 from yakt.metadata.tags import image_hash_of, origin_tag_of, remembered_request
 from yakt.wire.interpreter import encode_tags
 
+_WITHOUT_OWN_TAGS = (r.ConfigRecord, r.TopicRecord)
+"""Frequent first records of an operation for which Kafka defines no tagged fields."""
 KNOWN_TAGS_MAX = 1024
 CLOCK_STEP_MAX_MS = 1000
 """The most that one batch can advance the image's clock."""
@@ -118,7 +120,7 @@ class MetadataImage(State):
     ) -> Sequence[Change]:
         """Apply the records of one committed data batch, and return what they changed in watched tables.
 
-        `values` are the encoded records, if they are known: most hashes can be computed from them. `goes_on` says
+        `values` are the encoded records, if they are known: they save encoding rows for their hashes. `goes_on` says
         that the last call applied the records before these, from the same batch.
         Raises ReplayError, which names the offset and the reason. After that the image must not be used any more.
         """
@@ -217,8 +219,8 @@ class MetadataImage(State):
                 yield record, offset, None
             else:
                 state.operation_offset = offset
-                # A ConfigRecord has no tagged fields of its own: without the origin, its value ends with their count.
-                yield record, offset, value[:-size] + b"\0" if value and type(record) is r.ConfigRecord else None
+                # Without the origin, the value ends with the number of its tagged fields, which is 0.
+                yield record, offset, value[:-size] + b"\0" if value and type(record) in _WITHOUT_OWN_TAGS else None
 
     def _replay_in_transaction(self, state: State, held: list[tuple[int, Record]], offset: int, record: Record) -> None:
         match record:

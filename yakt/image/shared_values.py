@@ -2,8 +2,6 @@
 
 from typing import Any
 
-from yakt.ids import Uuid
-
 SHARED_MAX = 8192
 """More than the combinations of replicas in a small cluster. In a large one, most differ and are not worth sharing."""
 
@@ -11,13 +9,13 @@ SHARED_MAX = 8192
 class SharedValues(dict[Any, Any]):
     """`setdefault(value, value)` is an equal value that was given before, or else the value itself.
 
-    `shared[directories]` does the same for a list of directories, in which each id is stored once as well.
+    `shared[ids]` does the same for a tuple, in which each id is stored once as well; a new one takes longer so.
     """
 
-    def __missing__(self, directories: tuple[Uuid, ...]) -> tuple[Uuid, ...]:
-        directories = tuple(map(self.setdefault, directories, directories))
-        self[directories] = directories
-        return directories
+    def __missing__(self, ids: tuple[Any, ...]) -> tuple[Any, ...]:
+        ids = tuple(map(self.setdefault, ids, ids))
+        self[ids] = ids
+        return ids
 
     def trim(self) -> None:
         """Forget all values if they are too many; called before each run of records."""

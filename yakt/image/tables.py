@@ -132,9 +132,9 @@ class Rows(ABC, Generic[K, R]):
     def apply(self, changes: Iterable[Change]) -> None:
         """Carry out changes. Each is done before the next is asked for, so a generator of them may read the table."""
 
-    def put(self, key: K, row: R | None, offset: int, *, implied: bool = False) -> None:
-        """Set a row, or remove it with None, on behalf of the record at `offset`. `implied` is that of Change."""
-        self.apply((self.base.change(key, self.get(key), row, offset, implied=implied),))
+    def put(self, key: K, row: R | None, offset: int, encoded: bytes | None = None, implied: bool = False) -> None:
+        """Set a row, or remove it with None, on behalf of the record at `offset`. See `Table.change`."""
+        self.apply((self.base.change(key, self.get(key), row, offset, encoded, implied=implied),))
 
     @abstractmethod
     def changed_offset(self, key: K) -> int | None:

@@ -4,8 +4,8 @@ The leader replays its decisions on the delta, and every node replays committed 
 functions. Each is a function of the state, the record and its offset alone: no ids are made here and no clock is read.
 A function says what becomes of rows; the tables see to hashes, indexes and the journal.
 
-Most take one record. Those for configs and partitions take a run of records with their values, from which the tables
-compute hashes without encoding the rows again.
+Most take one record. Those for configs, topics and partitions take a run of records with their values, from which the
+tables compute hashes without encoding the rows again.
 """
 
 from yakt.image.replay import brokers, configs, producers, security, topics
@@ -33,7 +33,7 @@ REPLAY: dict[type, Replay] = {
     r.ConfigRecord: configs.configs,
     r.PartitionChangeRecord: topics.change_partitions,
     r.PartitionRecord: topics.partitions,
-    r.TopicRecord: each(topics.topic),
+    r.TopicRecord: topics.topics,
     r.RemoveTopicRecord: each(topics.remove_topic),
     r.RegisterBrokerRecord: each(brokers.register),
     r.UnregisterBrokerRecord: each(brokers.unregister),

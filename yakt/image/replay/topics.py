@@ -18,14 +18,19 @@ from yakt.metadata.rows import TOPIC_CONFIG, PartitionRow, TopicRow
 from yakt.metadata.topic_names import metric_name
 
 
-def topic(state: State, record: r.TopicRecord, offset: int) -> None:
+def topics(state: State, run: Run) -> None:
+    for record, offset, value in run:
+        _add_topic(state, record, offset, value)
+
+
+def _add_topic(state: State, record: r.TopicRecord, offset: int, value: bytes | None) -> None:
     name = record.name
     if state.topics.get(name) is not None:
         raise ReplayError(f"topic {name} is created, but already exists")
     other = state.topic_names.get(record.topic_id)
     if other is not None:
         raise ReplayError(f"topic {name} is created with the id of topic {other}")
-    state.topics.put(name, TopicRow(name, record.topic_id, 0, 0, offset, offset), offset)
+    state.topics.put(name, TopicRow(name, record.topic_id, 0, 0, offset, offset), offset, value)
     state.topic_names.put(record.topic_id, name, offset)
     in_metrics = metric_name(name)
     if "_" in in_metrics:
@@ -191,5 +196,6 @@ def _resize(state: State, topic: TopicRow, count: int, replication: int, offset:
     if count == topic.partitions and replication == topic.replication:
         return topic
     row = TopicRow(topic.name, topic.id, count, replication, changed, topic.created_offset)
-    state.topics.put(topic.name, row, offset, implied=True)
+    # A TopicRecord has neither number, so the hash stays the same.
+    state.topics.apply((Change(offset, state.topics.base, topic.name, row, topic, implied=True),))
     return row
