@@ -60,14 +60,17 @@ def test_brokers_follow_a_restored_cluster(small_cluster: KafkaCluster, tmp_path
 
 def test_brokers_follow_the_survivor_of_a_lost_majority(small_cluster: KafkaCluster) -> None:
     cluster = small_cluster
-    for node_id in NODES:
+    cluster.kill(3)
+    for number in range(20):
+        cluster.ask(f"TOPIC CREATE lost-{number}")  # the broker now knows offsets that the survivor does not have
+    for node_id in (1, 2):
         cluster.kill(node_id)
     survivor = cluster.processes.node(3).config.node.data
     for lost in (1, 2):
         shutil.rmtree(cluster.processes.node(lost).config.node.data)
     assert cli.main(["recover", str(survivor), "--only-voter", "--yes"]) == 0
     tools = cluster.tools()
-    dumped = tools.dump_log(*sorted(survivor.glob("__cluster_metadata-0/*.log")))
+    dumped = tools.dump_log(*sorted(survivor.glob("__cluster_metadata-0/*.checkpoint")))
     assert "isvalid: false" not in dumped
     assert "KRaftVersion" in dumped
     cluster.start(3)

@@ -58,6 +58,21 @@ class Records:
         return values
 
 
+def save(cluster: KafkaCluster, path: Path) -> Path:
+    assert cli.main(["snapshot", "save", str(path), "--server", str(cluster.processes.node(1).line_address)]) == 0
+    return path
+
+
+def restore(cluster: KafkaCluster, words: list[str], directory: Path) -> None:
+    """Empty the directories of all nodes, which are down, restore them, and start them."""
+    for node_id, node in cluster.processes.nodes.items():
+        shutil.rmtree(node.config.node.data)
+        config = directory / f"node{node_id}.toml"
+        config.write_text(format_config(node.config))
+        assert cli.main(["snapshot", "restore", *words, "--config", str(config)]) == 0
+    cluster.start(*NODES)
+
+
 @pytest.mark.parametrize(
     ("source", "brokers"),
     [
@@ -80,8 +95,7 @@ def test_every_acknowledged_record_is_read_back(
     for topic, replicas in ((led, "11,12"), (shrunk, "11,12"), (moved, "11")):
         cluster.ask(f"TOPIC CREATE {topic} assignment=[[{replicas}]] config.min.insync.replicas=1")
     records.produce(led, shrunk, moved)
-    backup = tmp_path / "backup"
-    assert cli.main(["snapshot", "save", str(backup), "--server", str(cluster.processes.node(1).line_address)]) == 0
+    backup = save(cluster, tmp_path / "backup")
 
     cluster.ask(f"PARTITION LEADER {led}:0 to=12")
     cluster.ask(f"PARTITION REASSIGN {moved}:0 replicas=[12]")
@@ -104,12 +118,7 @@ def test_every_acknowledged_record_is_read_back(
         cluster.kill(node_id)
     last = max((cluster.broker(broker).data[0] for broker in BROKERS), key=lambda path: read_backup(path).snapshot_id)
     words = [str(last)] if source == "directory" else [str(backup), "--newer", str(last)]
-    for node_id, node in cluster.processes.nodes.items():
-        shutil.rmtree(node.config.node.data)
-        config = tmp_path / f"node{node_id}.toml"
-        config.write_text(format_config(node.config))
-        assert cli.main(["snapshot", "restore", *words, "--config", str(config)]) == 0
-    cluster.start(*NODES)
+    restore(cluster, words, tmp_path)
     if brokers == "stopped":
         cluster.wait("BROKER LIST", lambda rows: all(row["fenced"] for row in rows))
         cluster.start(12)
@@ -126,3 +135,29 @@ def test_every_acknowledged_record_is_read_back(
     is_set = any(row.pairs["value"] == "777777" for row in cluster.ask(f"CONFIG GET topic/{led}").rows)
     assert is_set == (source == "directory"), "--newer goes back to the configs of the backup"
     print(f"{sum(map(len, records.acknowledged.values()))} records were acknowledged, and all were read back")
+
+
+def test_after_a_backup_alone_brokers_lead_again_and_a_restart_unfences_a_later_one(
+    two_brokers: KafkaCluster, tmp_path: Path
+) -> None:
+    """Broker 11 knows later epochs of the partition than the backup, and broker 12 a later epoch of its own."""
+    cluster, records = two_brokers, Records(two_brokers)
+    cluster.restore()
+    cluster.ask("TOPIC CREATE plain assignment=[[11,12]] config.min.insync.replicas=1")
+    records.produce("plain")
+    backup = save(cluster, tmp_path / "backup")
+    cluster.ask("PARTITION LEADER plain:0 to=12")
+    cluster.terminate(12)
+    cluster.start(12)
+    cluster.wait("TOPIC SHOW plain", lambda rows: len(rows[0]["isr"]) == 2)  # type: ignore[arg-type]
+    cluster.ask("PARTITION LEADER plain:0 to=12")
+    records.produce("plain")
+    for node_id in NODES:
+        cluster.kill(node_id)
+    restore(cluster, [str(backup)], tmp_path)
+    cluster.wait("BROKER SHOW 12", lambda rows: rows[0]["fenced"])
+    records.produce("plain")
+    assert "STALE_BROKER_EPOCH" in cluster.broker(12).log_path.read_text()
+    cluster.kill(12)
+    cluster.start(12)
+    assert records.read("plain") == records.acknowledged["plain"]
