@@ -36,6 +36,16 @@ groups:
             `yakt health` says why, and `yakt quorum show` how many more voters may be lost (tolerates=). On the voter's
             machine, `journalctl -u yakt -n 50` shows what it logged last.
 
+      - alert: YaktNeedsAttention
+        expr: yakt_health_reasons > 0 and yakt_ready == 1
+        for: 15m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.job }}: node {{ $labels.instance }} serves, but has found something wrong."
+          description: >-
+            A voter's disk hangs, a node has another history, or a configuration is unsafe, for instance.
+            `yakt health --server HOST:PORT`, with the address of this node, says what it is and what to do.
+
       - alert: YaktNodeDown
         expr: up{job=~"yakt.*"} == 0
         for: 1m

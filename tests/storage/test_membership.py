@@ -55,9 +55,13 @@ def test_an_edited_configuration_only_changes_addresses(tmp_path):
     assert fmt.parse_quorum_state((tmp_path / fmt.QUORUM_STATE).read_bytes()).voters == (1, 2, 3)
 
 
-def test_the_voters_can_be_corrected_while_the_log_is_empty(tmp_path):
+def test_the_voters_can_be_corrected_until_the_first_election(tmp_path):
     start(tmp_path, {1: "", 22: "typo.example:7101"}).close()
     store = start(tmp_path)
+    assert store.recovered.voters == THREE
+    store.save_election(1, None, None)
+    store.close()
+    store = start(tmp_path, {1: THREE[1]})
     assert store.recovered.voters == THREE
     store.close()
 

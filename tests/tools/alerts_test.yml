@@ -52,6 +52,8 @@ tests:
       - { series: 'yakt_fsync_seconds_bucket{job="yakt", instance="b", le="0.1"}', values: '0+50x100' }
       - { series: 'yakt_fsync_seconds_bucket{job="yakt", instance="b", le="1.0"}', values: '0+100x100' }
       - { series: 'yakt_fsync_seconds_bucket{job="yakt", instance="b", le="+Inf"}', values: '0+100x100' }
+      - { series: 'yakt_health_reasons{job="yakt", instance="a"}', values: '1x100' }
+      - { series: 'yakt_health_reasons{job="yakt", instance="b"}', values: '1x100' }
       - { series: 'process_open_fds{job="yakt", instance="b"}', values: '900x100' }
       - { series: 'process_max_fds{job="yakt", instance="b"}', values: '1000x100' }
       - { series: 'yakt_partitions_leaderless{job="yakt", instance="a"}', values: '3x100' }
@@ -63,6 +65,7 @@ tests:
         eval_time: 40m
         exp_samples:
           - { labels: '{alertname="YaktNodeCutOff", instance="b"}', value: 1 }
+          - { labels: '{alertname="YaktNeedsAttention", instance="a"}', value: 1 }
           - { labels: '{alertname="YaktNodeRestarts", instance="b"}', value: 1 }
           - { labels: '{alertname="YaktLeaderChanges"}', value: 1 }
           - { labels: '{alertname="YaktDiskNearlyFull", instance="b"}', value: 1 }

@@ -29,6 +29,8 @@ class VoterChange(msgspec.Struct, frozen=True, gc=False):
     is_added: bool
     voters: tuple[int, ...]
     peer_address: str = ""
+    warning: str = ""
+    """What is left to do to make the new set safe."""
 
 
 class QuorumRecords(msgspec.Struct, frozen=True, gc=False):

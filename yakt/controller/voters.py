@@ -26,6 +26,8 @@ def change(state: State, command: AddVoter | RemoveVoter, context: DecisionConte
     if records.kraft_version != state.kraft_version:
         _check_brokers(state, records.kraft_version)
         pairs["kraft_version"] = records.kraft_version
+    if records.change.warning:
+        pairs["warning"] = records.change.warning
     return Decision([NoOpRecord()], pairs, quorum=records)
 
 

@@ -73,18 +73,21 @@ class MetricsPage:
         self._traffic = traffic
         self._ready = False
         self._tolerates: int | None = None
+        self._reasons = 0
         self._registry = CollectorRegistry()
         ProcessCollector(registry=self._registry)
         PlatformCollector(registry=self._registry)
         self._registry.register(_Gatherer(self))
 
-    def text(self, *, ready: bool, tolerates: int | None) -> bytes:
+    def text(self, *, ready: bool, tolerates: int | None, reasons: int = 0) -> bytes:
         """The whole page. `ready`: whether a write sent to this node would commit.
 
         `tolerates`: how many more voters may fail before writes stop; None if the leader did not say.
+        `reasons`: how many HEALTH gives.
         """
         self._ready = ready
         self._tolerates = tolerates
+        self._reasons = reasons
         return generate_latest(self._registry)
 
     def collect(self) -> Iterator[Metric]:
@@ -139,6 +142,7 @@ class MetricsPage:
             self._service.applied_end_offset,
         )
         yield _gauge("yakt_ready", "1 if a write sent to this node would commit.", int(self._ready))
+        yield _gauge("yakt_health_reasons", "Number of things that HEALTH asks an operator to see to.", self._reasons)
         if self._tolerates is not None:
             yield _gauge(
                 "yakt_quorum_tolerates", "Number of voters that may still fail before writes stop.", self._tolerates

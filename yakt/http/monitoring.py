@@ -52,7 +52,9 @@ class Monitoring:
     async def metrics(self, request: ApiRequest) -> bytes:
         """The metrics in Prometheus' text format."""
         health = await request.run(ShowHealth())
-        tolerates = health.pairs.get("tolerates")
+        tolerates, reasons = health.pairs.get("tolerates"), health.pairs["reasons"]
         return self._metrics.text(
-            ready=health.pairs["ready"] is True, tolerates=tolerates if isinstance(tolerates, int) else None
+            ready=health.pairs["ready"] is True,
+            tolerates=tolerates if isinstance(tolerates, int) else None,
+            reasons=len(reasons) if isinstance(reasons, list) else 0,
         )

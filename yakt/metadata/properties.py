@@ -77,7 +77,7 @@ PROPERTIES: Mapping[type, Properties] = {
     c.AllocateProducerIds: _WRITE,
     c.RegisterProducer: _WRITE,
     c.DeleteProducer: _WRITE,
-    c.AddVoter: _WRITE,
+    c.AddVoter: msgspec.structs.replace(_WRITE, is_slow=True),  # it waits for the node to catch up
     c.RemoveVoter: _WRITE,
     c.AlterPartitions: _KAFKA_WRITE,
     c.AssignDirectories: _KAFKA_WRITE,

@@ -6,6 +6,7 @@ from yakt.errors import RefusedError
 from yakt.ids import Offset
 from yakt.metadata import queries
 from yakt.metadata.answers import Answer, Pairs, Result, Row
+from yakt.metadata.commands import AddVoter
 from yakt.metadata.entities import Entity, TopicPartition
 from yakt.metadata.request import Options, Request
 from yakt.node.errors import failed_to_answer
@@ -13,6 +14,7 @@ from yakt.node.local_node import LocalNode
 from yakt.node.past import log_queries
 from yakt.node.past.log_rows import rows_of
 from yakt.node.quorum import commands as quorum_commands
+from yakt.node.quorum.voter_addition import add_voter
 from yakt.node.quorum.voter_replacement import replace_voter
 from yakt.node.snapshots import find_snapshot, parse_snapshot_id, read_part, snapshot_row, verify_snapshot
 from yakt.queries.pages import MaySeeTopic
@@ -54,6 +56,8 @@ async def answer(node: LocalNode, request: Request) -> Result:
         case queries.TransferLeadership(to=to):
             result = await node.leadership.ask(request)
             return await quorum_commands.transfer(node, to) if result is None else result
+        case AddVoter():
+            return await add_voter(node, request)
         case queries.ReplaceVoter(id=voter):
             return await replace_voter(node, request, voter)
         case queries.ReadLog(start=start, limit=limit):

@@ -35,7 +35,8 @@ from yakt.metadata.request import Request
 
 WRITES = commands_that(lambda properties: properties.way == "write")
 QUERIES = commands_that(lambda properties: properties.way == "query")
-_CHEAP_WRITES = commands_that(lambda properties: properties.way == "write" and not properties.is_costly)
+SLOW_WRITES = WRITES & commands_that(lambda properties: properties.is_slow)
+_CHEAP_WRITES = WRITES - SLOW_WRITES - commands_that(lambda properties: properties.is_costly)
 
 
 class GroupState(Enum):
@@ -125,7 +126,7 @@ def next_group(requests: Sequence[Request], start: int, oldest: int = 0) -> tupl
     properties = PROPERTIES[type(first.command)]
     kind = properties.way
     end = start + 1
-    if kind == "admin" or properties.is_costly or stands_alone(first, oldest):
+    if kind == "admin" or properties.is_costly or properties.is_slow or stands_alone(first, oldest):
         return kind, end
     options = first.options
     alike = QUERIES if kind == "query" else _CHEAP_WRITES

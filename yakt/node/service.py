@@ -194,7 +194,9 @@ class NodeService:
                         raise
                     results = [failed_to_answer(exc, requests[0].command)] * len(requests)
             if scope.cancelled_caught:
-                late = no_leader() if self.driver.leader_id is None else timed_out(False, "not answered in time")
+                maybe = PROPERTIES[type(requests[0].command)].changes
+                is_leaderless = self.driver.leader_id is None and not maybe
+                late = no_leader() if is_leaderless else timed_out(maybe, "not answered in time")
                 results = [late] * len(requests)
         finally:
             self._slow_count -= 1
@@ -204,7 +206,7 @@ class NodeService:
     async def _slow_results(self, requests: Sequence[Request]) -> Sequence[Result]:
         first = requests[0]
         command = first.command
-        if PROPERTIES[type(command)].way == "admin":
+        if PROPERTIES[type(command)].way != "query":
             return [await admin.answer(self.node, first)]
         at = first.options.at_offset
         if at is not None:

@@ -22,7 +22,16 @@ from yakt.node import admin
 from yakt.node.errors import failed_to_answer
 from yakt.node.interface import Submission
 from yakt.node.local_node import LocalNode
-from yakt.node.request_groups import QUERIES, WRITES, GroupState, ReadGroup, WriteGroup, needs_task, next_group
+from yakt.node.request_groups import (
+    QUERIES,
+    SLOW_WRITES,
+    WRITES,
+    GroupState,
+    ReadGroup,
+    WriteGroup,
+    needs_task,
+    next_group,
+)
 from yakt.queries.answer import answer
 from yakt.queries.pages import MaySeeTopic, everybody
 
@@ -68,7 +77,7 @@ class Submissions:
         is_one_group = len(requests) == 1 or next_group(requests, 0, self.oldest_in_memory)[1] == len(requests)
         if is_one_group and (self.access is None or self.count_admitted(requests) == len(requests)):
             kind = type(requests[0].command)
-            if kind in WRITES:
+            if kind in WRITES and kind not in SLOW_WRITES:
                 self.submit_writes(requests, requests[0].options.timeout_ms, partial(self.deliver, submission))
                 return
             if kind in QUERIES and self._join_reads(submission):
@@ -267,7 +276,9 @@ class _Progress:
                 self._refuse(first)
                 return
             self._is_current = False
-        if self._kind == "write":
+        if type(first.command) in SLOW_WRITES:
+            owner.start_slow(requests, self.take)
+        elif self._kind == "write":
             owner.submit_writes(requests, first.options.timeout_ms, self.take)
         elif self._kind == "query" and not needs_task(first, oldest):
             group = ReadGroup(requests, owner.deadline_of(first.options), owner.serve, self.take)

@@ -110,6 +110,8 @@ def _decide(quorum: Quorum, effects: Effects, source: Source, request: VoteReque
         return Error.INVALID_VOTER_KEY, False
     if (quorum.disk_replaced and not quorum.voters.is_in_log) or quorum.is_second_cluster:
         return Error.NONE, False
+    if quorum.log.end_offset == 0 and quorum.voters.ids == (quorum.me.id,):
+        return Error.NONE, False  # It is about to begin a cluster by itself, as its configuration says.
     is_up_to_date = OffsetAndEpoch(request.last_epoch, request.log_end_offset) >= quorum.log.end
     if request.pre_vote:
         return Error.NONE, is_up_to_date and can_grant_pre_vote(quorum.role)

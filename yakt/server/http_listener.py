@@ -10,12 +10,12 @@ from yakt.server.running_node import RunningNode
 
 
 def connections_max() -> int:
-    """See `OptionalListener`."""
+    """See `ClientListener`."""
     return http.HttpLimits().connections
 
 
 async def serve(node: RunningNode, listener: OpenListener, connections: int) -> None:
-    """See `OptionalListener`."""
+    """See `ClientListener`."""
     config, credentials = node.config, node.credentials
     assert config.http is not None
     assert node.environment.flusher is not None

@@ -10,12 +10,12 @@ from yakt.server.running_node import RunningNode
 
 
 def connections_max() -> int:
-    """See `OptionalListener`."""
+    """See `ClientListener`."""
     return kafka.KafkaLimits().connections
 
 
 async def serve(node: RunningNode, listener: OpenListener, connections: int) -> None:
-    """See `OptionalListener`."""
+    """See `ClientListener`."""
     config, own_id = node.config, node.config.node.id
     assert config.kafka is not None
     is_required = config.access.required

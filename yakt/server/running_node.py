@@ -1,4 +1,4 @@
-"""What the listeners for HTTP and for Kafka need of their node."""
+"""What the listeners for clients need of their node."""
 
 from collections.abc import Mapping
 

@@ -65,7 +65,7 @@ class Recovered(msgspec.Struct, frozen=True, kw_only=True):
     """
     voters: Mapping[NodeId, str] = msgspec.field(default_factory=dict)
     """The voters while the log has no Voters record, each with its last known address, or "". They are those of the
-    configuration only as long as the log is empty."""
+    configuration only until the first election."""
     history_id: Uuid = ZERO_UUID
     """Zero unless the cluster was restored or recovered."""
     committed_offset: Offset = Offset(0)
@@ -168,7 +168,8 @@ def _open_locked(
         snapshots=snapshots.ids,
     )
     snapshots.set_aside(notes)
-    known = (list(stored_voters) or recovered.voters or election.voters) if recovered.log.end_offset else ()
+    has_taken_part = recovered.log.end_offset or (election.epoch and stored_voters)
+    known = (list(stored_voters) or recovered.voters or election.voters) if has_taken_part else ()
     voters = {voter: configured.get(voter) or stored_voters.get(voter, "") for voter in sorted(known or configured)}
     if voters != stored_voters:
         disk.replace(fmt.VOTERS, fmt.format_voters(voters))

@@ -58,6 +58,22 @@ def test_a_voter_that_came_back_without_its_disk_is_not_counted_from_its_first_f
     assert assess(rows, 600).tolerates == 1
 
 
+@pytest.mark.parametrize(
+    ("rows", "can_commit", "words"),
+    [
+        ([voter(1, 0, "leader"), voter(2), voter(3, trouble="behind")], True, "is behind"),
+        ([voter(1, 0, "leader"), voter(2), voter(3, trouble="abstains")], True, "would not vote"),
+        ([voter(1, 0, "leader"), voter(2), voter(3, unlinked=[2])], True, "and node 2 cannot reach one another"),
+        ([voter(1, 0, "leader", trouble="disk_hangs"), voter(2), voter(3)], False, "too long for a sync"),
+        ([voter(1, 0, "leader"), voter(2, 900), voter(3, trouble="disk_hangs")], False, "too long for a sync"),
+    ],
+)
+def test_a_voter_that_fetches_but_could_not_help_is_not_counted(rows: list[Row], can_commit: bool, words: str) -> None:
+    health = assess(rows, 600)
+    assert (health.can_commit, health.tolerates) == (can_commit, 0)
+    assert words in " ".join(health.problems)
+
+
 @pytest.fixture
 async def quorum(autojump_clock: trio.testing.MockClock) -> AsyncIterator[Quorum]:
     async with running_quorum(1, 2, 3) as nodes:

@@ -201,3 +201,35 @@ async def test_two_changes_at_once_are_made_one_after_the_other_or_refused() -> 
         await quorum.run_until(lambda: len(results) == 2)
         [refusal] = [one for one in results if isinstance(one, RefusedError)]
         assert (refusal.code, refusal.retry) == ("CHANGE_IN_PROGRESS", True)
+
+
+async def test_a_repeated_addition_does_not_add_a_node_that_was_removed_since() -> None:
+    async with three_voters(others=[5]) as quorum:
+        first = await ok(quorum, 1, "QUORUM ADD id=5 request=a")
+        await ok(quorum, 1, "QUORUM REMOVE id=5")
+        assert (await ok(quorum, 2, "QUORUM ADD id=5 request=a")).pairs == first.pairs
+        assert quorum.node(1).driver.core.voter_ids == (1, 2, 3)
+
+
+@pytest.mark.parametrize("asked", [1, 2])
+async def test_an_addition_waits_for_a_node_that_has_only_just_started(asked: int) -> None:
+    async with three_voters() as quorum:
+        results: list[Result] = []
+
+        async def add() -> None:
+            results.append(await quorum.servers[asked].service.submit(parse("QUORUM ADD id=4 timeout=15000")))
+
+        quorum.servers[asked].nursery.start_soon(add)
+        later = trio.current_time() + 3
+        await quorum.run_until(lambda: trio.current_time() > later)
+        await start_new(quorum, 4)
+        await quorum.run_until(lambda: bool(results))
+        assert results[0].pairs["voters"] == [1, 2, 3, 4]
+
+
+async def test_quorum_show_names_the_command_for_a_voter_with_an_empty_disk() -> None:
+    async with three_voters() as quorum:
+        assert "hint" not in (await ok(quorum, 2, "QUORUM SHOW")).pairs
+        quorum.kill(3)
+        await start_new(quorum, 3)
+        assert (await ok(quorum, 2, "QUORUM SHOW")).pairs["hint"] == "QUORUM REPLACE id=3"

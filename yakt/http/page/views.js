@@ -42,6 +42,7 @@ export function problemsView(state) {
   if (isNow && state.isLost) say("lost", "bad", `Node ${status.node} does not answer this page`, "What follows is the last known state.");
   else if (isNow && status.leader === null) say("leader", "bad", ["No node leads. ", why], "This page shows what this node has applied.");
   else if (isNow && state.health && !state.health.ready) say("health", "bad", ["A write would not commit. ", why], state.health.reasons.join("; "));
+  else if (isNow && state.health?.reasons.length && !silence(state)) say("health", "warn", ["The quorum needs attention. ", why], state.health.reasons.join("; "));
   if (isNow && !state.isLost && quorum && quorum.pairs.leader !== null)
     for (const row of quorum.rows)
       if (isSilent(row))

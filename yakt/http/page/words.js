@@ -32,6 +32,9 @@ export function verdict(state) {
   const leads = `Node ${status.leader} leads in epoch ${status.epoch}.`;
   const found = verdictOf(summary, leads, "is");
   const silent = silence(state);
+  const reasons = state.health?.reasons ?? [];
+  if (!silent && reasons.length && found.level === "ok")
+    return { level: "warn", title: "The quorum needs attention", more: `${reasons.map(sentence).join(" ")} ${leads}` };
   if (!silent) return found;
   if (found.level === "bad") return { ...found, more: `${found.more} ${silent}` };
   return { level: "warn", title: silentTitle(state), more: `${silent} ${leads}` };

@@ -57,7 +57,7 @@ QUORUM = (
         reply=("offset", "voters"),
         notes=(
             "Start the node first, with the id of this cluster, the addresses of its nodes, an id of its own and an "
-            "empty directory. It can be added as soon as it has the whole log.",
+            "empty directory. The command waits, within its timeout=, until the node has the whole log.",
             _RAISED,
         ),
         examples=(Example(line="QUORUM ADD id=4", text="node 4 votes from now on"),),

@@ -4,13 +4,14 @@ from collections.abc import Callable
 
 import attrs
 
-from yakt.batch import Voters
+from yakt.batch import KRaftVersion, Voters
 from yakt.controller.decision import QuorumRecords, VoterChange
 from yakt.errors import RefusedError
 from yakt.ids import ZERO_UUID, Instant, NodeId, Offset, ReplicaKey, Uuid, format_uuid
 from yakt.metadata import errors
 from yakt.metadata.commands import AddVoter, RemoveVoter
 from yakt.metadata.request import Request
+from yakt.node.quorum.conflicts import unsafe_files
 from yakt.raft.core import RaftCore
 from yakt.raft.voter_changes import Obstacle, RollCall, begin_roll_call, is_confirmed
 
@@ -38,14 +39,14 @@ class VoterPlanner:
 
     def find_change(self, offset: int) -> int | None:
         """See `QuorumView`."""
-        following = [(at, record) for at, record in self.core.voters.history if at > offset]
-        if following and following[0][0] == offset + 1:  # with a KRaftVersionRecord before the first VotersRecord
-            return next(at + 1 for at, record in following if isinstance(record, Voters))
-        if offset < self.core.quorum.log.start_offset:
-            return offset + 1
-        # The core forgets voter sets that later ones have replaced. A leader writes nothing between the two records.
-        epoch = self.core.epoch_at(Offset(offset + 1))
-        return offset + 2 if epoch is not None and epoch == self.core.epoch_at(Offset(offset)) else None
+        # The core forgets voter sets that later ones have replaced. But a leader writes nothing between the request's
+        # record and the change, which is one record, or two if it raises kraft.version.
+        core, following = self.core, Offset(offset + 1)
+        epoch = core.epoch_at(following)
+        if offset >= core.quorum.log.start_offset and (epoch is None or epoch != core.epoch_at(Offset(offset))):
+            return None
+        raises = any(at == following and isinstance(record, KRaftVersion) for at, record in core.voters.history)
+        return following + 1 + raises
 
     def _addition(self, command: AddVoter, now: Instant) -> VoterChange:
         node, core = NodeId(command.id), self.core
@@ -54,7 +55,8 @@ class VoterPlanner:
         if obstacle is not None:
             raise self._refusal(obstacle, voter, now)
         self._check_releases(node)
-        return VoterChange(voter, True, tuple(sorted((*core.voter_ids, node))), command.address or "")
+        voters = tuple(sorted((*core.voter_ids, node)))
+        return VoterChange(voter, True, voters, command.address or "", "; ".join(unsafe_files(core.quorum, voters)))
 
     def _check_releases(self, node: NodeId) -> None:
         """Raise RefusedError if a voter runs a release that refuses all nodes that its configuration does not name.

@@ -1,4 +1,4 @@
-"""The listeners that only some nodes have. A node imports the modules of those that its configuration names.
+"""The listeners for clients. A node imports the modules of those that its configuration names.
 
 What HTTP and Kafka's protocol need is a third of what a node would import otherwise.
 """
@@ -7,11 +7,12 @@ from collections.abc import Mapping
 from typing import Protocol
 
 from yakt.config.settings import Config
+from yakt.server import line_listener
 from yakt.server.listeners import OpenListener
 from yakt.server.running_node import RunningNode
 
 
-class OptionalListener(Protocol):
+class ClientListener(Protocol):
     """The functions that the module of such a listener has."""
 
     def connections_max(self) -> int:
@@ -21,9 +22,9 @@ class OptionalListener(Protocol):
         """Serve clients until cancelled, or, if they have to be told, until `node.stop` is set and all is answered."""
 
 
-def optional_listeners(config: Config) -> Mapping[str, OptionalListener]:
+def client_listeners(config: Config) -> Mapping[str, ClientListener]:
     """Those of this configuration, by the names of their tables."""
-    found: dict[str, OptionalListener] = {}
+    found: dict[str, ClientListener] = {"line": line_listener}
     if config.http is not None:
         from yakt.server import http_listener
 

@@ -1,0 +1,131 @@
+"""Opens the listeners of a node, and puts its driver, its service and its links together."""
+
+import random
+import secrets
+import uuid
+from collections.abc import Mapping
+
+import attrs
+import trio
+
+from yakt import __version__
+from yakt.config.settings import Config
+from yakt.ids import Uuid
+from yakt.image.access import AccessRules
+from yakt.logger import logger
+from yakt.metadata.rows import PROTOCOLS
+from yakt.net.credentials import Credentials
+from yakt.node.assembly import build_driver, build_service
+from yakt.node.figures import disk_bytes
+from yakt.node.flusher import Flusher
+from yakt.node.service import NodeService
+from yakt.peer.codec import PROTOCOL_MAX, PROTOCOL_MIN
+from yakt.peer.dial import dial_text
+from yakt.peer.links import Links
+from yakt.peer.messages import Identity
+from yakt.server.environment import ServerEnvironment
+from yakt.server.listeners import OpenListener, open_listener
+from yakt.server.peer_requests import PeerEventHandler
+from yakt.server.registration import FEATURES, endpoints_of, registration_of, security_settings, settings_hash
+from yakt.server.settings import controller_settings, log_settings, peer_security, raft_config
+from yakt.storage.store import Store
+
+
+def new_uuid() -> Uuid:
+    """A random UUID that is valid as a directory or topic id.
+
+    Kafka never uses one whose base64url form begins with "-", because its tools would take that for an option.
+    """
+    while True:
+        raw = Uuid(uuid.uuid4().bytes)
+        if raw[0] >> 2 != 0b111110:
+            return raw
+
+
+@attrs.frozen
+class Listeners:
+    """The open listeners of a node. `clients` are by the names of their tables."""
+
+    peer: OpenListener
+    clients: Mapping[str, OpenListener]
+
+
+async def open_listeners(config: Config) -> Listeners:
+    """Raises ConfigError if an address cannot be used."""
+    peer = await open_listener(config.peer, "peer")
+    names = [name for name in config.listeners if name != "peer"]
+    return Listeners(peer, {name: await open_listener(config.listeners[name], name) for name in names})
+
+
+def identity_of(config: Config, store: Store, listeners: Listeners) -> Identity:
+    """What the node says of itself in each hello."""
+    addresses = {name: str(listener.address) for name, listener in listeners.clients.items()}
+    return Identity(
+        protocol_min=PROTOCOL_MIN,
+        protocol_max=PROTOCOL_MAX,
+        cluster_id=config.cluster.id,
+        node_id=config.node.id,
+        directory_id=store.directory_id,
+        line=addresses["line"],
+        http=addresses.get("http"),
+        kafka=addresses.get("kafka"),
+        features=FEATURES,
+        incarnation=new_uuid(),
+        settings=settings_hash(config.controller),
+        release=__version__,
+        peer=str(listeners.peer.address),
+        security=security_settings(config),
+        kafka_protocol=0 if config.kafka is None else PROTOCOLS.index(config.kafka.security_protocol),
+    )
+
+
+def assemble(
+    config: Config, store: Store, identity: Identity, credentials: Credentials | None, nursery: trio.Nursery
+) -> tuple[NodeService, ServerEnvironment]:
+    """A node whose driver is not started. Raises StorageError if this release cannot use what is stored."""
+    chance = random.Random(secrets.randbits(64)).random
+    settings, recovered = controller_settings(config), store.recovered
+    environment = ServerEnvironment(store, {voter.id: str(voter.address) for voter in config.cluster.voters})
+    driver = build_driver(
+        environment,
+        store,
+        recovered,
+        settings,
+        voters=[voter.id for voter in config.cluster.voters],
+        raft=raft_config(config),
+        new_uuid=new_uuid,
+        random=chance,
+        endpoints=endpoints_of(identity),
+        peer_address=identity.peer,
+    )
+    driver.register_controller(registration_of(identity))
+    if driver.core.voters.is_in_log:
+        logger.info("the log names the voters", voters=driver.core.voter_ids)
+    else:  # The directory may know voters that the configuration no longer names.
+        environment.peer_addresses |= {voter: address for voter, address in recovered.voters.items() if address}
+    environment.voters = driver.core.voters
+    environment.flusher = Flusher(driver.flushed, driver.begin_probe)
+    service = build_service(
+        driver,
+        store,
+        settings,
+        nursery,
+        version=__version__,
+        snapshots=log_settings(config),
+        observers=environment.observers,
+        link_trouble=environment.link_trouble,
+        random=chance,
+        access=AccessRules(config.super_users) if config.access.required else None,
+        certificate_trouble=lambda: None if credentials is None else credentials.trouble(),
+        disk_bytes=lambda: disk_bytes(config.node.data),
+    )
+    environment.links = Links(
+        identity,
+        {voter: dial_text(at) for voter, at in environment.peer_addresses.items() if voter != config.node.id},
+        PeerEventHandler(identity, driver, service),
+        random=chance,
+        security=None if credentials is None else peer_security(config, credentials, environment.peer_addresses),
+        standing=lambda: driver.core.standing,
+    )
+    environment.voters_changed()
+    return service, environment

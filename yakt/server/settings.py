@@ -1,0 +1,65 @@
+"""The settings of a node's parts, from its configuration."""
+
+import math
+from collections.abc import Mapping
+
+import attrs
+
+from yakt.config.settings import Config, LogConfig
+from yakt.ids import NodeId
+from yakt.metadata.settings import ControllerSettings
+from yakt.net.address import Address
+from yakt.net.credentials import Credentials
+from yakt.peer.security import PeerSecurity
+from yakt.raft.core import RaftConfig
+
+FOUNDING_WAIT_S = 0.3
+"""See `RaftConfig.founding_wait`."""
+PIECE_BYTES_MIN = 256 * 1024
+"""Segments and the distances between snapshots are not made smaller than this to fit the retention."""
+
+
+def peer_security(config: Config, credentials: Credentials, addresses: Mapping[NodeId, str]) -> PeerSecurity:
+    """Whose certificates the links believe."""
+    hosts = {voter: Address.parse(address).host for voter, address in addresses.items()}
+    return PeerSecurity(credentials, config.cluster.id, hosts, is_optional=config.peer.tls == "optional")
+
+
+def raft_config(config: Config) -> RaftConfig:
+    """The settings of the Raft core, whose times are in seconds."""
+    return RaftConfig(
+        election_timeout=config.quorum.election_timeout_ms / 1000,
+        fetch_timeout=config.quorum.fetch_timeout_ms / 1000,
+        kraft_version=config.quorum.kraft_version,
+        founding_wait=FOUNDING_WAIT_S if config.peer.listen.port else 0.0,  # nobody knows a port that is chosen now
+    )
+
+
+def log_settings(config: Config) -> LogConfig:
+    """The table `[log]`, with segments and distances between snapshots that fit into what is kept.
+
+    Only whole segments before a snapshot can be deleted, so larger ones would fill a small disk.
+    """
+    log = config.log
+    return attrs.evolve(
+        log,
+        segment_bytes=min(log.segment_bytes, max(log.retention_bytes // 4, PIECE_BYTES_MIN)),
+        snapshot_bytes=min(log.snapshot_bytes, max(log.retention_bytes // 2, PIECE_BYTES_MIN)),
+    )
+
+
+def controller_settings(config: Config) -> ControllerSettings:
+    """The settings of the active controller."""
+    return ControllerSettings(
+        cluster_id=config.cluster.id,
+        node_id=config.node.id,
+        listener_name="" if config.kafka is None else config.kafka.listener_name,
+        controller_ids=frozenset(voter.id for voter in config.cluster.voters),
+        default_partitions=config.controller.default_partitions,
+        default_replication=config.controller.default_replication,
+        min_insync_replicas=config.controller.min_insync_replicas,
+        broker_session_timeout_ms=config.controller.broker_session_timeout_ms,
+        unclean_leader_election=config.controller.unclean_leader_election,
+        tiered_storage=config.controller.tiered_storage,
+        preferred_election_interval_s=300.0 if config.controller.auto_leader_rebalance else math.inf,
+    )
