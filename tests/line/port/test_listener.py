@@ -27,6 +27,8 @@ from yakt.metadata import queries as q
 from yakt.metadata.answers import Answer, Result, Row
 from yakt.metadata.request import Request
 
+PATIENT = ClientLimits(rows_time=3600)
+
 
 @pytest.fixture(params=["plain", "tls", "selectors"])
 async def server(request: pytest.FixtureRequest, certs: Path, monkeypatch: pytest.MonkeyPatch) -> AsyncIterator[Server]:
@@ -283,7 +285,7 @@ async def test_a_slow_reader_is_not_formatted_ahead_of_nor_read_from() -> None:
 
 async def test_a_large_request_that_had_to_wait_starts_without_further_input() -> None:
     service = FakeService(held=True, reply=lambda _: Answer({"count": 0}))
-    async with serving(service) as server:
+    async with serving(service, PATIENT) as server:
         typists = [await server.connect() for _ in range(2)]
         asked = service.asked_for
         for typist in typists:
@@ -301,7 +303,7 @@ async def test_a_large_request_that_had_to_wait_starts_without_further_input() -
 @pytest.mark.parametrize("line", ["FETCH since=9 wait=60000", "TOPIC LIST min=99", "FETCH broker=1"])
 async def test_requests_that_wait_do_not_hold_up_a_list(line: str) -> None:
     service = FakeService(held=True)
-    async with serving(service) as server:
+    async with serving(service, PATIENT) as server:
         for asking in [line] * 12 + ["TOPIC LIST"]:
             asked = service.asked_for
             await (await server.connect()).type(f"{asking}\n")
@@ -314,7 +316,7 @@ async def test_a_list_that_waits_for_other_lists_is_answered_within_its_timeout(
 ) -> None:
     monkeypatch.setattr("yakt.line.port.listener.BLOCKING_S", 0.01)
     service = FakeService(held=True)
-    async with serving(service) as server:
+    async with serving(service, PATIENT) as server:
         first, late, patient = [await server.connect() for _ in range(3)]
         asked = service.asked_for
         await first.type("TOPIC LIST limit=10000\n")
@@ -328,6 +330,30 @@ async def test_a_list_that_waits_for_other_lists_is_answered_within_its_timeout(
         await asked.wait()
         _, [started] = service.seen
         assert 0 < started.options.timeout_ms <= 60_000 - 290, "the time in the queue counts"
+
+
+async def test_a_request_that_waits_for_a_leader_holds_up_local_lists_only_for_a_moment() -> None:
+    service = FakeService(held=True)
+    async with serving(service, ClientLimits(rows_time=0.01)) as server:
+        for line in ("TOPIC CREATE t check=true", "TOPIC LIST limit=10000", "TOPIC LIST read=local timeout=60000"):
+            asked = service.asked_for
+            await (await server.connect()).type(f"{line}\n")
+            await asked.wait()
+        assert service.seen[-1][0].options.read == "local"
+
+
+async def test_a_line_that_the_node_does_not_read_is_not_late() -> None:
+    service = FakeService(held=True)
+    async with serving(service, ClientLimits(line_time=0.01)) as server:
+        typist, late = await server.connect(), await server.connect()
+        asked = service.asked_for
+        await typist.type("TOPIC DELETE a\n" * 1024 + "PI")
+        await asked.wait()
+        await typist.type("NG\n")
+        await late.type("PI")
+        assert "did not arrive in time" in await late.line()
+        service.release()
+        assert (await typist.lines(1025))[-1] == "OK"
 
 
 HOARDED = {

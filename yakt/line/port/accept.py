@@ -75,6 +75,8 @@ class ClientLimits(msgspec.Struct, frozen=True, kw_only=True):
     """Rows of replies that wait to be sent to all clients together. Beyond it, further lists wait."""
     rows_at_once: int = 10_000
     """Rows that the service is asked for at one time; further requests wait."""
+    rows_time: float = 1.0
+    """A request that is not answered within this time no longer counts towards these."""
     pass_time: float = 0.005
     """After this long, other tasks of the node have their turn."""
     send_buffer: int | None = None

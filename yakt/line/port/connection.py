@@ -54,9 +54,29 @@ class LineConnection:
     """A client. No method waits. An OSError means that the connection has to be closed."""
 
     __slots__ = (
-        "awaits_task", "close_login", "deadline", "discarded", "events", "events_size", "fd", "held_size",
-        "host", "line_deadline", "mask", "outbox", "phase", "reader", "reply", "reply_format", "reply_rows",
-        "reply_size", "room", "socket", "start_deadline", "submission", "watches",
+        "awaits_task",
+        "close_login",
+        "deadline",
+        "discarded",
+        "events",
+        "events_size",
+        "fd",
+        "held_size",
+        "host",
+        "line_deadline",
+        "mask",
+        "outbox",
+        "phase",
+        "reader",
+        "reply",
+        "reply_format",
+        "reply_rows",
+        "reply_size",
+        "room",
+        "rows_deadline",
+        "socket",
+        "submission",
+        "watches",
     )  # fmt: skip
 
     def __init__(self, sock: ClientSocket, host: str, address: str) -> None:
@@ -95,8 +115,8 @@ class LineConnection:
         """When the client must have read more of its replies, or have closed the connection."""
         self.line_deadline = NEVER
         """When the end of a line must have arrived."""
-        self.start_deadline = NEVER
-        """When the time of a submission is over that waits for the row budget."""
+        self.rows_deadline = NEVER
+        """When its submission must leave the row budget, or the queue before it."""
         self.discarded = 0
         """Bytes that were discarded while draining."""
 

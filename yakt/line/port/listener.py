@@ -33,7 +33,7 @@ from yakt.line.port.connection import CLOSED, DRAINING, OPEN, ClientSocket, Line
 from yakt.line.port.handshakes import Handshakes
 from yakt.line.port.logins import LineLogins
 from yakt.line.port.poller import AGAIN, DUE, NEVER, READ, WRITE, Poller
-from yakt.line.port.row_budget import RowBudget
+from yakt.line.port.row_budget import LARGE, RowBudget
 from yakt.line.port.submission import PIECE_SIZE, LineSubmission, Reply, format_few, format_pieces, take_requests
 from yakt.line.port.watches import Watches
 from yakt.line.port.zookeeper import ClientStatistics
@@ -254,20 +254,33 @@ class _Listener:
         elif self._row_budget.start(submission, submission.rows):
             self._submit_large(submission)
         else:
-            connection.start_deadline = self._poller.now + max(submission.timeout_s, BLOCKING_S)
+            connection.rows_deadline = self._poller.now + max(submission.timeout_s, BLOCKING_S)
             self._watch_deadline(connection)
 
     def _submit_large(self, submission: LineSubmission[LineConnection]) -> None:
-        """The row budget has room for a submission. One that may wait for long gives the room back at once."""
+        """The row budget has room for a submission. It keeps that only while it is worked on, and not while it waits:
+        because it was asked to, or for a leader."""
+        connection = submission.owner
         if submission.requests[0].may_idle:
-            self._row_budget.answered(submission.rows)
-            submission.rows = 0
+            self._give_rows_back(submission)
+        elif submission.rows > LARGE:
+            connection.rows_deadline = self._poller.now + self._limits.rows_time
+            self._watch_deadline(connection)
         self._service.submit_nowait(submission)
+
+    def _give_rows_back(self, submission: LineSubmission[LineConnection]) -> bool:
+        """Take a submission out of the row budget. False: it was still in the queue, and is not submitted."""
+        was_queued = self._row_budget.withdraw(submission)
+        if not was_queued:
+            self._row_budget.answered(submission.rows)
+        submission.rows, submission.owner.rows_deadline = 0, NEVER
+        if self._row_budget.has_waiting:
+            self._poller.wake()
+        return not was_queued
 
     def _start_large_requests(self) -> None:
         """Submit the requests for many rows whose turn it is."""
         while (submission := self._row_budget.next()) is not None:
-            submission.owner.start_deadline = NEVER
             submission.count_wait(monotonic() - submission.started_at)
             self._submit_large(submission)
         if self._row_budget.is_blocked_by_replies:
@@ -284,9 +297,9 @@ class _Listener:
             connection.submission = None
             self._count_answers(submission, replies)
             if submission.rows:
-                self._row_budget.answered(submission.rows)
-                if self._row_budget.has_waiting:
-                    self._poller.wake()
+                self._give_rows_back(submission)
+        if connection.events:
+            self._send(connection, connection.take_events())
         if connection.phase is CLOSED:
             return
         reader = connection.reader
@@ -297,8 +310,6 @@ class _Listener:
             connection.reply_format = submission.reply_format
         if submission.closes:
             reader.lines.clear()
-        if connection.events:
-            self._send(connection, connection.take_events())
         text = format_few(submission.tags, replies, connection.reply_format)
         if text is None:
             connection.reply = format_pieces(submission.tags, replies, connection.reply_format)
@@ -410,7 +421,7 @@ class _Listener:
     def _watch_deadline(self, connection: LineConnection) -> None:
         """Have `_expire` look at this connection at its next deadline, or earlier."""
         self._poller.call_at(
-            connection.fd, min(connection.deadline, connection.line_deadline, connection.start_deadline)
+            connection.fd, min(connection.deadline, connection.line_deadline, connection.rows_deadline)
         )
 
     def _expire(self, connection: LineConnection) -> None:
@@ -422,23 +433,17 @@ class _Listener:
             self._drop(connection)
             return
         if connection.line_deadline <= now:
-            connection.line_deadline = NEVER
-            connection.reader.time_out()
-        if connection.start_deadline <= now and (submission := self._withdraw(connection)) is not None:
+            if connection.reader.wants_input:
+                connection.line_deadline = NEVER
+                connection.reader.time_out()
+            else:  # the rest of the line may be there, and is not being read
+                connection.line_deadline = now + self._limits.line_time
+        submission = connection.submission
+        if connection.rows_deadline <= now and submission is not None and not self._give_rows_back(submission):
             message = "other requests for many rows took all the time; nothing was applied"
             submission.answer([RefusedError("TIMEOUT", message, retry=True)] * len(submission.requests))
         if connection.phase is not CLOSED:
             self._watch_deadline(connection)
-
-    def _withdraw(self, connection: LineConnection) -> LineSubmission[LineConnection] | None:
-        """Take a client's submission out of the row budget's queue, if it waits there."""
-        submission = connection.submission
-        if submission is None or connection.start_deadline == NEVER:
-            return None
-        connection.start_deadline = NEVER
-        self._row_budget.withdraw(submission)
-        submission.rows = 0
-        return submission
 
     def _turn_out(self, connection: LineConnection, why: str) -> None:
         """Disconnect a client that uses more than its share."""
@@ -455,7 +460,8 @@ class _Listener:
         self._connections.remove(connection)
         self._traffic.connections = len(self._connections)
         self._held_size -= connection.held_size
-        self._withdraw(connection)
+        if connection.submission is not None:
+            self._give_rows_back(connection.submission)
         self._row_budget.sent(connection.reply_rows)
         self._poller.remove(connection.fd)
         connection.close()

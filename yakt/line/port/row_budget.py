@@ -40,9 +40,9 @@ class RowBudget(Generic[Waiting]):
         self._asked += self._waiting.pop(waiting)
         return waiting
 
-    def withdraw(self, waiting: Waiting) -> None:
-        """A request that waits is not wanted any more."""
-        del self._waiting[waiting]
+    def withdraw(self, waiting: Waiting) -> bool:
+        """Take a request out of the queue; whether it was there."""
+        return self._waiting.pop(waiting, None) is not None
 
     def answered(self, rows: int) -> None:
         """A request for `rows` rows was answered."""

@@ -12,7 +12,7 @@ from yakt.line.connection_commands import ConnectionCommand
 from yakt.line.grammar import ParsedLine
 from yakt.line.replies import ReplyFormat, format_end, format_reply, format_row
 from yakt.metadata.answers import Answer, Result
-from yakt.metadata.properties import ROWS_MAX, commands_that
+from yakt.metadata.properties import PROPERTIES, ROWS_MAX, commands_that
 from yakt.metadata.request import DEFAULT_OPTIONS, Request
 
 FEW = 16
@@ -25,8 +25,9 @@ NOTICEABLE_MS = 100
 Owner = TypeVar("Owner")
 """What the requests belong to: a connection, which this module does not know."""
 
-_PARTICULAR = CHECKED | commands_that(lambda properties: properties.is_slow or properties.waits or properties.rows)
-"""Commands of which more has to be looked at than their class."""
+_PARTICULAR = CHECKED | commands_that(lambda properties: properties.is_slow or properties.waits)
+"""Commands of which more has to be looked at than their class and their rows."""
+_ROWS = {command: properties.rows for command, properties in PROPERTIES.items() if properties.rows is not None}
 
 Reply: TypeAlias = "Result | str"
 """A result, or text that is sent unchanged."""
@@ -110,6 +111,11 @@ def take_requests(submission: LineSubmission[Owner], lines: deque[ParsedLine]) -
         line = lines[0]
         request = line.request
         if type(request) is Request and request.options is DEFAULT_OPTIONS and type(request.command) not in _PARTICULAR:
+            if type(request.command) in _ROWS:  # without this case, pipelined reads take a fifth more time
+                rows = submission.rows + _ROWS[type(request.command)](request.command)
+                if tags and rows > ROWS_MAX:
+                    break
+                submission.rows = rows
             requests.append(request)
         elif (type(request) is not Request or type(request.command) in CHECKED) and (
             result := answer_at_once(request)
