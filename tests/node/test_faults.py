@@ -34,7 +34,7 @@ async def client(nursery: trio.Nursery, autojump_clock: trio.testing.MockClock) 
         ("HEALTH", "yakt.node.quorum.commands.show_health"),
         ("HISTORY broker/1", "yakt.node.past.log_queries.answer"),
         ("LOG from=0", "yakt.node.admin.rows_of"),
-        ("FETCH since=0 wait=100", "yakt.node.submissions.answer"),
+        ("FETCH since=0 wait=100", "yakt.node.service.answer"),
     ],
 )
 async def test_a_fault_in_answering_is_told_to_that_client_and_logged(
