@@ -194,9 +194,9 @@ class NodeService:
                         raise
                     results = [failed_to_answer(exc, requests[0].command)] * len(requests)
             if scope.cancelled_caught:
-                maybe = PROPERTIES[type(requests[0].command)].changes
-                is_leaderless = self.driver.leader_id is None and not maybe
-                late = no_leader() if is_leaderless else timed_out(maybe, "not answered in time")
+                properties = PROPERTIES[type(requests[0].command)]
+                is_leaderless = self.driver.leader_id is None and properties.way != "write"  # a write may be in a log
+                late = no_leader() if is_leaderless else timed_out(properties.changes, "not answered in time")
                 results = [late] * len(requests)
         finally:
             self._slow_count -= 1
