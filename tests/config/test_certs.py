@@ -7,8 +7,8 @@ import pytest
 
 from yakt.cli import main
 from yakt.ids import NodeId
+from yakt.net.certificates import name_problem
 from yakt.net.credentials import Credentials
-from yakt.peer.security import name_problem
 
 
 def credentials(directory: Path, name: str) -> Credentials:

@@ -14,12 +14,13 @@ from tests.logs import capture_logs
 from tests.peer.nodes import ANSWER, ASK, Node, identity
 from yakt.config.certs import make_authority, make_certificates
 from yakt.ids import NodeId
+from yakt.net.certificates import name_problem
 from yakt.net.credentials import Credentials
 from yakt.net.tls_socket import TlsStream
 from yakt.peer.connection import send_hello
 from yakt.peer.dial import dial_tcp
 from yakt.peer.messages import Identity
-from yakt.peer.security import PeerSecurity, name_problem
+from yakt.peer.security import PeerSecurity
 
 HANGS_S = 60
 HOST = "127.0.0.1"
@@ -195,6 +196,36 @@ def test_a_certificate_speaks_for_one_node() -> None:
     assert not speaks({"host2"}, ("DNS", "host3"))
     assert not speaks({"host2"}, ("DNS", "*"))
     assert not speaks({""})
+
+
+@pytest.mark.parametrize(
+    ("name", "host", "own", "speaks"),
+    [
+        ("*.yakt.example", "n2.yakt.example", "*.yakt.example", True),
+        ("*.Yakt.example", "N2.yakt.example.", "*.yakt.EXAMPLE", True),
+        ("*.yakt.example", "n2.yakt.example", "n1.yakt.example", False),
+        ("*.yakt.example", "n2.yakt.example", "*.other.example", False),
+        ("*.yakt.example", "a.n2.yakt.example", "*.yakt.example", False),
+        ("*.yakt.example", "yakt.example", "*.yakt.example", False),
+        ("n*.yakt.example", "n2.yakt.example", "n*.yakt.example", False),
+        ("*.*.example", "n2.yakt.example", "*.*.example", False),
+        ("*.0.0.1", "127.0.0.1", "*.0.0.1", False),
+        ("*.", "n2", "*.", False),
+    ],
+)
+def test_a_wildcard_covers_one_label_for_a_node_that_has_it_too(name: str, host: str, own: str, speaks: bool) -> None:
+    assert (name_problem(certificate(("DNS", name)), "c", NodeId(2), {host}, [own]) is None) is speaks
+
+
+async def test_nodes_that_share_a_wildcard_certificate_reach_one_another(tmp_path: Path) -> None:
+    make_authority(tmp_path)
+    make_certificates(tmp_path, {1: ["*.yakt.example"]}, [])
+    shared = attrs.evolve(security(tmp_path, 1), hosts={NodeId(node): f"n{node}.yakt.example" for node in (1, 2)})
+    assert shared.credentials.dns_names == ["*.yakt.example"]
+    with trio.fail_after(HANGS_S), capture_logs():
+        async with trio.open_nursery() as nursery:
+            await connect(nursery, shared, shared)
+            nursery.cancel_scope.cancel()
 
 
 async def test_a_voter_cannot_be_replaced_by_saying_that_it_has_moved(certs: Path) -> None:

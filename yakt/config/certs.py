@@ -134,7 +134,7 @@ def make_certificates(
     wanted: dict[str, str] = {}
     for kind, servers, cluster in (("node", nodes, cluster_id), ("broker", brokers or {}, _NO_CLUSTER)):
         for server, hosts in servers.items():
-            names = [f"{'IP' if _is_ip(host) else 'DNS'}:{host}" for host in hosts]
+            names = [f"{'IP' if _is_ip(host) else 'DNS'}:{host.removesuffix('.')}" for host in hosts]
             names += [] if cluster is None else [f"URI:yakt://{cluster}/{server}"]
             usage = "extendedKeyUsage = serverAuth, clientAuth\n"
             wanted[f"{kind}{server}"] = f"{_EXTENSIONS}{usage}subjectAltName = {', '.join(names)}\n"
@@ -260,7 +260,7 @@ def _parse_servers(kind: str, words: Sequence[str]) -> dict[int, list[str]]:
             if not node.isdecimal() or int(node) >= 1 << 31:
                 raise ValueError
             for host in hosts:
-                Address.parse(f"[{host}]:1" if ":" in host else f"{host}:1")
+                Address.parse(f"[{host}]:1" if ":" in host else f"{host.removeprefix('*.')}:1")
         except ValueError:
             raise ConfigError([f'yakt certs: "{word}" is not ID=HOST, such as 1=host1; leave out ports']) from None
         if int(node) in nodes:

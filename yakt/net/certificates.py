@@ -1,12 +1,14 @@
 """Reads certificates: whom one names, which hosts and nodes it is for, and in words what is wrong with it. Pure."""
 
+import ipaddress
 import ssl
-from collections.abc import Iterator, Mapping
+from collections.abc import Collection, Iterator, Mapping
 from typing import Any, Literal, TypeAlias
 
 PrincipalRule: TypeAlias = Literal["subject", "cn"]
 """What of a client's certificate is its principal: the whole subject, or its common name alone."""
 
+_SCHEME = "yakt://"
 _COMMON_NAME = "2.5.4.3"
 _KEYWORDS = {
     _COMMON_NAME: "CN",
@@ -130,6 +132,49 @@ def _escape(value: str) -> str:
 def names_of(certificate: Mapping[str, Any], *kinds: str) -> Iterator[str]:
     """Its alternative names of these kinds: "DNS", "IP Address", "URI"."""
     return (value for kind, value in certificate.get("subjectAltName", ()) if kind in kinds)
+
+
+def covers(name: str, host: str) -> bool:
+    """Whether a name in a certificate stands for this host. As in RFC 9525, section 6.3, a wildcard is the whole first
+    label, and stands for one label. Case and a final dot do not count."""
+    name, host = _canonical(name), _canonical(host)
+    if not name.startswith("*."):
+        return name == host
+    label, _, domain = host.partition(".")
+    return bool(label) and domain == name[2:] and _address(host) is None
+
+
+def name_problem(
+    certificate: Mapping[str, Any], cluster_id: str, node: int, hosts: Collection[str], own_names: Collection[str] = ()
+) -> str | None:
+    """Why a certificate does not speak for a node that is reached at these hosts; None if it does.
+
+    If it names nodes, as yakt://CLUSTER/ID, its hosts do not matter: several nodes may be on one. A wildcard counts
+    only if it is among `own_names`, those of the node that asks: a company's web servers may have one for its domain.
+    """
+    wanted = f"{_SCHEME}{cluster_id}/{node}"
+    uris = [uri for uri in names_of(certificate, "URI") if uri.startswith(_SCHEME)]
+    names = uris or list(names_of(certificate, "DNS", "IP Address"))
+    fitting = [] if uris else [name for name in names if any(covers(name, host) for host in hosts)]
+    own = {_canonical(name) for name in own_names}
+    if wanted in uris or any(not name.startswith("*.") or _canonical(name) in own for name in fitting):
+        return None
+    said = ", ".join(names) or "no host"
+    needed = " or ".join([wanted, *sorted(host for host in hosts if host)])
+    why = "; a wildcard counts only between nodes whose certificates both have it" if fitting else ""
+    return f"is for {said}, and not for node {node}, which needs {needed}{why}"
+
+
+def _canonical(name: str) -> str:
+    """A host so that equal ones are the same text."""
+    return _address(name) or name.lower().removesuffix(".")
+
+
+def _address(name: str) -> str | None:
+    try:
+        return str(ipaddress.ip_address(name.strip()))
+    except ValueError:
+        return None
 
 
 def explain_tls_error(exc: OSError) -> str:

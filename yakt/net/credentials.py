@@ -22,6 +22,10 @@ SOON_S = 14 * 86400
 """So long before its end, a certificate counts as soon expiring."""
 _IGNORE_TIME = ssl.VerifyFlags(0x200000)
 """OpenSSL's X509_V_FLAG_NO_CHECK_TIME, which the `ssl` module does not name."""
+_SHARE_WITH_GROUP = (
+    "let it belong to root and a group of the node, with mode 0440 (in Kubernetes: defaultMode: 0440 in the volume of "
+    "the secret, and an fsGroup)"
+)
 
 
 class CredentialsError(Exception):
@@ -89,6 +93,11 @@ class Credentials:
     def names(self) -> list[str]:
         """The hosts and nodes that the certificate is for."""
         return list(names_of(self._loaded.certificate, "DNS", "IP Address", "URI"))
+
+    @property
+    def dns_names(self) -> list[str]:
+        """The host names in the certificate that is in use now, wildcards included; `certificates.covers` compares."""
+        return list(names_of(self._loaded.certificate, "DNS"))
 
     def trouble(self) -> str | None:
         """That the certificate or its authority has expired, or will soon; None while there is time."""
@@ -208,11 +217,15 @@ def _check_file(part: Part, path: Path) -> None:
         mode = path.stat()
     except OSError as exc:
         advice = "; `yakt certs new` makes certificates for a trial" if isinstance(exc, FileNotFoundError) else ""
+        if isinstance(exc, PermissionError) and part == "key":
+            advice = f"; give it to the node's user, or {_SHARE_WITH_GROUP}"
         raise CredentialsError(part, f'"{path}" cannot be read: {exc.strerror}{advice}') from None
     # A key of root's may be shared with a group, as systems that hand out keys do it.
     exposed = stat.S_IRWXO if mode.st_uid == 0 else stat.S_IRWXG | stat.S_IRWXO
     if part == "key" and mode.st_mode & exposed:
-        raise CredentialsError("key", f'"{path}" may be read by others: chmod 600 {path}')
+        raise CredentialsError(
+            "key", f'"{path}" may be read by others: chmod 600 {path} if it is the node\'s own, or {_SHARE_WITH_GROUP}'
+        )
 
 
 def _end_of(certificate: dict[str, Any]) -> float:

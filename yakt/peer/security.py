@@ -4,9 +4,7 @@ PROTOCOL.md specifies it under "TLS". While `is_optional`, a node takes and dial
 nodes of a running cluster can be changed one after the other.
 """
 
-import ipaddress
-from collections.abc import Collection, Mapping
-from typing import Any
+from collections.abc import Mapping
 
 import attrs
 import trio
@@ -14,11 +12,9 @@ import trio
 from yakt.errors import RemoteProtocolError
 from yakt.ids import NodeId
 from yakt.net.address import Address
-from yakt.net.certificates import names_of, subject_of
+from yakt.net.certificates import name_problem, subject_of
 from yakt.net.credentials import Credentials
 from yakt.net.tls_socket import TlsStream, comes_with_tls, shake_hands
-
-_SCHEME = "yakt://"
 
 
 @attrs.frozen
@@ -53,7 +49,7 @@ class PeerSecurity:
         certificate = stream.socket.certificate
         assert certificate is not None
         hosts = self.hosts_of(node, logged_address)
-        problem = name_problem(certificate, self.cluster_id, node, hosts)
+        problem = name_problem(certificate, self.cluster_id, node, hosts, self.credentials.dns_names)
         if problem is not None:
             der = stream.socket.certificate_der
             assert der is not None
@@ -66,31 +62,8 @@ class PeerSecurity:
         return known | ({_host_of(logged_address)} if logged_address else set())
 
 
-def name_problem(certificate: Mapping[str, Any], cluster_id: str, node: NodeId, hosts: Collection[str]) -> str | None:
-    """Why a certificate does not speak for a node that is reached at these hosts; None if it does.
-
-    If it names nodes, as yakt://CLUSTER/ID, its hosts do not matter: several nodes may be on one.
-    """
-    wanted = f"{_SCHEME}{cluster_id}/{node}"
-    uris = [uri for uri in names_of(certificate, "URI") if uri.startswith(_SCHEME)]
-    names = uris or list(names_of(certificate, "DNS", "IP Address"))
-    if wanted in uris or (not uris and {_canonical(name) for name in names} & {_canonical(host) for host in hosts}):
-        return None
-    said = ", ".join(names) or "no host"
-    needed = " or ".join(sorted(host for host in hosts if host))
-    return f"is for {said}, and not for node {node}, which needs {wanted}{f' or {needed}' if needed else ''}"
-
-
 def _host_of(address: str) -> str:
     try:
         return Address.parse(address).host
     except ValueError:
         return ""
-
-
-def _canonical(name: str) -> str:
-    """A host so that equal ones are the same text."""
-    try:
-        return str(ipaddress.ip_address(name.strip()))
-    except ValueError:
-        return name.lower().removesuffix(".")
