@@ -3,7 +3,15 @@
 import pytest
 
 from tests.backup.snapshots import SNAPSHOT_ID, small_image
-from yakt.backup.restored_state import EPOCH_JUMP, EPOCH_MAX, OFFSET_JUMP, PRODUCER_ID_JUMP, jumped_epoch, restore_state
+from yakt.backup.restored_state import (
+    EPOCH_JUMP,
+    EPOCH_MAX,
+    OFFSET_JUMP,
+    PRODUCER_ID_JUMP,
+    jump_counters,
+    jumped_epoch,
+    restore_state,
+)
 from yakt.errors import RefusedError
 from yakt.ids import ZERO_UUID, Epoch, Offset, OffsetAndEpoch
 from yakt.image.image import MetadataImage
@@ -74,6 +82,17 @@ def test_the_same_file_restored_again_goes_above_the_earlier_restores(again: int
     assert image.next_producer_id.get(0).next == last.next_producer_id.get(0).next + PRODUCER_ID_JUMP
     for row, old in zip(image.partitions.rows(), last.partitions.rows(), strict=True):
         assert (row.leader_epoch - old.leader_epoch, row.partition_epoch - old.partition_epoch) == (EPOCH_JUMP,) * 2
+
+
+def test_a_restore_with_again_counts_for_all_its_jumps() -> None:
+    """Three recoveries, a restore from before them, and then one from between."""
+    recovered = SNAPSHOT_ID
+    for _ in range(3):
+        recovered = jump_counters(MetadataImage(), recovered)
+    back = restore_state(MetadataImage(), SNAPSHOT_ID, 10**13, again=3)
+    last = restore_state(MetadataImage(), recovered, 0, again=3 + 1)
+    assert recovered.epoch < back.snapshot_id.epoch <= back.epoch < last.snapshot_id.epoch
+    assert recovered.offset < back.snapshot_id.offset < last.snapshot_id.offset
 
 
 def test_thousands_of_restores_overflow_no_epoch() -> None:

@@ -13,7 +13,7 @@ def add_shared_arguments(parser: argparse.ArgumentParser) -> None:
         default=0,
         metavar="N",
         help="how often the cluster was restored or recovered since this metadata was written, if at all: offsets and "
-        "epochs then go on above those of these times too. A number that is too high does no harm",
+        "epochs then go on above those of these times too. One that had --again K itself counts K + 1 times",
     )
     parser.add_argument(
         "--unchecked",

@@ -65,8 +65,9 @@ def restore_state(image: MetadataImage, snapshot_id: OffsetAndEpoch, now_ms: int
 def jump_counters(image: MetadataImage, end: OffsetAndEpoch, again: int = 0) -> OffsetAndEpoch:
     """Make the counters of an image jump, whose log ended at `end`; returns the id of its snapshot in the new log.
 
-    `again` is the number of restores and recoveries that the cluster has had since `end`. Each of them has jumped
-    already, and this jump goes above them all. Raises RefusedError if the epochs are used up.
+    `again` is the number of restores and recoveries that the cluster has had since `end`, where one that had an
+    `again` itself counts that many times more. This jump goes above them all.
+    Raises RefusedError if the epochs are used up.
     """
     jumps, offset = again + 1, end.offset - 1
     epoch = int(end.epoch)
