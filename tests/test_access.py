@@ -45,6 +45,7 @@ from yakt.net.credentials import Credentials
 from yakt.node.interface import Traffic
 from yakt.node.request_groups import WriteGroup
 from yakt.node.service import NodeService
+from yakt.raft import events
 
 ANYBODY, KNOWN = "", "known"
 CLUSTER = "cluster/"
@@ -65,6 +66,7 @@ COMMAND_ROWS: Mapping[str, tuple[str, str]] = {
     "QUORUM TRANSFER": ("", "ALTER cluster/"),
     "QUORUM ADD": ("id=1 check=true", "ALTER cluster/"),
     "QUORUM REMOVE": ("id=9 check=true", "ALTER cluster/"),
+    "QUORUM ENSURE": ("id=9 timeout=1", "ALTER cluster/"),
     "QUORUM REPLACE": ("id=9 timeout=1", "ALTER cluster/"),
     "LOG": ("from=0", "CLUSTER_ACTION cluster/"),
     "SNAPSHOT CREATE": ("", "CLUSTER_ACTION cluster/"),
@@ -199,7 +201,7 @@ async def test_lines(how: str, tmp_path: Path) -> None:
             if not all(expected.values()) or (need == ANYBODY and found[""] != "OK"):
                 wrong.append((line, found))
         assert not wrong
-        assert "imok" not in await server.say("ruok\n")
+        assert await server.say("ruok\n") == "imok"
         assert "imok" in await server.say("AUTH admin password=pw\nruok\n")
         for word in ("srvr", "mntr", "stat"):
             assert "not currently serving" in await server.say(f"AUTH somebody password=pw\n{word}\n")
@@ -212,7 +214,8 @@ OTHER_ROUTES = {
     "/openapi.json": KNOWN,
     "/page/{path:path}": KNOWN,
     "/status": "DESCRIBE cluster/",
-    "/readyz": "DESCRIBE cluster/",
+    "/readyz": ANYBODY,
+    "/voterz": ANYBODY,
     "/metrics": "DESCRIBE cluster/",
     "/v1/watch": KNOWN,
     "/v1/lines": KNOWN,
@@ -271,6 +274,31 @@ def test_the_size_of_the_matrix(capsys: pytest.CaptureFixture[str]) -> None:
     with capsys.disabled():
         print(f"\npermissions: {size} cases, {', '.join(f'{4 * count} of {name}' for name, count in rows.items())}")
     assert size >= 900
+
+
+async def test_a_probe_gets_a_yes_or_no_without_a_login_and_the_reasons_only_with_one() -> None:
+    async with closed_node() as (service, server):
+        application = application_of(service)
+        for path in ("/readyz", "/voterz"):
+            for user in ("", "somebody", "unknown"):
+                assert await ask_http(application, "GET", path, user) == (200, "ok\n")
+            assert (await ask_http(application, "GET", f"{path}?verbose", ""))[0] == 401
+            assert (await ask_http(application, "GET", f"{path}?verbose", "somebody"))[0] == 403
+        application._requests = 10_000
+        assert await ask_http(application, "GET", "/livez", "") == (200, "ok\n"), "or a busy node would be killed"
+        assert await server.say("isro") == "rw"
+        service.driver.take(events.ShutdownRequested())
+        service.end_turn()
+        assert await server.say("ruok") == "not ready\n"
+        assert "not ready: no leader" in await server.say("AUTH admin password=pw\nruok\n")
+
+
+async def test_a_password_that_has_kept_the_line_end_of_its_file_is_right() -> None:
+    async with closed_node() as (service, server):
+        for end in ("\\n", "\\r\\n"):
+            assert (await server.say(f'AUTH admin password="pw{end}"\n')).startswith("OK ")
+        assert "ERR" not in await server.say('AUTH admin password=pw\nSCRAM SET ann password="pw\\r"\n')
+        assert await service.authenticate("ann", "pw\r", "") == "User:ann", "as an earlier release may have set it"
 
 
 async def test_routes() -> None:
@@ -730,7 +758,7 @@ async def test_no_answer_names_a_topic_that_one_may_not_describe() -> None:
 async def test_no_refusal_tells_whether_something_hidden_exists() -> None:
     """Whoever may see nothing gets the same answers about what exists and about what does not."""
     async with closed_node() as (service, server):
-        for line in ("BROKER REGISTER 1 host=h port=1 alive=true", "TOPIC CREATE there partitions=1"):
+        for line in ("BROKER REGISTER 1 host=h port=1 alive=true session=600000", "TOPIC CREATE there partitions=1"):
             request = msgspec.structs.replace(parse(line), origin=Origin(principal="User:admin"))
             assert isinstance(await service.submit(request), Answer)
         application = application_of(service)

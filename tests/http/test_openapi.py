@@ -90,7 +90,7 @@ def fuzz(operation: Any, checks: Any, count: int) -> None:
         response = case.call(timeout=60)
         # A request that waits for an offset which never comes times out; on a busy machine others may too.
         is_late = response.status_code == 504 and response.json()["code"] == "TIMEOUT"
-        is_unready = response.status_code == 503 and operation.path == "/readyz"
+        is_unready = response.status_code == 503 and operation.path in ("/readyz", "/voterz")
         case.validate_response(response, checks=checks[1:] if is_late or is_unready else checks)
 
     run()

@@ -6,6 +6,7 @@ A subcommand is a module with `add_arguments(parser)` and `run(arguments)`, whic
 
 import difflib
 import importlib
+import os
 import re
 import signal
 import sys
@@ -52,6 +53,7 @@ SUBCOMMANDS: Mapping[str, Subcommand] = {
     "recover": Subcommand("yakt.backup.recover", "go on with one node when most of the voters are lost for good"),
     "log": Subcommand("yakt.offline.command", "show or verify the metadata log of a YAKt or Kafka node, offline"),
     "check-config": Subcommand("yakt.offline.check_config", "check configuration files"),
+    "probe": Subcommand("yakt.client.probe", "ask the node on this machine whether it answers, without a login"),
     "example-config": Subcommand("yakt.config.example", "write configuration files to start from"),
     "certs": Subcommand("yakt.config.certs", "make certificates for a trial or a small installation, and renew them"),
     "completion": Subcommand("yakt.cli.completion", "print a script that completes yakt commands in bash, zsh or fish"),
@@ -63,6 +65,8 @@ _SNAPSHOT_ID = re.compile(r"[0-9]+(-[0-9]+)?")
 
 def main(argv: Sequence[str] | None = None) -> int:
     """Run the subcommand that `argv` names, by default the arguments of this process; the exit status."""
+    if os.getpid() == 1:  # The kernel drops a signal to the first process of a container, unless that has a handler.
+        signal.signal(signal.SIGTERM, lambda number, _frame: os._exit(128 + number))
     words = list(sys.argv[1:] if argv is None else argv)
     escape_unknown_characters()
     return _guard(lambda: _run(words))

@@ -1,6 +1,7 @@
 """The ASGI application: passes each request to its handler, and turns results and errors into responses."""
 
-from collections.abc import Awaitable, Callable, Mapping
+from collections.abc import Awaitable, Callable, Container, Mapping
+from functools import partial
 from pathlib import Path
 
 import msgspec
@@ -30,12 +31,15 @@ from yakt.http.problems import MEDIA_TYPE, headers_of, problem_of, status_of
 from yakt.http.request_input import read_origin, read_parameters, read_text
 from yakt.line.replies import format_json
 from yakt.logger import logger
+from yakt.metadata.request import NO_ORIGIN
 from yakt.node.interface import ControllerService, Traffic
 
 REQUESTS_MAX = 256
 """Requests under way at once. Event streams have a limit of their own."""
 DOCS = Path(__file__).with_name("docs.html")
-ANY_HOST = frozenset({"/livez", "/readyz", "/metrics"})
+PROBES = frozenset({"/livez", "/readyz", "/voterz"})
+"""Paths that tell only yes or no, and so need no login, unless they are asked for their reasons."""
+ANY_HOST = PROBES | {"/metrics"}
 """Paths that are answered under any host name. Monitors may have their own names for a node."""
 METRICS_TYPE = "text/plain; version=0.0.4; charset=utf-8"
 
@@ -61,7 +65,7 @@ class Application:
         self,
         service: ControllerService,
         measurements: Measurements,
-        host_names: frozenset[str],
+        host_names: Container[str],
         traffic: Mapping[str, Traffic],
         stopping: trio.Event,
     ) -> None:
@@ -75,8 +79,8 @@ class Application:
         self._page_files = page_files.load()
         handlers: dict[str, Handler] = {
             "/status": self._status,
-            "/livez": self._livez,
-            "/readyz": self._readyz,
+            "/readyz": partial(self._readiness, as_voter=False),
+            "/voterz": partial(self._readiness, as_voter=True),
             "/metrics": self._metrics,
             "/openapi.json": self._openapi,
             "/docs": self._docs,
@@ -87,6 +91,8 @@ class Application:
             *(self._route(spec.method, spec.path, self._run_route(spec)) for spec in (*ROUTES, *ALIASES)),
             *(self._route("GET", path, handler) for path, handler in handlers.items()),
             self._route("POST", "/v1/lines", self._lines),
+            # It is answered under any load, since a node that does not answer it is killed.
+            Route("/livez", self._answered("/livez", self._livez), methods=["GET"]),
             Route("/v1/watch", self._answered("/v1/watch", self._watch, self._refuse_watch), methods=["GET"]),
         ]
         self._starlette = Starlette(routes=routes, exception_handlers={HTTPException: self._no_route})
@@ -119,7 +125,7 @@ class Application:
             try:
                 if path not in ANY_HOST:
                     refuse_foreign(request.method, request.headers, self._host_names)
-                if path != "/livez":
+                if path not in PROBES or (path != "/livez" and "verbose" in request.query_params):
                     request.state.principal = await find_principal(request, self._service)
                     if user := user_with_password(request, self._service):
                         request.state.login = self._service.login_of(user)
@@ -185,9 +191,10 @@ class Application:
     async def _livez(self, request: Request) -> Response:
         return Response("ok\n", media_type="text/plain")
 
-    async def _readyz(self, request: Request) -> Response:
-        api_request = ApiRequest(self._service, read_origin(request, None), {})
-        is_ready, text = await self._monitoring.readiness(api_request, verbose="verbose" in request.query_params)
+    async def _readiness(self, request: Request, *, as_voter: bool) -> Response:
+        verbose = "verbose" in request.query_params
+        api_request = ApiRequest(self._service, read_origin(request, None) if verbose else NO_ORIGIN, {})
+        is_ready, text = await self._monitoring.readiness(api_request, verbose=verbose, as_voter=as_voter)
         return Response(text, 200 if is_ready else 503, media_type="text/plain")
 
     async def _metrics(self, request: Request) -> Response:

@@ -6,12 +6,12 @@ requests still have `Host: evil.example`, so a node answers only under names tha
 """
 
 import ipaddress
-from collections.abc import Collection, Mapping
+from collections.abc import Container, Mapping
 
 from yakt.errors import RefusedError
 
 
-def refuse_foreign(method: str, headers: Mapping[str, str], names: Collection[str]) -> None:
+def refuse_foreign(method: str, headers: Mapping[str, str], names: Container[str]) -> None:
     """Raises RefusedError (FORBIDDEN) if the Host is none of `names`, or if a page of another origin tries to write.
 
     Pages of other origins may send GET requests, since the browser does not show them the answers. A request without a
@@ -23,7 +23,7 @@ def refuse_foreign(method: str, headers: Mapping[str, str], names: Collection[st
     if name and not _is_fixed(name) and name not in names:
         raise RefusedError(
             "FORBIDDEN",
-            f"{name[:253]} is not a known name of this node: use its address, or set the name as advertised in the "
+            f"{name[:253]} is not a known name of this node: use its address, or add the name to `names` in the "
             f"[http] table of its configuration",
             details={"host": host[:262]},
         )

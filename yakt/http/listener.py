@@ -1,7 +1,7 @@
 """The HTTP listener: Hypercorn's Trio server with limits on connections and time, and an orderly stop."""
 
 import ssl
-from collections.abc import Mapping, Sequence
+from collections.abc import Container, Mapping, Sequence
 from functools import partial
 
 import attrs
@@ -48,7 +48,7 @@ async def serve(
     service: ControllerService,
     listeners: Sequence[trio.SocketListener],
     measurements: Measurements,
-    host_names: frozenset[str],
+    host_names: Container[str],
     traffic: Mapping[str, Traffic],
     stopping: trio.Event,
     limits: HttpLimits | None = None,
@@ -67,7 +67,7 @@ class _Server:
         self,
         service: ControllerService,
         measurements: Measurements,
-        host_names: frozenset[str],
+        host_names: Container[str],
         traffic: Mapping[str, Traffic],
         stopping: trio.Event,
         limits: HttpLimits,

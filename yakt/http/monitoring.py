@@ -1,4 +1,4 @@
-"""What monitors and operators ask of one node: /status, /livez, /readyz and /metrics."""
+"""What monitors and operators ask of one node: /status, /livez, /readyz, /voterz and /metrics."""
 
 from collections.abc import Mapping
 
@@ -31,12 +31,14 @@ class Monitoring:
         replicas = [{"kind": row.kind, **row.pairs} for row in quorum.rows]
         return {**status.pairs, "quorum": {**quorum.pairs, "replicas": replicas}}
 
-    async def readiness(self, request: ApiRequest, *, verbose: bool) -> tuple[bool, str]:
+    async def readiness(self, request: ApiRequest, *, verbose: bool, as_voter: bool) -> tuple[bool, str]:
         """Whether a write sent to this node would commit, as the leader and a majority confirm, and a text saying so.
 
-        `verbose`: the text also has the reasons, and warnings if the node is ready.
+        `verbose`: the text also has the reasons, and warnings if the node is ready. Only that needs a permission.
+        `as_voter`: the node must also vote and have caught up.
         """
-        health = await request.run(ShowHealth())
+        command = ShowHealth(voter=as_voter)
+        health = await (request.run(command) if verbose else request.run_for_node(command))
         is_ready, reasons = health.pairs["ready"] is True, health.pairs["reasons"]
         assert isinstance(reasons, list)
         if self._stopping.is_set():

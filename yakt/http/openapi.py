@@ -161,10 +161,9 @@ def _plain() -> dict[str, Json]:
         }
     ]
     readyz = get("readyz", "Whether a write sent to this node would commit.", "text/plain", TEXT, verbose)
-    readyz["get"]["responses"]["503"] = {
-        "description": "It would not commit.",
-        "content": {"text/plain": {"schema": TEXT}},
-    }
+    voterz = get("voterz", "Whether this node is ready, votes and has caught up.", "text/plain", TEXT, verbose)
+    for probe in (readyz, voterz):
+        probe["get"]["responses"]["503"] = {"description": "It is not so.", "content": {"text/plain": {"schema": TEXT}}}
     return {
         "/v1/watch": get(
             "watch",
@@ -176,6 +175,7 @@ def _plain() -> dict[str, Json]:
         "/status": get("status", "The state of this node and of the quorum.", "application/json", {"type": "object"}),
         "/livez": get("livez", "Whether this process answers.", "text/plain", TEXT),
         "/readyz": readyz,
+        "/voterz": voterz,
         "/metrics": get("metrics", "Metrics for Prometheus.", "text/plain", TEXT),
     }
 

@@ -129,6 +129,9 @@ _NODE = (
         kind="node",
         text="Check with the leader and a majority whether a write sent here now would commit.",
         command=ShowHealth,
+        options=(
+            Option(key="voter", type=Boolean(), text="true: ready only if this node also votes and has caught up"),
+        ),
         reply=("ready", "reasons", "tolerates"),
     ),
     CommandSpec(

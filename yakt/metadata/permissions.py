@@ -175,6 +175,7 @@ PERMISSIONS: Mapping[type, Permission] = {
     q.ShowFigures: _DESCRIBE,
     q.TransferLeadership: _ALTER,
     q.ReplaceVoter: _ALTER,
+    q.EnsureVoter: _ALTER,
     # These have everything, as what controllers and brokers fetch, for which Kafka demands the same.
     q.ReadLog: _BROKER_ACTION,
     q.CreateSnapshot: _BROKER_ACTION,

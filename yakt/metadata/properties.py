@@ -123,6 +123,7 @@ PROPERTIES: Mapping[type, Properties] = {
     q.ShowFigures: _LEADER_QUESTION,
     q.TransferLeadership: msgspec.structs.replace(_ACTION, is_forwarded=True),
     q.ReplaceVoter: _ACTION,
+    q.EnsureVoter: _ACTION,
     q.CreateSnapshot: _ACTION,
 }
 """By the class of the command or query."""

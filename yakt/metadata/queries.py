@@ -186,7 +186,12 @@ class ShowStatus(msgspec.Struct, frozen=True, gc=False):
 
 
 class ShowHealth(msgspec.Struct, frozen=True, gc=False):
-    """HEALTH: whether a write sent to this node would commit. The leader and a majority confirm it within 1 s."""
+    """HEALTH: whether a write sent to this node would commit. The leader and a majority confirm it within 1 s.
+
+    With `voter`, the node is only ready if it also votes and has caught up.
+    """
+
+    voter: bool = False
 
 
 class Explain(msgspec.Struct, frozen=True, gc=False):
@@ -215,6 +220,14 @@ class ReplaceVoter(msgspec.Struct, frozen=True, gc=False):
     """QUORUM REPLACE: the voter's old disk is removed and its new one added. The node that is asked sees to both."""
 
     id: int
+
+
+class EnsureVoter(msgspec.Struct, frozen=True, gc=False):
+    """QUORUM ENSURE: the node is added, replaced or removed if that is needed. The node that is asked sees to it."""
+
+    id: int
+    votes: bool = True
+    address: str | None = None
 
 
 class ReadLog(msgspec.Struct, frozen=True, gc=False):
@@ -302,6 +315,7 @@ AdminCommand: TypeAlias = (
     | ShowFigures
     | TransferLeadership
     | ReplaceVoter
+    | EnsureVoter
     | ReadLog
     | FindTimes
     | FindOffset

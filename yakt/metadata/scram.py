@@ -24,7 +24,14 @@ def stored_key_of(salted_password: bytes, mechanism: int) -> bytes:
 
 
 def is_password(password: str, credential: UserScramCredentialRecord) -> bool:
-    """Whether the credential was made from this password. This takes milliseconds: call it in a thread."""
+    """Whether the credential was made from this password. This takes milliseconds: call it in a thread.
+
+    A password that was read from a file may still have its line end, which `yakt scram set` leaves out.
+    """
+    return any(_is_exactly(one, credential) for one in dict.fromkeys((password, password.rstrip("\r\n"))))
+
+
+def _is_exactly(password: str, credential: UserScramCredentialRecord) -> bool:
     encoded = password.encode("utf-8", "surrogatepass")
     hash_name = HASHES[credential.mechanism]
     salted = hashlib.pbkdf2_hmac(hash_name, encoded, credential.salt, credential.iterations)

@@ -16,6 +16,7 @@ from yakt.node.past.log_rows import rows_of
 from yakt.node.quorum import commands as quorum_commands
 from yakt.node.quorum.voter_addition import add_voter
 from yakt.node.quorum.voter_replacement import replace_voter
+from yakt.node.quorum.voter_state import ensure_voter
 from yakt.node.snapshots import find_snapshot, parse_snapshot_id, read_part, snapshot_row, verify_snapshot
 from yakt.queries.pages import MaySeeTopic
 
@@ -46,8 +47,8 @@ async def answer(node: LocalNode, request: Request) -> Result:
             return await list_snapshots(node)
         case queries.Explain():
             return await quorum_commands.explain_write(node)
-        case queries.ShowHealth():
-            return await quorum_commands.show_health(node)
+        case queries.ShowHealth(voter=as_voter):
+            return await quorum_commands.show_health(node, as_voter=as_voter)
         case queries.ShowQuorum():
             return await quorum_commands.show_quorum(node, request)
         case queries.ShowFigures(history=history):
@@ -60,6 +61,8 @@ async def answer(node: LocalNode, request: Request) -> Result:
             return await add_voter(node, request)
         case queries.ReplaceVoter(id=voter):
             return await replace_voter(node, request, voter)
+        case queries.EnsureVoter():
+            return await ensure_voter(node, request, request.command)
         case queries.ReadLog(start=start, limit=limit):
             await node.leadership.confirm(request.options)
             return await read_log(node, start, limit)

@@ -3,7 +3,7 @@
 A line is a sentence or two, or `Type: ` and a command.
 """
 
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Collection, Iterator
 
 import attrs
 
@@ -111,20 +111,32 @@ class Explainer:
             return "this node follows no leader"
         if strangers := [node for node in conflicts.strangers(quorum, statistics.now) if node in voters]:
             return f"no leader: writes need {majority} of {len(voters)} voters, and {strangers} have another history"
-        replaced = [node for node in voters if quorum.distrusted.get(node) is Distrust.OTHER_DISK and node not in lost]
-        replaced += [me] if me in voters and not statistics.is_voter else []
-        if replaced and len(voters) - len(replaced) - len(lost) < needed:
-            return (
-                f"no leader: writes need {majority} of {len(voters)} voters, and {sorted(replaced)} no longer have the "
-                "disks that vote; start the other voters, or, if most disks are lost, use yakt recover "
-                "on one that is left"
-            )
+        if (lost_disks := self._lost_disks(statistics, lost)) is not None:
+            return f"no leader: {lost_disks}"
         if len(voters) - len(lost) >= needed:
             return f"no leader is known; {needed} of {len(voters)} voters can elect one, and so many are connected"
         names = " and ".join(self._peer_name(node) for node in lost)
         if statistics.needs_all_votes:
             return f"no leader: {explain.new_cluster_waits(names)}"
         return f"no leader: writes need {majority} of {len(voters)} voters, and {names} cannot be reached; start them"
+
+    def _lost_disks(self, statistics: Statistics, unreachable: Collection[NodeId]) -> str | None:
+        """What to do if voters that run cannot elect a leader, because they have other disks than those that vote."""
+        quorum, me, voters = self.driver.core.quorum, statistics.me.id, [voter.id for voter in statistics.voters]
+        replaced = {node for node in voters if quorum.distrusted.get(node) is Distrust.OTHER_DISK}
+        if me in voters and not statistics.is_voter:
+            replaced.add(me)
+            if not statistics.log_end_offset:  # It has forgotten the disks of the others, but sees which are empty.
+                hellos = {node: peer.standing for node, peer in quorum.peers.items() if node in voters}
+                replaced |= {node for node, said in hellos.items() if said is not None and said.history_id is None}
+        replaced -= {*unreachable}
+        majority = len(voters) // 2 + 1
+        if not replaced or len(voters) - len(replaced) - len(unreachable) >= majority:
+            return None
+        return (
+            f"writes need {majority} of {len(voters)} voters, and {sorted(replaced)} no longer have the disks that "
+            "vote; start the other voters, or, if most disks are lost, use yakt recover on one that is left"
+        )
 
     def no_vote(self) -> str:
         """Why this node does not vote, and what to do."""
@@ -247,7 +259,9 @@ class Explainer:
         lost = [node for node, trouble in troubles.items() if trouble is not None]
         left = count - len(lost)
         needed = count if statistics.needs_all_votes else majority
-        if left < needed and statistics.needs_all_votes:
+        if (lost_disks := self._lost_disks(statistics, lost)) is not None:
+            yield _sentence(lost_disks)
+        elif left < needed and statistics.needs_all_votes:
             yield _sentence(explain.new_cluster_waits(" and ".join(f"node {node}" for node in lost)))
         elif left < needed:
             yield (

@@ -114,6 +114,56 @@ async def test_a_lost_disk_is_replaced_with_one_command_at_any_node() -> None:
             assert (await ok(quorum, 3, "HEALTH")).pairs["tolerates"] == 1
 
 
+@pytest.mark.parametrize("asked", [1, 2])
+async def test_a_script_can_repeat_what_it_asks_of_a_voter(asked: int) -> None:
+    async with three_voters(others=[4]) as quorum:
+
+        async def twice(line: str, voters: list[int]) -> None:
+            for changed in (True, False):
+                pairs = (await ok(quorum, asked, f"{line} request=r")).pairs
+                assert (pairs["voters"], pairs["changed"]) == (voters, changed)
+
+        assert (await ok(quorum, asked, "QUORUM ENSURE id=1")).pairs["changed"] is False
+        await ok(quorum, asked, "QUORUM ENSURE id=4 check=true")
+        await twice("QUORUM ENSURE id=4", [1, 2, 3, 4])
+        assert (await refused(quorum, asked, "QUORUM ADD id=4")).code == "DUPLICATE_VOTER"
+        await lose_disk(quorum, 3)
+        await twice("QUORUM ENSURE id=3", [1, 2, 3, 4])
+        await twice("QUORUM ENSURE id=4 votes=false", [1, 2, 3])
+        assert (await refused(quorum, asked, "QUORUM ENSURE id=9")).code == "VOTER_NOT_READY"
+        quorum.kill(3)
+        assert isinstance(await ask(quorum, asked, "QUORUM ENSURE id=3"), RefusedError), "nobody knows its disk now"
+        assert (await refused(quorum, asked, "QUORUM ENSURE id=2 votes=false")).code == "CONFLICT"
+
+
+@pytest.mark.parametrize("kraft_version", [0, 1])
+async def test_a_rolling_restart_does_not_go_on_after_a_node_that_has_no_vote(kraft_version: int) -> None:
+    async with three_voters(others=[4], kraft_version=kraft_version) as quorum:
+
+        async def ready(line: str) -> list[int]:
+            return [node for node in (1, 2, 3, 4) if (await ok(quorum, node, line)).pairs["ready"]]
+
+        await lose_disk(quorum, 3)
+        assert await ready("HEALTH") == [1, 2, 3, 4]
+        assert await ready("HEALTH voter=true") == [1, 2]
+        for node, advice in ((3, "QUORUM REPLACE id=3"), (4, "QUORUM ADD id=4")):
+            assert advice in str((await ok(quorum, node, "HEALTH voter=true")).pairs["reasons"])
+        await ok(quorum, 1, "QUORUM REPLACE id=3")
+        assert await ready("HEALTH voter=true") == [1, 2, 3]
+
+
+@pytest.mark.parametrize("kraft_version", [0, 1])
+async def test_no_node_says_that_voters_with_empty_disks_can_elect_a_leader(kraft_version: int) -> None:
+    async with three_voters(kraft_version=kraft_version) as quorum:
+        await lose_disk(quorum, 3)
+        quorum.kill(2)
+        await start_new(quorum, 2)
+        await quorum.run_until(lambda: all(quorum.node(node).driver.leader_id is None for node in (1, 2, 3)))
+        for node in (1, 2, 3):
+            for line in ("HEALTH", "EXPLAIN write"):
+                assert "[2, 3] no longer have the disks that vote" in str(await ok(quorum, node, line)), (node, line)
+
+
 async def test_a_change_of_voters_is_refused_if_they_have_changed_since_if_offset() -> None:
     async with three_voters(others=[4, 5]) as quorum:
         seen = (await ok(quorum, 2, "SUMMARY")).pairs["offset"]

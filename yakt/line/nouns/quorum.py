@@ -4,10 +4,11 @@ from yakt.line.arguments import AddressText, Boolean, UuidText
 from yakt.line.nouns.common_arguments import ID
 from yakt.line.registry import CommandSpec, Example, Option
 from yakt.metadata.commands import AddVoter, RemoveVoter
-from yakt.metadata.queries import ReplaceVoter, ShowFigures, ShowQuorum, TransferLeadership
+from yakt.metadata.queries import EnsureVoter, ReplaceVoter, ShowFigures, ShowQuorum, TransferLeadership
 
 _NODE = Option(key="id", type=ID, text="the id of the node", required=True)
 _DIRECTORY = Option(key="directory", type=UuidText(), text="the id of its data directory (default: the one it has)")
+_ADDRESS = Option(key="address", type=AddressText(), text="where the other nodes reach it (default: as it says itself)")
 _RAISED = "The first change in a cluster raises kraft.version to 1; the OK then says so."
 
 QUORUM = (
@@ -49,9 +50,7 @@ QUORUM = (
         command=AddVoter,
         options=(
             _NODE,
-            Option(
-                key="address", type=AddressText(), text="where the other nodes reach it (default: as it says itself)"
-            ),
+            _ADDRESS,
             _DIRECTORY,
         ),
         reply=("offset", "voters"),
@@ -89,5 +88,23 @@ QUORUM = (
             "interrupted, repeat it: it goes on where it was.",
         ),
         examples=(Example(line="QUORUM REPLACE id=3", text="node 3 votes again, with its new disk"),),
+    ),
+    CommandSpec(
+        name="QUORUM ENSURE",
+        kind="write",
+        text="Let a node vote with the disk that it has, or take its vote. It is OK also if that is so already.",
+        command=EnsureVoter,
+        options=(
+            _NODE,
+            Option(key="votes", type=Boolean(), text="false: the node is not to vote (default: true)"),
+            _ADDRESS,
+        ),
+        reply=("offset", "voters", "changed"),
+        notes=(
+            "It does what QUORUM ADD, QUORUM REPLACE or QUORUM REMOVE does, and waits for the node within its "
+            "timeout=. A script can repeat it.",
+            "It always looks at the voters as they are now, so request= is not remembered.",
+        ),
+        examples=(Example(line="QUORUM ENSURE id=1", text="node 1 votes, whether or not it did before"),),
     ),
 )

@@ -11,8 +11,8 @@ import attrs
 from yakt.errors import RefusedError
 from yakt.metadata.answers import Answer, Result, Value
 from yakt.metadata.printable import printable
-from yakt.metadata.queries import AdminCommand, Query, ShowHealth, ShowQuorum, ShowStatus, ShowSummary
-from yakt.metadata.request import Options, Origin, Request
+from yakt.metadata.queries import ShowHealth, ShowQuorum, ShowStatus, ShowSummary
+from yakt.metadata.request import THIS_NODE, Options, Origin, Request
 
 NOT_SERVING = "This ZooKeeper instance is not currently serving requests\n"
 FORMAT_VERSION = "3.9.2"
@@ -55,18 +55,20 @@ class ClientStatistics:
 def requests_for(word: str, origin: Origin) -> list[Request]:
     """The requests that the answer to a word needs. `format_word` takes their results."""
     local = Options(read="local")
-    commands: dict[str, tuple[tuple[Query | AdminCommand, Options], ...]] = {
-        "ruok": ((ShowHealth(), Options()),),
-        "isro": ((ShowHealth(), Options()),),
-    }
-    status = (ShowStatus(), Options()), (ShowSummary(), local), (ShowQuorum(), Options(forward=False, timeout_ms=1000))
-    return [Request(command, origin, options) for command, options in commands.get(word, status)]
+    if word in ("ruok", "isro"):
+        # Everybody gets a yes or a no. The reasons are for those who may ask for the status.
+        return [Request(ShowHealth(), THIS_NODE), Request(ShowStatus(), origin, local)]
+    return [
+        Request(ShowStatus(), origin),
+        Request(ShowSummary(), origin, local),
+        Request(ShowQuorum(), origin, Options(forward=False, timeout_ms=1000)),
+    ]
 
 
 def format_word(word: str, results: Sequence[Result], server: str, statistics: ClientStatistics) -> str:
     """The answer to a word. `server` is the name and version of the program, `yakt/0.1.0`."""
     if word == "ruok":
-        return _ruok(results[0])
+        return _ruok(results[0], has_reasons=isinstance(results[1], Answer))
     if word == "isro":
         return "rw" if _is_ready(results[0]) else "ro"
     status, summary, quorum = results
@@ -83,10 +85,12 @@ def _is_ready(health: Result) -> bool:
     return isinstance(health, Answer) and health.pairs.get("ready") is True
 
 
-def _ruok(health: Result) -> str:
+def _ruok(health: Result, *, has_reasons: bool) -> str:
     """`imok` if a write would commit, otherwise the reasons why not."""
     if _is_ready(health):
         return "imok"
+    if not has_reasons:
+        return "not ready\n"
     reasons = health.message if isinstance(health, RefusedError) else health.pairs.get("reasons")
     words = "; ".join(map(str, reasons)) if isinstance(reasons, list | tuple) else str(reasons)
     return f"not ready: {printable(words)}\n"

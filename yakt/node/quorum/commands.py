@@ -19,7 +19,7 @@ HEALTH_S = 1.0
 """How long these commands wait for the leader."""
 
 
-async def show_health(node: LocalNode) -> Answer:
+async def show_health(node: LocalNode, *, as_voter: bool = False) -> Answer:
     """HEALTH. Like a write, it needs the leader and a majority to answer; it does not guess from past contacts."""
     began = trio.current_time()
     ready, reasons = True, list[str]()
@@ -48,7 +48,14 @@ async def show_health(node: LocalNode) -> Answer:
     if (trouble := node.certificate_trouble()) is not None:
         reasons.append(trouble)
     tolerates = None if found is None else found.tolerates
-    return Answer(pairs={"ready": ready, "reasons": reasons, "tolerates": tolerates if ready else 0})
+    tolerates = tolerates if ready else 0
+    if as_voter and ready and (found is None or not quorum.is_voter or node.node_id not in found.dependable):
+        ready = False
+        if node.node_id not in quorum.voters.ids:
+            reasons.append(node.explainer.no_vote())
+        elif found is None or not found.problems:  # otherwise, they name this node
+            reasons.append("the leader has not confirmed that this node counts as a voter")
+    return Answer(pairs={"ready": ready, "reasons": reasons, "tolerates": tolerates})
 
 
 async def quorum_health(node: LocalNode, deadline: float) -> QuorumHealth | None:

@@ -33,6 +33,8 @@ class QuorumHealth:
     tolerates: int
     problems: tuple[str, ...]
     to_replace: tuple[object, ...] = ()
+    dependable: tuple[object, ...] = ()
+    """The voters that count, and that are connected with all others that do."""
 
 
 def replica_rows(
@@ -100,7 +102,14 @@ def assess(rows: Sequence[Row], fetch_timeout_ms: float, strangers: Collection[o
     elif problems and len(linked) <= majority:
         problems.append(f"no further voter may be lost: writes need {majority} of {len(voters)} voters")
     can_commit = len(counting) >= majority and all(voter["role"] != "leader" for voter in missing)
-    return QuorumHealth(can_commit, max(0, len(linked) - majority) if can_commit else 0, tuple(problems), to_replace)
+    tolerates = max(0, len(linked) - majority) if can_commit else 0
+    followers = [voter for voter in counting if voter["role"] != "leader"]
+    dependable = tuple(
+        voter["id"]
+        for voter in counting
+        if voter not in followers or all(_are_linked(voter, other) for other in followers)
+    )
+    return QuorumHealth(can_commit, tolerates, tuple(problems), to_replace, dependable)
 
 
 def _counts(voter: Pairs, observer: Pairs | None, fetch_timeout_ms: float) -> bool:

@@ -36,13 +36,13 @@ async def replace_voter(node: LocalNode, request: Request, voter: int) -> Result
     with trio.move_on_after(max(request.options.timeout_ms / 1000 - ANSWER_S, ANSWER_S)):
         while True:
             result = await _step(node, request, voter, since_ms=(trio.current_time() - began) * 1000)
-            if isinstance(result, Answer) or (isinstance(result, RefusedError) and not _may_pass(result)):
+            if isinstance(result, Answer) or (isinstance(result, RefusedError) and not may_pass(result)):
                 return result
             await trio.sleep(PAUSE_S)
     return timed_out(maybe=True, message=f"voter {voter} is not replaced yet; repeat the command, and it goes on")
 
 
-def _may_pass(refusal: RefusedError) -> bool:
+def may_pass(refusal: RefusedError) -> bool:
     """Whether the reason may be gone in a moment, or whether the step must be looked at again."""
     return isinstance(refusal, NotLeaderError) or refusal.maybe or refusal.code in ("CHANGE_IN_PROGRESS", "NO_LEADER")
 

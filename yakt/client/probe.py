@@ -1,0 +1,46 @@
+"""`yakt probe FILE`: asks the node of a configuration whether it answers. It is the health check of a container.
+
+It needs no secret, however the node is secured. It sends none either, so it need not check the node's certificate,
+which is seldom made for the address of the loopback interface.
+"""
+
+import argparse
+import ssl
+import time
+from pathlib import Path
+
+from yakt.client.blocking_connection import BlockingConnection
+from yakt.client.exit_status import DONE, REFUSED
+from yakt.client.output import complain
+from yakt.config.file import parse_config, read_text
+
+ANSWER_S = 20.0
+_LOOPBACK = {"0.0.0.0": "127.0.0.1", "::": "127.0.0.1"}
+
+
+def add_arguments(parser: argparse.ArgumentParser) -> None:
+    """Declare the arguments of `yakt probe`."""
+    parser.add_argument("config", type=Path, help="the configuration of a node on this machine")
+
+
+def run(arguments: argparse.Namespace) -> int:
+    """The exit status is 0 or 1, as container engines want it. Raises ConfigError."""
+    line = parse_config(read_text(arguments.config), str(arguments.config)).line
+    address = line.listen._replace(host=_LOOPBACK.get(line.listen.host, line.listen.host))
+    tls = None
+    if line.tls:
+        tls = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
+        tls.check_hostname = False
+        tls.verify_mode = ssl.CERT_NONE
+    try:
+        with BlockingConnection(address, tls=tls) as connection:
+            connection.send("PING")
+            reply = connection.receive_lines(time.monotonic() + ANSWER_S)[0]
+    except OSError as exc:
+        complain(f"yakt: the node at {address} does not answer: {exc.strerror or exc}")
+        return REFUSED
+    if reply.split()[:1] != [b"OK"]:
+        complain(f"yakt: {address} answers PING with {reply[:200]!r}")
+        return REFUSED
+    print("ok")
+    return DONE

@@ -1,0 +1,55 @@
+"""QUORUM ENSURE: a node votes with the disk that it has now, or it does not vote. Scripts can repeat that.
+
+The node that was asked adds, replaces or removes the voter, whichever is needed. What the leader says when there is
+nothing to do is taken for success.
+"""
+
+import msgspec
+import trio
+
+from yakt.errors import RefusedError
+from yakt.metadata.answers import Answer, Result
+from yakt.metadata.commands import AddVoter, RemoveVoter
+from yakt.metadata.queries import EnsureVoter
+from yakt.metadata.request import Options, Request
+from yakt.node.local_node import LocalNode
+from yakt.node.quorum.voter_addition import ANSWER_S, PAUSE_S, add_voter
+from yakt.node.quorum.voter_replacement import may_pass, replace_voter
+
+
+async def ensure_voter(node: LocalNode, request: Request, wanted: EnsureVoter) -> Result:
+    """Try until the state is reached, the leader refuses for a reason that stays, or the time is over."""
+    deadline = trio.current_time() + request.options.timeout_ms / 1000
+    # With a request id, a step would be answered as the first time, whatever has happened to the voter since.
+    request = msgspec.structs.replace(request, origin=msgspec.structs.replace(request.origin, request=""))
+    while True:
+        result = await _change(node, request, wanted, deadline)
+        if isinstance(result, Answer):
+            return Answer({**result.pairs, "changed": True}, result.rows)
+        if result.code == ("DUPLICATE_VOTER" if wanted.votes else "VOTER_NOT_FOUND"):
+            await node.leadership.confirm(_until(deadline, Options()))
+            driver = node.driver
+            return Answer({"offset": driver.loader.end_offset, "voters": list(driver.core.voter_ids), "changed": False})
+        may_come = result.code == "VOTER_NOT_READY" and not request.options.check
+        if not (may_come or may_pass(result)) or trio.current_time() + PAUSE_S + 2 * ANSWER_S >= deadline:
+            return result
+        await trio.sleep(PAUSE_S)
+
+
+async def _change(node: LocalNode, request: Request, wanted: EnsureVoter, deadline: float) -> Result:
+    def step(command: AddVoter | RemoveVoter | EnsureVoter) -> Request:
+        return Request(command, request.origin, _until(deadline, request.options))
+
+    if not wanted.votes:
+        return await node.leadership.write(step(RemoveVoter(wanted.id)))
+    result = await add_voter(node, step(AddVoter(wanted.id, address=wanted.address)))
+    if isinstance(result, Answer) or result.code != "DUPLICATE_VOTER":
+        return result
+    try:
+        return await replace_voter(node, step(wanted), wanted.id)
+    except RefusedError as refusal:
+        return refusal
+
+
+def _until(deadline: float, options: Options) -> Options:
+    return msgspec.structs.replace(options, timeout_ms=max(1, int((deadline - trio.current_time()) * 1000)))
