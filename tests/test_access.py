@@ -758,7 +758,7 @@ async def test_no_answer_names_a_topic_that_one_may_not_describe() -> None:
 async def test_no_refusal_tells_whether_something_hidden_exists() -> None:
     """Whoever may see nothing gets the same answers about what exists and about what does not."""
     async with closed_node() as (service, server):
-        for line in ("BROKER REGISTER 1 host=h port=1 alive=true session=600000", "TOPIC CREATE there partitions=1"):
+        for line in ("BROKER REGISTER 1 host=h port=1 alive=true", "TOPIC CREATE there partitions=1"):
             request = msgspec.structs.replace(parse(line), origin=Origin(principal="User:admin"))
             assert isinstance(await service.submit(request), Answer)
         application = application_of(service)

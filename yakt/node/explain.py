@@ -124,19 +124,18 @@ class Explainer:
         """What to do if voters that run cannot elect a leader, because they have other disks than those that vote."""
         quorum, me, voters = self.driver.core.quorum, statistics.me.id, [voter.id for voter in statistics.voters]
         replaced = {node for node in voters if quorum.distrusted.get(node) is Distrust.OTHER_DISK}
-        if me in voters and not statistics.is_voter:
-            replaced.add(me)
-            if not statistics.log_end_offset:  # It has forgotten the disks of the others, but sees which are empty.
-                hellos = {node: peer.standing for node, peer in quorum.peers.items() if node in voters}
-                replaced |= {node for node, said in hellos.items() if said is not None and said.history_id is None}
         replaced -= {*unreachable}
+        replaced |= {me} if me in voters and not statistics.is_voter else set()
         majority = len(voters) // 2 + 1
-        if not replaced or len(voters) - len(replaced) - len(unreachable) >= majority:
-            return None
-        return (
-            f"writes need {majority} of {len(voters)} voters, and {sorted(replaced)} no longer have the disks that "
-            "vote; start the other voters, or, if most disks are lost, use yakt recover on one that is left"
-        )
+        need = f"writes need {majority} of {len(voters)} voters"
+        if replaced and len(voters) - len(replaced) - len(unreachable) < majority:
+            return (
+                f"{need}, and {sorted(replaced)} no longer have the disks that vote; start the other voters, or, if "
+                "most disks are lost, use yakt recover on one that is left"
+            )
+        if me in replaced and not quorum.voters.is_in_log:
+            return f"{need}; this node has lost its vote, and cannot tell who else has: ask a node that kept its disk"
+        return None
 
     def no_vote(self) -> str:
         """Why this node does not vote, and what to do."""

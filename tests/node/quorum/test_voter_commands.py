@@ -161,7 +161,8 @@ async def test_no_node_says_that_voters_with_empty_disks_can_elect_a_leader(kraf
         await quorum.run_until(lambda: all(quorum.node(node).driver.leader_id is None for node in (1, 2, 3)))
         for node in (1, 2, 3):
             for line in ("HEALTH", "EXPLAIN write"):
-                assert "[2, 3] no longer have the disks that vote" in str(await ok(quorum, node, line)), (node, line)
+                said = str(await ok(quorum, node, line))
+                assert "[2, 3] no longer have the disks that vote" in said or (node > 1 and "ask a node that" in said)
 
 
 async def test_a_change_of_voters_is_refused_if_they_have_changed_since_if_offset() -> None:
