@@ -23,7 +23,7 @@ Tags: TypeAlias = tuple[tuple[int, bytes], ...]
 class LeaderChange(msgspec.Struct, frozen=True):
     """The first record of every leader epoch (Kafka's LeaderChangeMessage).
 
-    `history_id` is zero unless the cluster was restored or recovered (see `yakt.raft.trust`).
+    `history_id` is zero if an earlier release or Kafka began the cluster (see `yakt.raft.trust`).
     """
 
     leader_id: NodeId

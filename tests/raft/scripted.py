@@ -27,8 +27,10 @@ What happens to nodes:
     crash 1 [silently]             unflushed batches are lost; the others notice that the connection ends, or not
     restart 1 [wiped]              with its old disk, or with an empty one; after `wiped_alone` it meets nobody
     configure 1 1 2                the configuration of node 1 names these voters from its next start on
+    restart 1 alone                with its old disk, and it meets nobody
     keep 1 / roll_back 1           copy the disk of node 1; put that copy back while the node is down
     recover 1                      node 1, which is down, becomes the only voter of a new history
+    unname 1                       the history of node 1 has no name, as after an earlier release
     restore 1                      node 1, which is down, gets a new disk with a backup
     hang 1 / block 1 300ms         the syncs of node 1 last until `flush 1`; its last step has waited for the disk
     probe 1                        node 1 starts a sync of no records
@@ -40,6 +42,7 @@ What happens to nodes:
     hello 1 -> 2                   only node 2 hears of the other
     lose 1 -> 2 / open 1 -> 2      node 1 loses, or opens, its connection for requests to node 2
     snapshot 1 5 / trim 1 5        node 1 has written a snapshot that ends at 5; has deleted the log before it
+    rot 1                          the newest snapshot of node 1 is damaged
     send 2 -> 1 Fetch epoch=1 …    node 1 receives this request from node 2 (`o7 -> 1`: from the outside observer 7)
     forget_commits                 stop checking that all nodes commit the same records
     random 1 0.5                   the random numbers of node 1 from now on
@@ -72,6 +75,7 @@ from yakt.raft.core import KRAFT_VERSIONS, ElectionState, LogState, RaftConfig, 
 from yakt.raft.effects import (
     Append,
     ChangeLeader,
+    CheckSnapshot,
     Commit,
     ConfirmReads,
     Disconnect,
@@ -102,6 +106,7 @@ from yakt.raft.events import (
     Received,
     RemoveVoterRequested,
     ShutdownRequested,
+    SnapshotChecked,
     SnapshotCreated,
     SnapshotLoaded,
     Source,
@@ -146,6 +151,8 @@ class Disk:
     snapshots: dict[OffsetAndEpoch, int] = attrs.Factory(dict)
     snapshot_control: tuple[ControlRecord, ...] = ()
     """The KRaftVersion and Voters records in the newest snapshot."""
+    is_rotten: bool = False
+    """Whether the newest snapshot is damaged."""
     life: str = "a"
     bootstrap: tuple[ControlRecord, ...] = ()
     voters: tuple[NodeId, ...] = ()
@@ -460,7 +467,7 @@ class ScriptedCluster:
         node = self._node(number)
         if how.startswith("wiped"):
             node.disk = Disk(life=chr(ord(node.disk.life) + 1))
-        others = [other for other in self._up(but=node) if how != "wiped_alone"]
+        others = [other for other in self._up(but=node) if not how.endswith("alone")]
         self._start(node)
         for other in others:
             self._meet(node, other)
@@ -518,13 +525,21 @@ class ScriptedCluster:
     def do_snapshot(self, number: str, offset: str) -> None:
         node = self._node(number)
         snapshot = self._point(node, Offset(int(offset)))
-        node.disk.snapshots[snapshot] = SNAPSHOT_SIZE
+        node.disk.snapshots[snapshot], node.disk.is_rotten = SNAPSHOT_SIZE, False
         assert node.core is not None
         voters = node.core.voters
         if voters.record is not None:
             assert voters.record_offset < snapshot.offset, "the snapshot does not cover the voters"
             node.disk.snapshot_control = (KRaftVersion(voters.kraft_version), voters.record)
         self._step(node, SnapshotCreated(snapshot, SNAPSHOT_SIZE))
+
+    def do_rot(self, number: str) -> None:
+        self._node(number).disk.is_rotten = True
+
+    def do_unname(self, number: str) -> None:
+        node = self._node(number)
+        assert node.core is not None
+        node.disk.history_id = node.core.quorum.history_id = ZERO_UUID
 
     def do_trim(self, number: str, offset: str) -> None:
         node = self._node(number)
@@ -584,6 +599,7 @@ class ScriptedCluster:
             "leader_lost": core.is_leader_lost,
             "distrusts": ",".join(f"{node}:{why.name}" for node, why in sorted(quorum.distrusted.items())),
             "troubles": ",".join(f"{one.id}:{one.trouble}" for one in core.statistics(self.now).voters if one.trouble),
+            "unproven": ",".join(map(str, sorted(quorum.unproven))),
             "fetch_bytes": quorum.fetch_bytes,
         }
         for condition in conditions:
@@ -704,6 +720,9 @@ class ScriptedCluster:
             self.effects[node.id].append(describe(effect))
             self._say(f"  {describe(effect)}")
         invariants.check(core.quorum)
+        if any(isinstance(effect, CheckSnapshot) for effect in effects):
+            leader = self.nodes[core.quorum.leader_id or node.id]
+            self._step(node, SnapshotChecked(is_intact=not leader.disk.is_rotten))
         if any(isinstance(effect, InstallSnapshot) for effect in effects) and disk.snapshot_control:
             self._step(node, SnapshotLoaded(disk.start, disk.snapshot_control))
         for effect in effects:

@@ -325,8 +325,11 @@ def test_an_incomplete_or_damaged_download_is_refused(
     store.write_snapshot_part(snapshot_id, 0, spoil(snapshot_bytes(snapshot_id)) or b"")
     with pytest.raises(StorageError, match=reason):
         store.install_snapshot(snapshot_id)
+    assert not store.check_download(snapshot_id)
     assert (store.end_offset, store.snapshots) == (3, ())
+    assert [name for name in directory.names() if ".part" in name] == []
     store.write_snapshot_part(snapshot_id, 0, snapshot_bytes(snapshot_id))
+    assert store.check_download(snapshot_id)
     store.install_snapshot(snapshot_id)
     assert store.end_offset == 50
 

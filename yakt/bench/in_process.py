@@ -95,12 +95,15 @@ class MemoryDisk:
         raise AssertionError("these nodes have the same voters")
 
     def save_history_id(self, history_id: Uuid) -> None:
-        raise AssertionError("these nodes are never restored")
+        pass
 
     def remember_voter(self, voter: ReplicaKey) -> None:
         pass
 
     def write_snapshot_part(self, snapshot_id: OffsetAndEpoch, position: int, data: bytes) -> None:
+        raise AssertionError("these nodes take no snapshots")
+
+    def check_download(self, snapshot_id: OffsetAndEpoch) -> bool:
         raise AssertionError("these nodes take no snapshots")
 
     def install_snapshot(self, snapshot_id: OffsetAndEpoch) -> None:

@@ -258,6 +258,7 @@ class Driver:
 
     def _carry_out(self, effects: Sequence[do.Effect]) -> None:
         installed: OffsetAndEpoch | None = None
+        downloaded: OffsetAndEpoch | None = None
         last: Message | None = None
         filled: Message | None = None
         synced_since: float | None = None
@@ -277,12 +278,17 @@ class Driver:
                 self.high_watermark = effect.high_watermark
                 self.disk.note_committed(effect.high_watermark)
                 self.proposals.committed(effect.high_watermark)
+            elif type(effect) is do.CheckSnapshot:
+                downloaded = effect.snapshot_id
             else:
                 if type(effect) is do.InstallSnapshot:
                     installed = effect.snapshot_id
                 if synced_since is None and type(effect) is not do.ConfirmReads:
                     synced_since = self.environment.now()
                 self._carry_out_rare(effect)
+        if downloaded is not None:
+            self.take(events.SnapshotChecked(self.disk.check_download(downloaded)))
+            return
         if installed is not None and (control := self.disk.snapshot_control(installed)):
             self.take(events.SnapshotLoaded(installed, control))
         if synced_since is not None and (seconds := self.environment.now() - synced_since) >= SLOW_S:

@@ -120,6 +120,7 @@ _STANDING = struct_of(
     voters=ARRAY(INT32),
     voters_offset=INT64,
     named_in_file=ARRAY(INT32),
+    disks=ARRAY(_REPLICA),
 )
 
 IDENTITY = struct_of(

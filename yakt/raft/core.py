@@ -19,7 +19,7 @@ Where to read on:
 3. One module for each exchange of messages, with both of its ends: `vote`, `quorum_epoch`, `fetch` (with
    `parked_fetches`), `fetch_snapshot`, `reads`. Then `leadership_transfer`, `voter_records` and `voter_changes`.
 4. `quorum`, `log`, `voters`: the state that all of these share.
-5. What Raft does not provide for: `trust` (restored, recovered and lost disks), `slow_disk` and `pace`.
+5. What Raft does not provide for: `trust` and `first_disks` (restored and lost disks), `slow_disk` and `pace`.
 
 `tests/raft/testdata` has transcripts of elections, diverging logs and more.
 """
@@ -32,6 +32,7 @@ from yakt.ids import Epoch, Instant, NodeId, Offset, ReplicaKey, Uuid
 from yakt.raft import (
     fetch,
     fetch_snapshot,
+    first_disks,
     leadership_transfer,
     parked_fetches,
     quorum_epoch,
@@ -62,6 +63,7 @@ from yakt.raft.events import (
     Received,
     RemoveVoterRequested,
     ShutdownRequested,
+    SnapshotChecked,
     SnapshotCreated,
     SnapshotLoaded,
     Source,
@@ -154,6 +156,7 @@ class RaftCore:
             # Snapshots hold committed records only.
             high_watermark=max(log.committed_offset, raft_log.start_offset if newest is None else newest.offset),
             history_id=log.history_id,
+            disk_replaced=voter_set.replaced_disk is not None,
             pace=Pace(unit=config.election_timeout, slack_max=8 * config.fetch_timeout),
             fetch_bytes=config.fetch_bytes,
             named_in_file=tuple(sorted(named_in_file)),
@@ -196,6 +199,13 @@ class RaftCore:
                 and isinstance(source, int)
                 and source in quorum.distrusted
                 and trust.ignores(quorum, effects, source, event.message)
+            ):
+                return effects.in_order
+            epoch = event.message.epoch
+            if (
+                epoch != quorum.epoch
+                and isinstance(source, int)
+                and trust.ignores_epoch(quorum, effects, source, epoch)
             ):
                 return effects.in_order
             if pace.sync_since != NEVER and quorum.disk_hangs(now) and slow_disk.sits_out(quorum, event.message):
@@ -264,6 +274,8 @@ class RaftCore:
                 quorum.log.note_snapshot(snapshot_id, size)
             case LogTrimmed(oldest=oldest):
                 quorum.log.trim(oldest)
+            case SnapshotChecked(is_intact=is_intact):
+                fetch_snapshot.on_checked(quorum, effects, is_intact=is_intact)
             case SnapshotLoaded(snapshot_id=snapshot_id, control=control):
                 quorum.voters.restart(snapshot_id.offset, control)
             case TransferRequested(to=to):
@@ -420,8 +432,10 @@ class RaftCore:
         trust.on_peer_met(quorum, effects, replica, event.standing)
         if quorum.distrusted.get(replica.id) is Distrust.OTHER_HISTORY:
             return
-        if quorum.admit_voter(effects, replica):
-            trust.judge_peers(quorum)
+        if event.standing is not None and event.standing.history_id and trust.is_founder(quorum, replica):
+            first_disks.take_from_founder(quorum, effects, event.standing)
+        first_disks.on_peer_met(quorum, effects, replica, event.standing)
+        trust.judge_peers(quorum)
         voter_records.on_peer_info(
             quorum, replica, VoterInfo(event.endpoints, event.kraft_versions, event.peer_address)
         )

@@ -112,8 +112,15 @@ class WriteSnapshot(msgspec.Struct, frozen=True):
         return f"WriteSnapshot(snapshot_id={self.snapshot_id}, position={self.position}, data={data})"
 
 
+@final
+class CheckSnapshot(msgspec.Struct, frozen=True):
+    """The download is complete: read it to its end. The next event must be `SnapshotChecked`."""
+
+    snapshot_id: OffsetAndEpoch
+
+
 class InstallSnapshot(msgspec.Struct, frozen=True):
-    """The download is complete: keep it as a snapshot, restart the log at its end offset, and load its state."""
+    """The download is intact: keep it as a snapshot, restart the log at its end offset, and load its state."""
 
     snapshot_id: OffsetAndEpoch
 
@@ -131,7 +138,7 @@ RareEffect: TypeAlias = (
     | WriteSnapshot
     | InstallSnapshot
 )
-Effect: TypeAlias = Send | Append | Commit | RareEffect
+Effect: TypeAlias = Send | Append | Commit | CheckSnapshot | RareEffect
 
 
 class Effects:

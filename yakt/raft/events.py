@@ -142,6 +142,12 @@ class LogTrimmed(msgspec.Struct, frozen=True):
     oldest: OffsetAndEpoch
 
 
+class SnapshotChecked(msgspec.Struct, frozen=True):
+    """The download that the last CheckSnapshot named is intact, or damaged."""
+
+    is_intact: bool
+
+
 class SnapshotLoaded(msgspec.Struct, frozen=True):
     """The snapshot of the last InstallSnapshot contains these KRaftVersion and Voters records.
 
@@ -194,6 +200,7 @@ RareEvent: TypeAlias = (
     | StrangerMet
     | SnapshotCreated
     | LogTrimmed
+    | SnapshotChecked
     | SnapshotLoaded
     | TransferRequested
     | ShutdownRequested

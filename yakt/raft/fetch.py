@@ -14,7 +14,7 @@ from collections.abc import Sequence
 from yakt.batch import LeaderChange, RecordBatch, Voters
 from yakt.ids import Instant, NodeId, Offset, OffsetAndEpoch
 from yakt.raft import parked_fetches, reads, transitions, trust
-from yakt.raft.effects import Append, Effects, Send, Truncate
+from yakt.raft.effects import Append, Disconnect, Effects, Send, Truncate
 from yakt.raft.events import Source
 from yakt.raft.log import Diverges, Mismatch
 from yakt.raft.messages import Error, FetcherState, FetchRequest, FetchResponse, FetchSnapshotRequest, LogRange
@@ -211,9 +211,14 @@ def _truncate(quorum: Quorum, effects: Effects, role: Follower, point: OffsetAnd
 
 def _begin_download(quorum: Quorum, effects: Effects, role: Follower, snapshot_id: OffsetAndEpoch) -> None:
     """At the end of this step, the core sends the first FetchSnapshot."""
+    damaged = quorum.damaged_download
+    is_damaged = damaged is not None and (damaged.snapshot_id, damaged.epoch) == (snapshot_id, quorum.epoch)
     if snapshot_id.offset <= quorum.high_watermark:
         _refuse(quorum, effects, role, snapshot_id.offset)
-    elif not 0 <= snapshot_id.epoch <= quorum.epoch:
+    elif not 0 <= snapshot_id.epoch <= quorum.epoch or (damaged and is_damaged and effects.now < damaged.retry_at):
+        role.request_at = Instant(effects.now + quorum.config.request_timeout)
+    elif trust.must_meet_again(quorum, role.leader_id):
+        effects.add(Disconnect(role.leader_id))
         role.request_at = Instant(effects.now + quorum.config.request_timeout)
     else:
         last = quorum.last_download
@@ -248,7 +253,8 @@ def _append(quorum: Quorum, effects: Effects, role: Follower, batches: Sequence[
         if (batch.control or batch.leader_epoch != log.last_epoch) and not _is_well_formed(quorum, batch):
             break
         if log.end_offset == 0:
-            trust.join(quorum, effects, role.leader_id)
+            first = batch.control[0] if batch.control else None
+            trust.join(quorum, effects, role.leader_id, first if isinstance(first, LeaderChange) else None)
         if batch.control and batch.leader_epoch == quorum.epoch and isinstance(batch.control[0], LeaderChange):
             trust.take_voters(quorum, effects, batch.control[0].voters)
         quorum.append(batch)

@@ -2,11 +2,14 @@
 
 from yakt.ids import Instant
 from yakt.raft import fetch, transitions, trust
-from yakt.raft.effects import Effects, InstallSnapshot, Send, WriteSnapshot
+from yakt.raft.effects import CheckSnapshot, Effects, InstallSnapshot, Send, WriteSnapshot
 from yakt.raft.events import Source
 from yakt.raft.messages import Error, FetcherState, FetchSnapshotRequest, FetchSnapshotResponse, SnapshotRange
 from yakt.raft.quorum import Quorum
-from yakt.raft.roles import Follower, InflightFetch, Leader
+from yakt.raft.roles import DamagedDownload, Follower, InflightFetch, Leader
+
+RETRY_TIMEOUTS = 10
+"""A snapshot that was damaged is downloaded again after so many fetch timeouts. Another one is downloaded at once."""
 
 
 def send_request(quorum: Quorum, effects: Effects, role: Follower) -> None:
@@ -33,7 +36,7 @@ def send_request(quorum: Quorum, effects: Effects, role: Follower) -> None:
 def on_response(
     quorum: Quorum, effects: Effects, source: Source, response: FetchSnapshotResponse, correlation: int
 ) -> None:
-    """Write the received part; after the last one, install the snapshot.
+    """Write the received part; after the last one, have the snapshot checked.
 
     On any error the download is given up, and the next Fetch finds out what to do.
     """
@@ -66,12 +69,25 @@ def on_response(
     download.position += len(data)
     if download.position < response.size:
         send_request(quorum, effects, role)
+    else:
+        effects.add(CheckSnapshot(download.snapshot_id))
+
+
+def on_checked(quorum: Quorum, effects: Effects, *, is_intact: bool) -> None:
+    """Install the download. If it is damaged, the leader's own file most likely is: keep the log, and try later."""
+    role = quorum.role
+    assert isinstance(role, Follower)
+    assert role.download is not None, "no snapshot was to be checked"
+    snapshot_id, size = role.download.snapshot_id, role.download.position
+    role.download = quorum.last_download = quorum.damaged_download = None
+    if not is_intact:
+        retry_at = Instant(effects.now + RETRY_TIMEOUTS * quorum.config.fetch_timeout)
+        quorum.damaged_download = DamagedDownload(snapshot_id, quorum.epoch, retry_at)
+        fetch.send_request(quorum, effects, role)
         return
-    role.download = quorum.last_download = None
-    snapshot_id = download.snapshot_id
     if quorum.log.end_offset == 0:
         trust.join(quorum, effects, role.leader_id)
-    quorum.log.restart_at(snapshot_id, response.size)
+    quorum.log.restart_at(snapshot_id, size)
     quorum.voters.truncate(quorum.high_watermark)
     effects.add(InstallSnapshot(snapshot_id))
     quorum.raise_high_watermark(effects, snapshot_id.offset)

@@ -33,15 +33,16 @@ class Error(IntEnum):
 class Standing(msgspec.Struct, frozen=True):
     """Where a node stands, as it says in its hello (see `yakt.raft.trust`).
 
-    `history_id` is None while its log is empty, and zero if the cluster was never restored or recovered.
+    `history_id` is None while its log is empty, and zero if an earlier release or Kafka began the cluster.
     `voters_offset` is that of the Voters record that names `voters`, or -1. `named_in_file` are the voters of its
-    configuration.
+    configuration. `disks` are those of the voters, as far as it knows them.
     """
 
     history_id: Uuid | None
     voters: tuple[NodeId, ...]
     voters_offset: Offset
     named_in_file: tuple[NodeId, ...] = ()
+    disks: tuple[ReplicaKey, ...] = ()
 
 
 class FetcherState(IntEnum):

@@ -31,4 +31,6 @@ class Peer(msgspec.Struct):
     met_at: Instant
     claimed_epoch: Epoch = Epoch(-1)
     """The last epoch that it claimed to lead with another disk than the voter's; -1 if it never has."""
+    doubted_epoch: Epoch = Epoch(-1)
+    """The last epoch that was not taken from it, because its log was empty; -1 if there is none."""
     refusal: RefusedTruncation | None = None

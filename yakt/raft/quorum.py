@@ -13,7 +13,7 @@ from yakt.raft.effects import Commit, Effects, RememberVoter
 from yakt.raft.log import RaftLog
 from yakt.raft.pace import Pace
 from yakt.raft.peers import Distrust, Peer
-from yakt.raft.roles import Follower, Leader, Role, SnapshotDownload
+from yakt.raft.roles import DamagedDownload, Follower, Leader, Role, SnapshotDownload
 from yakt.raft.voters import VoterSet
 
 SealControl: TypeAlias = Callable[[tuple[ControlRecord, ...]], tuple[int, bytes]]
@@ -135,12 +135,14 @@ class Quorum:
     high_watermark: Offset
     """This node knows that all records below are committed. It never decreases."""
     history_id: Uuid
-    """Which history the log belongs to, unless it is empty (see `yakt.raft.trust`)."""
+    """Which history the log belongs to; while it is empty, the epoch (see `yakt.raft.trust`)."""
     pace: Pace
     fetch_bytes: int
     """How much to ask for in the next Fetch or FetchSnapshot."""
     last_download: SnapshotDownload | None = None
     """The one that was begun last. It goes on if its leader offers the same snapshot again."""
+    damaged_download: DamagedDownload | None = None
+    """Unless a snapshot was installed since."""
     reads: ReadTickets = attrs.Factory(ReadTickets)
     peers: dict[NodeId, Peer] = attrs.Factory(dict)
     distrusted: dict[NodeId, Distrust] = attrs.Factory(dict)
@@ -157,6 +159,8 @@ class Quorum:
 
     The old disk held votes and acknowledged records that this node cannot know. See `is_voter`.
     """
+    unproven: set[NodeId] = attrs.Factory(set)
+    """Voters whose votes count only together with those of all others (see `yakt.raft.first_disks`)."""
     is_second_cluster: bool = False
     """This node takes itself for the only voter, but other nodes know it as one of their voters, by another disk."""
     gave_way_in: Epoch | None = None
@@ -231,10 +235,13 @@ class Quorum:
         return Instant(now + self.config.election_timeout * (1 + self.random()) + self.pace.slack)
 
     def fast_election_deadline(self, now: Instant) -> Instant:
-        """When to make the next attempt in a fast election: a random wait, whose maximum doubles with each attempt."""
+        """When to make the next attempt in a fast election: a random wait, whose maximum doubles with each attempt.
+
+        Two nodes split the vote if they stand within the time that it takes to store a vote, so the slack is added.
+        """
         attempts_before = min(self.fast_election_round - 1, 20)
         longest = min(self.config.election_timeout, self.config.fast_election_backoff * 2**attempts_before)
-        return Instant(now + longest * self.random())
+        return Instant(now + (longest + self.pace.slack) * self.random())
 
     def fetch_deadline(self, now: Instant) -> Instant:
         """The end of a new fetch timer.
@@ -307,7 +314,9 @@ class Quorum:
 
     def is_elected_by(self, nodes: Iterable[NodeId]) -> bool:
         """Whether the votes of `nodes` suffice for this node to lead."""
-        return len(set(nodes).intersection(self.voters.ids)) >= self.votes_needed
+        votes = set(nodes).intersection(self.voters.ids)
+        proven = votes if self.voters.is_in_log else votes - self.unproven
+        return len(votes) == len(self.voters.ids) or len(proven) >= self.votes_needed
 
     def majority_end_offset(self, leader: Leader) -> Offset:
         """A majority of the voters has all records below this offset on disk; -1 if unknown."""

@@ -93,6 +93,14 @@ class SnapshotDownload(msgspec.Struct):
     position: int = 0
 
 
+class DamagedDownload(msgspec.Struct, frozen=True):
+    """A snapshot that the leader of `epoch` has sent, and that failed its check. It is left until `retry_at`."""
+
+    snapshot_id: OffsetAndEpoch
+    epoch: Epoch
+    retry_at: Instant
+
+
 class InflightReadIndex(msgspec.Struct, frozen=True):
     """The ReadIndex request that waits for its response, which will confirm reads up to `ticket`."""
 

@@ -19,7 +19,7 @@ the end of the step.
 
 from yakt.batch import ControlRecord, KRaftVersion, LeaderChange, RecordBatch
 from yakt.ids import Epoch, NodeId, ReplicaKey
-from yakt.raft import trust
+from yakt.raft import first_disks, trust
 from yakt.raft.effects import Append, ChangeLeader, Effects, SaveElection
 from yakt.raft.quorum import ElectionState, Quorum
 from yakt.raft.roles import (
@@ -158,7 +158,8 @@ def become_leader(quorum: Quorum, effects: Effects) -> None:
     )
     _enter(quorum, effects, leader, ElectionState(quorum.epoch, quorum.me.id, quorum.me))
     if start == 0:
-        trust.join(quorum, effects, quorum.me.id)
+        trust.found(quorum, effects)
+    first_disks.store_unproven(quorum, effects)
     granting = tuple(sorted(candidate.granted.intersection(quorum.voters.ids)))
     records: tuple[ControlRecord, ...] = (
         LeaderChange(quorum.me.id, quorum.voters.ids, granting, history_id=quorum.history_id),

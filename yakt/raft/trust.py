@@ -4,14 +4,21 @@ Raft assumes that disks keep what they have acknowledged, and that all nodes wit
 Operators break both: they restore backups, make a survivor the only voter, and put back old copies of disks. So each
 node says in its hello where it stands (`Standing`), and there are three reasons to distrust it:
 
-- **Another history.** A restore or a recovery begins a new history, and names it. Nodes of different histories ignore
-  one another altogether. A node with an empty log has no history yet, and joins that of its first leader.
+- **Another history.** The first leader of a cluster, a restore and a recovery each begin a history, and name it. Nodes
+  of different histories ignore one another altogether. A node with an empty log has no history yet, and joins that of
+  its first leader.
 - **Another disk.** The node has a voter's id but not that voter's disk, and no newer voter set explains that. It may
   follow, but is not believed when it says that it leads.
 - **It lacks committed records.** As the leader, it has asked this node to remove records that are committed.
+
+While the log names no voters, `yakt.raft.first_disks` decides which disk is a voter's.
 """
 
-from yakt.ids import ZERO_UUID, NodeId, Offset, ReplicaKey, Uuid
+from collections.abc import Collection
+
+from yakt.batch import LeaderChange
+from yakt.ids import ZERO_UUID, Epoch, NodeId, Offset, ReplicaKey, Uuid
+from yakt.raft import first_disks
 from yakt.raft.effects import Disconnect, Effects, SaveHistory, SaveVoters
 from yakt.raft.messages import Message, Standing, VoteRequest
 from yakt.raft.peers import Distrust, Peer, RefusedTruncation
@@ -19,19 +26,26 @@ from yakt.raft.quorum import Quorum
 from yakt.raft.voters import BOOTSTRAP_OFFSET
 
 STRANGERS_MAX = 20
+FOUNDED = b"new-"
+"""The name that a first leader gives begins with these bytes."""
 
 
 def are_strangers(one: Standing | None, other: Standing | None) -> bool:
-    """Whether two nodes are known to be of different histories."""
+    """Whether two nodes are known to be of different histories.
+
+    A node that has joined its cluster with an earlier release has the name zero, even if the first leader gave one.
+    """
     if one is None or other is None or one.history_id is None or other.history_id is None:
         return False
-    return one.history_id != other.history_id
+    lower, higher = sorted((one.history_id, other.history_id))
+    return lower != higher and not (lower == ZERO_UUID and higher.startswith(FOUNDED))
 
 
 def standing(quorum: Quorum) -> Standing:
     """What this node says in its hello."""
     history_id = quorum.history_id if quorum.log.end_offset else None
-    return Standing(history_id, quorum.voters.ids, quorum.voters.record_offset, quorum.named_in_file)
+    voters = quorum.voters
+    return Standing(history_id, voters.ids, voters.record_offset, quorum.named_in_file, first_disks.known(quorum))
 
 
 def on_peer_met(quorum: Quorum, effects: Effects, replica: ReplicaKey, said: Standing | None) -> None:
@@ -39,7 +53,7 @@ def on_peer_met(quorum: Quorum, effects: Effects, replica: ReplicaKey, said: Sta
     before = quorum.peers.pop(replica.id, None)
     peer = quorum.peers[replica.id] = Peer(replica, said, effects.now)
     if before is not None and before.key == replica:
-        peer.claimed_epoch = before.claimed_epoch
+        peer.claimed_epoch, peer.doubted_epoch = before.claimed_epoch, before.doubted_epoch
     if len(quorum.peers) > quorum.config.observers_max + len(quorum.voters.ids):
         del quorum.peers[next(node for node in quorum.peers if node not in quorum.voters.ids)]
     judge_peers(quorum)
@@ -54,9 +68,14 @@ def on_stranger_met(quorum: Quorum, effects: Effects, replica: ReplicaKey, said:
     quorum.strangers[replica.id] = Peer(replica, said, effects.now)
     if len(quorum.strangers) > STRANGERS_MAX:
         del quorum.strangers[next(iter(quorum.strangers))]
-    if quorum.history_id == quorum.me.directory_id and quorum.voters.ids == (quorum.me.id,):
-        # `on_not_recognized` has named this history, before the node was restarted.
-        quorum.is_second_cluster |= quorum.me.id in said.voters
+    if quorum.history_id in (_name_by(quorum.me), quorum.me.directory_id) and quorum.voters.ids == (quorum.me.id,):
+        # This node has begun its cluster alone. If the other counts on another disk of it, that one was there first.
+        quorum.is_second_cluster |= any(disk.id == quorum.me.id and disk != quorum.me for disk in said.disks)
+
+
+def is_founder(quorum: Quorum, replica: ReplicaKey) -> bool:
+    """Whether this replica has named the history of this node, as its first leader."""
+    return quorum.log.end_offset > 0 and quorum.history_id == _name_by(replica)
 
 
 def judge_peers(quorum: Quorum) -> None:
@@ -91,6 +110,44 @@ def ignores(quorum: Quorum, effects: Effects, source: NodeId, message: Message) 
     return distrust is Distrust.OTHER_HISTORY or claims_to_lead or isinstance(message, VoteRequest)
 
 
+def ignores_epoch(quorum: Quorum, effects: Effects, source: NodeId, epoch: Epoch) -> bool:
+    """Whether to drop a message of another epoch, because that could carry an epoch from one history to another.
+
+    A node without a log talks to all histories. It stores which one its epoch comes from, and does not tell that epoch
+    to the others. It may not know, so a node with a log takes an epoch from it only if it is a voter.
+    """
+    peer = quorum.peers.get(source)
+    if peer is None or peer.standing is None:
+        return False
+    history_id = peer.standing.history_id
+    if not quorum.log.end_offset:
+        if history_id is None or history_id == quorum.history_id:
+            return False
+        if epoch > quorum.epoch:
+            quorum.history_id = history_id
+            effects.add(SaveHistory(history_id))
+        elif keeps_epoch_from(quorum, source):
+            on_stranger_met(quorum, effects, peer.key, peer.standing)
+            return True
+        return False
+    if history_id is not None or epoch < quorum.epoch:
+        return False
+    if peer.key in first_disks.known(quorum):
+        return False
+    if epoch > peer.doubted_epoch:  # It may have got a log since its hello.
+        peer.doubted_epoch = epoch
+        effects.add(Disconnect(source))
+    return True
+
+
+def keeps_epoch_from(quorum: Quorum, node: NodeId) -> bool:
+    """Whether this node has no log, and has its epoch from another history than that of `node`."""
+    peer = quorum.peers.get(node)
+    if quorum.log.end_offset or quorum.history_id == ZERO_UUID or peer is None:
+        return False
+    return are_strangers(peer.standing, Standing(quorum.history_id, (), BOOTSTRAP_OFFSET))
+
+
 def refuse(quorum: Quorum, effects: Effects, leader_id: NodeId, offset: Offset) -> None:
     """The leader lacks the records from `offset` on, which must not be removed. Stop believing it."""
     peer = quorum.peers.setdefault(leader_id, Peer(ReplicaKey(leader_id, ZERO_UUID), None, effects.now))
@@ -118,8 +175,11 @@ def on_not_recognized(quorum: Quorum, effects: Effects, node: NodeId) -> None:
         return
     if said is not None and (quorum.me.id not in said.voters or said.voters_offset < voters.record_offset):
         return
+    if said is not None and said.history_id is None and quorum.log.end_offset:
+        return  # It may remember the disks of an earlier history.
     if voters.others or said is None:
-        quorum.disk_replaced |= not voters.is_in_log
+        is_confirmed = any(is_founder(quorum, one.key) and _counts_me(quorum, one) for one in quorum.peers.values())
+        quorum.disk_replaced |= not voters.is_in_log and not is_confirmed
     elif said.history_id is not None:
         quorum.disk_replaced = quorum.is_second_cluster = True
         if quorum.log.end_offset:  # Offsets and epochs of this log may look like those of the other.
@@ -127,19 +187,66 @@ def on_not_recognized(quorum: Quorum, effects: Effects, node: NodeId) -> None:
             judge_peers(quorum)
 
 
-def join(quorum: Quorum, effects: Effects, leader_id: NodeId) -> None:
-    """This node is about to store its first record: it takes the history and the voters of its leader."""
+def _counts_me(quorum: Quorum, peer: Peer) -> bool:
+    return peer.standing is not None and quorum.me in peer.standing.disks
+
+
+def found(quorum: Quorum, effects: Effects) -> None:
+    """This node is the first leader of a cluster. It names the history, if all voters can remember the name.
+
+    All of them have voted, so there is no other first leader. That is not so if a 0-0 checkpoint names the voters.
+    """
+    hellos = [quorum.peers.get(node) for node in quorum.voters.others]
+    can_name = quorum.needs_all_votes and all(peer is not None and peer.standing is not None for peer in hellos)
+    _enter_history(quorum, effects, _name_by(quorum.me) if can_name else ZERO_UUID, quorum.voters.ids)
+
+
+def _name_by(founder: ReplicaKey) -> Uuid:
+    return Uuid(FOUNDED + founder.directory_id[len(FOUNDED) :])
+
+
+def must_meet_again(quorum: Quorum, leader_id: NodeId) -> bool:
+    """Whether this node has no history yet, and the last hello of its leader was too early to name one."""
     peer = quorum.peers.get(leader_id)
     said = None if peer is None else peer.standing
-    history_id = ZERO_UUID
+    return quorum.log.end_offset == 0 and said is not None and said.history_id is None
+
+
+def join(quorum: Quorum, effects: Effects, leader_id: NodeId, first: LeaderChange | None = None) -> None:
+    """This node is about to store its first record, or a snapshot: it takes the history and the voters of its leader.
+
+    `first` is the record at offset 0, unless that is in the snapshot.
+    """
+    peer = quorum.peers.get(leader_id)
+    said = None if peer is None else peer.standing
+    history_id = ZERO_UUID if first is None else first.history_id
+    voted = quorum.election.voted
+    founders = first.voters if first is not None and voted is not None and voted.id == first.leader_id else ()
     if said is not None:
-        history_id = said.history_id or ZERO_UUID
+        history_id = said.history_id or history_id
         quorum.is_second_cluster = False
-        take_voters(quorum, effects, said.voters)
+        is_later_set = first is not None and said.voters_offset != BOOTSTRAP_OFFSET
+        take_voters(quorum, effects, first.voters if first is not None and is_later_set else said.voters)
+        if said.history_id is not None:
+            first_disks.take_from_leader(quorum, effects, said)
     elif peer is not None:  # The leader runs an earlier release, but other voters may know.
         others = (quorum.peers[node].standing for node in quorum.voters.others if node in quorum.peers)
-        history_id = max((one.history_id for one in others if one is not None and one.history_id), default=ZERO_UUID)
-    _enter_history(quorum, effects, history_id)
+        history_id = max((one.history_id for one in others if one is not None and one.history_id), default=history_id)
+    _enter_history(quorum, effects, history_id, founders)
+    if said is not None and said.history_id is not None and not quorum.voters.is_in_log:
+        # Nodes without a log may have told it of disks that were those of an earlier history.
+        quorum.disk_replaced = quorum.voters.replaced_disk is not None
+    if founders:
+        # Until the election, a node may start again with another disk. The leader knows which one has voted.
+        is_sure = not quorum.disk_replaced and all(
+            first_disks.is_connected(quorum, node) for node in quorum.voters.others
+        )
+        again = [] if is_sure or said is None or said.history_id is not None else [leader_id]
+    else:
+        again = [node for node in quorum.peers if node != leader_id]  # They have to hear that this node has a log.
+    for node in again:
+        if Disconnect(node) not in effects.in_order:
+            effects.add(Disconnect(node))
 
 
 def take_voters(quorum: Quorum, effects: Effects, voters: tuple[NodeId, ...]) -> None:
@@ -150,11 +257,12 @@ def take_voters(quorum: Quorum, effects: Effects, voters: tuple[NodeId, ...]) ->
         effects.add(SaveVoters(voters))
 
 
-def _enter_history(quorum: Quorum, effects: Effects, history_id: Uuid) -> None:
-    """Peers that may now be of another history have to hear a new hello."""
+def _enter_history(quorum: Quorum, effects: Effects, history_id: Uuid, founders: Collection[NodeId] = ()) -> None:
+    """Peers that may now be of another history have to hear a new hello. The `founders` have just begun it together."""
     if history_id != quorum.history_id:
         quorum.history_id = history_id
         effects.add(SaveHistory(history_id))
     for node, peer in quorum.peers.items():
-        if peer.standing is not None and (peer.standing.history_id or ZERO_UUID) != history_id:
+        said = peer.standing
+        if said is not None and said.history_id != history_id and (said.history_id is not None or node not in founders):
             effects.add(Disconnect(node))

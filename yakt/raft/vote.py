@@ -18,7 +18,7 @@ the leader refuse the pre-vote.
 """
 
 from yakt.ids import Instant, NodeId, OffsetAndEpoch
-from yakt.raft import transitions
+from yakt.raft import transitions, trust
 from yakt.raft.effects import Effects, Send
 from yakt.raft.events import Source
 from yakt.raft.messages import Error, VoteRequest, VoteResponse
@@ -47,7 +47,7 @@ def on_connected(quorum: Quorum, effects: Effects, role: Prospective | Candidate
 
 
 def _send_request(quorum: Quorum, effects: Effects, role: Prospective | Candidate, voter: NodeId) -> None:
-    if voter in role.granted or voter in role.rejected:
+    if voter in role.granted or voter in role.rejected or trust.keeps_epoch_from(quorum, voter):
         return
     key = quorum.voters.key(voter)
     if key is None:

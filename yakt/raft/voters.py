@@ -1,7 +1,7 @@
 """The voter set, and which directory id each voter is known by.
 
 At kraft.version 0, the configuration names the first voters by node id alone, and the data directory keeps them: an
-edit of the file changes nothing once there is a log. In Kafka, a voter that lost its disk could then vote twice in an
+edit of the file changes nothing after an election. In Kafka, a voter that lost its disk could then vote twice in an
 epoch, or elect a leader without records that it once acknowledged. YAKt therefore stores the directory id with which
 each voter connects for the first time, or last before the first election. From then on, a node with that voter's id but
 another directory id is an observer.
@@ -14,7 +14,7 @@ from collections.abc import Iterable, Mapping
 from typing import TypeAlias
 
 from yakt.batch import ControlRecord, Endpoint, KRaftVersion, Voters
-from yakt.ids import NodeId, Offset, ReplicaKey, Uuid
+from yakt.ids import ZERO_UUID, NodeId, Offset, ReplicaKey, Uuid
 
 BOOTSTRAP_OFFSET = Offset(-1)
 """The offset of records that were read from the 0-0 checkpoint. They are not part of the log, and never truncated."""
@@ -31,8 +31,12 @@ class VoterSet:
     def __init__(self, me: ReplicaKey, configured: Iterable[NodeId], directories: Mapping[NodeId, Uuid]) -> None:
         self.me = me
         self.configured = tuple(sorted(configured))
-        self.known_directories = {**directories, me.id: me.directory_id}
+        self.known_directories = {me.id: me.directory_id}
+        self.replaced_disk: ReplicaKey | None = None
+        """The disk that the other voters know this node by, if it has stored that this is another."""
         self.history: list[tuple[Offset, VoterRecord]] = []
+        for voter, directory_id in directories.items():
+            self.remember(ReplicaKey(voter, directory_id))
         self._update()
 
     def _update(self) -> None:
@@ -91,8 +95,13 @@ class VoterSet:
         return self._directories.get(replica.id) == replica.directory_id
 
     def remember(self, replica: ReplicaKey) -> None:
-        """Know a configured voter by this directory id from now on."""
-        self.known_directories[replica.id] = replica.directory_id
+        """Know a configured voter by this directory id from now on, or by none if it is zero."""
+        if replica.id == self.me.id:
+            self.replaced_disk = None if replica == self.me else replica
+        elif replica.directory_id == ZERO_UUID:
+            self.known_directories.pop(replica.id, None)
+        else:
+            self.known_directories[replica.id] = replica.directory_id
         self._update()
 
     def configure(self, voters: tuple[NodeId, ...]) -> None:

@@ -81,6 +81,7 @@ class SnapshotFiles:
         self._known: dict[OffsetAndEpoch, SnapshotFile] = {}
         self._deleted: dict[OffsetAndEpoch, _Deleted] = {}
         self._served: dict[OffsetAndEpoch, File] = {}
+        self._is_download_checked = False
         self._download: tuple[OffsetAndEpoch, File] | None = None
         for name in disk.list(fmt.LOG_DIRECTORY):
             path = f"{fmt.LOG_DIRECTORY}/{name}"
@@ -202,21 +203,29 @@ class SnapshotFiles:
     def write_part(self, snapshot_id: OffsetAndEpoch, position: int, data: bytes) -> None:
         """Write the next part of a download. Position 0 starts a new download, and drops any other."""
         if position == 0:
-            self._drop_download()
+            self.drop_download()
             self._download = (snapshot_id, self.disk.open(fmt.part_name(snapshot_id, "download"), create=True))
         assert self._download is not None, f"the download of {snapshot_id} was not started"
         assert self._download[0] == snapshot_id, f"{self._download[0]} is being downloaded, not {snapshot_id}"
         file = self._download[1]
         assert position == file.size, f"the next byte of {snapshot_id} is {file.size}, not {position}"
         file.append((data,))
+        self._is_download_checked = False
 
-    def install(self, snapshot_id: OffsetAndEpoch) -> SnapshotFile:
-        """Complete a download. Raises StorageError if the file is not a complete snapshot."""
+    def check_download(self, snapshot_id: OffsetAndEpoch) -> File:
+        """The file of a download, which is read only once for this. Raises StorageError if it is not a snapshot."""
         assert self._download is not None, f"{snapshot_id} was not downloaded"
         assert self._download[0] == snapshot_id, f"{self._download[0]} was downloaded, not {snapshot_id}"
         file = self._download[1]
+        if not self._is_download_checked:
+            check_whole(file, snapshot_id)
+            self._is_download_checked = True
+        return file
+
+    def install(self, snapshot_id: OffsetAndEpoch) -> SnapshotFile:
+        """Complete a download. Raises StorageError if the file is not a complete snapshot."""
+        file = self.check_download(snapshot_id)
         file.sync()
-        check_whole(file, snapshot_id)
         self._download = None
         return self.adopt(snapshot_id, file)
 
@@ -237,7 +246,8 @@ class SnapshotFiles:
         self.on_adopted(snapshot)
         return snapshot
 
-    def _drop_download(self) -> None:
+    def drop_download(self) -> None:
+        """Remove what has been downloaded so far."""
         if self._download is not None:
             _, file = self._download
             self._download = None

@@ -67,7 +67,7 @@ class Recovered(msgspec.Struct, frozen=True, kw_only=True):
     """The voters while the log has no Voters record, each with its last known address, or "". They are those of the
     configuration only until the first election."""
     history_id: Uuid = ZERO_UUID
-    """Zero unless the cluster was restored or recovered."""
+    """Zero if an earlier release or Kafka began the cluster."""
     committed_offset: Offset = Offset(0)
     """All records below are known to be committed."""
     notes: tuple[str, ...] = ()
@@ -401,6 +401,17 @@ class Store:
     def write_snapshot_part(self, snapshot_id: OffsetAndEpoch, position: int, data: bytes) -> None:
         """Write the next part of a downloaded snapshot. Position 0 starts a new download, and drops any other."""
         self._snapshots.write_part(snapshot_id, position, data)
+
+    def check_download(self, snapshot_id: OffsetAndEpoch) -> bool:
+        """Whether the download is a whole and intact snapshot. If it is not, it is removed, and the reason logged."""
+        try:
+            self._snapshots.check_download(snapshot_id)
+        except StorageError as damage:
+            self._disk.check()  # This node's own disk may have failed.
+            logger.warning("a snapshot that was downloaded is damaged, and is not used", reason=str(damage))
+            self._snapshots.drop_download()
+            return False
+        return True
 
     def install_snapshot(self, snapshot_id: OffsetAndEpoch) -> None:
         """Complete a download: it becomes a snapshot, and the log restarts empty at its end offset. The result is

@@ -22,7 +22,7 @@ def describe(quorum: Quorum, now: Instant) -> list[str]:
     """One sentence for each conflict."""
     if quorum.is_second_cluster and quorum.log.end_offset:
         return [_second_cluster(quorum)]
-    return [*_of_histories(quorum, now), *_of_leaders(quorum), *_of_files(quorum)]
+    return [*_of_histories(quorum, now), *_of_leaders(quorum), *_of_snapshots(quorum), *_of_files(quorum)]
 
 
 def _second_cluster(quorum: Quorum) -> str:
@@ -40,7 +40,8 @@ def _of_histories(quorum: Quorum, now: Instant) -> Iterator[str]:
         assert said is not None
         yield (
             f"node {node} has another history ({_name(said.history_id)}) than node {quorum.me.id} "
-            f"({_name(quorum.history_id)}), as after a restore or a recovery, so they take nothing from one another. "
+            f"({_name(quorum.history_id)}), as after a restore, a recovery or a new start, so they take nothing from "
+            "one another. "
             "Stop the nodes of the history that you do not want, move their directories away, start them, and let each "
             "vote with QUORUM REPLACE id=ID"
         )
@@ -67,6 +68,16 @@ def _of_leaders(quorum: Quorum) -> Iterator[str]:
                 f"node {node} claims to lead, but not with the disk that votes, and is not followed: stop it, name all "
                 f"voters in its `voters`, move its directory away, start it, and type QUORUM REPLACE id={node}"
             )
+
+
+def _of_snapshots(quorum: Quorum) -> Iterator[str]:
+    damaged, leader = quorum.damaged_download, quorum.leader_id
+    if damaged is not None and damaged.epoch == quorum.epoch:
+        yield (
+            f"node {quorum.me.id} cannot catch up, because the snapshot at offset {damaged.snapshot_id.offset} that "
+            f"node {leader} has sent is damaged. It will try again. To end this, let another node lead with QUORUM "
+            f"TRANSFER, or type SNAPSHOT CREATE at node {leader} after a write; and see to the disk of node {leader}"
+        )
 
 
 def _of_files(quorum: Quorum) -> Iterator[str]:
