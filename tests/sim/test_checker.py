@@ -36,6 +36,7 @@ class FakeNode:
     leader_id: NodeId | None = None
     voters_in_force: Voters | None = None
     disks: int = 0
+    change_asked_at: float = 0.0
 
     @property
     def key(self) -> ReplicaKey:
@@ -52,8 +53,9 @@ class Cluster:
 
     def __init__(self) -> None:
         self.nodes = {NodeId(each): FakeNode(NodeId(each)) for each in (1, 2, 3)}
-        self.checker = Checker(dict(self.nodes), self.nodes.keys(), state_machine.writes_of)
+        self.checker = Checker(self.nodes.keys(), state_machine.writes_of)
         for node in self.nodes.values():
+            self.checker.joined(node)
             self.checker.started(node)
 
     def __getitem__(self, node: int) -> FakeNode:
@@ -324,7 +326,7 @@ def test_s14_a_leader_loads_a_snapshot(cluster: Cluster) -> None:
     cluster.elect(1, 1)
     cluster.commit(1, 1)
     with caught("S14 "):
-        cluster.checker.snapshot_installed(cluster[1], OffsetAndEpoch(Epoch(1), Offset(1)), 0)
+        cluster.checker.snapshot_installed(cluster[1], OffsetAndEpoch(Epoch(1), Offset(1)))
 
 
 def test_s16_a_write_is_acknowledged_before_it_is_committed(cluster: Cluster) -> None:
@@ -509,6 +511,28 @@ def test_s22_a_write_is_refused_for_certain_after_it_was_committed(cluster: Clus
 
 def test_a_lost_disk_counts_as_a_holder_of_what_it_acknowledged(cluster: Cluster) -> None:
     cluster.elect(1, 1, on=(1, 2))
+    cluster.checker.left(cluster[2], now=1.0)
     cluster[2].disk, cluster[2].disks = SimulatedDisk(), 10
-    cluster.checker.disk_replaced(cluster[2])
+    cluster.checker.joined(cluster[2])
     cluster.commit(1, 1)
+
+
+@pytest.mark.parametrize("asked_at", [0.5, 1.5])
+def test_s24_a_change_rests_on_a_disk_that_was_lost_before(cluster_with_leader: Cluster, asked_at: float) -> None:
+    """No leader can know of a disk that is lost after it has answered."""
+    cluster_with_leader.checker.left(cluster_with_leader[2], now=1.0)
+    cluster_with_leader[1].change_asked_at = asked_at
+    with caught("S24") if asked_at > 1.0 else nullcontext():
+        cluster_with_leader.put(voters(1, 1, 1, 2), 1)
+
+
+def test_a_rollback_excuses_a_second_leader_but_no_vote_that_is_not_durable(cluster: Cluster) -> None:
+    cluster.elect(1, 1, on=(1, 2))
+    cluster[2].disk = SimulatedDisk()
+    cluster.checker.disk_rolled_back(cluster[2])
+    with caught("S4"):
+        cluster.checker.sent(cluster[2], NodeId(3), BeginQuorumEpochRequest(epoch=Epoch(1), leader_id=NodeId(1)), 0)
+    assert cluster.checker.split is None
+    cluster.elect(3, 1, on=(3,))
+    assert cluster.checker.split is not None
+    assert cluster.checker.split.check == "S1 ElectionSafety"

@@ -5,7 +5,7 @@ from random import Random
 import pytest
 
 from yakt.batch import RecordBatch
-from yakt.ids import Epoch, Offset, OffsetAndEpoch
+from yakt.ids import ZERO_UUID, Epoch, NodeId, Offset, OffsetAndEpoch
 from yakt.sim.disk import SimulatedDisk, StoredSnapshot
 
 
@@ -113,3 +113,12 @@ def test_a_snapshot_replaces_a_log_that_lost_its_end() -> None:
 def test_an_append_leaves_no_gap() -> None:
     with pytest.raises(AssertionError):
         filled(batch(1))
+
+
+def test_a_copy_does_not_change_with_the_disk() -> None:
+    disk = SimulatedDisk()
+    disk.append([RecordBatch(Offset(0), Epoch(1), 2, 0, b"")])
+    copy = disk.copy()
+    disk.append([RecordBatch(Offset(2), Epoch(1), 1, 0, b"")])
+    disk.directories[NodeId(2)] = ZERO_UUID
+    assert (copy.end_offset, copy.directories) == (2, {})

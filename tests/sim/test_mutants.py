@@ -15,6 +15,8 @@ from typing import Any
 import attrs
 import pytest
 
+from yakt.sim.parameters import DEFAULT_TIMEOUTS, slow_links
+
 ROOT = Path(__file__).parents[2]
 TIMEOUT = 600
 
@@ -45,7 +47,8 @@ Edit = tuple[str, str, str]
 class Mutant:
     """A bug. One of the invariants `checks` must fail within `seeds` seeds from `first` on.
 
-    `shape` are parameters that make the bug likely; the others are drawn from the seed.
+    `shape` are parameters that make the bug likely; the others are drawn from the seed. `first` once found
+    the bug, which keeps the test quick. After a change of the code, a later one may find it.
     """
 
     name: str
@@ -98,6 +101,19 @@ VOTERS_CHANGE: Mapping[str, Any] = {
     "restart_max": 0.3,
 }
 """An operator adds and removes voters all the time."""
+QUIET: Mapping[str, Any] = {"roll_back_every": None, "edit_every": None, "repair_every": None, "wipe_every": None}
+"""No directory is touched by anybody but its node."""
+
+TRUNCATES_ANYTHING: Edit = (
+    "yakt/raft/fetch.py",
+    "    if end_offset < quorum.high_watermark or log.last_epoch == quorum.epoch:\n",
+    "    if False:\n",
+)
+KNOWS_NO_HISTORIES: Edit = (
+    "yakt/raft/trust.py",
+    "    return lower != higher and",
+    "    return False and",
+)
 
 MUTANTS = (
     Mutant(
@@ -162,7 +178,7 @@ MUTANTS = (
         name="M07-fetch-before-fsync",
         edits=(
             ("yakt/raft/fetch.py", "    if log.flushed_end < log.end_offset and", "    if log.flushed_end < 0 and"),
-            ("yakt/raft/fetch.py", "    end = log.durable_end\n", "    end = log.end\n"),
+            ("yakt/raft/fetch.py", "quorum.log.durable_end, quorum.voters", "quorum.log.end, quorum.voters"),
         ),
         checks=frozenset({"S4"}),
     ),
@@ -235,9 +251,10 @@ MUTANTS = (
             ),
             (
                 "yakt/raft/fetch.py",
-                "    if not _matches_log(quorum, request):\n",
-                "    if response.diverging is None and not _matches_log(quorum, request):\n",
+                " or not _matches_log(quorum, request):\n",
+                " or (response.diverging is None and not _matches_log(quorum, request)):\n",
             ),
+            TRUNCATES_ANYTHING,
         ),
         checks=frozenset({"S10"}),
         shape={**SCATTERED, "tcp": False, "duplication": 0.5, "spike": 0.2, "delay": 0.005, "crash_every": 0.5},
@@ -410,7 +427,7 @@ MUTANTS = (
         name="M39-election-timeouts-are-not-random",
         edits=(
             ("yakt/raft/quorum.py", "election_timeout * (1 + self.random())", "election_timeout * 1.5"),
-            ("yakt/raft/quorum.py", "now + longest * self.random()", "now + longest * 0.5"),
+            ("yakt/raft/quorum.py", "slack) * self.random()", "slack) * 0.5"),
             ("yakt/raft/quorum.py", "fast_election_backoff * self.random()", "fast_election_backoff * 0.5"),
         ),
         checks=frozenset({"L1"}),
@@ -553,6 +570,83 @@ MUTANTS = (
         checks=frozenset({"L1", "L2", "L4", "L6"}),
         seeds=100,
         shape={**VOTERS_CHANGE, "crash_every": 0.3, "core_only": False},
+    ),
+    Mutant(
+        name="M53-a-node-with-an-empty-disk-leads-the-cluster-that-it-began",
+        edits=(
+            KNOWS_NO_HISTORIES,
+            TRUNCATES_ANYTHING,
+            ("yakt/raft/trust.py", "        return Distrust.OTHER_DISK\n", "        return None\n"),
+            ("yakt/raft/trust.py", "    elif said.history_id is not None:\n", "    elif False:\n"),
+        ),
+        checks=frozenset({"S10", "S23"}),
+        shape={**QUIET, "nodes": 1, "spares": 2, "change_voters_every": 0.1, "wipe_every": 1.0, "crash_all_every": 1.0},
+    ),
+    Mutant(
+        name="M54-a-healthy-majority-follows-a-recovered-node",
+        edits=(KNOWS_NO_HISTORIES, TRUNCATES_ANYTHING),
+        checks=frozenset({"S10", "S23"}),
+        shape={**QUIET, "nodes": 3, "repair_every": 1.0},
+    ),
+    Mutant(
+        name="M55-committed-records-are-truncated-after-a-rollback",
+        edits=(TRUNCATES_ANYTHING,),
+        checks=frozenset({"S10"}),
+        shape={**QUIET, **SCATTERED, "roll_back_every": 0.5},
+    ),
+    Mutant(
+        name="M56-a-leader-whose-disk-hangs-leads-on",
+        edits=(("yakt/raft/slow_disk.py", "    if now - pace.sync_since < limit or", "    if True or"),),
+        checks=frozenset({"L9"}),
+        shape={**QUIET, "nodes": 3, "ailment": "hung-disk", "core_only": False, "flush": 0.003},
+    ),
+    Mutant(
+        name="M57-a-follower-whose-disk-hangs-counts-in-health",
+        edits=(("yakt/node/quorum/health.py", '    if voter.get("trouble"):\n        return False\n', ""),),
+        checks=frozenset({"L10"}),
+        shape={**QUIET, "nodes": 3, "ailment": "hung-disk", "core_only": False, "flush": 0.003},
+    ),
+    Mutant(
+        name="M58-a-voter-whose-removal-was-truncated-no-longer-votes",
+        edits=(
+            (
+                "yakt/raft/trust.py",
+                "    if said is not None and (quorum.me.id not in said.voters or",
+                "    if False and (",
+            ),
+            ("yakt/raft/statistics.py", "    if progress.abstains:\n", "    if False:\n"),
+        ),
+        checks=frozenset({"L1", "L10"}),
+        seeds=300,
+        shape={
+            **QUIET,
+            "nodes": 3,
+            "spares": 0,
+            "kraft_version": 0,
+            "change_voters_every": 3.0,
+            "partition_every": 0.2,
+            "delay": 0.03,
+            "core_only": False,
+            "lockstep": False,
+        },
+    ),
+    Mutant(
+        name="M59-a-response-over-a-slow-link-is-asked-for-again",
+        edits=(("yakt/raft/core.py", "fetch.on_bytes_arrived(quorum, effects, peer)", "pass"),),
+        checks=frozenset({"L6"}),
+        shape={**QUIET, **slow_links(250_000.0), "nodes": 3, "core_only": False},
+    ),
+    Mutant(
+        name="M60-timers-do-not-grow-with-slow-syncs",
+        edits=(("yakt/raft/pace.py", "by_epochs), self.slack_max)", "by_epochs), 0.0)"),),
+        checks=frozenset({"L9", "L10"}),
+        shape={**QUIET, **DEFAULT_TIMEOUTS, "nodes": 3, "ailment": "slow-syncs", "core_only": False},
+    ),
+    Mutant(
+        name="M61-voters-change-without-a-roll-call",
+        edits=(("yakt/raft/voter_changes.py", "    answered = {\n", "    return True\n    answered = {\n"),),
+        checks=frozenset({"S24"}),
+        shape={**QUIET, **VOTERS_CHANGE, "wipe_every": 0.2},
     ),
 )
 

@@ -21,36 +21,35 @@
 - S19 LegalTransition: roles change only as KIP-595 and KIP-996 allow.
 - S20 BoundedQueues: no queue exceeds its bound.
 - S22 RefusedNotApplied: a write that was refused for certain is never committed.
+- S23 HistoriesNeverMix: a node with a log takes no epoch, vote or record from a node of another history.
+- S24 ChangeConfirmed: no change of the voters rests on a disk that was lost before the change was asked for.
+- S25 CountersJump: a restored or recovered cluster uses no offset and no epoch again.
 
-S16 and S17 are in `yakt.sim.client_history`, and the liveness properties L1 to L8 in `yakt.sim.liveness`.
+S16 and S17 are in `yakt.sim.client_history`, S23 in `yakt.sim.node`, S25 in `yakt.sim.repairs`, and the liveness
+properties in `yakt.sim.liveness` and `yakt.sim.trials`.
 
-The checker sees all nodes at once. It remembers which records belong to each offset and epoch, what is committed, and
-who led and got votes in each epoch. The cost of a check depends only on what has changed.
+A checker sees all nodes of one history at once. It remembers which records belong to each offset and epoch, what is
+committed, and who led and got votes in each epoch. The cost of a check depends only on what has changed.
+
+**A disk that is rolled back** forgets votes and records that others rely on. No Raft can prevent that it then helps to
+elect a second leader of an epoch, or one that lacks committed records. So after a rollback, the first such violation
+marks the history as split, and ends these checks. What `yakt.sim.node` checks is still demanded: no node truncates
+below the high watermark that it knows, histories never mix, and no node ends.
 """
 
 from collections.abc import Callable, Collection, Iterable, Mapping
+from functools import wraps
 from itertools import combinations
-from typing import Protocol, TypeAlias
+from math import inf
+from typing import Concatenate, ParamSpec, TypeAlias
 
 from yakt.batch import ControlRecord, LeaderChange, RecordBatch, Voters
 from yakt.errors import ViolationError
-from yakt.ids import Epoch, NodeId, Offset, OffsetAndEpoch, ReplicaKey, Uuid
+from yakt.ids import ZERO_UUID, Epoch, NodeId, Offset, OffsetAndEpoch, ReplicaKey
 from yakt.raft.events import Source
-from yakt.raft.messages import (
-    BeginQuorumEpochRequest,
-    EndQuorumEpochRequest,
-    FetchRequest,
-    FetchResponse,
-    FetchSnapshotRequest,
-    FetchSnapshotResponse,
-    Message,
-    QuorumEpochResponse,
-    ReadIndexRequest,
-    ReadIndexResponse,
-    VoteRequest,
-    VoteResponse,
-)
+from yakt.raft.messages import Message
 from yakt.sim.disk import SimulatedDisk
+from yakt.sim.message_checks import CheckedNode, MessageChecks
 from yakt.sim.state_machine import WriteId
 
 SAME_EPOCH = frozenset(
@@ -76,53 +75,57 @@ WritesOf: TypeAlias = Callable[[RecordBatch], Iterable[WriteId | None]]
 """Returns, for each record of a batch, the client's write that it comes from, if any."""
 
 
-class CheckedNode(Protocol):
-    """The part of a node that the checker looks at."""
+BEGINNING = OffsetAndEpoch(Epoch(0), Offset(0))
+NEVER_EXCUSED = frozenset({"S2", "S3", "S4", "S14", "S19", "S20"})
+"""What a node owes by its own disk and memory alone, so that no rollback of a disk explains a violation."""
 
-    id: NodeId
-    disk: SimulatedDisk
-    high_watermark: Offset
-    """What it has committed since its last start."""
-    vote_requests: dict[tuple[Source, int], VoteRequest]
+P = ParamSpec("P")
 
-    @property
-    def key(self) -> ReplicaKey: ...
 
-    @property
-    def role(self) -> str: ...
+def excusable(check: Callable[Concatenate["Checker", P], None]) -> Callable[Concatenate["Checker", P], None]:
+    """Make a check go through `Checker.report`, and leave it out once the history has split."""
 
-    @property
-    def epoch(self) -> Epoch: ...
+    @wraps(check)
+    def checked(checker: "Checker", /, *arguments: P.args, **keywords: P.kwargs) -> None:
+        if checker.split is None:
+            try:
+                check(checker, *arguments, **keywords)
+            except ViolationError as violation:
+                checker.report(violation)
 
-    @property
-    def leader_id(self) -> NodeId | None: ...
-
-    @property
-    def voters_in_force(self) -> Voters | None:
-        """The voter set that the core goes by, if it comes from the log."""
+    return checked
 
 
 class Checker:
     """Nodes call its methods. Each raises a ViolationError that names the invariant."""
 
-    def __init__(self, nodes: dict[NodeId, CheckedNode], voters: Collection[NodeId], writes_of: WritesOf) -> None:
-        self.nodes = nodes
-        self._first_voters = frozenset(nodes[voter].key for voter in voters)
-        """Those of the configuration, which are in force on a node whose log names none."""
+    def __init__(
+        self, voters: Collection[NodeId], writes_of: WritesOf, start: OffsetAndEpoch = BEGINNING, log_hash: int = 0
+    ) -> None:
+        self.nodes: dict[NodeId, CheckedNode] = {}
+        self.first_voters = {voter: ReplicaKey(voter, ZERO_UUID) for voter in sorted(voters)}
+        """Those of the configuration, which are in force on a node whose log names none. Each has the first disk that
+        has stored a record."""
+        self.start = start
+        self.rolled_back: set[ReplicaKey] = set()
+        self.split: ViolationError | None = None
+        """The violation that a rollback has led to."""
         self.leaders: dict[Epoch, NodeId] = {}
-        self.votes: dict[tuple[Uuid, Epoch], ReplicaKey] = {}
+        self._elected: set[Epoch] = set()
+        self._messages = MessageChecks(self._record_leader)
         self.hashes: dict[tuple[Offset, Epoch], int] = {}
         """The hash of every log that ends with a record of this epoch at this end offset."""
-        self.committed_end = Offset(0)
-        self.committed: dict[Offset, tuple[Epoch, int]] = {Offset(0): (Epoch(0), 0)}
+        self.committed_end = start.offset
+        self.committed: dict[Offset, tuple[Epoch, int]] = {start.offset: (start.epoch, log_hash)}
         """By end offset of each committed batch: its epoch, and the hash of the log up to that offset."""
         self.writes: dict[WriteId, Offset] = {}
         """The offset of each committed write."""
         self._refused: set[WriteId] = set()
-        self._disks = {node.key: node.disk for node in nodes.values()}
+        self._disks: dict[ReplicaKey, SimulatedDisk] = {}
         """All disks that there ever were. What one of them acknowledged counts even if it is lost afterwards."""
+        self._lost_at: dict[ReplicaKey, float] = {}
         self.states: dict[Offset, int] = {}
-        self.quorum_records: dict[OffsetAndEpoch, tuple[ControlRecord, ...]] = {}
+        self._quorum_records: dict[OffsetAndEpoch, tuple[ControlRecord, ...]] = {}
         """The KRaftVersion and Voters records of each snapshot."""
         self._writes_of = writes_of
         self._epoch_starts: dict[Epoch, Offset] = {}
@@ -130,26 +133,45 @@ class Checker:
         """What the leader of each epoch has committed."""
         self._last_seen: dict[NodeId, tuple[str, Epoch]] = {}
         """The role and epoch of each node after its last step."""
-        self._highest: dict[NodeId, Epoch] = dict.fromkeys(nodes, Epoch(0))
+        self._highest: dict[NodeId, Epoch] = {}
         """The highest epoch of each node, over all its starts."""
         self._voters_may_differ: set[NodeId] = set()
         """Nodes whose log has changed in a way that may concern the voter set."""
-        self._sends = {
-            FetchRequest: self._fetch_request_sent,
-            FetchResponse: self._response_sent,
-            VoteRequest: self._vote_request_sent,
-            VoteResponse: self._vote_response_sent,
-            BeginQuorumEpochRequest: self._begin_sent,
-            EndQuorumEpochRequest: self._request_sent,
-            QuorumEpochResponse: self._response_sent,
-            FetchSnapshotRequest: self._request_sent,
-            FetchSnapshotResponse: self._response_sent,
-            ReadIndexRequest: self._request_sent,
-            ReadIndexResponse: self._response_sent,
-        }
+
+    def report(self, violation: ViolationError) -> None:
+        """Raise it, unless a disk that was rolled back can explain it."""
+        if not self.rolled_back or violation.check.split()[0] in NEVER_EXCUSED:
+            raise violation
+        self.split = self.split or violation
+
+    # --- the nodes of this history
+
+    def joined(self, node: CheckedNode, role: str = "unattached") -> None:
+        """A node and its disk belong to this history from now on. `role` is what it has in the epoch on its disk."""
+        self.nodes[node.id] = node
+        self._disks[node.key] = node.disk
+        self._lost_at.pop(node.key, None)
+        self._highest[node.id] = node.disk.quorum_state.epoch
+        self._last_seen[node.id] = (role, node.disk.quorum_state.epoch)
+        if node.id in self.first_voters:
+            before = self._disks.get(self.first_voters[node.id])
+            if before is None or before.end_offset <= self.start.offset:
+                self.first_voters[node.id] = node.key
+
+    def left(self, node: CheckedNode, now: float) -> None:
+        """This history is about to lose a node's disk."""
+        del self.nodes[node.id]
+        self._lost_at[node.key] = now
+
+    def disk_rolled_back(self, node: CheckedNode) -> None:
+        """A node has an earlier copy of its disk, and cannot know what it has promised since."""
+        self.rolled_back.add(node.key)
+        self.joined(node)
+        self._messages.votes = {at: vote for at, vote in self._messages.votes.items() if at[0] != node.key.directory_id}
 
     # --- roles and epochs
 
+    @excusable
     def started(self, node: CheckedNode) -> None:
         """A node has read its disk and sent nothing yet."""
         if node.epoch < self._highest[node.id]:
@@ -161,6 +183,7 @@ class Checker:
         self._last_seen[node.id] = (node.role, node.epoch)
         self._leader_known(node)
 
+    @excusable
     def stepped(self, node: CheckedNode) -> None:
         """A step of the core and all its effects are done."""
         role, epoch = now = (node.role, node.epoch)
@@ -190,7 +213,7 @@ class Checker:
     def _leader_known(self, node: CheckedNode) -> None:
         if node.leader_id is not None:
             # The address of a leader that was added as a voter since may be unknown.
-            if node.role == "unattached" and any(node.leader_id == voter.id for voter in self._first_voters):
+            if node.role == "unattached" and node.leader_id in node.disk.voters:
                 raise ViolationError(
                     "S19 LegalTransition", f"node {node.id} is unattached but knows the leader {node.leader_id}"
                 )
@@ -202,21 +225,21 @@ class Checker:
         if self.leaders.setdefault(epoch, leader) != leader:
             raise ViolationError("S1 ElectionSafety", f"epoch {epoch} is led by {self.leaders[epoch]} and by {leader}")
 
+    @excusable
     def became_leader(self, node: CheckedNode) -> None:
         """A node has become leader, and has appended at most its LeaderChange."""
         self._record_leader(node.epoch, node.id)
+        if node.epoch in self._elected:
+            raise ViolationError("S1 ElectionSafety", f"node {node.id} is elected in epoch {node.epoch} a second time")
+        self._elected.add(node.epoch)
         # If a later epoch has a leader this one may lack what that leader committed. It cannot commit anything.
-        end = max((end for epoch, end in self._committed_in.items() if epoch < node.epoch), default=Offset(0))
+        end = max((end for epoch, end in self._committed_in.items() if epoch < node.epoch), default=self.start.offset)
         if node.disk.hash_at(end) != self.committed[end][1]:
             raise ViolationError(
                 "S6 LeaderCompleteness", f"node {node.id} leads {node.epoch} without all committed below {end}"
             )
 
-    def disk_replaced(self, node: CheckedNode) -> None:
-        """A node has lost its disk. With an empty disk and a new directory id it is not a voter."""
-        self._disks[node.key] = node.disk
-        self._highest[node.id] = Epoch(0)
-
+    @excusable
     def saving_election(self, node: CheckedNode, epoch: Epoch) -> None:
         """quorum-state is about to be replaced by one of `epoch`."""
         if epoch < node.disk.quorum_state.epoch:
@@ -226,58 +249,14 @@ class Checker:
 
     # --- messages
 
+    @excusable
     def sent(self, node: CheckedNode, to: Source, message: Message, correlation: int) -> None:
-        """A node sends a message. What it says must be durable, and must not contradict an earlier message."""
-        self._sends[type(message)](node, to, message, correlation)  # type: ignore[operator]
-
-    def _request_sent(self, node: CheckedNode, _to: Source, message: FetchRequest, _correlation: int) -> None:
-        if message.epoch > node.disk.quorum_state.epoch:
-            raise ViolationError(
-                "S4 DurableBeforeSend",
-                f"node {node.id} sends epoch {message.epoch}, but has stored {node.disk.quorum_state.epoch}: {message}",
-            )
-
-    def _response_sent(self, node: CheckedNode, to: Source, message: FetchResponse, correlation: int) -> None:
-        self._request_sent(node, to, message, correlation)  # type: ignore[arg-type]
-        if message.leader_id is not None:
-            self._record_leader(message.epoch, message.leader_id)
-
-    def _fetch_request_sent(self, node: CheckedNode, to: Source, message: FetchRequest, correlation: int) -> None:
-        self._request_sent(node, to, message, correlation)
-        if message.replica is not None and message.fetch_offset > node.disk.safe_end:
-            raise ViolationError(
-                "S4 DurableBeforeSend",
-                f"node {node.id} fetches from {message.fetch_offset}, but only {node.disk.safe_end} is durable",
-            )
-
-    def _vote_request_sent(self, node: CheckedNode, to: Source, message: VoteRequest, correlation: int) -> None:
-        self._request_sent(node, to, message, correlation)  # type: ignore[arg-type]
-        if not message.pre_vote:
-            self._record_vote(node, message.epoch, node.key)
-
-    def _vote_response_sent(self, node: CheckedNode, to: Source, message: VoteResponse, correlation: int) -> None:
-        self._response_sent(node, to, message, correlation)  # type: ignore[arg-type]
-        if message.granted:
-            request = node.vote_requests[to, correlation]
-            if not request.pre_vote:
-                self._record_vote(node, request.epoch, request.candidate)
-
-    def _record_vote(self, node: CheckedNode, epoch: Epoch, candidate: ReplicaKey) -> None:
-        election = node.disk.quorum_state
-        if self.votes.setdefault((node.key.directory_id, epoch), candidate) != candidate:
-            raise ViolationError("S3 VoteOnce", f"node {node.id} votes twice in {epoch}, now for {candidate.id}")
-        if (election.epoch, election.voted) != (epoch, candidate):
-            raise ViolationError(
-                "S4 DurableBeforeSend",
-                f"node {node.id} votes for {candidate.id} in {epoch}, but its disk has {election}",
-            )
-
-    def _begin_sent(self, node: CheckedNode, to: Source, message: BeginQuorumEpochRequest, correlation: int) -> None:
-        self._request_sent(node, to, message, correlation)  # type: ignore[arg-type]
-        self._record_leader(message.epoch, message.leader_id)
+        """A node sends a message."""
+        self._messages.sent(node, to, message, correlation)
 
     # --- the log
 
+    @excusable
     def appended(self, node: CheckedNode, batches: Iterable[RecordBatch]) -> None:
         """A node has appended `batches`."""
         disk = node.disk
@@ -302,6 +281,7 @@ class Checker:
                     self._voters_appended(node, batch, record)
                     self._voters_may_differ.add(node.id)
 
+    @excusable
     def turn_ended(self, node: CheckedNode) -> None:
         """A turn has ended. The voter set in force must be the last one in the log."""
         if node.id in self._voters_may_differ:
@@ -321,27 +301,36 @@ class Checker:
         before = node.disk.voters_below(batch.base_offset)
         if before is not None and before[0] >= self.committed_end:
             raise ViolationError(check, f"{batch} at node {node.id}, but the voters at {before[0]} are not committed")
-        changed = now ^ (self._first_voters if before is None else _keys(before[1]))
-        if len(changed) > 1:
-            raise ViolationError(check, f"{batch} at node {node.id} changes more than one voter: {_names(changed)}")
+        if before is None:
+            changed = {voter.id for voter in now} ^ self.first_voters.keys()
+        else:
+            changed = {voter.id for voter in now ^ _keys(before[1])}
+        if len(changed) > 1 or (before is not None and len(now ^ _keys(before[1])) > 1):
+            raise ViolationError(check, f"{batch} at node {node.id} changes more than one voter: {sorted(changed)}")
+        if changed and node.role == "leader":
+            lost = {voter for voter in now if self._lost_at.get(voter, inf) < node.change_asked_at}
+            if len(now - lost) <= len(now) // 2 or any(voter.id in changed for voter in lost):
+                raise ViolationError(
+                    "S24 ChangeConfirmed", f"node {node.id} goes to {_names(now)}, but {_names(lost)} were lost before"
+                )
         if not isinstance(batch.control[0], LeaderChange) and batch.leader_epoch not in self._committed_in:
             raise ViolationError(check, f"{batch}, before a commit in its epoch")
 
     def _check_majorities(self, node: CheckedNode) -> None:
         """Two majorities that can elect a leader have a common voter, whichever voter sets they belong to."""
-        active = self.active_voter_sets()
+        active = [{voter.id for voter in voters} for voters in self.active_voter_sets()]
         for one, other in combinations(active, 2):
             if len(one) // 2 + 1 + len(other) // 2 + 1 <= len(one | other):
                 raise ViolationError(
                     "S15 VoterSetSafety",
-                    f"since node {node.id} has new voters, {_names(one)} and {_names(other)} have majorities without a "
+                    f"since node {node.id} has new voters, {sorted(one)} and {sorted(other)} have majorities without a "
                     "common voter",
                 )
 
     def voters_of(self, disk: SimulatedDisk, end_offset: Offset | None = None) -> frozenset[ReplicaKey]:
         """The voters that a node with this disk must go by: the last ones in its log, or below `end_offset`."""
         last = disk.voters_below(disk.end_offset if end_offset is None else end_offset)
-        return self._first_voters if last is None else _keys(last[1])
+        return frozenset(self.first_voters.values()) if last is None else _keys(last[1])
 
     def active_voter_sets(self) -> list[frozenset[ReplicaKey]]:
         """The voter sets whose majorities can elect a leader now, or after the loss of what is not committed.
@@ -350,23 +339,20 @@ class Checker:
         """
         found: dict[frozenset[ReplicaKey], None] = {}
         for node in self.nodes.values():
-            if self._has_all_committed(node.disk):
+            if self.has_all_committed(node.disk):
                 found[self.voters_of(node.disk, self.committed_end)] = None
                 found[self.voters_of(node.disk)] = None
         return list(found)
 
-    def _has_all_committed(self, disk: SimulatedDisk) -> bool:
+    def has_all_committed(self, disk: SimulatedDisk) -> bool:
+        """Whether the log on this disk has every committed record."""
         return self._holds(disk, self.committed_end, self.committed[self.committed_end][1], disk.end_offset)
 
+    @excusable
     def truncating(self, node: CheckedNode, end_offset: Offset) -> None:
         """The node is about to remove everything from `end_offset` on."""
         disk = node.disk
         self._voters_may_differ.add(node.id)
-        if end_offset < node.high_watermark:
-            raise ViolationError(
-                "S10 NoTruncateBelowHW",
-                f"node {node.id} truncates to {end_offset}, below its high watermark {node.high_watermark}",
-            )
         for batch in disk.between(end_offset, disk.end_offset)[:1]:
             held = self.committed.get(batch.end_offset)
             if held is not None and held[1] == disk.hash_at(batch.end_offset):
@@ -376,6 +362,7 @@ class Checker:
 
     # --- committed records
 
+    @excusable
     def committing(self, node: CheckedNode, high_watermark: Offset) -> None:
         """The node is about to raise its high watermark."""
         disk = node.disk
@@ -419,7 +406,8 @@ class Checker:
                 )
             return
         voters = self.voters_of(node.disk)
-        holders = [voter.id for voter in voters if self._holds(self._disks[voter], high_watermark, log_hash)]
+        disks = self._disks
+        holders = [one.id for one in voters if one in disks and self._holds(disks[one], high_watermark, log_hash)]
         if len(holders) <= len(voters) // 2:
             raise ViolationError(
                 "S9 MajorityReachedHW",
@@ -455,6 +443,7 @@ class Checker:
                 self._check_refused(write)
             offset = Offset(offset + 1)
 
+    @excusable
     def write_refused(self, write: WriteId) -> None:
         """Every attempt to apply this write was refused for certain."""
         self._refused.add(write)
@@ -467,6 +456,7 @@ class Checker:
                 f"write {write} was refused for certain, and is committed at {self.writes[write]}",
             )
 
+    @excusable
     def applied(self, node: CheckedNode, offset: Offset, state: int) -> None:
         """A node has applied everything below `offset`; `state` is the hash of the result."""
         if offset > node.high_watermark:
@@ -484,11 +474,12 @@ class Checker:
 
     # --- snapshots
 
+    @excusable
     def snapshot_taken(
         self, node: CheckedNode, snapshot_id: OffsetAndEpoch, control: tuple[ControlRecord, ...] = ()
     ) -> None:
         """A node has taken a snapshot; `control` are its KRaftVersion and Voters records."""
-        if self.quorum_records.setdefault(snapshot_id, control) != control:
+        if self._quorum_records.setdefault(snapshot_id, control) != control:
             raise ViolationError("S15 VoterSetSafety", f"node {node.id}: {snapshot_id} has other voters than elsewhere")
         self._check_snapshot_end(node, snapshot_id)
         if snapshot_id.offset > node.high_watermark or snapshot_id.offset < node.disk.start_offset:
@@ -498,17 +489,15 @@ class Checker:
                 f"committed below {node.high_watermark}",
             )
 
-    def snapshot_installed(self, node: CheckedNode, snapshot_id: OffsetAndEpoch, state: int) -> None:
-        """A node has loaded a snapshot of another node; `state` is the hash of its contents."""
+    @excusable
+    def snapshot_installed(self, node: CheckedNode, snapshot_id: OffsetAndEpoch) -> None:
+        """A node has installed a snapshot of another node. `applied` checks its contents."""
         self._check_snapshot_end(node, snapshot_id)
         self._voters_may_differ.add(node.id)
         if node.role == "leader":
             raise ViolationError("S14 LeaderNeverLoadsSnapshot", f"leader {node.id} loads {snapshot_id}")
-        if snapshot_id.offset < node.high_watermark:
-            raise ViolationError("S8 HWBounds", f"node {node.id} goes back from {node.high_watermark} to {snapshot_id}")
-        if self.states.get(snapshot_id.offset, state) != state:
-            raise ViolationError("S18 StateEquality", f"{snapshot_id}, loaded by node {node.id}, is another state")
 
+    @excusable
     def log_start_changed(self, node: CheckedNode) -> None:
         """The log of a node starts at another offset, or the node has started."""
         start = node.disk.start_offset

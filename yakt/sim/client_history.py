@@ -11,7 +11,7 @@ from yakt.sim.state_machine import WriteId
 
 
 class ClientHistory:
-    """The answers of a run so far."""
+    """The answers that the nodes of one history have given."""
 
     def __init__(self, checker: Checker) -> None:
         self.checker = checker
@@ -29,14 +29,19 @@ class ClientHistory:
         self.acknowledged += 1
         committed_at = self.checker.writes.get(write)
         if committed_at != offset or offset >= self.checker.committed_end:
-            raise ViolationError(
-                "S16 AckedNotLost",
-                f"write {write} is acknowledged at {offset}, but it is committed at {committed_at}; "
-                f"the committed log ends at {self.checker.committed_end}",
+            self.checker.report(
+                ViolationError(
+                    "S16 AckedNotLost",
+                    f"write {write} is acknowledged at {offset}, but it is committed at {committed_at}; "
+                    f"the committed log ends at {self.checker.committed_end}",
+                )
             )
         if offset <= acked_before:
-            raise ViolationError(
-                "S17 Linearizable", f"write {write} is at {offset}, but {acked_before} was acknowledged before it began"
+            self.checker.report(
+                ViolationError(
+                    "S17 Linearizable",
+                    f"write {write} is at {offset}, but {acked_before} was acknowledged before it began",
+                )
             )
         self.last_acknowledged = max(self.last_acknowledged, offset)
 
@@ -49,7 +54,9 @@ class ClientHistory:
         """A node answers a read with the state below `end_offset`. `acked_before`: see `ClientRead`."""
         self.answered += 1
         if end_offset <= acked_before:
-            raise ViolationError(
-                "S17 Linearizable",
-                f"node {node} reads the state below {end_offset}; {acked_before} was acknowledged before the read",
+            self.checker.report(
+                ViolationError(
+                    "S17 Linearizable",
+                    f"node {node} reads the state below {end_offset}; {acked_before} was acknowledged before the read",
+                )
             )

@@ -9,8 +9,10 @@ from functools import partial
 
 from yakt.ids import NodeId, Offset
 from yakt.sim.client_history import ClientHistory
-from yakt.sim.node import ClientRead, ClientWrites, Committed, SimulatedNode, WriteResult
+from yakt.sim.histories import Histories
+from yakt.sim.node import SimulatedNode
 from yakt.sim.parameters import Parameters
+from yakt.sim.requests import ClientRead, ClientWrites, Committed, WriteResult
 from yakt.sim.scheduler import Scheduler
 from yakt.sim.state_machine import WriteId
 
@@ -24,14 +26,17 @@ class SimulatedClient(ABC):
         scheduler: Scheduler,
         parameters: Parameters,
         nodes: list[SimulatedNode],
-        history: ClientHistory,
+        histories: Histories,
     ) -> None:
         self.number = number
         self.scheduler = scheduler
         self.parameters = parameters
         self.nodes = nodes
-        self.history = history
+        self.histories = histories
+        self._answers = histories.main.answers
+        """Those of the history that was the main one when this operation began."""
         self.is_stopped = False
+        self._is_idle = False
         self._leader_hint: NodeId | None = None
         self._attempts = 0
         self._is_waiting = False
@@ -44,8 +49,21 @@ class SimulatedClient(ABC):
             delay += 10 * parameters.election_timeout * random.random()
         self.scheduler.after(delay, self._begin)
 
+    def resume(self) -> None:
+        """Go on after `is_stopped`."""
+        self.is_stopped = False
+        if self._is_idle:
+            self._is_idle = False
+            self.start()
+
+    def stop_waiting(self) -> None:
+        """Give up the attempt under way now, whatever its timeout was."""
+        self._timed_out(self._attempts)
+
     def _begin(self) -> None:
+        self._is_idle = self.is_stopped
         if not self.is_stopped:
+            self._answers = self.histories.main.answers
             self._prepare()
             self._try()
 
@@ -59,7 +77,7 @@ class SimulatedClient(ABC):
     def _choose_node(self) -> SimulatedNode:
         hint, self._leader_hint = self._leader_hint, None
         for node in self.nodes:
-            if node.id == hint:
+            if node.id == hint and node.history is self.histories.main:
                 return node
         return self.nodes[int(self.scheduler.random.random() * len(self.nodes))]
 
@@ -80,7 +98,7 @@ class SimulatedClient(ABC):
             self.scheduler.after(delay, self._finish_attempt)
 
     def _finish_attempt(self) -> None:
-        if self._is_done():
+        if self._is_done() or self._answers is not self.histories.main.answers:
             self.start()
         else:
             self._try()
@@ -111,9 +129,9 @@ class Writer(SimulatedClient):
         scheduler: Scheduler,
         parameters: Parameters,
         nodes: list[SimulatedNode],
-        history: ClientHistory,
+        histories: Histories,
     ) -> None:
-        super().__init__(number, scheduler, parameters, nodes, history)
+        super().__init__(number, scheduler, parameters, nodes, histories)
         self._last_number = 0
         self._acked_before = Offset(-1)
         self._open: dict[WriteId, int] = {}
@@ -123,7 +141,7 @@ class Writer(SimulatedClient):
         count = 1 + int(self.scheduler.random.random() * self.parameters.writes_max)
         first = self._last_number + 1
         self._last_number += count
-        self._acked_before = self.history.last_acknowledged
+        self._acked_before = self._answers.last_acknowledged
         self._open = {(self.number, number): 0 for number in range(first, first + count)}
 
     def _choose_node(self) -> SimulatedNode:
@@ -137,10 +155,19 @@ class Writer(SimulatedClient):
         writes = tuple(self._open)
         for write in writes:
             self._open[write] += 1
-        node.submit_writes(ClientWrites(writes, self._acked_before, partial(self._take_results, attempt, writes)))
+        node.submit_writes(
+            ClientWrites(
+                writes, self._answers, self._acked_before, partial(self._take_results, attempt, writes, self._answers)
+            )
+        )
 
     def _take_results(
-        self, attempt: int, writes: Sequence[WriteId], results: Sequence[WriteResult], leader_id: NodeId | None
+        self,
+        attempt: int,
+        writes: Sequence[WriteId],
+        answers: ClientHistory,
+        results: Sequence[WriteResult],
+        leader_id: NodeId | None,
     ) -> None:
         for write, result in zip(writes, results, strict=True):
             if isinstance(result, Committed):
@@ -149,7 +176,7 @@ class Writer(SimulatedClient):
                 if write in self._open:
                     self._open[write] -= 1
                 if not self.nodes[0].can_repeat(write):  # then this was the only attempt
-                    self.history.write_refused(write)
+                    answers.write_refused(write)
         self._answered(attempt, leader_id)
 
     def _is_done(self) -> bool:
@@ -157,7 +184,7 @@ class Writer(SimulatedClient):
             if not self.nodes[0].can_repeat(write):
                 del self._open[write]
             elif attempts == 0 and self.scheduler.random.random() < 0.2:
-                self.history.write_refused(write)
+                self._answers.write_refused(write)
                 del self._open[write]
         return not self._open
 
@@ -169,7 +196,9 @@ class Reader(SimulatedClient):
         self._is_answered = False
 
     def _send(self, node: SimulatedNode, attempt: int) -> None:
-        node.submit_read(ClientRead(self.history.last_acknowledged, partial(self._take_answer, attempt)))
+        node.submit_read(
+            ClientRead(self._answers, self._answers.last_acknowledged, partial(self._take_answer, attempt))
+        )
 
     def _take_answer(self, attempt: int, is_answered: bool, leader_id: NodeId | None) -> None:
         if self._is_current(attempt):

@@ -4,46 +4,59 @@
 """
 
 from collections.abc import Callable
+from typing import Any
 
 import attrs
 from msgspec.structs import replace
 
+from yakt.backup.restored_state import RestoredState
 from yakt.batch import LeaderChange, RecordBatch
 from yakt.ids import Epoch, Instant, NodeId, Offset, OffsetAndEpoch
-from yakt.raft import invariants
+from yakt.image.image import MetadataImage
 from yakt.raft.core import RaftCore
 from yakt.raft.effects import (
     Append,
     ChangeLeader,
     ChangeVoters,
+    CheckSnapshot,
     Commit,
     ConfirmReads,
+    Disconnect,
     Effect,
     InstallSnapshot,
     RememberVoter,
     SaveElection,
+    SaveHistory,
+    SaveVoters,
     Send,
     Truncate,
     WriteSnapshot,
 )
 from yakt.raft.events import (
     AddVoterRequested,
+    Blocked,
     Event,
     Flushed,
     LogTrimmed,
     ObserverId,
+    ProbeStarted,
     Proposed,
     ReadRequested,
+    SnapshotChecked,
     SnapshotCreated,
     SnapshotLoaded,
     TimerFired,
     VoterRecordsRequested,
 )
 from yakt.raft.messages import FetchResponse, FetchSnapshotResponse, LogRange, SnapshotRange
+from yakt.raft.pace import SLOW_S
+from yakt.raft.voter_changes import RollCall, begin_roll_call, is_confirmed
 from yakt.sim import state_machine
-from yakt.sim.disk import SavedElection, StoredSnapshot
-from yakt.sim.node import ClientRead, ClientWrites, Committed, Refused, SimulatedNode, VoterChange
+from yakt.sim.disk import SimulatedDisk, StoredSnapshot
+from yakt.sim.histories import Histories
+from yakt.sim.node import SimulatedNode, VoterChange
 from yakt.sim.parameters import Parameters
+from yakt.sim.requests import ClientRead, ClientWrites, Committed, Refused
 from yakt.sim.scheduler import Scheduler
 from yakt.sim.state_machine import StateMachine, WriteId
 
@@ -69,21 +82,26 @@ class CoreNode(SimulatedNode):
         scheduler: Scheduler,
         parameters: Parameters,
         voters: tuple[NodeId, ...],
+        histories: Histories,
         on_crash: Callable[[SimulatedNode], None],
     ) -> None:
-        super().__init__(node_id, scheduler, parameters, voters, on_crash)
-        self._effect_handlers: dict[type[Effect], Callable[[Effect], None]] = {
-            Send: self._send,  # type: ignore[dict-item]
-            Append: self._append,  # type: ignore[dict-item]
-            Commit: self._commit,  # type: ignore[dict-item]
-            ConfirmReads: self._confirm_reads,  # type: ignore[dict-item]
-            SaveElection: self._save_election,  # type: ignore[dict-item]
-            Truncate: self._truncate,  # type: ignore[dict-item]
-            ChangeLeader: self._change_leader,  # type: ignore[dict-item]
+        super().__init__(node_id, scheduler, parameters, voters, histories, on_crash)
+        self._effect_handlers: dict[type[Effect], Callable[[Any], None]] = {
+            Send: self._send,
+            Append: self._append,
+            Commit: self._commit,
+            ConfirmReads: self._confirm_reads,
+            SaveElection: lambda effect: self.storage.save_election(effect.epoch, effect.leader_id, effect.voted),
+            Truncate: lambda effect: self.storage.truncate(effect.end_offset),
+            ChangeLeader: self._change_leader,
             ChangeVoters: lambda _: None,  # all nodes are connected from the start
-            RememberVoter: self._remember_voter,  # type: ignore[dict-item]
-            WriteSnapshot: self._write_snapshot,  # type: ignore[dict-item]
-            InstallSnapshot: self._install_snapshot,  # type: ignore[dict-item]
+            RememberVoter: lambda effect: self.storage.remember_voter(effect.voter),
+            SaveVoters: lambda effect: self.storage.save_voters(effect.voters),
+            SaveHistory: lambda effect: self.storage.save_history_id(effect.history_id),
+            Disconnect: lambda effect: self.disconnect(effect.peer),
+            WriteSnapshot: self._write_snapshot,
+            CheckSnapshot: self._check_snapshot,
+            InstallSnapshot: self._install_snapshot,
         }
 
     @property
@@ -102,12 +120,12 @@ class CoreNode(SimulatedNode):
         self._confirmed: list[tuple[int, Offset]] = []
         """Tickets that a majority has confirmed, each with the high watermark at which the reads may be answered."""
         self._last_ticket = 0
-        self._loaded: SnapshotLoaded | None = None
-        self._offered: RecordBatch | None = None
-        disk = self.disk
-        newest = max(disk.snapshots, default=None, key=lambda each: each.offset)
-        self.state_machine = StateMachine(disk.snapshots[newest].data if newest is not None else None)
-        self._snapshot_end = self.high_watermark = self.state_machine.applied_end
+        self._next_event: SnapshotChecked | SnapshotLoaded | None = None
+        """What an effect of this step has found out."""
+        self._change: tuple[VoterChange, RollCall] | None = None
+        """The change of the voters that waits for its roll call."""
+        self.state_machine = _load(self.disk)
+        self._snapshot_end = self.state_machine.applied_end
         self.checker.log_start_changed(self)
         self.core = self.make_core(RaftCore, state_machine.seal_control)
         effects = self.core.start(self.now())
@@ -141,14 +159,44 @@ class CoreNode(SimulatedNode):
 
     def change_voters(self, change: VoterChange) -> None:
         core = self.core
-        if core is None or not self.can_run_now(self.change_voters, change):
+        if core is None or not self.can_run_now(self.change_voters, change) or not self._is_possible(change):
             return
+        if self._change is None or self.now() >= self._change[1].deadline:
+            self._change = change, begin_roll_call(core.quorum, self.now())
+            self.changes_asked = [self.scheduler.now]
+            self._last_ticket += 1
+            self.handle(ReadRequested(self._last_ticket))
+
+    def _is_possible(self, change: VoterChange) -> bool:
+        core = self.core
+        assert core is not None
         ask = core.obstacle_to_adding if isinstance(change, AddVoterRequested) else core.obstacle_to_removing
         obstacle = ask(change.voter, self.now())
-        if obstacle is None:
-            self.handle(change)
-        else:
+        if obstacle is not None:
             self.log(f"refuses {change}: {obstacle}")
+        return obstacle is None
+
+    def _change_if_confirmed(self, core: RaftCore, change: VoterChange, call: RollCall) -> None:
+        if is_confirmed(core.quorum, call, change.voter, self.now()):
+            if self._is_possible(change):
+                self._carry_out(core.step(self.now(), change))
+        elif self.now() < call.deadline:
+            return
+        self._change, self.changes_asked = None, []
+
+    def rewrite(
+        self, disk: SimulatedDisk, end_offset: Offset, repair: Callable[[MetadataImage], RestoredState]
+    ) -> tuple[RestoredState, StoredSnapshot]:
+        """The image that is repaired has the position and the voters of the log, and no metadata."""
+        applied = _load(disk)
+        for batch in disk.between(applied.applied_end, end_offset):
+            applied.apply(batch)
+        image = MetadataImage()
+        image.end_batch(end_offset, disk.epoch_at(end_offset))
+        image.take_control(disk.control_below(end_offset))
+        state = repair(image)
+        applied.applied_end = state.snapshot_id.offset
+        return state, StoredSnapshot(applied.snapshot(), hash(state.snapshot_id), image.quorum_records)
 
     # --- a turn
 
@@ -167,8 +215,8 @@ class CoreNode(SimulatedNode):
     def _carry_out(self, effects: list[Effect]) -> None:
         core = self.core
         assert core is not None
-        self.steps += 1
-        crash_index = self.draw_crash_index(len(effects))
+        crash_index = self.begin_step(effects)
+        began = max(self.scheduler.now, self.blocked_until)
         for index, effect in enumerate(effects):
             if index == crash_index:
                 self.crash("between two effects")
@@ -176,18 +224,22 @@ class CoreNode(SimulatedNode):
                 return
             if self.scheduler.trace:
                 self.log(f"   {effect}")
-            self._effect_handlers.get(type(effect), lambda _: None)(effect)
+            self._effect_handlers[type(effect)](effect)
         if self.core is not core:
             return
-        self.checker.stepped(self)
-        self.checker.check_queues(self.id, self.core_queues())
-        invariants.check(core.quorum)
-        if self._loaded is not None:
-            loaded, self._loaded = self._loaded, None
-            self._carry_out(core.step(self.now(), loaded))
+        self.end_step()
+        if self._next_event is not None:
+            event, self._next_event = self._next_event, None
+            self._carry_out(core.step(self.now(), event))
+            if type(event) is SnapshotChecked:
+                return
+        if self.core is core and (seconds := (self.blocked_until - began) * self.clock_rate) >= SLOW_S:
+            self._carry_out(core.step(self.now(), Blocked(seconds)))
 
     def _settle(self) -> None:
         """The end of a turn: propose, flush, apply what is committed, respond, and set the timer."""
+        if self._change is not None and self.core is not None:
+            self._change_if_confirmed(self.core, *self._change)
         while True:
             self._propose()
             core = self.core
@@ -241,23 +293,21 @@ class CoreNode(SimulatedNode):
             if self.scheduler.trace:
                 self.log(f"proposes {new} at {base}")
             # The core answers parked fetches with this batch before it has the batch appended.
-            self._offered = RecordBatch(base, core.epoch, len(new), crc, body)
+            self.storage.offer(RecordBatch(base, core.epoch, len(new), crc, body))
             self._carry_out(core.step(self.now(), Proposed(base, len(new), crc, body)))
-            self._offered = None
 
     def _begin_flush(self) -> bool:
         """Begin to flush what the turn has appended. Returns whether that is done already."""
-        if not self.disk.begin_flush():
-            return False
-        duration = self.draw_flush_duration()
-        if duration == 0.0:
-            return True
-        self.scheduler.after(duration, self._flushed, self.incarnation)
-        return False
+        return self.disk.begin_flush() and self.start_flush_of(self._flushed)
 
-    def _flushed(self, incarnation: int) -> None:
-        if incarnation == self.incarnation and self.can_run_now(self._flushed, incarnation):
-            self.handle(Flushed(self.disk.finish_flush()))
+    def _flushed(self) -> None:
+        self.handle(Flushed(self.disk.finish_flush()))
+
+    def probe(self) -> None:
+        if self.disk.flushing is None:
+            self.disk.begin_probe()
+            self.start_flush_of(self._flushed, is_probe=True)
+            self.handle(ProbeStarted())
 
     # --- effects
 
@@ -267,45 +317,28 @@ class CoreNode(SimulatedNode):
         if type(message) is FetchResponse:
             records = message.records
             if type(records) is LogRange:
-                message = replace(message, records=self._read(records))
+                message = replace(
+                    message, records=self.storage.read(records.start_offset, records.end_offset, records.max_bytes)
+                )
         elif type(message) is FetchSnapshotResponse:
             data = message.data
             if type(data) is SnapshotRange:
-                snapshot = self.disk.snapshots[data.snapshot_id].data
-                message = replace(message, data=snapshot[data.position : data.position + data.max_bytes])
+                message = replace(
+                    message, data=self.storage.read_snapshot(data.snapshot_id, data.position, data.max_bytes)
+                )
         assert not isinstance(effect.to, ObserverId)
         self.network.send(self.id, effect.to, message, effect.correlation)
 
-    def _read(self, wanted: LogRange) -> list[RecordBatch]:
-        batches_max = self.parameters.fetch_batches
-        batches = self.disk.read(wanted.start_offset, wanted.end_offset, batches_max)
-        offered = self._offered
-        if offered is not None and len(batches) < batches_max and offered.end_offset <= wanted.end_offset:
-            batches.append(offered)
-        return batches
-
     def _append(self, effect: Append) -> None:
-        self.disk.append(effect.batches)
-        self._offered = None
-        self.checker.appended(self, effect.batches)
+        self.storage.append(effect.batches)
         first = effect.batches[0]
         if first.control and isinstance(first.control[0], LeaderChange) and first.control[0].leader_id == self.id:
             self._epoch_start = first.base_offset
 
-    def _truncate(self, effect: Truncate) -> None:
-        self.checker.truncating(self, effect.end_offset)
-        self.disk.truncate(effect.end_offset)
-
-    def _save_election(self, effect: SaveElection) -> None:
-        self.checker.saving_election(self, effect.epoch)
-        self.disk.quorum_state = SavedElection(effect.epoch, effect.leader_id, effect.voted)
-
-    def _remember_voter(self, effect: RememberVoter) -> None:
-        self.disk.directories[effect.voter.id] = effect.voter.directory_id
-
     def _commit(self, effect: Commit) -> None:
         self.checker.committing(self, effect.high_watermark)
         self.high_watermark = effect.high_watermark
+        self.disk.note_committed(effect.high_watermark)
 
     def _confirm_reads(self, effect: ConfirmReads) -> None:
         self._confirmed.append((effect.ticket, effect.high_watermark))
@@ -325,22 +358,21 @@ class CoreNode(SimulatedNode):
     def _write_snapshot(self, effect: WriteSnapshot) -> None:
         self.disk.write_snapshot_part(effect.snapshot_id, effect.position, effect.data)
 
+    def _check_snapshot(self, effect: CheckSnapshot) -> None:
+        self._next_event = SnapshotChecked(self.storage.check_download(effect.snapshot_id))
+
     def _install_snapshot(self, effect: InstallSnapshot) -> None:
         snapshot_id = effect.snapshot_id
-        held = self.checker.committed.get(snapshot_id.offset)
-        control = self.checker.quorum_records[snapshot_id]
-        snapshot = self.disk.install_snapshot(snapshot_id, held[1] if held is not None else 0, control)
-        loaded = StateMachine(snapshot.data)
-        self.checker.snapshot_installed(self, snapshot_id, loaded.digest)
-        if control:
-            self._loaded = SnapshotLoaded(snapshot_id, control)
-        self.state_machine = loaded
-        self.high_watermark = max(self.high_watermark, snapshot_id.offset)
+        self.storage.install_snapshot(snapshot_id)
+        snapshot = self.disk.snapshots[snapshot_id]
+        self.state_machine = StateMachine(snapshot.data)
+        self.checker.applied(self, snapshot_id.offset, self.state_machine.digest)
+        if snapshot.control:
+            self._next_event = SnapshotLoaded(snapshot_id, snapshot.control)
         self._snapshot_end = snapshot_id.offset
-        self.checker.log_start_changed(self)
         # Nobody can tell what became of a write whose offset was skipped: its client times out.
         self._appended = [entry for entry in self._appended if entry.offset >= snapshot_id.offset]
-        self.stall(self.draw_load_duration())
+        self.block(self.draw_load_duration())
 
     # --- what is committed
 
@@ -368,9 +400,7 @@ class CoreNode(SimulatedNode):
         self._appended = waiting
 
     def _acknowledge(self, writes: ClientWrites, offset: Offset) -> None:
-        if self.scheduler.trace:
-            self.log(f"acknowledges {writes.ids} at {offset}")
-        self.history.write_acknowledged(writes.ids[0], offset, writes.acked_before)
+        self.acknowledge(writes.ids[0], offset, writes)
         writes.respond([Committed(offset)], self.id)
 
     def _answer_reads(self) -> None:
@@ -379,10 +409,8 @@ class CoreNode(SimulatedNode):
         while self._confirmed and self._confirmed[0][1] <= applied_end:
             ready = self._confirmed.pop(0)[0]
         while ready and self._reads and self._reads[0][0] <= ready:
-            ticket, read = self._reads.pop(0)
-            if self.scheduler.trace:
-                self.log(f"answers read {ticket} with the state below {applied_end}")
-            self.history.read_answered(self.id, applied_end, read.acked_before)
+            _, read = self._reads.pop(0)
+            self.answer(read, applied_end)
             read.respond(True, self.leader_id)
 
     def _take_snapshot(self) -> None:
@@ -391,13 +419,9 @@ class CoreNode(SimulatedNode):
         disk = self.disk
         end = self.state_machine.applied_end
         snapshot_id = OffsetAndEpoch(disk.epoch_at(end), end)
-        log_hash = disk.hash_at(end)
-        assert log_hash is not None
         data = self.state_machine.snapshot()
-        control = disk.control_below(end)
-        disk.snapshots[snapshot_id] = StoredSnapshot(data, log_hash, control)
+        self.storage.store_snapshot(snapshot_id, data, disk.control_below(end))
         self._snapshot_end = end
-        self.checker.snapshot_taken(self, snapshot_id, control)
         self._carry_out(core.step(self.now(), SnapshotCreated(snapshot_id, len(data))))
         if self.core is not core:
             return
@@ -405,3 +429,9 @@ class CoreNode(SimulatedNode):
         if oldest is not None:
             self.checker.log_start_changed(self)
             self._carry_out(core.step(self.now(), LogTrimmed(oldest)))
+
+
+def _load(disk: SimulatedDisk) -> StateMachine:
+    """The state of the newest snapshot."""
+    newest = disk.newest_snapshot
+    return StateMachine(None if newest is None else disk.snapshots[newest].data)

@@ -6,12 +6,13 @@ after the next flush. A flush that began before a truncation covers only what th
 
 from bisect import bisect_left, bisect_right
 from collections.abc import Sequence
+from copy import copy
 from random import Random
 
 import attrs
 
 from yakt.batch import ControlRecord, KRaftVersion, RecordBatch, Voters
-from yakt.ids import Epoch, NodeId, Offset, OffsetAndEpoch, ReplicaKey, Uuid
+from yakt.ids import ZERO_UUID, Epoch, NodeId, Offset, OffsetAndEpoch, ReplicaKey, Uuid
 
 EMPTY_LOG_HASH = 0
 
@@ -47,6 +48,15 @@ class SimulatedDisk:
     def __init__(self) -> None:
         self.quorum_state = SavedElection(Epoch(0), None, None)
         self.directories: dict[NodeId, Uuid] = {}
+        self.voters: tuple[NodeId, ...] = ()
+        """The voters while the log names none."""
+        self.history_id = ZERO_UUID
+        self.high_watermark = Offset(0)
+        """All records below are committed, as far as the node has written that down."""
+        self._synced_high_watermark = Offset(0)
+        self._committed = Offset(0)
+        """What the node knows. Only as much of it is written down as is durable in the log."""
+        self._is_probing = False
         self.batches: list[RecordBatch] = []
         self._control_batches: list[RecordBatch] = []
         """Those of `batches` that have control records."""
@@ -65,6 +75,16 @@ class SimulatedDisk:
         self.flushing: Offset | None = None
         """The end of what the flush under way will make durable."""
 
+    def copy(self) -> "SimulatedDisk":
+        """What a snapshot of the machine's volume would have now."""
+        other = copy(self)
+        vars(other).update({name: copy(value) for name, value in vars(self).items() if type(value) in (list, dict)})
+        return other
+
+    @property
+    def newest_snapshot(self) -> OffsetAndEpoch | None:
+        return max(self.snapshots, default=None, key=lambda each: each.offset)
+
     @property
     def end_offset(self) -> Offset:
         return Offset(self.ends[-1]) if self.ends else self.start_offset
@@ -72,6 +92,8 @@ class SimulatedDisk:
     @property
     def safe_end(self) -> Offset:
         """Everything below this offset survives a crash, in the log or in a snapshot."""
+        if self.durable_end == self.end_offset:
+            return self.durable_end
         return max(self.durable_end, max((each.offset for each in self.snapshots), default=Offset(0)))
 
     @property
@@ -95,7 +117,7 @@ class SimulatedDisk:
             for batch in self._control_batches
             for index, record in enumerate(batch.control)
         ]
-        newest = max(self.snapshots, default=None, key=lambda each: each.offset)
+        newest = self.newest_snapshot
         if newest is not None:
             found += [(Offset(newest.offset - 1), record) for record in self.snapshots[newest].control]
         return tuple(sorted(found, key=lambda entry: entry[0]))
@@ -156,11 +178,24 @@ class SimulatedDisk:
         self.flushing = self.end_offset
         return True
 
+    def begin_probe(self) -> None:
+        """Begin to sync the high watermark, while there is nothing to flush. `finish_flush` ends that."""
+        self.flushing, self._is_probing = self.durable_end, True
+
+    def note_committed(self, end_offset: Offset) -> None:
+        """Write down the high watermark, without a sync."""
+        self._committed = end_offset
+        self.high_watermark = min(end_offset, self.durable_end)
+
     def finish_flush(self) -> Offset:
         """End the flush. Returns the new end of what is durable."""
         assert self.flushing is not None, "no flush is under way"
         self.durable_end = max(self.durable_end, self.flushing)
         self.flushing = None
+        if self._is_probing:
+            self._synced_high_watermark, self._is_probing = self.high_watermark, False
+        if self._committed > self.high_watermark:
+            self.note_committed(self._committed)
         return self.durable_end
 
     def truncate(self, end_offset: int) -> None:
@@ -188,14 +223,11 @@ class SimulatedDisk:
         assert position == len(part), "a part of the snapshot is missing"
         part += data
 
-    def install_snapshot(
-        self, snapshot_id: OffsetAndEpoch, log_hash: int, control: tuple[ControlRecord, ...]
-    ) -> StoredSnapshot:
-        """Complete a download. The log becomes empty and starts at the end of the snapshot."""
-        snapshot = StoredSnapshot(bytes(self.parts.pop(snapshot_id)), log_hash, control)
+    def install_snapshot(self, snapshot_id: OffsetAndEpoch, snapshot: StoredSnapshot) -> None:
+        """Complete a download, or a restore. The log becomes empty and starts at the end of the snapshot."""
+        self.parts.clear()
         self.snapshots[snapshot_id] = snapshot
-        self._clear(snapshot_id, log_hash)
-        return snapshot
+        self._clear(snapshot_id, snapshot.log_hash)
 
     def trim(self, keep: int) -> OffsetAndEpoch | None:
         """Remove all but the newest `keep` snapshots, and the log below the oldest of them, which is returned."""
@@ -234,16 +266,18 @@ class SimulatedDisk:
         self.parts.clear()
         lost = 0
         if lose_unsynced:
+            if self.high_watermark > self._synced_high_watermark and random.random() < 0.5:
+                self.high_watermark = self._synced_high_watermark
             durable = bisect_right(self.ends, self.durable_end)
             unsynced = len(self.ends) - durable
             if unsynced:
                 lost = unsynced if random.random() < 0.5 else random.randint(0, unsynced)
                 self._remove_from(len(self.ends) - lost)
-        newest = max(self.snapshots, default=None, key=lambda each: each.offset)
+        newest = self.newest_snapshot
         if newest is not None and newest.offset > self.end_offset:
             # Committed records are durable on a majority, which need not include this node when it takes a snapshot.
             self._clear(newest, self.snapshots[newest].log_hash)
         # A node flushes its log when it starts.
         self.durable_end = self.end_offset
-        self.flushing = None
+        self.flushing, self._is_probing, self._committed = None, False, self.high_watermark
         return lost

@@ -2,12 +2,19 @@
 
 from collections.abc import Callable, Iterable
 
-from yakt.ids import NodeId
+from yakt.ids import NodeId, ReplicaKey
+from yakt.sim.disk import SimulatedDisk
+from yakt.sim.histories import History
 from yakt.sim.network import Direction, Network
 from yakt.sim.node import SimulatedNode
-from yakt.sim.operator import Operator
 from yakt.sim.parameters import Parameters
+from yakt.sim.repairs import Repairs
 from yakt.sim.scheduler import Scheduler
+
+BEYOND_REPAIR = 0.05
+"""The probability that a disk is lost although the cluster cannot go on without it."""
+LOOK_EVERY_S = 3.0
+"""Mean time until the operator sees that a cluster cannot go on."""
 
 
 class FaultInjector:
@@ -19,13 +26,14 @@ class FaultInjector:
         parameters: Parameters,
         nodes: dict[NodeId, SimulatedNode],
         network: Network,
-        operator: Operator,
+        repairs: Repairs,
     ) -> None:
         self.scheduler = scheduler
         self.parameters = parameters
         self.nodes = nodes
         self.network = network
-        self.operator = operator
+        self.repairs = repairs
+        self.operator = repairs.operator
         self.is_stopped = False
 
     def start(self) -> None:
@@ -39,6 +47,12 @@ class FaultInjector:
         self._schedule(parameters.stop_every, self._shut_down_or_transfer)
         self._schedule(parameters.wipe_every, self._wipe)
         self._schedule(parameters.change_voters_every, self.operator.change_voters)
+        self._schedule(parameters.hang_every, self._hang)
+        self._schedule(parameters.slow_link_every, self._slow_down)
+        self._schedule(parameters.roll_back_every, self._copy_disk)
+        self._schedule(parameters.edit_every, self._edit_voters)
+        self._schedule(parameters.repair_every, self.repairs.repair_at_random)
+        self._schedule(LOOK_EVERY_S, self._repair_if_needed)
         for node in self.nodes.values():
             self.plan_crashes(node)
 
@@ -100,11 +114,51 @@ class FaultInjector:
             node.crash("with all others")
 
     def _wipe(self) -> None:
-        """Replace a node's disk by an empty one, if the cluster can bear the loss."""
+        """Replace a node's disk by an empty one. Mostly, the cluster can bear the loss."""
         node = self._choose_node()
-        if node is not None and self.operator.can_lose_disk(node):
+        if node is not None and (self.operator.can_go_on([node]) or self.scheduler.random.random() < BEYOND_REPAIR):
             node.crash("and its disk is lost")
             node.replace_disk()
+
+    def _repair_if_needed(self) -> None:
+        if not self.operator.can_go_on():
+            self.repairs.begin_anew()
+
+    def _hang(self) -> None:
+        node = self._choose_node()
+        if node is not None:
+            duration = self.scheduler.random.random() * self.parameters.hang_max
+            node.log(f"has a disk that hangs for {duration:.3f} s")
+            node.hangs_until = max(node.hangs_until, self.scheduler.now + duration)
+
+    def _slow_down(self) -> None:
+        random = self.scheduler.random
+        count = random.choice((0, 1, 1, len(self.nodes)))
+        self.network.slow = frozenset(random.sample(sorted(self.nodes), count))
+        self._log(f"makes the links of {sorted(self.network.slow)} slow")
+
+    def _copy_disk(self) -> None:
+        node = self._choose_node()
+        if node is not None:
+            delay = 2 * self.scheduler.random.random()
+            self.scheduler.after(delay, self._roll_back, node, node.disk.copy(), node.key, node.history)
+
+    def _roll_back(self, node: SimulatedNode, copy: SimulatedDisk, key: ReplicaKey, history: History) -> None:
+        """Often the others stop too, so that the node with the copy has a say in the next election."""
+        if not self.is_stopped and node.key == key and node.history is history:
+            if self.scheduler.random.random() < 0.5:
+                self._crash_all()
+            node.crash("to get an earlier copy of its disk")
+            node.roll_back(copy)
+
+    def _edit_voters(self) -> None:
+        """Restart a node with `voters` that are cut down to itself, to some, or extended by all nodes."""
+        node, random = self._choose_node(), self.scheduler.random
+        if node is not None:
+            others = [one for one in self.nodes if one != node.id]
+            count = random.choice((0, random.randint(0, len(others)), len(others)))
+            node.voters = tuple(sorted((node.id, *random.sample(others, count))))
+            node.crash(f"to start with the voters {node.voters} in its configuration")
 
     def _pause(self) -> None:
         node = self._choose_node()
@@ -160,8 +214,7 @@ class FaultInjector:
         self.network.block(directions)
 
     def _log(self, what: str) -> None:
-        if self.scheduler.trace:
-            self.scheduler.trace(self.scheduler.now, "net", what)
+        self.scheduler.log("net", what)
 
 
 def format_directions(directions: Iterable[Direction]) -> str:

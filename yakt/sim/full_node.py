@@ -5,11 +5,12 @@ between two effects.
 """
 
 from collections.abc import Callable, Iterator, Sequence
-from io import BytesIO
+from typing import cast
 
 import attrs
 
-from yakt.batch import ControlRecord, Endpoint, RecordBatch
+from yakt.backup.restored_state import RestoredState
+from yakt.batch import Endpoint, RecordBatch
 from yakt.controller.active import SLICE_RECORDS, ActiveController
 from yakt.errors import RefusedError
 from yakt.ids import Epoch, Instant, NodeId, Offset, OffsetAndEpoch, ReplicaKey, Uuid
@@ -32,32 +33,32 @@ from yakt.metadata.request import Origin, Request
 from yakt.metadata.settings import ControllerSettings
 from yakt.node.driver import Driver
 from yakt.node.environment import Flush
-from yakt.node.loader import Loader
+from yakt.node.loader import Loader, replay
 from yakt.node.quorum.voter_plans import VoterPlanner
 from yakt.node.request_groups import ReadGroup, WriteGroup
 from yakt.node.snapshot_image import load_image
 from yakt.raft import effects as do
-from yakt.raft import invariants
 from yakt.raft.core import RaftCore
-from yakt.raft.events import AddVoterRequested, Event, LinkLost, LogTrimmed, ObserverId, SnapshotCreated, Source
-from yakt.raft.messages import Message
-from yakt.sim.disk import SavedElection, SimulatedDisk, StoredSnapshot
-from yakt.sim.node import (
-    CLUSTER_ID,
-    ClientRead,
-    ClientWrites,
-    Committed,
-    Refused,
-    SimulatedNode,
-    VoterChange,
-    WriteResult,
+from yakt.raft.events import (
+    AddVoterRequested,
+    Event,
+    LinkLost,
+    LogTrimmed,
+    ObserverId,
+    PeerMet,
+    SnapshotCreated,
+    Source,
 )
+from yakt.raft.messages import Message
+from yakt.sim import network
+from yakt.sim.disk import SimulatedDisk, StoredSnapshot
+from yakt.sim.node import CLUSTER_ID, START_MS, SimulatedNode, VoterChange
+from yakt.sim.node_storage import batches_of
+from yakt.sim.requests import ClientRead, ClientWrites, Committed, Refused, WriteResult
 from yakt.sim.state_machine import WriteId
-from yakt.wire.batch import read_batches, seal_control
+from yakt.wire.batch import seal_control
 from yakt.wire.snapshot import SnapshotEncoder
 
-START_MS = 1_700_000_000_000
-"""The wall clock at the start of a run."""
 ANY_QUERY = Request(command=ShowStatus())
 """What a read asks. Only the offset of the state that it is answered from matters here."""
 UNAVAILABLE = frozenset(("NOT_LEADER", "NO_LEADER", "TIMEOUT", "OVERLOADED"))
@@ -70,6 +71,8 @@ LARGE_PREFIX = "last-of-"
 """The last of them is named so, with the number of the write."""
 SLICE_S = 0.05
 """How long the leader works on other things between two slices of a large command."""
+SNAPSHOT_BYTES_A_RECORD = 500
+"""After a large snapshot, the next one waits for a record for each so many of its bytes. They take most of the time."""
 
 
 class CrashedError(Exception):
@@ -131,21 +134,21 @@ class CheckedDriver(Driver):
     node: "FullNode"
 
     def _carry_out(self, effects: Sequence[do.Effect]) -> None:
+        super()._carry_out(cast("Sequence[do.Effect]", self._watched(effects)))  # The driver only iterates, once.
+
+    def _watched(self, effects: Sequence[do.Effect]) -> Iterator[do.Effect]:
         node = self.node
-        node.steps += 1
         node.before_first_effect()
-        crash_index = node.draw_crash_index(len(effects))
+        crash_index = node.begin_step(effects)
         for index, effect in enumerate(effects):
             if index == crash_index:
                 raise CrashedError("between two effects")
             if node.scheduler.trace:
                 node.log(f"   {effect}")
             node.before_effect(effect)
-            super()._carry_out((effect,))
+            yield effect
             node.after_effect(effect)
-        node.checker.stepped(node)
-        node.checker.check_queues(node.id, {**node.core_queues(), **self.queues()})
-        invariants.check(self.core.quorum)
+        node.end_step()
 
 
 class SlowLoader(Loader):
@@ -168,87 +171,6 @@ class SlowLoader(Loader):
         return self._loading is not None and self.node.now() < self.loaded_at
 
 
-class SimulatedFlush:
-    """A flush under way. The scheduler ends it."""
-
-    def run(self) -> None:
-        raise AssertionError("simulated flushes are not run")
-
-
-class DriverDisk:
-    """Gives the driver access to the simulated disk."""
-
-    def __init__(self, node: "FullNode", disk: SimulatedDisk) -> None:
-        self._node = node
-        self._disk = disk
-        self._offered: RecordBatch | None = None
-
-    def offer(self, batch: RecordBatch) -> None:
-        self._offered = batch
-
-    def append(self, batches: Sequence[RecordBatch]) -> None:
-        self._disk.append(batches)
-        self._offered = None
-
-    def begin_flush(self) -> Flush | None:
-        return SimulatedFlush() if self._disk.begin_flush() else None
-
-    def finish_flush(self, flush: Flush) -> Offset:
-        return self._disk.finish_flush()
-
-    def truncate(self, end_offset: Offset) -> None:
-        self._disk.truncate(end_offset)
-
-    def save_election(self, epoch: Epoch, leader_id: NodeId | None, voted: ReplicaKey | None) -> None:
-        self._disk.quorum_state = SavedElection(epoch, leader_id, voted)
-
-    def remember_voter(self, voter: ReplicaKey) -> None:
-        self._disk.directories[voter.id] = voter.directory_id
-
-    def note_committed(self, end_offset: Offset) -> None:
-        pass
-
-    def save_voters(self, voters: Sequence[NodeId]) -> None:
-        pass
-
-    def save_history_id(self, history_id: Uuid) -> None:
-        pass
-
-    def begin_probe(self) -> Flush:
-        self._disk.flushing = self._disk.durable_end
-        return SimulatedFlush()
-
-    def read(self, start_offset: Offset, end_offset: Offset, max_bytes: int) -> Sequence[RecordBatch]:
-        batches_max = self._node.parameters.fetch_batches
-        batches = self._disk.read(start_offset, end_offset, batches_max)
-        offered = self._offered
-        if offered is not None and len(batches) < batches_max and offered.end_offset <= end_offset:
-            batches.append(offered)
-        return batches
-
-    def write_snapshot_part(self, snapshot_id: OffsetAndEpoch, position: int, data: bytes) -> None:
-        self._disk.write_snapshot_part(snapshot_id, position, data)
-
-    def install_snapshot(self, snapshot_id: OffsetAndEpoch) -> None:
-        held = self._node.checker.committed.get(snapshot_id.offset)
-        header = next(read_batches(BytesIO(bytes(self._disk.parts[snapshot_id])).read))[1]
-        self._disk.install_snapshot(snapshot_id, held[1] if held is not None else 0, header.control[1:])
-
-    def read_snapshot(self, snapshot_id: OffsetAndEpoch, position: int, max_bytes: int) -> bytes:
-        return self._disk.snapshots[snapshot_id].data[position : position + max_bytes]
-
-    def snapshot_batches(self, snapshot_id: OffsetAndEpoch) -> Iterator[RecordBatch]:
-        for _, batch in read_batches(BytesIO(self._disk.snapshots[snapshot_id].data).read):
-            yield batch
-
-    def load_image(self, snapshot_id: OffsetAndEpoch) -> MetadataImage:
-        """The image of a snapshot, for the checker and at the start."""
-        return load_image(snapshot_id, self.snapshot_batches(snapshot_id))
-
-    def snapshot_control(self, snapshot_id: OffsetAndEpoch) -> tuple[ControlRecord, ...]:
-        return self._disk.snapshots[snapshot_id].control
-
-
 class FullNode(SimulatedNode):
     """A voter that runs a real node's driver, and is that driver's `Environment`."""
 
@@ -263,10 +185,8 @@ class FullNode(SimulatedNode):
         return self.driver.loader.end_offset
 
     def boot(self) -> None:
-        newest = max(self.disk.snapshots, default=None, key=lambda each: each.offset)
-        disk = DriverDisk(self, self.disk)
-        image = disk.load_image(newest) if newest is not None else MetadataImage()
-        self.high_watermark = self._snapshot_end = Offset(image.end_offset)
+        disk, image = self.storage, _load(self.disk)
+        self._snapshot_end = Offset(image.end_offset)
         self._earliest_now = self._next_slice_at = Instant(0.0)
         self._has_started = False
         self.checker.log_start_changed(self)
@@ -319,6 +239,9 @@ class FullNode(SimulatedNode):
             self.driver.take(event)
         self.driver.end_turn()
 
+    def queues(self) -> dict[str, tuple[int, int]]:
+        return self.driver.queues()
+
     def deadline(self) -> Instant:
         active = self._loader.active
         if self._loader.is_waiting:
@@ -338,10 +261,10 @@ class FullNode(SimulatedNode):
 
     # --- peers
 
-    def receive_hello(self, peer: ReplicaKey, endpoints: tuple[Endpoint, ...]) -> bool:
-        is_recognized = super().receive_hello(peer, endpoints)
+    def receive_hello(self, hello: PeerMet) -> bool:
+        is_recognized = super().receive_hello(hello)
         if self.core is not None:
-            self._run(self._register_controller, peer, endpoints)
+            self._run(self._register_controller, hello.peer, hello.endpoints)
         return is_recognized
 
     def _register_controller(self, replica: ReplicaKey, endpoints: tuple[Endpoint, ...]) -> None:
@@ -350,14 +273,23 @@ class FullNode(SimulatedNode):
         self.driver.register_controller(RegisterControllerRecord(replica.id, replica.directory_id, False, points, ()))
         self.driver.end_turn()
 
-    def receive(self, source: NodeId, message: Message | ForwardedWrites | ForwardedResults, correlation: int) -> None:
+    def receive(
+        self,
+        source: NodeId,
+        message: Message | ForwardedWrites | ForwardedResults,
+        correlation: int,
+        origin: network.Origin,
+    ) -> None:
         if not isinstance(message, ForwardedWrites | ForwardedResults):
-            super().receive(source, message, correlation)
-        elif self.can_run_now(self.receive, source, message, correlation):
-            self.log(f"<- {message} from {source}")
+            super().receive(source, message, correlation, origin)
+        elif self.can_run_now(self.receive, source, message, correlation, origin):
+            if self.scheduler.trace:
+                self.log(f"<- {message} from {source}")
             if isinstance(message, ForwardedWrites):
                 self._run(self._decide_forwarded, source, message, correlation)
             else:
+                if origin.history is not self.history and not self.disk.end_offset:
+                    self.move_to(origin.history)
                 self._run(self._finish_forwarded, message, correlation)
 
     def _decide_forwarded(self, source: NodeId, message: ForwardedWrites, correlation: int) -> None:
@@ -399,11 +331,11 @@ class FullNode(SimulatedNode):
     def _result_of(self, write: WriteId, result: Result, writes: ClientWrites) -> WriteResult:
         if isinstance(result, RefusedError):
             assert result.code in UNAVAILABLE, result
-            self.log(f"refuses {write}: {result!r}")
+            if self.scheduler.trace:
+                self.log(f"refuses {write}: {result!r}")
             return Refused(result.maybe)
         offset = Offset(result.pairs["offset"])  # type: ignore[arg-type]
-        self.log(f"acknowledges {write} at {offset}")
-        self.history.write_acknowledged(write, offset, writes.acked_before)
+        self.acknowledge(write, offset, writes)
         return Committed(offset)
 
     def submit_read(self, read: ClientRead) -> None:
@@ -411,9 +343,7 @@ class FullNode(SimulatedNode):
             return
 
         def serve(group: ReadGroup) -> None:
-            end = self.driver.loader.end_offset
-            self.log(f"answers a read with the state below {end}")
-            self.history.read_answered(self.id, end, read.acked_before)
+            self.answer(read, self.driver.loader.end_offset)
             group.finish((Answer({}),))
 
         def deliver(results: Sequence[Result]) -> None:
@@ -430,8 +360,11 @@ class FullNode(SimulatedNode):
             return
         command = AddVoter if isinstance(change, AddVoterRequested) else RemoveVoter
         request = Request(command(change.voter.id, change.voter.directory_id))
+        asked_at = self.scheduler.now
+        self.changes_asked.append(asked_at)
 
         def deliver(results: Sequence[Result]) -> None:
+            self.changes_asked.remove(asked_at)
             self.log(f"answers {request.command}: {results[0]!r}")
 
         self._run(self._submit_writes, WriteGroup((request,), self._client_deadline(), deliver))
@@ -454,18 +387,14 @@ class FullNode(SimulatedNode):
         return True
 
     def start_flush(self, flush: Flush) -> bool:
-        duration = self.draw_flush_duration()
-        if duration == 0.0:
-            return True
-        self.scheduler.after(duration, self._flushed, self.incarnation, flush)
-        return False
+        return self.start_flush_of(self._run, self.driver.flushed, flush)
 
-    def _flushed(self, incarnation: int, flush: Flush) -> None:
-        if incarnation == self.incarnation and self.can_run_now(self._flushed, incarnation, flush):
-            self._run(self.driver.flushed, flush)
+    def probe(self) -> None:
+        self._run(self._probe)
 
-    def disconnect(self, peer: NodeId) -> None:
-        self.network.disconnect(self.id, peer)
+    def _probe(self) -> None:
+        if (flush := self.driver.begin_probe()) is not None:
+            self.start_flush_of(self._run, self.driver.flushed, flush, is_probe=True)
 
     def voters_changed(self) -> None:
         pass
@@ -490,15 +419,8 @@ class FullNode(SimulatedNode):
         match effect:
             case do.Send(to=to, message=message, correlation=correlation):
                 checker.sent(self, to, message, correlation)
-            case do.Truncate(end_offset=end_offset):
-                checker.truncating(self, end_offset)
-            case do.SaveElection(epoch=epoch):
-                checker.saving_election(self, epoch)
             case do.Commit(high_watermark=high_watermark):
                 checker.committing(self, high_watermark)
-            case do.InstallSnapshot(snapshot_id=snapshot_id):
-                # The records in a snapshot are committed, and applied as soon as it is loaded.
-                self.high_watermark = max(self.high_watermark, snapshot_id.offset)
             case _:
                 pass
 
@@ -506,14 +428,10 @@ class FullNode(SimulatedNode):
         """Called after an effect was carried out."""
         checker = self.checker
         match effect:
-            case do.Append(batches=batches):
-                checker.appended(self, batches)
             case do.Commit(high_watermark=high_watermark):
                 self.high_watermark = high_watermark
             case do.InstallSnapshot(snapshot_id=snapshot_id):
-                checker.snapshot_installed(self, snapshot_id, DriverDisk(self, self.disk).load_image(snapshot_id).hash)
                 self._snapshot_end = snapshot_id.offset
-                checker.log_start_changed(self)
             case do.ChangeLeader(leader_id=leader_id) if leader_id == self.id:
                 checker.became_leader(self)
                 if self.crash_chance_as_leader and self.scheduler.random.random() < self.crash_chance_as_leader:
@@ -530,20 +448,41 @@ class FullNode(SimulatedNode):
         every, loader, disk = self.parameters.snapshot_every, self.driver.loader, self.disk
         if every is None or loader.end_offset - self._snapshot_end < every:
             return
+        newest = disk.newest_snapshot
+        if newest and loader.end_offset - newest.offset < len(disk.snapshots[newest].data) / SNAPSHOT_BYTES_A_RECORD:
+            return
         snapshot_id = OffsetAndEpoch(loader.epoch, loader.end_offset)
-        log_hash = disk.hash_at(snapshot_id.offset)
-        assert log_hash is not None
-        with loader.image.pin() as pinned:
-            control = pinned.quorum_records
-            encoder = SnapshotEncoder(snapshot_id.epoch, pinned.timestamp_ms)
-            pieces = [encoder.header(*control), *map(encoder.data, snapshot.values_of(pinned)), encoder.footer()]
-        data = b"".join(pieces)
-        disk.snapshots[snapshot_id] = StoredSnapshot(data, log_hash, control)
+        taken = _snapshot_of(loader.image, snapshot_id)
+        data = taken.data
+        self.storage.store_snapshot(snapshot_id, data, taken.control)
         self._snapshot_end = snapshot_id.offset
-        self.checker.snapshot_taken(self, snapshot_id, control)
         self.driver.take(SnapshotCreated(snapshot_id, len(data)))
         oldest = disk.trim(self.parameters.snapshot_keep)
         if oldest is not None:
             self.checker.log_start_changed(self)
             self.driver.take(LogTrimmed(oldest))
         self.driver.end_turn()
+
+    def rewrite(
+        self, disk: SimulatedDisk, end_offset: Offset, repair: Callable[[MetadataImage], RestoredState]
+    ) -> tuple[RestoredState, StoredSnapshot]:
+        image = _load(disk)
+        for batch in disk.between(image.end_offset, end_offset):
+            replay(image, batch)
+        state = repair(image)
+        return state, _snapshot_of(image, state.snapshot_id)
+
+
+def _load(disk: SimulatedDisk) -> MetadataImage:
+    """The image of the newest snapshot."""
+    newest = disk.newest_snapshot
+    return MetadataImage() if newest is None else load_image(newest, batches_of(disk.snapshots[newest]))
+
+
+def _snapshot_of(image: MetadataImage, snapshot_id: OffsetAndEpoch) -> StoredSnapshot:
+    """The image as a snapshot, with the hash that the log has if a history starts there."""
+    with image.pin() as pinned:
+        control = pinned.quorum_records
+        encoder = SnapshotEncoder(snapshot_id.epoch, pinned.timestamp_ms)
+        pieces = [encoder.header(*control), *map(encoder.data, snapshot.values_of(pinned)), encoder.footer()]
+    return StoredSnapshot(b"".join(pieces), hash(snapshot_id), control)

@@ -5,19 +5,26 @@ ways to begin it. Either everything is repaired; or only a majority of the voter
 connections stay blocked, some in one direction only, which needs both pre-vote and check-quorum; or all nodes restart
 at the same moment under equal conditions, so that only random election timeouts can prevent split votes for ever.
 If nothing was committed, everything is repaired, because a new cluster begins only when all of its nodes have met.
+
+A cluster that is whole must then pass `yakt.sim.trials`. One that has lost the disks of a majority, or whose history
+has split after a rollback, cannot go on under any Raft. It runs for a while, in which no node may end or lose what it
+knows to be committed. Then the operator recovers one of its nodes, and that must go on.
 """
 
-from collections.abc import Callable
+from collections.abc import Collection
 
 import attrs
 
 from yakt.errors import ViolationError
 from yakt.ids import NodeId, ReplicaKey
+from yakt.raft.fetch_snapshot import RETRY_TIMEOUTS
 from yakt.sim.faults import format_directions
 from yakt.sim.network import Direction
 from yakt.sim.node import SimulatedNode
 from yakt.sim.parameters import Parameters
 from yakt.sim.simulation import Simulation
+from yakt.sim.trials import run_trials
+from yakt.sim.waiting import wait, wait_for_commits
 
 LEADER_WITHIN = 10
 """Election timeouts."""
@@ -26,46 +33,80 @@ COMMITS_WITHIN = 60
 COMMITS = 5
 STABLE_FOR = 20
 """Election timeouts."""
-EVENTS_MAX = 100_000
-"""Events in a hundredth of a wait. More are a loop without end."""
 STEPS_MAX = 2000
 """Steps of an idle node in a second."""
 
 
 def heal_and_wait(simulation: Simulation) -> None:
     """Repair the cluster and check that it makes progress. Raises ViolationError."""
-    before = simulation.parameters
-    timeout = before.election_timeout
+    before, operator = simulation.parameters, simulation.operator
     members = sorted(simulation.nodes)
     blocked: frozenset[Direction] = frozenset()
-    if before.core_only and before.nodes > 2 and not before.lockstep and simulation.checker.committed_end:
+    has_begun = simulation.histories.main.checker.committed_end > 0
+    if before.core_only and before.nodes > 2 and not before.lockstep and has_begun and operator.can_go_on():
         members, blocked = _choose_majority(simulation)
     simulation.faults.stop()
     simulation.set_parameters(_healthy(before))
     simulation.log(f"heals: {members} reach each other; {format_directions(blocked)} stays blocked")
     simulation.network.block(blocked)
+    simulation.network.slow = frozenset()
     _restart_nodes(simulation, members)
+    # The slowest clock measures the timeout.
+    unit = before.election_timeout / (1 - before.clock_skew)
+    late = _time_of_old_delays(simulation, before)
+    if not operator.can_go_on():
+        simulation.scheduler.run(until=simulation.scheduler.now + LEADER_WITHIN * unit)
+    # A vote or a change of the voters from before the repair may take effect only now, and ask for more nodes.
+    for nodes in dict.fromkeys((tuple(members), tuple(simulation.nodes))):
+        if _can_go_on(simulation, nodes):
+            try:
+                _check_progress(simulation, nodes, late, unit)
+            except ViolationError as violation:
+                if not violation.check.startswith("L") or _can_go_on(simulation, nodes):
+                    raise
+            else:
+                return
+        simulation.network.block(frozenset())
+        _restart_nodes(simulation, simulation.nodes)
+    simulation.repairs.begin_anew()
+    _restart_nodes(simulation, simulation.nodes)
+    _check_progress(simulation, simulation.nodes, late, unit)
 
+
+def _can_go_on(simulation: Simulation, members: Collection[NodeId]) -> bool:
+    return simulation.operator.can_go_on([node for node in simulation.nodes.values() if node.id not in members])
+
+
+def _time_of_old_delays(simulation: Simulation, before: Parameters) -> float:
+    """A message, a sync or a timer that began before the repair may still take so long."""
+    ends = [max(node.hangs_until, node.blocked_until) for node in simulation.nodes.values()]
+    ends += [end for link in simulation.network.links.values() for end in link.busy_until.values()]
+    left = max(0.0, max(ends) - simulation.scheduler.now)
+    paces = [node.core.quorum.pace for node in simulation.nodes.values() if node.core is not None]
+    if left or any(pace.slack for pace in paces):  # Timers stay longer until the next commit.
+        left += 2 * max((pace.slack_max for pace in paces), default=0.0) / (1 - before.clock_skew)
+    return left + max(
+        10 * before.election_timeout if before.spike else 0.0,
+        before.slow_flush_max if before.slow_flush else 0.0,
+        before.load_max,
+        RETRY_TIMEOUTS * before.fetch_timeout / (1 - before.clock_skew) if before.rot else 0.0,
+    )
+
+
+def _check_progress(simulation: Simulation, members: Collection[NodeId], late: float, unit: float) -> None:
     connected = [simulation.nodes[each] for each in members]
     is_whole = len(connected) == len(simulation.nodes)
     check = "L1 Progress" if is_whole else "L2 CoreMajorityProgress"
-    # The slowest clock measures the timeout.
-    unit = timeout / (1 - before.clock_skew)
-    # A message or a flush that began before the repair may still take its old time.
-    late = max(
-        10 * timeout if before.spike else 0.0, before.slow_flush_max if before.slow_flush else 0.0, before.load_max
-    )
-    _wait(simulation, late + 2 * LEADER_WITHIN * unit, lambda: _has_leader(simulation, connected), check, "no leader")
-    if simulation.parameters.writers:
-        goal = simulation.history.acknowledged + COMMITS
-        _wait(
-            simulation,
-            late + COMMITS_WITHIN * unit,
-            lambda: simulation.history.acknowledged >= goal,
-            check,
-            f"fewer than {COMMITS} commits",
-        )
+    for client in simulation.clients:
+        client.resume()
+    wait(simulation, late + 2 * LEADER_WITHIN * unit, lambda: _has_leader(simulation, connected), check, "no leader")
+    wait_for_commits(simulation, COMMITS, late + COMMITS_WITHIN * unit, check)
     if is_whole:
+        run_trials(simulation, late, unit)
+        simulation.repairs.empty_strangers()
+        for node in connected:
+            if not node.is_up:
+                simulation.faults.restart(node)
         _check_idle(simulation, connected, late, unit)
 
 
@@ -75,12 +116,12 @@ def _check_idle(simulation: Simulation, nodes: list[SimulatedNode], late: float,
         client.is_stopped = True
     limit = late + COMMITS_WITHIN * unit
     if simulation.parameters.change_voters_every is not None:
-        _wait(
+        wait(
             simulation, limit, simulation.operator.finish_changes, "L4 ReconfigNotStuck", "a change of the voters waits"
         )
-    _wait(simulation, limit, lambda: _are_logs_equal(simulation), "L6 LaggardCatchesUp", "logs that differ")
+    wait(simulation, limit, lambda: _are_logs_equal(simulation), "L6 LaggardCatchesUp", "logs that differ")
     if simulation.parameters.kraft_version:
-        _wait(simulation, limit, lambda: _are_voters_current(simulation), "L8 VotersCurrent", "an old voter set")
+        wait(simulation, limit, lambda: _are_voters_current(simulation), "L8 VotersCurrent", "an old voter set")
     epoch = max(node.epoch for node in nodes)
     steps = sum(node.steps for node in nodes)
     duration = STABLE_FOR * unit
@@ -104,14 +145,16 @@ def _healthy(parameters: Parameters) -> Parameters:
         duplication=0.0,
         replay=0.0,
         flush=min(parameters.flush, timeout / 50),
+        sync=min(parameters.sync, timeout / 50),
         slow_flush=0.0,
         load_max=0.0,
+        rot=0.0,
         idle=0.0,
         request_timeout=timeout,
     )
 
 
-def _restart_nodes(simulation: Simulation, members: list[NodeId]) -> None:
+def _restart_nodes(simulation: Simulation, members: Collection[NodeId]) -> None:
     """Resume and restart the members, and most of the other nodes."""
     random = simulation.scheduler.random
     for node in simulation.nodes.values():
@@ -132,8 +175,9 @@ def _choose_majority(simulation: Simulation) -> tuple[list[NodeId], frozenset[Di
     """Random voters, just enough to elect a leader, and which directions between other nodes are blocked."""
     random = simulation.scheduler.random
     nodes = sorted(simulation.nodes)
-    voter_sets = simulation.checker.active_voter_sets()
-    voters = [node for node in nodes if any(simulation.nodes[node].key in voter_set for voter_set in voter_sets)]
+    voter_sets = simulation.histories.main.checker.active_voter_sets()
+    voters = [node for node in nodes if simulation.operator.is_intact(simulation.nodes[node].key)]
+    voters = [node for node in voters if any(simulation.nodes[node].key in voter_set for voter_set in voter_sets)]
     chosen: set[ReplicaKey] = set()
     for node in random.sample(voters, len(voters)):
         if any(len(chosen & voter_set) <= len(voter_set) // 2 for voter_set in voter_sets):
@@ -155,10 +199,11 @@ def _choose_majority(simulation: Simulation) -> tuple[list[NodeId], frozenset[Di
 
 def _has_leader(simulation: Simulation, nodes: list[SimulatedNode]) -> bool:
     """Whether one of the nodes leads the newest epoch, or a majority of the voters follows the same leader in it."""
-    epoch = max(node.epoch for node in nodes)
+    nodes = [node for node in nodes if node.history is simulation.histories.main]
+    epoch = max((node.epoch for node in nodes), default=0)
     newest = [node for node in nodes if node.epoch == epoch]
     leaders = [node.leader_id for node in newest if node.leader_id is not None]
-    voters = min(map(len, simulation.checker.active_voter_sets()))
+    voters = min(map(len, simulation.histories.main.checker.active_voter_sets()), default=0)
     return any(node.role == "leader" for node in newest) or any(leaders.count(each) > voters // 2 for each in leaders)
 
 
@@ -174,8 +219,8 @@ def _are_voters_current(simulation: Simulation) -> bool:
     The set is never written if a voter lost its disk before: kraft.version 1 needs all voters.
     """
     nodes = simulation.nodes
-    [voters, *others] = simulation.checker.active_voter_sets()
-    now = {voter.id: nodes[voter.id].endpoints for voter in voters if nodes[voter.id].key == voter}
+    [voters, *others] = simulation.histories.main.checker.active_voter_sets()
+    now = {voter.id: nodes[voter.id].endpoints for voter in voters if simulation.operator.is_intact(voter)}
     if len(now) < len(voters) and all(node.core is None or not node.core.voters.is_in_log for node in nodes.values()):
         return True
     return not others and all(
@@ -184,21 +229,3 @@ def _are_voters_current(simulation: Simulation) -> bool:
         for node in simulation.nodes.values()
         if node.core is not None
     )
-
-
-def _wait(simulation: Simulation, limit: float, is_done: Callable[[], bool], check: str, problem: str) -> None:
-    """Let time pass until it is done. Raises ViolationError after `limit` seconds."""
-    scheduler = simulation.scheduler
-    end = scheduler.now + limit
-    step = max(limit / 100, 1e-3)
-    while not is_done():
-        if scheduler.now >= end:
-            state = "; ".join(
-                f"node {node.id} is {node.role} in epoch {node.epoch}" if node.is_up else f"node {node.id} is down"
-                for node in simulation.nodes.values()
-            )
-            raise ViolationError(check, f"{problem} after {limit:.1f} s: {state}")
-        before = scheduler.now
-        scheduler.run(events=EVENTS_MAX, until=min(end, scheduler.now + step))
-        if scheduler.now == before:
-            raise ViolationError("L7 NoBusyLoop", f"{EVENTS_MAX} events without progress, and {problem}")

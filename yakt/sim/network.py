@@ -4,21 +4,29 @@ As in a real cluster, each node dials every other. Requests go over the connecti
 responses come back on it. With `Parameters.tcp`, a connection keeps the order of messages, and loses them only when it
 ends. Without, each message may be lost, duplicated, delayed or repeated much later. TCP does none of that, but it finds
 more bugs.
+
+A message to or from a node with a slow link takes time by its size, and waits for the earlier ones on its connection.
+The simulated records and snapshots are tiny, so `Parameters` says how many bytes they count as.
 """
 
-from typing import Protocol, TypeAlias
+from typing import NamedTuple, Protocol, TypeAlias
 
-from yakt.batch import Endpoint
-from yakt.ids import NodeId, ReplicaKey
+from yakt.batch import RecordBatch
+from yakt.ids import NodeId
+from yakt.raft.events import BytesArrived, Event, PeerMet, StrangerMet
 from yakt.raft.messages import (
     BeginQuorumEpochRequest,
     EndQuorumEpochRequest,
     FetchRequest,
+    FetchResponse,
     FetchSnapshotRequest,
+    FetchSnapshotResponse,
     Message,
     ReadIndexRequest,
     VoteRequest,
 )
+from yakt.raft.trust import are_strangers
+from yakt.sim.histories import History
 from yakt.sim.parameters import Parameters
 from yakt.sim.scheduler import Scheduler
 
@@ -37,16 +45,32 @@ KEEP_ALIVE_S = (0.5, 2.0)
 REDIAL_S = (0.005, 0.2)
 HELD_MAX = 1000
 """Messages that wait on a blocked connection. It ends when there are more."""
+STRANGER_TIMEOUTS = 3.0
+"""A node that was refused for its history dials again after this many election timeouts."""
+READ_EVERY_S = 0.05
+"""How often a node reads a part of a response that arrives slowly."""
+SMALL_BYTES = 100
+"""The size of a message without records, and of a control batch."""
+
+
+class Origin(NamedTuple):
+    """What the simulator knows of the sender of a message, and the receiver does not."""
+
+    history: History
+    has_log: bool
+    """Whether any node of that history had a log. Until then, it has no epoch of its own to hand on."""
 
 
 class NetworkNode(Protocol):
     """What the network needs of a node."""
 
-    @property
-    def key(self) -> ReplicaKey: ...
+    blocked_until: float
 
     @property
-    def endpoints(self) -> tuple[Endpoint, ...]: ...
+    def origin(self) -> Origin: ...
+
+    @property
+    def hello(self) -> PeerMet: ...
 
     @property
     def is_up(self) -> bool: ...
@@ -54,9 +78,11 @@ class NetworkNode(Protocol):
     @property
     def is_responsive(self) -> bool: ...
 
-    def receive(self, source: NodeId, message: Message, correlation: int) -> None: ...
+    def receive(self, source: NodeId, message: Message, correlation: int, origin: Origin) -> None: ...
 
-    def receive_hello(self, peer: ReplicaKey, endpoints: tuple[Endpoint, ...]) -> bool: ...
+    def handle(self, event: Event) -> None: ...
+
+    def receive_hello(self, hello: PeerMet) -> bool: ...
 
     def link_opened(self, peer: NodeId, recognized_as_voter: bool) -> None: ...
 
@@ -66,21 +92,36 @@ class NetworkNode(Protocol):
 class SimulatedConnection:
     """The connection that `dialler` opens to `acceptor`, again and again."""
 
-    __slots__ = ("acceptor", "dialler", "dialler_knows_open", "generation", "held", "is_dialling", "is_open", "latest")
+    __slots__ = (
+        "acceptor",
+        "busy_until",
+        "dialler",
+        "dialler_knows_open",
+        "generation",
+        "held",
+        "is_dialling",
+        "is_open",
+        "latest",
+        "oldest",
+    )
 
     def __init__(self, dialler: NodeId, acceptor: NodeId) -> None:
         self.dialler = dialler
         self.acceptor = acceptor
         self.generation = 0
         """Changes whenever the connection is opened or ends."""
+        self.oldest = 0
+        """No message of an earlier generation arrives any more, not even without tcp."""
         self.is_open = False
         self.is_dialling = False
         self.dialler_knows_open = False
         """Whether the last thing that the dialler was told is that the connection is open."""
         self.latest: dict[NodeId, float] = {dialler: 0.0, acceptor: 0.0}
         """When the last message of each side arrives. With tcp, later ones arrive after it."""
-        self.held: list[tuple[NodeId, Message, int]] = []
-        """Messages that wait, in order, until their direction is no longer blocked: sender, message, correlation."""
+        self.busy_until = dict(self.latest)
+        """On a slow link: when the last byte that each side has sent so far will have left."""
+        self.held: list[tuple[NodeId, Message, int, Origin]] = []
+        """Messages that wait, in order, until their direction is no longer blocked, each after its sender."""
 
 
 class Network:
@@ -91,6 +132,8 @@ class Network:
         self.parameters = parameters
         self.nodes = nodes
         self.blocked: frozenset[Direction] = frozenset()
+        self.slow: frozenset[NodeId] = frozenset()
+        """The nodes whose links carry only `Parameters.bandwidth`."""
         self.links = {(a, b): SimulatedConnection(a, b) for a in nodes for b in nodes if a != b}
         """By dialler and acceptor."""
         self._random = scheduler.random.random
@@ -106,7 +149,15 @@ class Network:
         if not link.is_open:
             return
         scheduler, parameters, random = self.scheduler, self.parameters, self._random
-        arrival = scheduler.now + parameters.delay * (1 + parameters.jitter * (random() - 0.5))
+        sender = self.nodes[source]
+        origin = sender.origin
+        departure = max(scheduler.now, sender.blocked_until)
+        if self.slow and (source in self.slow or target in self.slow):
+            begin = max(departure, link.busy_until[source])
+            departure = link.busy_until[source] = begin + self._size(message) / parameters.bandwidth
+            if not is_request and departure - begin > READ_EVERY_S:
+                scheduler.at(begin + parameters.delay, self._trickle, link, link.generation, departure)
+        arrival = departure + parameters.delay * (1 + parameters.jitter * (random() - 0.5))
         if parameters.spike and random() < parameters.spike:
             arrival += random() * 10 * parameters.election_timeout
         if parameters.tcp:
@@ -117,30 +168,53 @@ class Network:
                 return
             if is_core_message and parameters.duplication and random() < parameters.duplication:
                 again = arrival + random() * 5 * parameters.delay
-                scheduler.at(again, self._arrive, link, link.generation, source, message, correlation)
+                scheduler.at(again, self._arrive, link, link.generation, source, message, correlation, origin)
             if is_core_message and parameters.replay and random() < parameters.replay:
                 again = arrival + random() * REPEAT_TIMEOUTS * parameters.election_timeout
-                scheduler.at(again, self._arrive, link, link.generation, source, message, correlation)
-        scheduler.at(arrival, self._arrive, link, link.generation, source, message, correlation)
+                scheduler.at(again, self._arrive, link, link.generation, source, message, correlation, origin)
+        scheduler.at(arrival, self._arrive, link, link.generation, source, message, correlation, origin)
+
+    def _trickle(self, link: SimulatedConnection, generation: int, until: float) -> None:
+        """A part of a response arrives."""
+        if generation == link.generation and self.scheduler.now < until:
+            self.scheduler.after(READ_EVERY_S, self._trickle, link, generation, until)
+            if self.nodes[link.dialler].is_responsive and (link.acceptor, link.dialler) not in self.blocked:
+                self.nodes[link.dialler].handle(BytesArrived(link.acceptor))
+
+    def _size(self, message: Message) -> float:
+        """How many bytes a message counts as."""
+        if type(message) is FetchResponse and isinstance(message.records, list):
+            return SMALL_BYTES + sum(batch_bytes(batch, self.parameters) for batch in message.records)
+        if type(message) is FetchSnapshotResponse and isinstance(message.data, bytes) and message.size:
+            return SMALL_BYTES + self.parameters.snapshot_bytes * len(message.data) / message.size
+        return SMALL_BYTES
 
     def _arrive(
-        self, link: SimulatedConnection, generation: int, source: NodeId, message: Message, correlation: int
+        self,
+        link: SimulatedConnection,
+        generation: int,
+        source: NodeId,
+        message: Message,
+        correlation: int,
+        origin: Origin,
     ) -> None:
         target = link.acceptor if source == link.dialler else link.dialler
         # A response is lost with its connection. A request may wait in the receiver's kernel, and be read after the
         # sender has connected again.
-        if generation != link.generation and (self.parameters.tcp or target == link.dialler):
+        if generation != link.generation and (
+            self.parameters.tcp or target == link.dialler or generation < link.oldest
+        ):
             return
         if (source, target) in self.blocked:
             if self.parameters.tcp:
                 if len(link.held) >= HELD_MAX:
                     self.disconnect(link.dialler, link.acceptor)
                 else:
-                    link.held.append((source, message, correlation))
+                    link.held.append((source, message, correlation, origin))
             return
         node = self.nodes[target]
         if node.is_up:
-            node.receive(source, message, correlation)
+            node.receive(source, message, correlation, origin)
 
     def block(self, directions: frozenset[Direction]) -> None:
         """Block exactly these directions from now on."""
@@ -203,6 +277,18 @@ class Network:
                 if link.is_open:
                     self._close(link)
 
+    def close_both(self, node: NodeId, peer: NodeId) -> None:
+        """End the two connections between two nodes. Nothing that was sent over them, or earlier, arrives."""
+        for link in (self.links[node, peer], self.links[peer, node]):
+            self.disconnect(link.dialler, link.acceptor)
+            link.oldest = link.generation
+
+    def forget_old_connections(self, node: NodeId) -> None:
+        """A node has another disk or history. Nothing arrives that was sent over its connections that have ended."""
+        for ends, link in self.links.items():
+            if node in ends:
+                link.oldest = link.generation
+
     def process_started(self, node: NodeId) -> None:
         """A process has started and dials its peers. Connections to its previous process are reset."""
         for peer in self.nodes:
@@ -215,11 +301,11 @@ class Network:
     def _is_up(self, node: NodeId) -> bool:
         return self.nodes[node].is_up
 
-    def _dial_later(self, link: SimulatedConnection) -> None:
+    def _dial_later(self, link: SimulatedConnection, pause: float = 0.0) -> None:
         if not link.is_dialling:
             link.is_dialling = True
             delay = self.scheduler.random.uniform(*REDIAL_S) if self.parameters.jitter else REDIAL_S[0]
-            self.scheduler.after(delay, self._dial, link)
+            self.scheduler.after(pause + delay, self._dial, link)
 
     def _dial(self, link: SimulatedConnection) -> None:
         link.is_dialling = False
@@ -234,12 +320,28 @@ class Network:
         self._tell_lost(link)
         if not self._is_up(link.dialler):
             return
+        hello, welcome = dialler.hello, acceptor.hello
+        if (
+            hello.standing is not None
+            and welcome.standing is not None
+            and are_strangers(hello.standing, welcome.standing)
+        ):
+            acceptor.handle(StrangerMet(hello.peer, hello.standing))
+            dialler.handle(StrangerMet(welcome.peer, welcome.standing))
+            self._dial_later(link, STRANGER_TIMEOUTS * self.parameters.election_timeout)
+            return
         link.is_open = True
         link.generation += 1
         link.latest = {link.dialler: self.scheduler.now, link.acceptor: self.scheduler.now}
-        recognized_as_voter = acceptor.receive_hello(dialler.key, dialler.endpoints)
+        link.busy_until = dict(link.latest)
+        recognized_as_voter = acceptor.receive_hello(hello)
         if self._is_up(link.acceptor) and self._is_up(link.dialler):
-            dialler.receive_hello(acceptor.key, acceptor.endpoints)
+            dialler.receive_hello(welcome)
             if self._is_up(link.dialler) and link.is_open:
                 link.dialler_knows_open = True
                 dialler.link_opened(link.acceptor, recognized_as_voter)
+
+
+def batch_bytes(batch: RecordBatch, parameters: Parameters) -> int:
+    """How many bytes a batch counts as."""
+    return SMALL_BYTES if batch.control else batch.count * parameters.record_bytes

@@ -4,12 +4,17 @@ They are drawn from the seed. A run with every kind of fault at once hides the b
 well, so each kind is off in about half of the seeds (Groce et al., "Swarm Testing", 2012).
 """
 
+from collections.abc import Mapping
 from random import Random
+from typing import Any, Literal, TypeAlias
 
 import attrs
 
 NODES = (3, 3, 3, 5, 5, 1)
 """The number of voters is drawn from these."""
+DEFAULT_TIMEOUTS: Mapping[str, Any] = {"election_timeout": 0.3, "fetch_timeout": 0.6}
+
+Ailment: TypeAlias = Literal["hung-disk", "slow-link", "slow-syncs"]
 
 
 @attrs.frozen(kw_only=True)
@@ -36,6 +41,10 @@ class Parameters:
     """Mean time between changes of which nodes reach each other."""
     flap: bool = False
     """A partition comes and goes several times, with a period near the election timeout."""
+    bandwidth: float = 250_000.0
+    """Bytes a second on a slow link."""
+    slow_link_every: float | None = None
+    """Mean time between changes of which nodes have a slow link."""
     # process
     crash_every: float | None = None
     """Mean time between crashes of one node at a random moment."""
@@ -60,12 +69,21 @@ class Parameters:
     slow_flush: float = 0.0
     """Probability that a flush takes up to `slow_flush_max`."""
     slow_flush_max: float = 1.0
+    sync: float = 0.0
+    """The time of each sync on the event loop, such as those of quorum-state. The node does nothing else meanwhile."""
+    hang_every: float | None = None
+    """Mean time between moments from which no sync of one disk ends, for up to `hang_max`."""
+    hang_max: float = 3.0
+    roll_back_every: float | None = None
+    """Mean time between copies of one node's disk, each of which is put back a little later."""
     lose_unsynced: bool = True
     """A crash is a power failure: a random part of what was not flushed is lost. Otherwise only the process ends."""
     group_commit: bool = True
     """The leader proposes nothing while a flush is under way, as the driver of a real node does."""
     wipe_every: float | None = None
     """Mean time between attempts to replace the disk of one node by an empty one."""
+    rot: float = 0.0
+    """Probability that a snapshot which is sent has a wrong bit."""
     load_max: float = 0.0
     """A node is busy for up to this long when it loads a downloaded snapshot."""
     # clock
@@ -80,6 +98,10 @@ class Parameters:
     """How many snapshots a node keeps; the log starts at the oldest."""
     chunk: int = 4096
     """The most bytes in one FetchSnapshot response."""
+    record_bytes: int = 100
+    """How many bytes a record counts as, on a slow link and in the limit of a fetch."""
+    snapshot_bytes: int = 1000
+    """How many bytes a snapshot counts as on a slow link."""
     # load
     writers: int = 2
     readers: int = 1
@@ -97,6 +119,8 @@ class Parameters:
     """At the end of the run only a majority of the nodes is connected again; other connections stay broken."""
     lockstep: bool = False
     """At the end of the run all nodes restart at the same moment, with equal clocks and no jitter."""
+    ailment: Ailment | None = None
+    """What the cluster must bear after the other faults have ended."""
     election_timeout: float = 0.3
     fetch_timeout: float = 0.6
     kraft_version: int = 0
@@ -106,6 +130,10 @@ class Parameters:
     """Nodes that are no voters at first, but follow as observers."""
     change_voters_every: float | None = None
     """Mean time between attempts to add or remove a voter."""
+    edit_every: float | None = None
+    """Mean time between restarts of one node with other `voters` in its configuration."""
+    repair_every: float | None = None
+    """Mean time between restores and recoveries, of which some are mistakes beside a healthy majority."""
 
     def line(self) -> str:
         """All parameters that differ from their defaults, on one line."""
@@ -176,6 +204,17 @@ def draw(seed: int, nodes: int | None = None) -> Parameters:
         idle=maybe(0.01, 0.3, 0.3),
         lockstep=random.random() < 0.1,
     )
+    parameters = attrs.evolve(
+        parameters,
+        sync=parameters.flush if random.random() < 0.5 else 0.0,
+        hang_every=every(0.5, 5.0, 0.3),
+        hang_max=random.choice((0.3, 1.0, 5.0)),
+        roll_back_every=every(0.5, 3.0, 0.1),
+        edit_every=every(0.5, 3.0, 0.15),
+        repair_every=every(1.0, 5.0, 0.15),
+        rot=maybe(0.05, 0.5, 0.2),
+        ailment="hung-disk" if random.random() < 0.25 else None,
+    )
     if parameters.writes_max > 3:
         # Snapshots keep the request ids of all these writes. In chunks of 16 bytes, one would take half a minute.
         parameters = attrs.evolve(parameters, chunk=max(parameters.chunk, 100))
@@ -195,6 +234,11 @@ def draw(seed: int, nodes: int | None = None) -> Parameters:
     if special < 0.16:
         # Number 8 has no request id. Frequent snapshots of so many records would take long, and so would small chunks.
         return attrs.evolve(parameters, large_write=random.choice((7, 8)), snapshot_every=100, chunk=65536)
+    if special < 0.26:
+        return attrs.evolve(parameters, **slow_links(random.choice((250_000.0, 250_000.0, 1_250_000.0))))
+    if special < 0.32:
+        slow = random.choice((0.0, 0.15, 0.3))
+        return attrs.evolve(parameters, ailment="slow-syncs", sync=slow, flush=slow, **DEFAULT_TIMEOUTS)
     if special > 0.75:
         return attrs.evolve(
             parameters,
@@ -203,3 +247,21 @@ def draw(seed: int, nodes: int | None = None) -> Parameters:
             wipe_every=random.choice((None, 0.5, 2.0)),
         )
     return parameters
+
+
+def slow_links(bandwidth: float) -> Mapping[str, Any]:
+    """The parameters for slow links. Twenty records fill a fetch, which takes over four seconds at 2 Mbit/s."""
+    return {
+        **DEFAULT_TIMEOUTS,
+        "tcp": True,
+        "loss": 0.0,
+        "duplication": 0.0,
+        "replay": 0.0,
+        "bandwidth": bandwidth,
+        "slow_link_every": 2.0,
+        "ailment": "slow-link",
+        "record_bytes": 50_000,
+        "snapshot_bytes": 1_500_000,
+        "fetch_batches": 50,
+        "writes_max": 3,
+    }

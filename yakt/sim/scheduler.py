@@ -55,3 +55,8 @@ class Scheduler:
                 self.now = when
             self.events += 1
             action(*arguments)
+
+    def log(self, who: str, what: str) -> None:
+        """Add a line to the trace, if there is one."""
+        if self.trace:
+            self.trace(self.now, who, what)

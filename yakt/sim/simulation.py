@@ -6,15 +6,16 @@ import attrs
 
 from yakt.ids import NodeId
 from yakt.sim import full_node, state_machine
-from yakt.sim.checker import Checker, WritesOf
-from yakt.sim.client_history import ClientHistory
+from yakt.sim.checker import WritesOf
 from yakt.sim.clients import Reader, SimulatedClient, Writer
 from yakt.sim.core_node import CoreNode
 from yakt.sim.faults import FaultInjector
+from yakt.sim.histories import Histories
 from yakt.sim.network import Network
 from yakt.sim.node import SimulatedNode
 from yakt.sim.operator import Operator
 from yakt.sim.parameters import Parameters
+from yakt.sim.repairs import Repairs
 from yakt.sim.scheduler import Scheduler, Trace
 
 MODES: Mapping[str, tuple[type[SimulatedNode], WritesOf]] = {
@@ -34,6 +35,7 @@ class Outcome:
     seconds: float
     """Simulated time."""
     epochs: int
+    """That had a leader. This and the next four are of the history that was the main one in the end."""
     committed: int
     """Records."""
     acknowledged: int
@@ -65,21 +67,22 @@ class Simulation:
         voters = tuple(NodeId(number) for number in range(1, parameters.nodes + 1))
         spares = tuple(NodeId(parameters.nodes + number) for number in range(1, parameters.spares + 1))
         node_class, writes_of = MODES[mode]
+        self.histories = Histories(voters, writes_of)
         self.nodes: dict[NodeId, SimulatedNode] = {
-            each: node_class(each, self.scheduler, parameters, voters, self._node_crashed) for each in voters + spares
+            each: node_class(each, self.scheduler, parameters, voters, self.histories, self._node_crashed)
+            for each in voters + spares
         }
-        self.checker = Checker(dict(self.nodes), voters, writes_of)
-        self.history = ClientHistory(self.checker)
         self.network = Network(self.scheduler, parameters, dict(self.nodes))
-        self.operator = Operator(self.scheduler, self.nodes, self.checker)
-        self.faults = FaultInjector(self.scheduler, parameters, self.nodes, self.network, self.operator)
+        self.operator = Operator(self.scheduler, self.nodes, self.histories)
+        self.repairs = Repairs(self.operator, voters)
+        self.faults = FaultInjector(self.scheduler, parameters, self.nodes, self.network, self.repairs)
         nodes = list(self.nodes.values())
         kinds: list[type[SimulatedClient]] = [Writer] * parameters.writers + [Reader] * parameters.readers
         self.clients = [
-            kind(number, self.scheduler, parameters, nodes, self.history) for number, kind in enumerate(kinds)
+            kind(number, self.scheduler, parameters, nodes, self.histories) for number, kind in enumerate(kinds)
         ]
         for node in nodes:
-            node.checker, node.history, node.network = self.checker, self.history, self.network
+            node.network = self.network
             node.clock_rate = 1 + self.scheduler.random.uniform(-parameters.clock_skew, parameters.clock_skew)
             node.clock_start = self.scheduler.random.uniform(0, 1000)
 
@@ -105,21 +108,21 @@ class Simulation:
 
     def log(self, what: str) -> None:
         """Add a line to the trace, if there is one."""
-        if self.scheduler.trace:
-            self.scheduler.trace(self.scheduler.now, "sim", what)
+        self.scheduler.log("sim", what)
 
     def finish(self, check: str | None = None, message: str = "") -> Outcome:
         """The result of the run."""
+        checker, answers = self.histories.main.checker, self.histories.main.answers
         return Outcome(
             seed=self.seed,
             parameters=self.parameters,
             events=self.scheduler.events,
             seconds=self.scheduler.now,
-            epochs=max(self.checker.leaders, default=0),
-            committed=self.checker.committed_end,
-            acknowledged=self.history.acknowledged,
-            refused=self.history.refused,
-            reads=self.history.answered,
+            epochs=len(checker.leaders),
+            committed=checker.committed_end - checker.start.offset,
+            acknowledged=answers.acknowledged,
+            refused=answers.refused,
+            reads=answers.answered,
             fingerprint=self.scheduler.random.getrandbits(64),
             check=check,
             message=message,

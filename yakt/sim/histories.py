@@ -1,0 +1,39 @@
+"""Which history each disk really belongs to, whatever its node believes.
+
+A history is a log and all that follows from it. A run begins with one. Another begins with each restore and recovery,
+and with each empty disk, which may become a cluster of its own. A node with an empty log moves to the history that it
+first takes an epoch or a record from. Each history has its own checker, since Raft promises nothing between them.
+"""
+
+from collections.abc import Collection
+
+import attrs
+
+from yakt.ids import NodeId, OffsetAndEpoch
+from yakt.sim.checker import BEGINNING, Checker, WritesOf
+from yakt.sim.client_history import ClientHistory
+from yakt.sim.disk import StoredSnapshot
+
+
+@attrs.frozen(eq=False)
+class History:
+    """What its nodes have done, and what they have told their clients."""
+
+    checker: Checker
+    answers: ClientHistory
+
+
+class Histories:
+    """All histories of a run."""
+
+    def __init__(self, voters: Collection[NodeId], writes_of: WritesOf) -> None:
+        self._writes_of = writes_of
+        self.main = self.begin(voters)
+        """The one that the operator means. Clients write to it, and it must make progress in the end."""
+        self.snapshots: dict[tuple[OffsetAndEpoch, bytes], StoredSnapshot] = {}
+        """Every snapshot that a node has had, by its id and its bytes. A download must be one of them."""
+
+    def begin(self, voters: Collection[NodeId], start: OffsetAndEpoch = BEGINNING, log_hash: int = 0) -> History:
+        """A new history without nodes. Its log starts at `start`, and `log_hash` stands for all that is below."""
+        checker = Checker(voters, self._writes_of, start, log_hash)
+        return History(checker, ClientHistory(checker))
