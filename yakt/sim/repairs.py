@@ -17,6 +17,9 @@ from yakt.sim.histories import History
 from yakt.sim.node import START_MS, SimulatedNode
 from yakt.sim.operator import Operator
 
+AGAIN_MAX = 8
+"""No operator keeps count of more jumps than these."""
+
 
 class Repairs:
     """Each method crashes the nodes that it changes. `voters` are those that the cluster was first configured with."""
@@ -30,8 +33,8 @@ class Repairs:
         self._backup: tuple[History, SimulatedDisk, Offset] | None = None
         """A copy of a disk of that history, and the end of what its node knew to be committed."""
         self._restored: set[Uuid] = set()
-        self._made: list[History] = []
-        """By all restores and recoveries so far."""
+        self._made: dict[History, int] = {}
+        """By all restores and recoveries so far, each with the number of jumps that it counts as."""
 
     def repair_at_random(self) -> None:
         """Recover or restore, after a disaster or by mistake. Then save a backup for the next time."""
@@ -95,7 +98,7 @@ class Repairs:
         old, history_id = node.disk, Uuid(self.scheduler.random.randbytes(16))
         since = [] if is_mistake else self._made_since(node.history)
         epoch = old.quorum_state.epoch
-        repair = partial(recovered_state, me=node.key, epoch=epoch, history_id=history_id, again=len(since))
+        repair = partial(recovered_state, me=node.key, epoch=epoch, history_id=history_id, again=self._jumps(since))
         state, snapshot = node.rewrite(old, old.end_offset, repair)
         history = self._begin([node.history, *since], [node.id], state, snapshot)
         disk = _disk_with(state, snapshot, old.voters)
@@ -112,7 +115,9 @@ class Repairs:
             return None
         now_ms = START_MS + int(self.scheduler.now * 1000)
         since = [] if is_mistake else self._made_since(source)
-        state, snapshot = nodes[0].rewrite(saved, end_offset, partial(_restored, now_ms=now_ms, again=len(since)))
+        state, snapshot = nodes[0].rewrite(
+            saved, end_offset, partial(_restored, now_ms=now_ms, again=self._jumps(since))
+        )
         if state.history_id in self._restored:
             return None
         self._restored.add(state.history_id)
@@ -126,21 +131,25 @@ class Repairs:
 
     def _made_since(self, history: History) -> list[History]:
         """A careful operator tells the command how many restores and recoveries there were since its source began."""
-        return self._made[self._made.index(history) + 1 :] if history in self._made else self._made[:]
+        made = list(self._made)
+        since = made[made.index(history) + 1 :] if history in made else made
+        return since if self._jumps(since) <= AGAIN_MAX else []
+
+    def _jumps(self, histories: Sequence[History]) -> int:
+        return sum(self._made[history] for history in histories)
 
     def _begin(
         self, earlier: Sequence[History], voters: Sequence[NodeId], state: RestoredState, snapshot: StoredSnapshot
     ) -> History:
         """`earlier` are the history that the snapshot comes from, and those that were made since."""
         start = state.snapshot_id
-        for index, lost in enumerate(history.checker for history in earlier):
-            # The epochs of a history that was restored from an older backup meanwhile can be higher.
-            reached = [(epoch if index == 0 else 0, end) for end, epoch in (*lost.hashes, lost.start[::-1])]
-            if any(epoch >= start.epoch or end >= start.offset for epoch, end in reached):
+        for lost in (history.checker for history in earlier):
+            if any(end >= start.offset or epoch >= start.epoch for end, epoch in (*lost.hashes, lost.start[::-1])):
                 raise ViolationError("S25 CountersJump", f"a history starts at {start}, which a lost one has reached")
         self.histories.snapshots[start, snapshot.data] = snapshot
-        self._made.append(self.histories.begin(voters, start, snapshot.log_hash))
-        return self._made[-1]
+        history = self.histories.begin(voters, start, snapshot.log_hash)
+        self._made[history] = self._jumps(earlier[1:]) + 1
+        return history
 
 
 def _restored(image: MetadataImage, now_ms: int, again: int) -> RestoredState:
