@@ -112,6 +112,15 @@ groups:
             It will accept no more clients. On its machine, `ss -tn state established` shows who is connected; raise
             LimitNOFILE= in the systemd unit.
 
+      - alert: YaktCertificateExpires
+        expr: yakt_certificate_expires_timestamp_seconds - time() < 14 * 86400
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.job }}: the certificate of node {{ $labels.instance }}, or an authority in its chain, expires within two weeks."
+          description: >-
+            Then no node and no client can connect to it any more. `yakt health --server HOST:PORT`, with the address of
+            this node, names the file to replace; no restart is needed.
+
       - alert: YaktPartitionsLeaderless
         expr: max by (job) (yakt_partitions_leaderless) > 0
         for: 1m

@@ -1,5 +1,6 @@
 """`yakt certs`: what it makes can be used, is not readable by others, and is never overwritten."""
 
+import shutil
 import ssl
 from pathlib import Path
 
@@ -70,3 +71,29 @@ def test_the_certificate_of_a_broker_was_good_for_a_node(tmp_path: Path) -> None
     assert not speaks_for("broker11", 1)
     assert not speaks_for("broker11", 11)
     assert "host1" in credentials(tmp_path, "broker11").names
+
+
+def test_renew_leaves_alone_what_the_authority_has_not_signed(
+    tmp_path: Path, capsys: pytest.CaptureFixture[str]
+) -> None:
+    ours, theirs = tmp_path / "ours", tmp_path / "theirs"
+    assert main(["certs", "new", str(ours), "1=host1.", "--user", "bob"]) == 0
+    assert main(["certs", "new", str(theirs), "--user", "eve"]) == 0
+    for name, source in {
+        "eve.pem": theirs / "eve.pem",
+        "eve.key": theirs / "eve.key",
+        "bob.key": theirs / "eve.key",
+        "alone.key": theirs / "eve.key",
+        "copy.pem": ours / "ca.pem",
+        "copy.key": ours / "ca.key",
+    }.items():
+        shutil.copy(source, ours / name)
+    (ours / "node1.pem").write_text((ours / "node1.pem").read_text() + (ours / "ca.pem").read_text())
+    (ours / "ca.pem").write_text((ours / "ca.pem").read_text() + (theirs / "ca.pem").read_text())  # believed, too
+    before = {path.name: path.read_text() for path in ours.iterdir()}
+    capsys.readouterr()
+    assert main(["certs", "renew", str(ours)]) == 0
+    assert [path.name for path in ours.iterdir() if path.read_text() != before[path.name]] == ["node1.pem"]
+    assert (ours / "node1.pem").read_text().count("BEGIN CERTIFICATE") == 2
+    assert credentials(ours, "node1").dns_names == ["host1"]
+    assert f"eve.key: not renewed, because another authority has signed {ours}/eve.pem" in capsys.readouterr().out

@@ -1,7 +1,7 @@
 """Repeated log messages about the same address."""
 
 from yakt.ids import Instant
-from yakt.net.log_limiter import ADDRESSES_MAX, QUIET_S, LogLimiter
+from yakt.net.log_limiter import ADDRESSES_MAX, QUIET_S, REASONS_MAX, LogLimiter
 
 
 def at(seconds: float) -> Instant:
@@ -36,3 +36,11 @@ def test_the_oldest_address_is_forgotten_first() -> None:
         assert limiter.admit(str(number), at(0)) == 0
     assert limiter.admit(str(ADDRESSES_MAX), at(1)) is None
     assert limiter.admit("0", at(1)) == 0
+
+
+def test_each_reason_is_logged_once_up_to_a_limit() -> None:
+    limiter = LogLimiter()
+    logged: list[object] = []
+    for reason in ("foreign", "expired", "foreign", "expired", *range(100)):
+        limiter.log(lambda event, **details: logged.append(details["reason"]), "a", at(0), "refused", reason=reason)
+    assert logged == ["foreign", "expired", *range(REASONS_MAX - 2)]

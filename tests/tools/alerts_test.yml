@@ -54,6 +54,8 @@ tests:
       - { series: 'yakt_fsync_seconds_bucket{job="yakt", instance="b", le="+Inf"}', values: '0+100x100' }
       - { series: 'yakt_health_reasons{job="yakt", instance="a"}', values: '1x100' }
       - { series: 'yakt_health_reasons{job="yakt", instance="b"}', values: '1x100' }
+      - { series: 'yakt_certificate_expires_timestamp_seconds{job="yakt", instance="a"}', values: '1296000x100' }  # 15 days
+      - { series: 'yakt_certificate_expires_timestamp_seconds{job="yakt", instance="b"}', values: '1123200x100' }  # 13 days
       - { series: 'process_open_fds{job="yakt", instance="b"}', values: '900x100' }
       - { series: 'process_max_fds{job="yakt", instance="b"}', values: '1000x100' }
       - { series: 'yakt_partitions_leaderless{job="yakt", instance="a"}', values: '3x100' }
@@ -71,6 +73,7 @@ tests:
           - { labels: '{alertname="YaktDiskNearlyFull", instance="b"}', value: 1 }
           - { labels: '{alertname="YaktSlowSyncs", instance="b"}', value: 1 }
           - { labels: '{alertname="YaktOpenFiles", instance="b"}', value: 1 }
+          - { labels: '{alertname="YaktCertificateExpires", instance="b"}', value: 1 }
           - { labels: '{alertname="YaktPartitionsLeaderless"}', value: 1 }
           - { labels: '{alertname="YaktPartitionsUnderReplicated"}', value: 1 }
           - { labels: '{alertname="YaktBrokersFenced"}', value: 1 }

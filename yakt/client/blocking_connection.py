@@ -7,6 +7,7 @@ import time
 from typing import TYPE_CHECKING, Any, Self
 
 from yakt.client.lines import LineReader, LineTooLongError, encode_lines
+from yakt.client.tls import is_other_name, server_names
 from yakt.net.address import Address
 
 if TYPE_CHECKING:
@@ -29,14 +30,18 @@ class BlockingConnection:
         limit_s = CONNECT_S if deadline is None else min(CONNECT_S, _left_s(deadline))
         # For text, Python would import its codec for international names, a tenth of a short command's start.
         host: Any = address.host.encode() if address.host.isascii() else address.host
-        self.socket = socket.create_connection((host, address.port), timeout=limit_s)
-        self.socket.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
-        if tls is not None:
+        names = server_names(address.host)
+        for name in names:
+            self.socket = socket.create_connection((host, address.port), timeout=limit_s)
+            self.socket.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
             try:
-                self.socket = tls.wrap_socket(self.socket, server_hostname=address.host)
+                if tls is not None:
+                    self.socket = tls.wrap_socket(self.socket, server_hostname=name)
+                break
             except OSError as exc:
                 self.socket.close()
-                raise self._explain(exc) from None
+                if name == names[-1] or not is_other_name(exc):
+                    raise self._explain(exc) from None
         self._lines = LineReader()
 
     def __enter__(self) -> Self:

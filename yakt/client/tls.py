@@ -4,6 +4,7 @@
 """
 
 import os
+import sys
 from typing import TYPE_CHECKING, TypeAlias
 
 if TYPE_CHECKING:
@@ -11,6 +12,9 @@ if TYPE_CHECKING:
     from pathlib import Path
 
 File: TypeAlias = "str | Path | None"
+
+_HOSTNAME_MISMATCH = 62
+"""OpenSSL's X509_V_ERR_HOSTNAME_MISMATCH."""
 
 
 def find_tls(ca: File = None, cert: File = None, key: File = None) -> "ssl.SSLContext | None":
@@ -28,26 +32,36 @@ def find_tls(ca: File = None, cert: File = None, key: File = None) -> "ssl.SSLCo
     if key and not cert:
         raise ValueError("a key needs its certificate: --cert or $YAKT_CERT")
     import ssl
+    from pathlib import Path
 
+    from yakt.net import pem_files
+
+    context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT) if ca else ssl.create_default_context()
+    context.verify_flags = pem_files.VERIFY_FLAGS
+    if (key_log := os.environ.get("SSLKEYLOGFILE")) and not sys.flags.ignore_environment:
+        context.keylog_filename = key_log
     try:
-        context = ssl.create_default_context(cafile=ca)
-    except OSError as exc:
-        raise ValueError(f"{ca}: {_reason(exc, 'no certificate')}") from None
-    if cert:
-        try:
-            context.load_cert_chain(cert, key)
-        except OSError as exc:
-            files = f"{cert} and {key}" if key else f"{cert}, without --key,"
-            raise ValueError(f"{files}: {_reason(exc, 'no certificate with its key')}") from None
+        if ca:
+            pem_files.load_authorities(context, Path(ca))
+        if cert:
+            pem_files.load_certificate(context, Path(cert), Path(key or cert))
+    except pem_files.CredentialsError as exc:
+        advice = "; name the key with --key or $YAKT_KEY" if exc.part == "key" and not key else ""
+        raise ValueError(f"{exc}{advice}") from None
     return context
 
 
-def _reason(exc: OSError, missing: str) -> str:
-    import ssl
+def server_names(host: str) -> list[str]:
+    """The names that the certificate of this host may have, to be tried in turn while `is_other_name`.
 
-    if not isinstance(exc, ssl.SSLError):
-        return str(exc.strerror)
-    return "the key is another certificate's" if exc.reason == "KEY_VALUES_MISMATCH" else f"has {missing} in PEM form"
+    A final dot does not count, but OpenSSL compares it. Few certificates have one.
+    """
+    return [host.removesuffix("."), host] if host.endswith(".") else [host]
+
+
+def is_other_name(exc: BaseException | None) -> bool:
+    """Whether a handshake has failed because the certificate is for other hosts."""
+    return getattr(exc, "verify_code", None) == _HOSTNAME_MISMATCH
 
 
 def choose_for_process(ca: File = None, cert: File = None, key: File = None) -> None:

@@ -8,6 +8,7 @@ from yakt.client.lines import LineReader, LineTooLongError, encode_lines
 from yakt.client.login import Login
 from yakt.client.replies import Event, ReplyReader, Result
 from yakt.client.requests import ANSWER_S, LOGIN_S, check_login
+from yakt.client.tls import is_other_name, server_names
 from yakt.errors import RefusedError, RemoteProtocolError
 from yakt.net.address import Address
 from yakt.net.connect_errors import connect_error
@@ -60,13 +61,7 @@ class TrioConnection:
     @classmethod
     async def _connect(cls, address: Address, hello: str, tls: "ssl.SSLContext | None") -> "TrioConnection":
         with trio.move_on_after(CONNECT_S):
-            stream: trio.abc.HalfCloseableStream
-            try:
-                stream = plain = await trio.open_tcp_stream(address.host, address.port)
-            except OSError as exc:
-                raise connect_error(exc) from None
-            if tls is not None:
-                stream = await _secure(plain, tls, address.host)
+            stream = await (_open_plain(address) if tls is None else _open_secure(address, tls))
             connection = cls(stream, address)
             try:
                 if hello:
@@ -148,14 +143,26 @@ class TrioConnection:
         raise TimeoutError("the node does not answer any more")
 
 
-async def _secure(stream: trio.SocketStream, tls: "ssl.SSLContext", host: str) -> trio.abc.HalfCloseableStream:
-    """The stream with TLS. Raises ConnectionError that says what is wrong."""
+async def _open_plain(address: Address) -> trio.SocketStream:
+    try:
+        return await trio.open_tcp_stream(address.host, address.port)
+    except OSError as exc:
+        raise connect_error(exc) from None
+
+
+async def _open_secure(address: Address, tls: "ssl.SSLContext") -> trio.abc.HalfCloseableStream:
+    """A stream with TLS. Raises OSError that says what is wrong."""
     from yakt.net.tls_socket import TlsStream, shake_hands
 
-    try:
-        return await shake_hands(TlsStream(stream, tls, server_side=False, server_name=host))
-    except trio.BrokenResourceError as exc:
-        raise ConnectionError(str(exc)) from None
+    why = ""
+    for name in server_names(address.host):
+        try:
+            return await shake_hands(TlsStream(await _open_plain(address), tls, server_side=False, server_name=name))
+        except trio.BrokenResourceError as exc:
+            why = str(exc)
+            if not is_other_name(exc.__context__):
+                break
+    raise ConnectionError(why)
 
 
 def _lost(why: str = "") -> ConnectionError:

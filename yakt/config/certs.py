@@ -17,6 +17,7 @@ from pathlib import Path
 from yakt.config.arguments import directory_path
 from yakt.errors import ConfigError
 from yakt.net.address import Address
+from yakt.net.pem_files import certificates_in
 
 DAYS = 365
 AUTHORITY_DAYS = 3650
@@ -62,7 +63,7 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
         action.add_argument(
             "--cluster",
             metavar="ID",
-            help="the cluster's id; needed to tell apart nodes on the same host, and for a node that joins later",
+            help="the cluster's id; needed to tell apart nodes on the same host, and for an observer",
         )
 
 
@@ -72,8 +73,12 @@ def run(arguments: argparse.Namespace) -> int:
     if not 1 <= arguments.days <= AUTHORITY_DAYS:
         raise ConfigError([f"yakt certs: --days {arguments.days} is not from 1 to {AUTHORITY_DAYS}"])
     if arguments.action == "renew":
-        for name in renew_certificates(directory, arguments.days):
-            print(f"{directory / name}.pem: valid for {arguments.days} days")
+        renewed = renew_certificates(directory, arguments.days)
+        for name in _names_in(directory):
+            if name in renewed:
+                print(f"{directory / name}.pem: valid for {arguments.days} days")
+            else:
+                print(f"{directory / name}.key: not renewed, because {_why_not_renewed(directory, name)}")
         print("Copy each to its machine; a running node takes it at once, without a restart.")
         return 0
     nodes, brokers = _parse_servers("node", arguments.nodes), _parse_servers("broker", arguments.broker)
@@ -93,7 +98,7 @@ def run(arguments: argparse.Namespace) -> int:
         print(f"{directory / name}.pem and .key: give them to {owner}, with {authority}")
     print(f"{directory / AUTHORITY}.key makes further certificates: keep it where no node and no user can read it.")
     if arguments.action == "add" and nodes and arguments.cluster is None:
-        print("A node that is to join a running cluster needs a certificate with its id: give --cluster ID as well.")
+        print("Without --cluster ID, a node joins a running cluster only by QUORUM ADD id=ID address=HOST:PORT.")
     hosts = [host for names in nodes.values() for host in set(names)]
     if arguments.cluster is None and len(set(hosts)) < len(hosts):
         print("Some nodes have the same host, so their certificates speak for one another; --cluster ID prevents that.")
@@ -162,11 +167,16 @@ def _check_names(users: Sequence[str], cluster_id: str | None) -> None:
 
 
 def renew_certificates(directory: Path, days: int = DAYS) -> list[str]:
-    """New certificates for the same keys and names, each put in its place at once. Raises ConfigError."""
+    """New certificates for the same keys and names, each put in its place at once; their names. Raises ConfigError.
+
+    Only those that the authority in this directory has signed are renewed.
+    """
     authority = _authority(directory)
-    names = sorted(path.stem for path in directory.glob("*.key") if path.stem != AUTHORITY)
+    names = [name for name in _names_in(directory) if _why_not_renewed(directory, name) is None]
     if not names:
-        raise ConfigError([f"{directory}: there is no certificate to renew"])
+        raise ConfigError(
+            [f"{directory}: there is no certificate to renew that {AUTHORITY}.pem has signed, with its key"]
+        )
     for name in names:
         certificate = directory / f"{name}.pem"
         request, renewed = directory / f".{name}.request", directory / f".{name}.renewed"
@@ -179,12 +189,45 @@ def renew_certificates(directory: Path, days: int = DAYS) -> list[str]:
                 "x509", "-req", *copy, "-in", request, "-days", days, *authority, "-set_serial", _serial(),
                 "-out", renewed,
             )  # fmt: skip
-            renewed.chmod(0o644)
+            # The file may also have the chain or the key, which stay.
+            new, text = renewed.read_bytes().strip(), certificate.read_bytes()
+            renewed.write_bytes(text.replace(certificates_in(certificate)[0].encode(), new, 1))
+            renewed.chmod(certificate.stat().st_mode & 0o777)
             os.replace(renewed, certificate)
         finally:
             request.unlink(missing_ok=True)
             renewed.unlink(missing_ok=True)
     return names
+
+
+def _names_in(directory: Path) -> list[str]:
+    return sorted(path.stem for path in directory.glob("*.key") if path.stem != AUTHORITY)
+
+
+def _why_not_renewed(directory: Path, name: str) -> str | None:
+    """None if the authority has signed the certificate of this name, and the key of this name is its own."""
+    certificate, key = directory / f"{name}.pem", directory / f"{name}.key"
+    own, signing = certificates_in(certificate)[:1], certificates_in(directory / f"{AUTHORITY}.pem")[:1]
+    if not own:
+        return f"there is no certificate in {certificate}"
+    if own == signing:
+        return "it is the authority's"
+    with tempfile.NamedTemporaryFile("w", suffix=".pem") as authority:  # the file may have others, which do not sign
+        authority.write("".join(signing))
+        authority.flush()
+        trust = ("-trusted", authority.name, "-partial_chain", "-no_check_time")
+        if _output("verify", *trust, certificate.absolute()) is None:
+            return f"another authority has signed {certificate}"
+    public_key = _output("pkey", "-in", key, "-pubout")
+    if public_key is None or public_key != _output("x509", "-in", certificate, "-noout", "-pubkey"):
+        return f"it is not the key of {certificate}, or cannot be read"
+    return None
+
+
+def _output(*arguments: object) -> str | None:
+    """What openssl prints; None if it fails. Raises ConfigError if there is no openssl."""
+    done = _run_openssl(*arguments)
+    return done.stdout if done.returncode == 0 else None
 
 
 def _sign(directory: Path, name: str, extensions: str, days: int) -> None:
@@ -225,17 +268,24 @@ def _refuse_to_overwrite(directory: Path, name: str) -> None:
 
 
 def _openssl(*arguments: object) -> None:
-    """Run openssl so that nobody else can read what it writes. Raises ConfigError."""
+    """Raises ConfigError if it fails."""
+    done = _run_openssl(*arguments)
+    if done.returncode != 0:
+        lines = done.stderr.strip().splitlines() or ["no reason was given"]
+        raise ConfigError([f"yakt certs: openssl {arguments[0]} failed: {lines[0]}"])
+
+
+def _run_openssl(*arguments: object) -> subprocess.CompletedProcess[str]:
+    """Run openssl so that nobody else can read what it writes. Raises ConfigError if there is none."""
     command = ["openssl", *map(str, arguments)]
     try:
-        subprocess.run(command, check=True, capture_output=True, text=True, umask=0o077, stdin=subprocess.DEVNULL)
+        return subprocess.run(
+            command, check=False, capture_output=True, text=True, umask=0o077, stdin=subprocess.DEVNULL
+        )
     except FileNotFoundError:
         raise ConfigError(
             ["yakt certs needs the program openssl: install it, for instance apt install openssl"]
         ) from None
-    except subprocess.CalledProcessError as exc:
-        lines = str(exc.stderr).strip().splitlines() or ["no reason was given"]
-        raise ConfigError([f"yakt certs: openssl {command[1]} failed: {lines[0]}"]) from None
 
 
 def _serial() -> str:

@@ -1,6 +1,5 @@
 """The HTTP listener: Hypercorn's Trio server with limits on connections and time, and an orderly stop."""
 
-import ssl
 from collections.abc import Container, Mapping, Sequence
 from functools import partial
 
@@ -126,7 +125,7 @@ class _Server:
             return
         self._traffic.connections += 1
         try:
-            secured = stream if self._tls is None else await self._secure(stream, self._tls.for_clients)
+            secured = stream if self._tls is None else await self._secure(stream, self._tls)
             if secured is None:
                 return
             state = ConnectionState({})
@@ -142,14 +141,14 @@ class _Server:
         finally:
             self._traffic.connections -= 1
 
-    async def _secure(self, stream: trio.SocketStream, context: ssl.SSLContext) -> "_HttpsStream | None":
+    async def _secure(self, stream: trio.SocketStream, tls: Credentials) -> "_HttpsStream | None":
         """The stream with TLS; None if the client was refused."""
         host = "unknown"
         try:
             host = str(stream.socket.getpeername()[0])
             with trio.fail_after(HANDSHAKE_S):
                 if await comes_with_tls(stream):
-                    return await accept_tls(_HttpsStream(stream, context, server_side=True))
+                    return await accept_tls(_HttpsStream(stream, tls.for_clients, server_side=True))
                 if (await stream.receive_some(HEADERS_SIZE_MAX))[:1].isalpha():  # no client of Kafka's
                     await stream.send_all(NEEDS_HTTPS)
             why = "it speaks no TLS"

@@ -60,7 +60,7 @@ class Measurements(Protocol):
 
     @property
     def certificate_expires_at(self) -> float | None:
-        """When the certificate of this node expires, in seconds since 1970; None without TLS."""
+        """When the first certificate in the chain of this node expires, in seconds since 1970; None without TLS."""
         ...
 
 
@@ -163,7 +163,7 @@ class MetricsPage:
     def _certificate(self) -> Iterator[Metric]:
         expires_at = self._measurements.certificate_expires_at
         if expires_at is not None:
-            text = "When the certificate of this node expires, in seconds since 1970."
+            text = "When the certificate of this node or an authority in its chain expires, in seconds since 1970."
             yield _gauge("yakt_certificate_expires_timestamp_seconds", text, expires_at)
 
     def _metadata(self) -> Iterator[Metric]:

@@ -84,8 +84,9 @@ async def serve(
                 secured: trio.abc.Stream = stream
                 principal = ""
                 if tls is not None:
+                    context = tls.for_passwords if settings.has_sasl else tls.for_clients
                     try:
-                        secured = await accept_tls(TlsStream(stream, tls.for_clients, server_side=True))
+                        secured = await accept_tls(TlsStream(stream, context, server_side=True))
                     except trio.BrokenResourceError as exc:
                         connections.warn(address, "Kafka client refused", reason=str(exc))
                         return

@@ -25,6 +25,7 @@ _KEYWORDS = {
 _EXPLICIT_VERSION = 0xA0
 """The tag of a certificate's version in DER, which may be left out."""
 _FAULTS = {
+    2: "it is foreign: no authority that is believed here has signed it",
     9: "it is not valid yet",
     10: "it has expired",
     18: "it is self-signed",
@@ -32,6 +33,9 @@ _FAULTS = {
     20: "it is foreign: no authority that is believed here has signed it",
     21: "it is foreign: no authority that is believed here has signed it",
     26: "its extended key usage does not allow this: a node's needs serverAuth and clientAuth",
+    66: "its key is too small: it needs RSA with 2048 bits or more, or P-256",
+    67: "the key of its authority is too small: that needs RSA with 2048 bits or more, or P-256",
+    68: "it is signed with SHA-1 or MD5, and has to be issued again with SHA-256",
 }
 """By OpenSSL's numbers, X509_V_ERR_…"""
 _REASONS = {

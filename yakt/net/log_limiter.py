@@ -1,12 +1,14 @@
 """Limits how often a problem with the same address is logged. Pure: the time is passed in."""
 
 from collections import OrderedDict
-from collections.abc import Callable
+from collections.abc import Callable, Hashable
 
 from yakt.ids import Instant
 
 QUIET_S = 10.0
-"""After a message about an address, others about it are suppressed for this long."""
+"""After a message about an address, others about it with the same reason are suppressed for this long."""
+REASONS_MAX = 8
+"""So many reasons are logged about one address in that time: the other side may choose words in them."""
 ADDRESSES_MAX = 256
 KAFKA_CLIENT_AT_WRONG_PORT = "a Kafka client connected to this port; the port for Kafka is in the table [kafka]"
 
@@ -15,25 +17,29 @@ class LogLimiter:
     """Remembers which addresses were logged recently, and how many messages were suppressed since."""
 
     def __init__(self) -> None:
-        self._recent: OrderedDict[str, tuple[Instant, int]] = OrderedDict()
+        self._recent: OrderedDict[str, tuple[dict[Hashable, Instant], int]] = OrderedDict()
 
     def log(self, write: Callable[..., object], address: str, now: Instant, event: str, /, **details: object) -> None:
-        """Call `write`, unless there was a message about this address recently. `suppressed` counts those since."""
-        suppressed = self.admit(address, now)
+        """Call `write`, unless this event was logged about this address recently, with the same detail `reason`.
+
+        `suppressed` counts the messages about the address that were left out since the last one.
+        """
+        suppressed = self.admit(address, now, (event, str(details.get("reason"))))
         if suppressed is not None:
             write(event, **details, **({"suppressed": suppressed} if suppressed else {}))
 
-    def admit(self, address: str, now: Instant) -> int | None:
+    def admit(self, address: str, now: Instant, reason: Hashable = None) -> int | None:
         """Whether to log a message about this address now. Returns None if not.
 
         Otherwise returns how many messages were suppressed since the last one. At most ADDRESSES_MAX addresses are
         remembered; the oldest is forgotten first.
         """
-        since, suppressed = self._recent.get(address, (None, 0))
-        if since is not None and now - since < QUIET_S:
-            self._recent[address] = (since, suppressed + 1)
+        logged, suppressed = self._recent.get(address, ({}, 0))
+        logged = {one: since for one, since in logged.items() if now - since < QUIET_S}
+        if reason in logged or len(logged) >= REASONS_MAX:
+            self._recent[address] = (logged, suppressed + 1)
             return None
-        self._recent[address] = (now, 0)
+        self._recent[address] = ({**logged, reason: now}, 0)
         self._recent.move_to_end(address)
         if len(self._recent) > ADDRESSES_MAX:
             self._recent.popitem(last=False)

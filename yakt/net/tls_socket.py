@@ -4,10 +4,12 @@ OpenSSL works on the socket itself, so nothing is copied, and one that is idle k
 """
 
 import contextlib
+import errno
 import socket
 import ssl
 import sys
-from collections.abc import Callable, Mapping
+import weakref
+from collections.abc import Callable, Collection, Mapping
 from typing import Any, TypeAlias, TypeVar
 
 import trio
@@ -37,6 +39,13 @@ async def comes_with_tls(stream: trio.SocketStream) -> bool:
     return await stream.socket.recv(1, socket.MSG_PEEK) in (_HANDSHAKE_BYTE, b"")
 
 
+class NodeContext(ssl.SSLContext):
+    """A context that knows the sockets that use it."""
+
+    def __init__(self, protocol: int) -> None:
+        self.sockets: weakref.WeakSet[TlsSocket] = weakref.WeakSet()
+
+
 class TlsSocket:
     """A connected socket with TLS. `send`, `recv` and `close` do what they do on a plain socket that does not block,
     BlockingIOError included."""
@@ -49,6 +58,28 @@ class TlsSocket:
         self._socket = context.wrap_socket(
             sock, server_side=server_side, do_handshake_on_connect=False, server_hostname=server_name
         )
+        self._is_believed = True
+        if isinstance(context, NodeContext):
+            context.sockets.add(self)
+
+    def end_unless_believed(self, authorities: Collection[bytes]) -> bool:
+        """End the connection if the other side's certificate was verified by none of these authorities, in DER form,
+        or is still to be verified. Its owner finds it lost, and closes it. Returns whether it was ended now."""
+        if not self._is_believed or self.fileno() == -1:
+            return False
+        with contextlib.suppress(ValueError, OSError):  # the handshake is not complete, or the connection is lost
+            if self.certificate_der is None or any(one in authorities for one in self._verified_chain()):
+                return False
+        self._is_believed = False
+        with contextlib.suppress(OSError):
+            socket.socket.shutdown(self._socket, socket.SHUT_RDWR)
+        return True
+
+    def _verified_chain(self) -> list[bytes]:
+        if sys.version_info >= (3, 13):
+            return self._socket.get_verified_chain()
+        chain = self._socket._sslobj.get_verified_chain()  # type: ignore[attr-defined]  # public from 3.13 on
+        return [ssl.PEM_cert_to_DER_cert(one.public_bytes()) for one in chain or ()]
 
     @property
     def certificate(self) -> Certificate | None:
@@ -88,6 +119,8 @@ class TlsSocket:
 
     def recv(self, size: int) -> bytes:
         """At most a record; empty at the end. `size` is at least RECORD_SIZE where epoll reports what comes."""
+        if not self._is_believed:  # The kernel would still hand over what came before the end.
+            raise ConnectionAbortedError(errno.ECONNABORTED, "the authority of its certificate is no longer believed")
         try:
             return self._socket.recv(size)
         except (ssl.SSLWantReadError, ssl.SSLWantWriteError):

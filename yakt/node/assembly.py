@@ -113,7 +113,8 @@ def build_service(
     observers: Observers,
     link_trouble: Callable[[NodeId], str | None],
     random: Callable[[], float],
-    certificate_trouble: Callable[[], str | None] = lambda: None,
+    certificate_troubles: Callable[[], list[str]] = list,
+    expect_peer: Callable[[NodeId, str], None] = lambda _node, _address: None,
     disk_bytes: Callable[[], tuple[int, int] | None] = lambda: None,
     in_thread: Callable[[Callable[[], None]], Awaitable[None]] = trio.to_thread.run_sync,
     access: AccessRules | None = None,
@@ -121,9 +122,9 @@ def build_service(
     """The service of a driver, whose timer runs in `nursery`. The snapshots' and the history's own tasks are not
     started.
 
-    `link_trouble` says why there is no connection to a node, and `certificate_trouble` whether the node's certificate
-    expires. `disk_bytes` returns the size of the file system and what is free. `in_thread` runs what waits for the
-    disk. Without `access`, everybody may do everything.
+    `link_trouble` says why there is no connection to a node, and `disk_bytes` the size of the file system and what is
+    free. For `certificate_troubles` and `expect_peer`, see `LocalNode`. `in_thread` runs what waits for the disk.
+    Without `access`, everybody may do everything.
     """
     node = LocalNode(
         node_id=NodeId(settings.node_id),
@@ -137,7 +138,8 @@ def build_service(
         explainer=Explainer(
             driver=driver, store=store, settings=settings, link_trouble=link_trouble, disk_bytes=disk_bytes
         ),
-        certificate_trouble=certificate_trouble,
+        certificate_troubles=certificate_troubles,
+        expect_peer=expect_peer,
     )
     timer = Timer(driver)
     driver.on_turn = timer.adjust

@@ -109,6 +109,8 @@ class Explainer:
             return "no leader is known to this node"
         if any(peer.refusal is not None for peer in quorum.peers.values()):
             return "this node follows no leader"
+        if len(voters) - len(lost) < needed and (refused := [node for node in lost if self.certificate_trouble(node)]):
+            return f"no leader: {self._peer_name(refused[0])} runs, but {self.link_trouble(refused[0])}"
         if strangers := [node for node in conflicts.strangers(quorum, statistics.now) if node in voters]:
             return f"no leader: writes need {majority} of {len(voters)} voters, and {strangers} have another history"
         if (lost_disks := self._lost_disks(statistics, lost)) is not None:
@@ -136,6 +138,11 @@ class Explainer:
         if me in replaced and not quorum.voters.is_in_log:
             return f"{need}; this node has lost its vote, and cannot tell who else has: ask a node that kept its disk"
         return None
+
+    def certificate_trouble(self, node: NodeId) -> str | None:
+        """Why there is no connection to a node, if the certificate of either side is the reason."""
+        trouble = self.link_trouble(node)
+        return trouble if trouble is not None and "certificate" in trouble else None
 
     def no_vote(self) -> str:
         """Why this node does not vote, and what to do."""
@@ -258,7 +265,9 @@ class Explainer:
         lost = [node for node, trouble in troubles.items() if trouble is not None]
         left = count - len(lost)
         needed = count if statistics.needs_all_votes else majority
-        if (lost_disks := self._lost_disks(statistics, lost)) is not None:
+        if left < needed and any(map(self.certificate_trouble, lost)):
+            yield f"{needed} of {count} voters must elect a leader: see to the certificates first."
+        elif (lost_disks := self._lost_disks(statistics, lost)) is not None:
             yield _sentence(lost_disks)
         elif left < needed and statistics.needs_all_votes:
             yield _sentence(explain.new_cluster_waits(" and ".join(f"node {node}" for node in lost)))

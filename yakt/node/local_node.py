@@ -32,8 +32,10 @@ class LocalNode:
     explainer: Explainer
     differences: dict[NodeId, tuple[str, ...]] = attrs.field(factory=dict)
     """By node id, how another node differs from this one where it should not, in words for HEALTH."""
-    certificate_trouble: Callable[[], str | None] = lambda: None
-    """That the certificate of this node has expired or will soon, in words for HEALTH; None if not."""
+    certificate_troubles: Callable[[], list[str]] = list
+    """Returns what is wrong with the certificate of this node, in words for HEALTH."""
+    expect_peer: Callable[[NodeId, str], None] = lambda _node, _address: None
+    """Lets in the node with this id for a while, if its certificate is for the host of this address."""
     started_at: float = attrs.field(factory=trio.current_time)
     times: RecordTimes = attrs.field(init=False)
     figure_history: FigureHistory = attrs.field(init=False)

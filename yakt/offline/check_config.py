@@ -5,6 +5,7 @@ import sys
 from collections.abc import Iterator, Mapping
 from pathlib import Path
 
+from yakt.config.certificate_checks import certificate_warnings
 from yakt.config.exposure import port_warnings
 from yakt.config.file import load_config
 from yakt.config.settings import Config
@@ -54,6 +55,8 @@ def run(arguments: argparse.Namespace) -> int:
         for name, listener in config.listeners.items():
             if found := find_address_problem(listener.listen):
                 print(f"{path}: on this machine: {found} @ $.{name}.listen", file=sys.stderr)
+    for warning in certificate_warnings(configs):
+        print(warning, file=sys.stderr)
     return FOUND_TROUBLE if problems else 0
 
 

@@ -212,6 +212,10 @@ async def send_hello(stream: trio.abc.Stream, hello: Identity | Welcome) -> None
     await stream.send_all(codec.encode_hello(hello) if isinstance(hello, Identity) else codec.encode_welcome(hello))
 
 
+class NoHelloError(RemoteProtocolError):
+    """The other side closed the connection before its first frame was complete."""
+
+
 async def receive_hello(stream: trio.abc.Stream) -> Identity:
     """Read the hello of a node that dialled. Raises RemoteProtocolError for anything else, and Trio's errors for a
     lost stream."""
@@ -236,7 +240,7 @@ async def _receive_exactly(stream: trio.abc.Stream, size: int) -> bytes:
     while len(received) < size:
         data = await stream.receive_some(size - len(received))
         if not data:
-            raise RemoteProtocolError(f"the connection was closed {'inside' if received else 'before'} the hello")
+            raise NoHelloError(f"the connection was closed {'inside' if received else 'before'} the hello")
         received += data
     return bytes(received)
 

@@ -29,6 +29,7 @@ from yakt.peer import codec
 from yakt.peer.connection import (
     DEFAULT_LIMITS,
     ConnectionLimits,
+    NoHelloError,
     PeerConnection,
     receive_hello,
     receive_welcome,
@@ -49,7 +50,7 @@ from yakt.peer.messages import (
     Refusal,
     Welcome,
 )
-from yakt.peer.security import PeerSecurity
+from yakt.peer.security import Newcomers, PeerSecurity, host_of
 from yakt.raft.messages import Message, Request, Standing
 
 OBSERVERS_MAX = 100
@@ -224,14 +225,47 @@ class Links:
         self._limits = limits
         self._log_limiter = LogLimiter()
         self._handshakes = _Handshakes()
+        self._newcomers = Newcomers()
+        self._logged: Mapping[NodeId, str] = {}
 
     def name_voters(self, addresses: Mapping[NodeId, str]) -> None:
         """The log names these voters, each with the address at which it is reached, if that is known."""
+        self._logged = addresses
+        for node in addresses:
+            self._newcomers.expect(node, "")  # so that it is not let in again once it has been removed
         for node in {*self._members, *addresses} - {self._me.node_id}:
             member = self._members.setdefault(node, _Member())
+            if member.logged_address and node not in addresses:
+                member.told_address = ""  # It was removed: what others have said of it is out of date.
             member.logged_address = addresses.get(node, "")
             self._adjust_dialling(node, member)
         self._forget_observers()
+
+    def logged_hosts(self) -> dict[NodeId, str]:
+        """The hosts of the voters that the log names, this node included; empty where it has none."""
+        return {node: host_of(address) for node, address in self._logged.items()}
+
+    def expect(self, node: NodeId, address: str) -> None:
+        """An administrator wants this node to vote: for a while, a certificate for its host speaks for it."""
+        self._newcomers.expect(node, address)
+
+    def certificate_refusal(self, node: NodeId) -> str | None:
+        """Why a node that has just connected with this id was refused for the names in its certificate."""
+        return self._newcomers.refusal_of(node) or None
+
+    def _check_certificate(self, security: PeerSecurity, stream: trio.abc.Stream, node: NodeId) -> None:
+        """Raise RemoteProtocolError unless the other side is this node.
+
+        Another node's word counts for one that this node does not know: it may have been added while this one was away.
+        """
+        member = self._members.get(node, _Member())
+        told = member.told_address if member.configured is None else ""
+        try:
+            security.check(stream, node, member.logged_address or told, self._newcomers.address_of(node))
+        except RemoteProtocolError as exc:
+            self._newcomers.note_refusal(node, str(exc))
+            raise
+        self._newcomers.note_refusal(node, "")
 
     def _adjust_dialling(self, node: NodeId, member: _Member) -> None:
         """Dial a node as long as it is named."""
@@ -388,9 +422,14 @@ class Links:
             with trio.fail_after(self._limits.hello_timeout_s):
                 if security is not None:
                     stream = await security.dial(stream)
-                    security.check(stream, node, member.logged_address)
+                    self._check_certificate(security, stream, node)
                 await send_hello(stream, hello := self._hello())
-                welcome = await receive_welcome(stream)
+                try:
+                    welcome = await receive_welcome(stream)
+                except NoHelloError:
+                    if security is None:
+                        raise
+                    raise RemoteProtocolError(security.why_unanswered(hello)) from None
             self._check_still_true(hello)
             return stream, welcome
         except BaseException:
@@ -467,8 +506,7 @@ class Links:
             hello = await receive_hello(stream)
             member = self._members.get(hello.node_id)
             if self._security is not None:
-                logged = "" if member is None else member.logged_address
-                self._security.check(stream, hello.node_id, logged)
+                self._check_certificate(self._security, stream, hello.node_id)
             has_place = member is not None or self._has_place
             connected = None if member is None else member.counted
             me = self._hello()

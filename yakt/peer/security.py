@@ -15,6 +15,13 @@ from yakt.net.address import Address
 from yakt.net.certificates import name_problem, subject_of
 from yakt.net.credentials import Credentials
 from yakt.net.tls_socket import TlsStream, comes_with_tls, shake_hands
+from yakt.peer.messages import Identity
+
+EXPECTED_S = 600.0
+"""So long after QUORUM ADD, its address lets a node in that has not become a voter."""
+REFUSED_S = 10.0
+"""A node that is refused dials again within a second."""
+NEWCOMERS_MAX = 100
 
 
 @attrs.frozen
@@ -42,27 +49,79 @@ class PeerSecurity:
         assert isinstance(stream, trio.SocketStream)
         return await shake_hands(TlsStream(stream, self.credentials.for_dialling, server_side=False))
 
-    def check(self, stream: trio.abc.Stream, node: NodeId, logged_address: str) -> None:
-        """Raise RemoteProtocolError if the certificate of the other side does not speak for this node."""
+    def check(self, stream: trio.abc.Stream, node: NodeId, *addresses: str) -> None:
+        """Raise RemoteProtocolError if the certificate of the other side does not speak for this node. `addresses`
+        are as for `hosts_of`."""
         if not isinstance(stream, TlsStream):
             return
         certificate = stream.socket.certificate
         assert certificate is not None
-        hosts = self.hosts_of(node, logged_address)
+        hosts = self.hosts_of(node, *addresses)
         problem = name_problem(certificate, self.cluster_id, node, hosts, self.credentials.dns_names)
         if problem is not None:
             der = stream.socket.certificate_der
             assert der is not None
             raise RemoteProtocolError(f"its certificate {subject_of(der)} {problem}")
 
-    def hosts_of(self, node: NodeId, logged_address: str) -> set[str]:
-        """Where this node is reached, as the configuration and the log say. What it says of itself does not count:
-        otherwise, whoever has the certificate of any host could be a node there, and read and change everything."""
+    def hosts_of(self, node: NodeId, *addresses: str) -> set[str]:
+        """Where this node is reached, by the configuration and by these addresses, of which some may be empty.
+
+        What it says of itself must not be among them: otherwise, whoever has the certificate of any host could be a
+        node there, and read and change everything.
+        """
         known = {self.hosts[node]} if node in self.hosts else set()
-        return known | ({_host_of(logged_address)} if logged_address else set())
+        return known | {host_of(address) for address in addresses if address}
+
+    def why_unanswered(self, me: Identity) -> str:
+        """Why a node may have closed the connection after the handshake: it tells nothing to those that it refuses."""
+        names = ", ".join(self.credentials.names) or "no host"
+        return (
+            f"it closed the connection without an answer, as when it does not take this node's certificate "
+            f"({self.credentials.subject}, for {names}) for that of node {me.node_id}: its log says why. A node that "
+            f"is not in its `voters` is let in by QUORUM ADD id={me.node_id} address={me.peer or 'HOST:PORT'}"
+        )
 
 
-def _host_of(address: str) -> str:
+class Newcomers:
+    """Nodes that an administrator has announced by their addresses, and nodes that were refused for their certificates.
+
+    Both are forgotten after a while, and the oldest first if there are too many.
+    """
+
+    def __init__(self) -> None:
+        self._expected: dict[NodeId, tuple[str, float]] = {}
+        self._refused: dict[NodeId, tuple[str, float]] = {}
+
+    def expect(self, node: NodeId, address: str) -> None:
+        _remember(self._expected, node, address, EXPECTED_S)
+
+    def address_of(self, node: NodeId) -> str:
+        """Empty if the node is not expected."""
+        return _recall(self._expected, node)
+
+    def note_refusal(self, node: NodeId, why: str) -> None:
+        """`why` is empty if the node was accepted."""
+        _remember(self._refused, node, why, REFUSED_S)
+
+    def refusal_of(self, node: NodeId) -> str:
+        """Empty if the node has not been refused lately."""
+        return _recall(self._refused, node)
+
+
+def _remember(table: dict[NodeId, tuple[str, float]], node: NodeId, text: str, seconds: float) -> None:
+    table.pop(node, None)
+    table[node] = (text, trio.current_time() + seconds)
+    if len(table) > NEWCOMERS_MAX:
+        del table[next(iter(table))]
+
+
+def _recall(table: dict[NodeId, tuple[str, float]], node: NodeId) -> str:
+    text, until = table.get(node, ("", 0.0))
+    return text if trio.current_time() < until else ""
+
+
+def host_of(address: str) -> str:
+    """Empty if it is no address."""
     try:
         return Address.parse(address).host
     except ValueError:

@@ -1,18 +1,25 @@
 """The certificate of a running node: read at the start, and again on SIGHUP and when its files change."""
 
 import time
+from collections.abc import Callable, Mapping
 
 import attrs
 import trio
 
-from yakt.config.settings import TlsConfig
+from yakt.config.certificate_checks import clients_problems, peers_problem
+from yakt.config.settings import Config, TlsConfig
 from yakt.errors import ConfigError
+from yakt.ids import NodeId
 from yakt.logger import logger
+from yakt.net.chain import format_time, is_valid, time_problem
 from yakt.net.credentials import Credentials, CredentialsError
+from yakt.net.node_certificate import NodeCertificate
 
 CHECK_S = 1.0
 """How often the files are looked at. An event of the kernel's would miss a link that leads to another directory now."""
 REMIND_S = 86400.0
+RETRY_MAX_S = 60.0
+"""Files that were not taken are read again, after a pause that doubles up to this: their time may have come."""
 
 
 def load_credentials(files: TlsConfig) -> Credentials:
@@ -25,42 +32,106 @@ def load_credentials(files: TlsConfig) -> Credentials:
 
 @attrs.define(eq=False)
 class CertificateKeeper:
-    """Keeps the certificate of a node as its files are, and reminds of its end."""
+    """Keeps the certificate of a node as its files are, unless they are worse, and says what is wrong with it."""
 
     credentials: Credentials
+    config: Config
+    logged_hosts: Callable[[], Mapping[NodeId, str]] = dict
+    """Returns the hosts of the voters that the log names."""
     _asked: trio.Event = attrs.field(factory=trio.Event)
     _reminded_at: float = -REMIND_S
+    _not_replaced: str | None = None
+    """Why the files are not in use."""
 
     def read_again(self) -> None:
         """Have `run` read the files, whether they have changed or not."""
         self._asked.set()
 
+    def troubles(self) -> list[str]:
+        """What is wrong with the certificate or its files, in words for HEALTH."""
+        found = self._troubles_in_use()
+        if self._not_replaced is not None:
+            found.append(f"the files of [tls] are not used, and the certificate before still is: {self._not_replaced}")
+        return found
+
+    def _troubles_in_use(self) -> list[str]:
+        found = [self.credentials.trouble(), self._peers_problem(self.credentials.current)]
+        return [trouble for trouble in found if trouble is not None]
+
     async def run(self) -> None:
-        """Until cancelled. Files that still change, or that do not fit together, are left alone."""
-        loaded = before = self.credentials.state_of_files()
+        """Until cancelled. Files that still change are left alone."""
+        read = before = self.credentials.current.state_of_files
+        pause_s = retry_at = 0.0
+        self._warn_of_hosts()
         while True:
             self._remind()
             with trio.move_on_after(CHECK_S):
                 await self._asked.wait()
-            state = self.credentials.state_of_files()
-            if self._asked.is_set() or before == state != loaded:
+            state = self.credentials.files.state()
+            is_new = self._asked.is_set() or before == state != read
+            if is_new or (self._not_replaced is not None and state == read and trio.current_time() >= retry_at):
                 self._asked = trio.Event()
-                loaded = state
-                await self._reload()
+                read = state
+                await self._reload(is_new=is_new)
+                pause_s = CHECK_S if is_new else min(2 * pause_s, RETRY_MAX_S)
+                retry_at = trio.current_time() + pause_s
             before = state
 
-    async def _reload(self) -> None:
+    async def _reload(self, *, is_new: bool) -> None:
         try:
-            await trio.to_thread.run_sync(self.credentials.reload)  # it takes a tenth of a second
+            new = await trio.to_thread.run_sync(self.credentials.files.read)  # it takes a tenth of a second
         except CredentialsError as exc:
-            logger.warning("certificate not replaced: the one before stays in use", reason=str(exc))
-            return
+            why: str | None = str(exc)
+        else:
+            if (why := self._why_worse(new)) is None:
+                self._replace(new)
+        if why is not None and (is_new or why != self._not_replaced):
+            logger.warning("certificate not replaced: the one before stays in use", reason=why)
+        self._not_replaced = why
+
+    def _why_worse(self, new: NodeCertificate) -> str | None:
+        """Why others would refuse the new certificate, where they accept the one in use; None if they would not.
+
+        Its time counts most, then what nodes say, then what clients say. One that mends a greater fault is taken.
+        """
+        old, now = self.credentials.current, time.time()
+        for problem_of in (
+            lambda one: None if is_valid(one.chain, now) else time_problem(one.chain, now),
+            self._peers_problem,
+        ):
+            before, after = problem_of(old), problem_of(new)
+            if (before is None) != (after is None):
+                return after and f"with them, {after}"
+        known = clients_problems(self.config, old)
+        lost = [problem for host, problem in clients_problems(self.config, new).items() if host not in known]
+        return f"with them, {lost[0]}" if lost else None
+
+    def _replace(self, new: NodeCertificate) -> None:
+        before, after = ({name for name in one.dns_names if "*" in name} for one in (self.credentials.current, new))
+        ended = self.credentials.replace(new)
         self._reminded_at = -REMIND_S
-        expires = time.strftime("%Y-%m-%d %H:%M UTC", time.gmtime(self.credentials.expires_at))
-        logger.info("certificate read again", subject=self.credentials.subject, expires=expires)
+        logger.info("certificate read again", subject=new.subject, expires=format_time(self.credentials.expires_at))
+        if ended:
+            logger.warning("connections closed: their authority is no longer believed", count=ended)
+        if before != after:
+            logger.warning(
+                "the wildcards of the certificate have changed: one counts only between nodes that both have it",
+                before=sorted(before),
+                now=sorted(after),
+            )
+        self._warn_of_hosts()
+
+    def _peers_problem(self, certificate: NodeCertificate) -> str | None:
+        return peers_problem(self.config, certificate, self.logged_hosts())
+
+    def _warn_of_hosts(self) -> None:
+        """These are no reasons in HEALTH: clients may well use other names than those that the node advertises."""
+        for problem in clients_problems(self.config, self.credentials.current).values():
+            logger.warning(problem)
 
     def _remind(self) -> None:
         now = trio.current_time()
-        if now - self._reminded_at >= REMIND_S and (trouble := self.credentials.trouble()) is not None:
-            self._reminded_at = now
-            logger.warning(trouble)
+        if now - self._reminded_at >= REMIND_S:
+            for trouble in self._troubles_in_use():
+                self._reminded_at = now
+                logger.warning(trouble)

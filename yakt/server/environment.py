@@ -94,6 +94,11 @@ class ServerEnvironment:
         """Why there is no connection to a node; None while there is one."""
         assert self.links is not None
         for link in self.links.statistics():
-            if link.peer == node and not link.dialled:
-                return link.trouble or "not tried yet"
-        return None
+            if link.peer == node:
+                return None if link.dialled else link.trouble or "not tried yet"
+        return self.links.certificate_refusal(node)
+
+    def expect_peer(self, node: NodeId, address: str) -> None:
+        """See `Links.expect`."""
+        assert self.links is not None
+        self.links.expect(node, address)

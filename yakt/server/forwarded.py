@@ -14,9 +14,11 @@ from yakt.line.arguments import INT32_MAX
 from yakt.line.formatting import format_request
 from yakt.line.words import LINE_SIZE_MAX
 from yakt.metadata.answers import Answer, Result
+from yakt.metadata.commands import AddVoter
 from yakt.metadata.request import Request
 from yakt.node.environment import CannotForwardError
 from yakt.node.errors import failed_to_answer
+from yakt.node.quorum.voter_addition import invite
 from yakt.node.request_groups import WriteGroup
 from yakt.node.service import NodeService
 from yakt.peer.codec import FORWARD_LINES_MAX, FORWARD_SIZE_MAX, RESPONSE_SIZE_MAX
@@ -73,6 +75,8 @@ def take_request(service: NodeService, request: ForwardRequest, reply: Callable[
     requests = [one for one in parsed if isinstance(one, Request)]
 
     def respond(results: Sequence[Result], ends: Sequence[int] = (), epoch: Epoch | None = None) -> None:
+        if requests and isinstance(requests[0].command, AddVoter):
+            results = [invite(service.node, *answered) for answered in zip(requests, results, strict=True)]
         decided = zip(results, ends or [0] * len(results), strict=True)
         reply(_response([next(decided) if isinstance(one, Request) else (one, 0) for one in parsed], epoch))
 

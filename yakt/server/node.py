@@ -78,18 +78,18 @@ async def _run(config: Config, store: Store, stop: trio.Event) -> None:
     if not recovered.epoch:
         logger.info("new data directory", path=str(config.node.data.absolute()))
     credentials = None if config.tls is None else load_credentials(config.tls)
+    keeper = None if credentials is None else CertificateKeeper(credentials, config)
     for warning in port_warnings(config):
         logger.warning(warning)
     listeners = await open_listeners(config)
     async with trio.open_nursery() as nursery:
         # Signals come first: a process that waits for the line "serving" may stop this one as soon as it reads it.
-        if credentials is None:
+        if keeper is None:
             await nursery.start(handle_signals, stop)
         else:
-            keeper = CertificateKeeper(credentials)
             await nursery.start(handle_signals, stop, keeper.read_again)
             nursery.start_soon(keeper.run)
-        service, environment = assemble(config, store, identity_of(config, store, listeners), credentials, nursery)
+        service, environment = assemble(config, store, identity_of(config, store, listeners), keeper, nursery)
         traffic = {name: Traffic() for name in ("line", "http", "kafka")}
         node = RunningNode(
             config=config, service=service, environment=environment, credentials=credentials, traffic=traffic, stop=stop

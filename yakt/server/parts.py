@@ -14,7 +14,6 @@ from yakt.ids import Uuid
 from yakt.image.access import AccessRules
 from yakt.logger import logger
 from yakt.metadata.rows import PROTOCOLS
-from yakt.net.credentials import Credentials
 from yakt.node.assembly import build_driver, build_service
 from yakt.node.figures import disk_bytes
 from yakt.node.flusher import Flusher
@@ -23,6 +22,7 @@ from yakt.peer.codec import PROTOCOL_MAX, PROTOCOL_MIN
 from yakt.peer.dial import dial_text
 from yakt.peer.links import Links
 from yakt.peer.messages import Identity
+from yakt.server.certificates import CertificateKeeper
 from yakt.server.environment import ServerEnvironment
 from yakt.server.listeners import OpenListener, open_listener
 from yakt.server.peer_requests import PeerEventHandler
@@ -80,7 +80,7 @@ def identity_of(config: Config, store: Store, listeners: Listeners) -> Identity:
 
 
 def assemble(
-    config: Config, store: Store, identity: Identity, credentials: Credentials | None, nursery: trio.Nursery
+    config: Config, store: Store, identity: Identity, keeper: CertificateKeeper | None, nursery: trio.Nursery
 ) -> tuple[NodeService, ServerEnvironment]:
     """A node whose driver is not started. Raises StorageError if this release cannot use what is stored."""
     chance = random.Random(secrets.randbits(64)).random
@@ -116,7 +116,8 @@ def assemble(
         link_trouble=environment.link_trouble,
         random=chance,
         access=AccessRules(config.super_users) if config.access.required else None,
-        certificate_trouble=lambda: None if credentials is None else credentials.trouble(),
+        certificate_troubles=list if keeper is None else keeper.troubles,
+        expect_peer=environment.expect_peer,
         disk_bytes=lambda: disk_bytes(config.node.data),
     )
     environment.links = Links(
@@ -124,8 +125,10 @@ def assemble(
         {voter: dial_text(at) for voter, at in environment.peer_addresses.items() if voter != config.node.id},
         PeerEventHandler(identity, driver, service),
         random=chance,
-        security=None if credentials is None else peer_security(config, credentials, environment.peer_addresses),
+        security=None if keeper is None else peer_security(config, keeper.credentials, environment.peer_addresses),
         standing=lambda: driver.core.standing,
     )
     environment.voters_changed()
+    if keeper is not None:
+        keeper.logged_hosts = environment.links.logged_hosts
     return service, environment

@@ -45,8 +45,7 @@ async def show_health(node: LocalNode, *, as_voter: bool = False) -> Answer:
     ready &= not quorum.disk_hangs(node.driver.environment.now())
     reasons += node.explainer.troubles()
     reasons += chain.from_iterable(node.differences.values())
-    if (trouble := node.certificate_trouble()) is not None:
-        reasons.append(trouble)
+    reasons += node.certificate_troubles()
     tolerates = None if found is None else found.tolerates
     tolerates = tolerates if ready else 0
     if as_voter and ready and (found is None or not quorum.is_voter or node.node_id not in found.dependable):

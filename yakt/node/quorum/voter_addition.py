@@ -1,10 +1,17 @@
-"""QUORUM ADD waits, within its timeout, for a node that has just started to connect and to catch up."""
+"""QUORUM ADD waits, within its timeout, for a node that has just started to connect and to catch up.
+
+With TLS, a node whose certificate names only its host cannot connect before the leader knows that host. It is let in
+by the command's `address=`.
+"""
 
 import msgspec
 import trio
 
 from yakt.errors import RefusedError
+from yakt.ids import NodeId
+from yakt.metadata import errors
 from yakt.metadata.answers import Result
+from yakt.metadata.commands import AddVoter
 from yakt.metadata.request import Request
 from yakt.node.local_node import LocalNode
 
@@ -21,7 +28,32 @@ async def add_voter(node: LocalNode, request: Request) -> Result:
         left_ms = max(1, int((deadline - trio.current_time()) * 1000))
         options = msgspec.structs.replace(request.options, timeout_ms=left_ms)
         result = await node.leadership.write(msgspec.structs.replace(request, options=options))
+        result = invite(node, request, result)
         is_early = isinstance(result, RefusedError) and result.code == "VOTER_NOT_READY" and not options.check
         if not is_early or trio.current_time() + PAUSE_S + ANSWER_S >= deadline:
             return result
         await trio.sleep(PAUSE_S)
+
+
+def invite(node: LocalNode, request: Request, result: Result) -> Result:
+    """If the leader could not add a voter because it is not ready, let it in by the address that the command gives.
+
+    The result shows that the sender may add voters. It is returned; with the certificate, if that keeps the node out.
+    """
+    command = request.command
+    if not isinstance(command, AddVoter) or not isinstance(result, RefusedError) or result.code != "VOTER_NOT_READY":
+        return result
+    newcomer = NodeId(command.id)
+    if newcomer in node.driver.core.voter_ids:
+        return result
+    if command.address and not request.options.check:
+        node.expect_peer(newcomer, command.address)
+    trouble = node.explainer.certificate_trouble(newcomer)
+    if trouble is None or not node.driver.core.is_leader or node.driver.core.find_newcomer(newcomer) is not None:
+        return result
+    return errors.unready_voter(
+        f"the leader has no connection with node {newcomer}: {trouble}; repeat this with an address= whose host the "
+        "certificate names, or give the node another certificate",
+        newcomer,
+        hint=f"QUORUM ADD id={newcomer} address=HOST:PORT",
+    )

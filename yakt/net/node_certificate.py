@@ -1,0 +1,252 @@
+"""The certificate of a node, its key and the authorities that it believes, as the files had them at one moment.
+
+Whether others would accept the certificate is found out as they would: by a handshake, here in memory.
+"""
+
+import contextlib
+import shlex
+import ssl
+import stat
+import time
+from collections.abc import Mapping
+from pathlib import Path
+from typing import Any, NamedTuple, NoReturn
+
+from yakt.net.certificates import explain_tls_error, names_of, subject_of
+from yakt.net.chain import Link, chain_of
+from yakt.net.pem_files import (
+    VERIFY_FLAGS,
+    CredentialsError,
+    Part,
+    certificates_in,
+    load_authorities,
+    load_certificate,
+    removal_of_passphrase,
+)
+from yakt.net.tls_socket import NodeContext
+
+READINGS_MAX = 3
+"""How often files are read that change meanwhile."""
+_IGNORE_TIME = ssl.VerifyFlags(0x200000)
+"""OpenSSL's X509_V_FLAG_NO_CHECK_TIME, which the `ssl` module does not name."""
+_NO_ISSUER = (2, 19, 20, 21)
+"""OpenSSL's numbers for a chain that leads to no authority that is believed."""
+_SHARE_WITH_GROUP = (
+    "let it belong to root and a group of the node, with mode 0440 (in Kubernetes: defaultMode: 0440 in the volume of "
+    "the secret, and an fsGroup)"
+)
+
+
+class Files(NamedTuple):
+    """Those of the table [tls]."""
+
+    certificate: Path
+    key: Path
+    authorities: Path
+
+    def state(self) -> object:
+        """Differs when a file was written, replaced or given another mode; also where it is a link."""
+        states: list[tuple[int, ...] | None] = []
+        for path in self:
+            try:
+                found = path.stat()
+            except OSError:
+                states.append(None)
+            else:
+                states.append(
+                    (found.st_ino, found.st_mtime_ns, found.st_size, found.st_mode, found.st_uid, found.st_gid)
+                )
+        return states
+
+    def read(self) -> "NodeCertificate":
+        """What they contain. Raises CredentialsError.
+
+        Each is opened several times, and Kubernetes may swap the directory of all three in between. So they are read
+        again if they have changed meanwhile.
+        """
+        for _ in range(READINGS_MAX):
+            state = self.state()
+            try:
+                found = NodeCertificate(self, state)
+            except CredentialsError:
+                if self.state() == state:
+                    raise
+            else:
+                if self.state() == state:
+                    return found
+        raise CredentialsError("certificate", f'"{self.certificate}" or the files beside it change all the time')
+
+
+class NodeCertificate:
+    """Made by `Files.read`. Only its time is not checked: a node with an expired certificate starts, and says so."""
+
+    def __init__(self, files: Files, state: object) -> None:
+        self.state_of_files = state
+        self._files = files
+        _check_file("certificate", files.certificate)
+        _check_file("key", files.key)
+        _check_file("authorities", files.authorities)
+        self.for_clients = self._for_clients(ssl.CERT_OPTIONAL)
+        self.for_passwords = self._for_clients(ssl.CERT_NONE)
+        self.for_peers = self._for_peers(ssl.PROTOCOL_TLS_SERVER)
+        self.for_peers.num_tickets = 0
+        self.for_dialling = self._for_peers(ssl.PROTOCOL_TLS_CLIENT)
+        self.fields, self.subject = self._examine()
+        believed = certificates_in(files.authorities)
+        self.authorities = frozenset(self.for_peers.get_ca_certs(binary_form=True)) | _in_der(believed)
+        """All that are believed, in DER form."""
+        self.chain = self._chain(believed)
+        self._client = _verifier()
+        load_authorities(self._client, files.authorities)
+
+    @property
+    def contexts(self) -> tuple[NodeContext, ...]:
+        return self.for_clients, self.for_passwords, self.for_peers, self.for_dialling
+
+    @property
+    def dns_names(self) -> list[str]:
+        return list(names_of(self.fields, "DNS"))
+
+    def is_accepted_at(self, host: str) -> bool:
+        """Whether a client that connects to this host takes the certificate for that of the host."""
+        for name in (host.removesuffix("."), host):
+            with contextlib.suppress(ssl.SSLError, ValueError):
+                _shake_hands(self._client, self.for_passwords, name)
+                return True
+        return False
+
+    def refusal_by(self, other: "NodeCertificate") -> str | None:
+        """Why the authorities of another node do not believe this certificate; None if they do."""
+        try:
+            _shake_hands(other._client, self.for_passwords)
+        except ssl.SSLError as exc:
+            return explain_tls_error(exc)
+        return None
+
+    def _for_clients(self, verify_mode: ssl.VerifyMode) -> NodeContext:
+        context = self._context(ssl.PROTOCOL_TLS_SERVER)
+        context.verify_mode = verify_mode
+        # Each connection shows its certificate anew: no session is resumed, in TLS 1.3 or 1.2.
+        context.num_tickets = 0
+        context.options |= ssl.OP_NO_TICKET
+        context.options |= ssl.OP_IGNORE_UNEXPECTED_EOF  # who has ended without a word still gets the replies
+        return context
+
+    def _for_peers(self, protocol: int) -> NodeContext:
+        context = self._context(protocol)
+        context.check_hostname = False
+        context.verify_mode = ssl.CERT_REQUIRED
+        context.minimum_version = ssl.TLSVersion.TLSv1_3
+        return context
+
+    def _context(self, protocol: int) -> NodeContext:
+        context = NodeContext(protocol)
+        context.verify_flags = VERIFY_FLAGS
+        load_authorities(context, self._files.authorities)
+        load_certificate(context, self._files.certificate, self._files.key, self._refuse_passphrase)
+        return context
+
+    def _refuse_passphrase(self) -> NoReturn:
+        key = self._files.key
+        removal = removal_of_passphrase(shlex.quote(str(key)))
+        raise CredentialsError(
+            "key", f'"{key}" needs a passphrase, which nobody types at a start; remove it: {removal}'
+        )
+
+    def _examine(self) -> tuple[Mapping[str, Any], str]:
+        """The certificate and its subject, as another node sees it that believes the same authorities.
+
+        Both ends of the handshake have it, so it is also tried whether its key usage allows both.
+        """
+        for context in (self.for_peers, self.for_dialling):
+            context.verify_flags = VERIFY_FLAGS | _IGNORE_TIME
+        try:
+            client = _shake_hands(self.for_dialling, self.for_peers)
+        except ssl.SSLError as exc:
+            why = explain_tls_error(exc)
+            if isinstance(exc, ssl.SSLCertVerificationError) and exc.verify_code in _NO_ISSUER:
+                why += f'; add its authority to "{self._files.authorities}", or the missing intermediate ones after it'
+            message = f'"{self._files.certificate}" would be refused by the other nodes: {why}'
+            raise CredentialsError("certificate", message) from None
+        for context in (self.for_peers, self.for_dialling):
+            context.verify_flags = VERIFY_FLAGS
+        found, der = client.getpeercert(), client.getpeercert(binary_form=True)
+        assert found is not None
+        assert der is not None
+        return found, subject_of(der)
+
+    def _chain(self, believed: list[str]) -> tuple[Link, ...]:
+        files, now = self._files, time.time()
+        own = Link.of(self.fields, files.certificate)
+        sent = _links(_verifier(*certificates_in(files.certificate)), files.certificate)
+        authorities = _links(self.for_peers, files.authorities)
+        # An authority with a new key often has the name of the old one. Only those that have signed count.
+        for subject in {link.subject for link in chain_of(own, sent, authorities, now)}:
+            if sum(link.subject == subject for link in authorities) > 1 and (
+                signers := self._signers(believed, subject)
+            ):
+                authorities = [link for link in authorities if link.subject != subject] + signers
+        return chain_of(own, sent, authorities, now)
+
+    def _signers(self, believed: list[str], subject: object) -> list[Link]:
+        """The authorities of this name that are enough, each alone, to verify the certificate."""
+        found = []
+        for client in map(_verifier, believed):
+            if named := [link for link in _links(client, self._files.authorities) if link.subject == subject]:
+                with contextlib.suppress(ssl.SSLError):
+                    _shake_hands(client, self.for_passwords)
+                    found += named
+        return found
+
+
+def _links(context: ssl.SSLContext, file: Path) -> list[Link]:
+    return [Link.of(authority, file) for authority in context.get_ca_certs()]
+
+
+def _verifier(*authorities: str) -> ssl.SSLContext:
+    """A client that believes these authorities, whatever the time."""
+    context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
+    context.verify_flags = VERIFY_FLAGS | _IGNORE_TIME
+    for authority in authorities:
+        with contextlib.suppress(ssl.SSLError):  # OpenSSL skips it in the file too, as in a comment
+            context.load_verify_locations(cadata=authority)
+    return context
+
+
+def _in_der(certificates: list[str]) -> frozenset[bytes]:
+    found = set()
+    for certificate in certificates:
+        with contextlib.suppress(ValueError):
+            found.add(ssl.PEM_cert_to_DER_cert(certificate))
+    return frozenset(found)
+
+
+def _shake_hands(dialling: ssl.SSLContext, accepting: ssl.SSLContext, host: str | None = None) -> ssl.SSLObject:
+    """The client's end after a handshake in memory. It checks the name only if there is a `host`. Raises SSLError."""
+    there, back = ssl.MemoryBIO(), ssl.MemoryBIO()
+    dialling.check_hostname = host is not None
+    client = dialling.wrap_bio(back, there, server_hostname=host)
+    server = accepting.wrap_bio(there, back, server_side=True)
+    for end in (client, server) * 3:
+        with contextlib.suppress(ssl.SSLWantReadError):
+            end.do_handshake()
+    return client
+
+
+def _check_file(part: Part, path: Path) -> None:
+    """Whether it can be read, and whether nobody else may read a key."""
+    try:
+        with path.open("rb"):
+            pass
+        mode = path.stat()
+    except OSError as exc:
+        advice = "; `yakt certs new` makes certificates for a trial" if isinstance(exc, FileNotFoundError) else ""
+        if isinstance(exc, PermissionError) and part == "key":
+            advice = f"; give it to the node's user, or {_SHARE_WITH_GROUP}"
+        raise CredentialsError(part, f'"{path}" cannot be read: {exc.strerror}{advice}') from None
+    # A key of root's may be shared with a group, as systems that hand out keys do it.
+    exposed = stat.S_IRWXO if mode.st_uid == 0 else stat.S_IRWXG | stat.S_IRWXO
+    if part == "key" and mode.st_mode & exposed:
+        raise CredentialsError(
+            "key", f'"{path}" may be read by others: chmod 600 {path} if it is the node\'s own, or {_SHARE_WITH_GROUP}'
+        )

@@ -1,0 +1,159 @@
+"""Loads certificates, keys and authorities into a context of `ssl`, for nodes and clients alike.
+
+OpenSSL says little about a file that it refuses, and not even which of two it is. So a file is looked at after it was
+refused, to say what it is and which command converts it.
+"""
+
+import re
+import shlex
+import ssl
+from collections.abc import Callable
+from pathlib import Path
+from typing import Literal, TypeAlias
+
+Part: TypeAlias = Literal["certificate", "key", "authorities"]
+
+VERIFY_FLAGS = ssl.VERIFY_X509_TRUSTED_FIRST | ssl.VERIFY_X509_PARTIAL_CHAIN
+"""Every authority that is named is believed, also an intermediate one. Python's defaults vary by release."""
+SIZE_MAX = 4 << 20
+"""So much of a file is looked at."""
+
+_CERTIFICATE = re.compile(rb"-----BEGIN CERTIFICATE-----[A-Za-z0-9+/=\s]+-----END CERTIFICATE-----")
+_LABEL = re.compile(rb"-----BEGIN ([A-Z0-9 ]+)-----")
+_WEAK = {
+    "CA_MD_TOO_WEAK": "is signed with SHA-1 or MD5, which TLS no longer accepts: have it issued again with SHA-256",
+    "EE_KEY_TOO_SMALL": "is for a key that is too small: have one issued for RSA with 2048 bits or more, or for P-256",
+    "CA_KEY_TOO_SMALL": "is of an authority whose key is too small: that needs RSA with 2048 bits or more, or P-256",
+}
+"""By OpenSSL's name for the error."""
+_MISMATCHES = ("KEY_VALUES_MISMATCH", "KEY_TYPE_MISMATCH", "NO_CERTIFICATE_ASSIGNED")
+
+
+class CredentialsError(Exception):
+    """What is wrong with one of the files, and what to do. `part` is its key in the table [tls]."""
+
+    def __init__(self, part: Part, message: str) -> None:
+        super().__init__(message)
+        self.part: Part = part
+
+
+def load_authorities(context: ssl.SSLContext, path: Path) -> None:
+    """Have the context believe the authorities in this file. Raises CredentialsError."""
+    try:
+        context.load_verify_locations(path)
+    except OSError:
+        raise _unusable("authorities", path) from None
+
+
+def load_certificate(
+    context: ssl.SSLContext, certificate: Path, key: Path, passphrase: Callable[[], str] | None = None
+) -> None:
+    """Have the context show this certificate; the key may be in the same file. Raises CredentialsError.
+
+    Without a function for it, OpenSSL asks for a key's passphrase at the terminal.
+    """
+    try:
+        context.load_cert_chain(certificate, key, passphrase)
+    except OSError as exc:
+        reason = exc.reason if isinstance(exc, ssl.SSLError) else None
+        if reason in _WEAK:
+            raise CredentialsError("certificate", f'a certificate in "{certificate}" {_WEAK[reason]}') from None
+        if reason in _MISMATCHES:
+            order = ", in which the certificate has to come before its authorities"
+            advice = order if len(certificates_in(certificate)) > 1 else ""
+            raise CredentialsError("key", f'"{key}" is not the key of "{certificate}"{advice}') from None
+        raise (
+            _unusable("key", key) if _has_certificates(certificate) else _unusable("certificate", certificate)
+        ) from None
+
+
+def certificates_in(path: Path) -> list[str]:
+    """The certificates in a file, each in PEM form; none if it cannot be read."""
+    try:
+        return [found.decode() for found in _CERTIFICATE.findall(_read(path))]
+    except OSError:
+        return []
+
+
+def _has_certificates(path: Path) -> bool:
+    try:
+        if not _LABEL.search(data := _read(path)) or b"CERTIFICATE-----" not in data:
+            return False
+        ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT).load_verify_locations(path)
+    except OSError:
+        return False
+    return True
+
+
+def _read(path: Path) -> bytes:
+    """Raises OSError. A pipe counts as empty: OpenSSL has read it, and opening it again could wait for ever."""
+    if path.is_fifo():
+        return b""
+    with path.open("rb") as file:
+        return file.read(SIZE_MAX)
+
+
+def _unusable(part: Part, path: Path) -> CredentialsError:
+    try:
+        data = _read(path)
+    except OSError as exc:
+        return CredentialsError(part, f'"{path}" cannot be read: {exc.strerror}')
+    file = shlex.quote(str(path))
+    problem = _other_form(data, part, file) or _damage(data, file) or _other_contents(data, part, file)
+    return CredentialsError(part, f'"{path}" {problem}')
+
+
+def _other_form(data: bytes, part: Part, file: str) -> str | None:
+    """What a file is that is not in PEM form, by its first bytes."""
+    convert = f"not in PEM form; convert it: {'umask 077; ' if part == 'key' else ''}"
+    if re.match(rb"(?s)0(\x80|\x82..|\x83...)\x02\x01\x03", data):  # a sequence that begins with the version 3
+        wanted = {"certificate": "-nokeys", "key": "-nocerts -nodes", "authorities": "-nokeys -cacerts"}[part]
+        return f"is PKCS#12, {convert}openssl pkcs12 -in {file} {wanted} -out {part}.pem"
+    if data.startswith((b"\xfe\xed\xfe\xed", b"\xce\xce\xce\xce")):
+        return (
+            f"is a keystore of Java's, {convert}keytool -importkeystore -srckeystore {file} -destkeystore store.p12 "
+            f"-deststoretype PKCS12; openssl pkcs12 -in store.p12 {'-nocerts -nodes' if part == 'key' else '-nokeys'} "
+            f"-out {part}.pem"
+        )
+    if re.match(rb"(?s)0(\x80|\x82..)\x06\x09", data):  # one that begins with an object identifier
+        return f"is PKCS#7, {convert}openssl pkcs7 -inform DER -in {file} -print_certs -out {part}.pem"
+    if data.startswith(b"0") and not data.isascii():
+        tool = "pkey" if part == "key" else "x509"
+        return f"seems to be DER, {convert}openssl {tool} -inform DER -in {file} -out {part}.pem"
+    if data.startswith((b"\xff\xfe", b"\xfe\xff")):
+        return f"is in UTF-16, {convert}iconv -f UTF-16 -t ASCII {file} > {part}.pem"
+    if data.startswith(b"LS0tLS1CRUdJTi"):
+        return f"is encoded in base64 once more, {convert}base64 -d {file} > {part}.pem"
+    return None
+
+
+def _damage(data: bytes, file: str) -> str | None:
+    """What has happened to a file in PEM form on its way."""
+    if b"----------BEGIN" in data:
+        return f"has no line end between two of its parts; add it: perl -pi -e 's/-{{10}}/-----\\n-----/g' {file}"
+    if b"-----\\n" in data:
+        return f"has \\n in the place of its line ends; replace them: perl -pi -e 's/\\\\n/\\n/g' {file}"
+    if re.search(rb"(?m)^[ \t]+-----(BEGIN|END)", data):
+        return f"has spaces before its lines; remove them: perl -pi -e 's/^[ \\t]+//' {file}"
+    if data.count(b"-----BEGIN") != data.count(b"-----END"):
+        return "is cut short: a line BEGIN has no line END; copy it again"
+    return None
+
+
+def _other_contents(data: bytes, part: Part, file: str) -> str:
+    labels = [label.decode() for label in dict.fromkeys(_LABEL.findall(data))]
+    what, wanted = ("private key", "PRIVATE KEY") if part == "key" else ("certificate", "CERTIFICATE")
+    if "PKCS7" in labels and part != "key":
+        return f"is PKCS#7; convert it: openssl pkcs7 -in {file} -print_certs -out {part}.pem"
+    if part == "key" and b"ENCRYPTED" in data:
+        return f"needs a passphrase, and the right one was not given; to remove it: {removal_of_passphrase(file)}"
+    if any(label.endswith(wanted) and not label.startswith("OPENSSH") for label in labels):
+        return f"is damaged: a {what} in it cannot be read; copy it again"
+    return f"has no {what} in PEM form" + (
+        f", only: {', '.join(labels[:3])}" if labels else "" if data else ": it is empty"
+    )
+
+
+def removal_of_passphrase(file: str) -> str:
+    """The command that writes a key without its passphrase."""
+    return f"umask 077; openssl pkey -in {file} -out key.pem"
