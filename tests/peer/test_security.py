@@ -130,6 +130,11 @@ async def test_who_has_no_certificate_of_the_node_hears_nothing(certs: Path, nam
     assert await refusal_of(certs, name, identity(2)) == reason
 
 
+async def test_a_peer_needs_tls_1_3(certs: Path) -> None:
+    reason = await refusal_of(certs, "node2", identity(2), ssl.TLSVersion.TLSv1_2)
+    assert reason == "it speaks no version of TLS that is allowed here"
+
+
 async def test_the_certificate_of_any_host_makes_no_further_node(certs: Path) -> None:
     """Kafka's brokers and web servers have such certificates, perhaps of the same authority."""
     stranger = identity(4, peer=f"{HOST}:7104")
@@ -137,10 +142,11 @@ async def test_the_certificate_of_any_host_makes_no_further_node(certs: Path) ->
     assert await refusal_of(certs, "node4", stranger) == reason
 
 
-async def refusal_of(certs: Path, name: str, hello: Identity) -> str:
+async def refusal_of(certs: Path, name: str, hello: Identity, newest: ssl.TLSVersion = ssl.TLSVersion.TLSv1_3) -> str:
     """Why node 1 refuses a node that sends this hello and has the certificate of this name. It must hear nothing."""
     context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
     context.check_hostname, context.verify_mode = False, ssl.CERT_NONE
+    context.maximum_version = newest
     if name:
         context.load_cert_chain(certs / f"{name}.pem", certs / f"{name}.key")
     node = Node(identity(1), {}, security(certs, 1))

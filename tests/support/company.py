@@ -8,6 +8,8 @@ from pathlib import Path
 
 import attrs
 
+from yakt.config.file import parse_config
+from yakt.config.settings import Config
 from yakt.net.node_certificate import Files
 
 DAY_S = 86400
@@ -119,6 +121,24 @@ def mount(directory: Path, files: Sequence[Path]) -> Files:
     (directory / "..data_tmp").symlink_to(data.name)
     (directory / "..data_tmp").replace(directory / "..data")
     return links
+
+
+def config_text(node: int, files: Files, *, voters: int = 3, advertised: str = "") -> str:
+    """The file of a node of a cluster whose voters are at n0.yakt.example and so on."""
+    host = f"n{node}.yakt.example"
+    named = ", ".join(f'{{ id = {one}, address = "n{one}.yakt.example:7101" }}' for one in range(voters))
+    return f"""
+        cluster = {{ id = "company", voters = [{named}] }}
+        node = {{ id = {node}, data = "data{node}" }}
+        peer = {{ listen = "0.0.0.0:7101"{f', advertised = "{host}:7101"' if node >= voters else ""} }}
+        line = {{ listen = "127.0.0.1:7201", advertised = "{advertised or host}:7201" }}
+        tls = {{ certificate = "{files.certificate}", key = "{files.key}", authorities = "{files.authorities}" }}
+    """
+
+
+def company_config(node: int, files: Files, *, voters: int = 3, advertised: str = "") -> Config:
+    """See `config_text`."""
+    return parse_config(config_text(node, files, voters=voters, advertised=advertised), "node.toml")
 
 
 def _new_directory(parent: Path) -> Path:

@@ -89,7 +89,6 @@ class NodeCertificate:
         self.for_clients = self._for_clients(ssl.CERT_OPTIONAL)
         self.for_passwords = self._for_clients(ssl.CERT_NONE)
         self.for_peers = self._for_peers(ssl.PROTOCOL_TLS_SERVER)
-        self.for_peers.num_tickets = 0
         self.for_dialling = self._for_peers(ssl.PROTOCOL_TLS_CLIENT)
         self.fields, self.subject = self._examine()
         believed = certificates_in(files.authorities)
@@ -126,9 +125,6 @@ class NodeCertificate:
     def _for_clients(self, verify_mode: ssl.VerifyMode) -> NodeContext:
         context = self._context(ssl.PROTOCOL_TLS_SERVER)
         context.verify_mode = verify_mode
-        # Each connection shows its certificate anew: no session is resumed, in TLS 1.3 or 1.2.
-        context.num_tickets = 0
-        context.options |= ssl.OP_NO_TICKET
         context.options |= ssl.OP_IGNORE_UNEXPECTED_EOF  # who has ended without a word still gets the replies
         return context
 

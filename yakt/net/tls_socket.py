@@ -40,10 +40,31 @@ async def comes_with_tls(stream: trio.SocketStream) -> bool:
 
 
 class NodeContext(ssl.SSLContext):
-    """A context that knows the sockets that use it."""
+    """A context that knows the sockets that use it, and with which no client resumes a session.
+
+    A resumed session would not show its certificate again, which may have expired since.
+    """
 
     def __init__(self, protocol: int) -> None:
         self.sockets: weakref.WeakSet[TlsSocket] = weakref.WeakSet()
+        self.options |= ssl.OP_NO_TICKET
+        if protocol == ssl.PROTOCOL_TLS_SERVER:
+            self.num_tickets = 0
+        self._empty: ssl.SSLContext | None = None
+
+    def accept(self, sock: socket.socket) -> ssl.SSLSocket:
+        """Wrap the socket of a client, without a handshake.
+
+        TLS 1.2 also resumes without tickets, from a cache that `ssl` can neither turn off nor empty. OpenSSL uses the
+        cache of the context that a socket begins with. So it begins with one whose cache is empty, and then changes.
+        """
+        if self._empty is None or self._empty.session_stats()["number"]:
+            self._empty = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
+            for setting in ("options", "num_tickets", "minimum_version", "verify_mode", "verify_flags"):
+                setattr(self._empty, setting, getattr(self, setting))  # A socket keeps these when it changes.
+        secured = self._empty.wrap_socket(sock, server_side=True, do_handshake_on_connect=False)
+        secured.context = self
+        return secured
 
 
 class TlsSocket:
@@ -55,9 +76,12 @@ class TlsSocket:
     ) -> None:
         """Takes over `sock`. Raises OSError if it is not connected any more."""
         sock.setblocking(False)
-        self._socket = context.wrap_socket(
-            sock, server_side=server_side, do_handshake_on_connect=False, server_hostname=server_name
-        )
+        if server_side and isinstance(context, NodeContext):
+            self._socket = context.accept(sock)
+        else:
+            self._socket = context.wrap_socket(
+                sock, server_side=server_side, do_handshake_on_connect=False, server_hostname=server_name
+            )
         self._is_believed = True
         if isinstance(context, NodeContext):
             context.sockets.add(self)
