@@ -1,8 +1,9 @@
 """Real nodes with a company's certificates: each listener, and a node that joins with a certificate for its host."""
 
+import re
 import socket
 import ssl
-from contextlib import ExitStack, suppress
+from contextlib import ExitStack
 from pathlib import Path
 
 import attrs
@@ -41,10 +42,14 @@ def connect(address: Address, context: ssl.SSLContext, session: ssl.SSLSession |
     return context.wrap_socket(socket.create_connection(address, HANGS_S), server_hostname=HOST, session=session)
 
 
+def exchange(connection: ssl.SSLSocket, request: bytes) -> bytes:
+    connection.sendall(request)
+    return connection.recv(1 << 16)
+
+
 def is_served(connection: ssl.SSLSocket, listener: str) -> bool:
     try:
-        connection.sendall(REQUESTS[listener])
-        answer = connection.recv(1 << 16)
+        answer = exchange(connection, REQUESTS[listener])
         while answer and listener == "http" and not answer.endswith(b"ok\n"):
             answer = connection.recv(1 << 16)
     except OSError:
@@ -84,15 +89,18 @@ async def test_each_listener_resumes_no_session_and_drops_the_users_of_a_removed
             for name, connections in opened.items():
                 assert [is_served(one, name) for one in connections] == [True, True, True], name
             waiting = stack.enter_context(connect(config.line.listen, leaving))
-            assert is_served(waiting, "line")
-            waiting.sendall(b"FETCH since=1000000 wait=60000\nSCRAM SET back password=door\n")
+            since = re.findall(rb"offset=([0-9]+)", exchange(waiting, b"TOPIC LIST\n"))[-1]
+            waiting.sendall(b"FETCH since=%s wait=60000\nSCRAM SET back password=door\n" % since)
 
             mount(tmp_path / "secret", own.files(ours))
             await logged(cluster.node(1), "connections closed: their authority is no longer believed")
             for name, connections in opened.items():
                 assert [is_served(one, name) for one in connections] == [True, False, True], name
-            with suppress(OSError):
-                assert b"OK" not in waiting.recv(1 << 16)
+            # A change ends the wait of the FETCH. The command behind it must not follow.
+            admin = opened["line"][0]
+            for line in (b"CONFIG SET broker/ log.retention.ms=1\n", b"CONFIG SET broker/ log.retention.ms=2\n"):
+                assert exchange(admin, line).startswith(b"OK")
+            assert exchange(admin, b"SCRAM LIST\n").startswith(b"OK count=0")
 
 
 async def test_a_listener_with_passwords_asks_for_no_certificate(tmp_path: Path) -> None:

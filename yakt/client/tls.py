@@ -4,7 +4,6 @@
 """
 
 import os
-import sys
 from typing import TYPE_CHECKING, TypeAlias
 
 if TYPE_CHECKING:
@@ -36,13 +35,12 @@ def find_tls(ca: File = None, cert: File = None, key: File = None) -> "ssl.SSLCo
 
     from yakt.net import pem_files
 
-    context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT) if ca else ssl.create_default_context()
-    context.verify_flags = pem_files.VERIFY_FLAGS
-    if (key_log := os.environ.get("SSLKEYLOGFILE")) and not sys.flags.ignore_environment:
-        context.keylog_filename = key_log
     try:
-        if ca:
-            pem_files.load_authorities(context, Path(ca))
+        context = ssl.create_default_context(cafile=ca)
+    except OSError as exc:
+        raise ValueError(str(pem_files.unusable("authorities", Path(ca)) if ca else exc)) from None
+    context.verify_flags = pem_files.VERIFY_FLAGS
+    try:
         if cert:
             pem_files.load_certificate(context, Path(cert), Path(key or cert))
     except pem_files.CredentialsError as exc:

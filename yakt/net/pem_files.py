@@ -42,7 +42,7 @@ def load_authorities(context: ssl.SSLContext, path: Path) -> None:
     try:
         context.load_verify_locations(path)
     except OSError:
-        raise _unusable("authorities", path) from None
+        raise unusable("authorities", path) from None
 
 
 def load_certificate(
@@ -63,7 +63,7 @@ def load_certificate(
             advice = order if len(certificates_in(certificate)) > 1 else ""
             raise CredentialsError("key", f'"{key}" is not the key of "{certificate}"{advice}') from None
         raise (
-            _unusable("key", key) if _has_certificates(certificate) else _unusable("certificate", certificate)
+            unusable("key", key) if _has_certificates(certificate) else unusable("certificate", certificate)
         ) from None
 
 
@@ -93,7 +93,8 @@ def _read(path: Path) -> bytes:
         return file.read(SIZE_MAX)
 
 
-def _unusable(part: Part, path: Path) -> CredentialsError:
+def unusable(part: Part, path: Path) -> CredentialsError:
+    """Why OpenSSL has refused this file."""
     try:
         data = _read(path)
     except OSError as exc:
