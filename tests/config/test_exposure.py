@@ -31,3 +31,8 @@ def test_tls_alone_does_not_silence_the_warning_of_open_ports(access: str, warni
     found = list(port_warnings(parse_config(TLS + access + '[line]\nlisten = "0.0.0.0:7201"\n', "f")))
     assert len(found) == warnings
     assert all("open to all: whoever reaches line 0.0.0.0:7201" in one for one in found)
+
+
+def test_a_peer_port_on_loopback_that_other_machines_are_to_reach() -> None:
+    [found] = port_warnings(parse_config(SMALL + '[peer]\nlisten = "127.0.0.1:7101"\n', "f"))
+    assert found.startswith("other machines cannot reach this node at 10.0.0.1:7101")

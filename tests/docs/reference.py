@@ -134,6 +134,7 @@ VARIABLES = {
     "YAKT_CA": "The file with the authorities that clients trust, as `--ca`. With it, they use TLS.",
     "YAKT_CERT": "The file with the client's certificate, as `--cert`.",
     "YAKT_KEY": "The file with its key, as `--key`.",
+    "YAKT_NODE_ID": "The id of a node whose configuration has none.",
     "YAKT_KAFKA": "Where `yakt dev --brokers` keeps the releases of Kafka that it downloads.",
     "XDG_CACHE_HOME": "Without `YAKT_KAFKA`, they are kept in `yakt/kafka` below it. The default is `~/.cache`.",
     "KAFKA_HOME": "An unpacked release of Kafka for `yakt dev --brokers`, instead of a download.",

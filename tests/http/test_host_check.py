@@ -5,12 +5,16 @@ from pathlib import Path
 import attrs
 import pytest
 
+from tests.config.samples import SMALL
+from yakt.config.certs import make_authority, make_certificates
+from yakt.config.file import parse_config
 from yakt.config.settings import Listener
 from yakt.dev.configs import dev_configs
 from yakt.errors import RefusedError
 from yakt.http.host_check import refuse_foreign
 from yakt.net.address import Address
-from yakt.server.http_listener import host_names
+from yakt.net.credentials import Credentials
+from yakt.server.http_listener import HostNames, host_names
 
 NAMES = frozenset({"node1.lan", "box"})
 
@@ -44,3 +48,16 @@ def test_a_node_answers_under_its_advertised_name(tmp_path: Path) -> None:
     config, *_ = dev_configs(tmp_path, nodes=3, base_port=7100)
     listener = Listener(Address("0.0.0.0", 7301), Address("Node1.LAN", 7301))
     refuse_foreign("GET", {"host": "node1.lan:7301"}, host_names(attrs.evolve(config, http=listener)))
+
+
+def test_a_node_answers_under_the_names_of_its_certificate_and_those_that_are_listed(tmp_path: Path) -> None:
+    make_authority(tmp_path)
+    make_certificates(tmp_path, {1: ["yakt.example"]}, [])
+    credentials = Credentials(tmp_path / "node1.pem", tmp_path / "node1.key", tmp_path / "ca.pem")
+    config = parse_config(SMALL + '[http]\nnames = ["Proxy.Example.", "*.pods.example"]\n', "f")
+    names = HostNames(host_names(config), credentials)
+    for host in ("yakt.example:7301", "YAKT.example.", "proxy.example", "a.pods.example:1"):
+        refuse_foreign("GET", {"host": host}, names)
+    for host in ("a.yakt.example", "pods.example", "a.b.pods.example"):
+        with pytest.raises(RefusedError, match="add the name to `names`"):
+            refuse_foreign("GET", {"host": host}, names)

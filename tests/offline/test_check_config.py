@@ -4,6 +4,7 @@ from pathlib import Path
 
 import pytest
 
+from tests.config.samples import SMALL
 from yakt.cli import main
 
 CONF = Path(__file__).parents[2] / "conf"
@@ -60,3 +61,30 @@ def test_an_address_of_another_machine_is_mentioned_and_no_fault(
     assert exposed.startswith(f"{file}: ports are open to all: whoever reaches line 192.0.2.1:7201 can read and change")
     assert line.startswith(f"{file}: on this machine: cannot listen on 192.0.2.1:7201: ")
     assert line.endswith(" @ $.line.listen")
+
+
+def test_nodes_on_machines_of_their_own_may_have_the_same_directory(tmp_path: Path) -> None:
+    files = [tmp_path / f"node{number}.toml" for number in (1, 2)]
+    for number, file in enumerate(files, 1):
+        file.write_text(SMALL.replace("[node]\nid = 1", f"[node]\nid = {number}"))
+    assert main(["check-config", *map(str, files)]) == 0
+    for file in files:
+        file.write_text(file.read_text().replace("10.0.0.", "127.0.0."))
+    assert main(["check-config", *map(str, files)]) == 5
+
+
+@pytest.mark.parametrize(
+    ("more", "remark"),
+    [
+        ("", "no administrator can get in"),
+        ('first_user = "ann"\nfirst_password_file = "/dev/null"', "no administrator can get in"),
+        ('first_user = "admin"\nfirst_password_file = "missing"', '"missing" cannot be read'),
+    ],
+)
+def test_a_new_cluster_that_lets_nobody_in(
+    tmp_path: Path, capsys: pytest.CaptureFixture[str], more: str, remark: str
+) -> None:
+    file = tmp_path / "node.toml"
+    file.write_text(f'{SMALL}[access]\nrequired = true\nsuper_users = ["User:admin"]\n{more}\n')
+    assert main(["check-config", str(file)]) == 0
+    assert remark in capsys.readouterr().err

@@ -3,6 +3,7 @@
 import os
 import pty
 import re
+import shutil
 import signal
 import socket
 import subprocess
@@ -12,11 +13,13 @@ from pathlib import Path
 import pytest
 import trio
 
+from tests.logs import capture_logs
 from yakt.client.trio_connection import TrioConnection
 from yakt.dev.cluster import open_cluster
 from yakt.dev.configs import dev_configs, format_config
 from yakt.errors import RefusedError
 from yakt.net.address import Address
+from yakt.server import node as server
 
 HANGS_S = 90
 SERVE_IN_TERMINAL = """
@@ -101,3 +104,34 @@ async def test_a_node_goes_on_when_its_terminal_is_closed(tmp_path: Path) -> Non
             assert await trio.to_thread.run_sync(node.wait) == 0
     finally:
         node.kill()
+
+
+@pytest.mark.processes
+def test_sigterm_stops_the_first_process_of_a_container_while_it_starts(tmp_path: Path) -> None:
+    if os.geteuid() != 0 or shutil.which("unshare") is None:
+        pytest.skip("a PID namespace needs root and unshare")
+    file = tmp_path / "node.toml"
+    os.mkfifo(file)  # The node stays in its start for as long as it reads this.
+    command = ["unshare", "--pid", "--kill-child", sys.executable, "-m", "yakt", "serve", str(file)]
+    with subprocess.Popen(command) as container:
+        try:
+            with file.open("w"):
+                first = Path(f"/proc/{container.pid}/task/{container.pid}/children").read_text()
+                os.kill(int(first), signal.SIGTERM)
+                assert container.wait(HANGS_S) == 128 + signal.SIGTERM
+        finally:
+            container.kill()
+
+
+async def test_a_node_stops_while_it_waits_for_its_name(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    stop = trio.Event()
+
+    async def wait_for_name(_config: object) -> None:
+        stop.set()
+        await trio.sleep_forever()
+
+    monkeypatch.setattr(server, "open_listeners", wait_for_name)
+    [config] = dev_configs(tmp_path, nodes=1, base_port=0)
+    with trio.fail_after(HANGS_S), capture_logs() as logged:
+        await server.run(config, stop=stop)
+    assert logged[-1]["event"] == "stopping"

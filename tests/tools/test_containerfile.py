@@ -45,23 +45,25 @@ def build(root: Path) -> None:
 
 
 @pytest.mark.processes
-def test_the_image_runs_a_node_that_is_healthy_and_stops_in_order(tmp_path: Path) -> None:
+def test_the_image_runs_a_secure_node_that_is_healthy_and_stops_in_order(tmp_path: Path, certs: Path) -> None:
     build(tmp_path)
     [config] = dev_configs(tmp_path / "data", nodes=1, base_port=0)
     file = tmp_path / "node.toml"
-    file.write_text(format_config(config))
+    tls = f'certificate = "{certs}/node1.pem"\nkey = "{certs}/node1.key"\nauthorities = "{certs}/ca.pem"\n'
+    file.write_text(f"{format_config(config)}[access]\nrequired = true\n[tls]\n{tls}")
     environment = {"PATH": f"{tmp_path}/opt/yakt/bin:/usr/bin:/bin"}
-    command = [
-        str(file) if word == "/etc/yakt/node.toml" else word for word in words_of("ENTRYPOINT") + words_of("CMD")
-    ]
+    command, check = (
+        [str(file) if word == "/etc/yakt/node.toml" else word for word in words]
+        for words in (words_of("ENTRYPOINT") + words_of("CMD"), words_of("HEALTHCHECK"))
+    )
     node = subprocess.Popen(command, env=environment, cwd=tmp_path, stderr=subprocess.PIPE, text=True)
     try:
         assert node.stderr is not None
         assert any(line.startswith("yakt node 1 serving: ") for line in node.stderr)
-        check = [word.replace("127.0.0.1:7201", str(config.line.listen)) for word in words_of("HEALTHCHECK")]
         subprocess.run(check, env=environment, cwd=tmp_path, timeout=60, check=True)
         node.send_signal(signal.SIGTERM)  # what an engine sends where the file names no STOPSIGNAL
         node.communicate(timeout=60)
         assert node.returncode == 0
+        assert subprocess.run(check, env=environment, cwd=tmp_path, timeout=60, check=False).returncode == 1
     finally:
         node.kill()

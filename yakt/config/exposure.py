@@ -1,17 +1,44 @@
 """Says if the ports of a node are open to everybody who reaches them, or closed to those whom they are for."""
 
-import ipaddress
 from collections.abc import Iterator
 
+from yakt.config.remarks import notation_warnings
 from yakt.config.settings import Config
-from yakt.net.address import Address
+from yakt.net.listening import is_loopback
 
 
 def port_warnings(config: Config) -> Iterator[str]:
     """What is allowed but hardly wanted, a sentence each."""
-    for found in (_exposure(config), _no_login(config), _kafka_refusal(config)):
+    for found in (_exposure(config), _no_login(config), _kafka_refusal(config), _hidden_peer(config)):
         if found is not None:
             yield found
+    yield from notation_warnings(config)
+
+
+def lockout_warning(config: Config) -> str | None:
+    """A sentence if no super user can get in as long as no user has a password."""
+    access, tls = config.access, config.tls
+    if not access.required or f"User:{access.first_user}" in config.super_users:
+        return None
+    if tls is not None and any(tls.principal != "subject" or "=" in one for one in config.super_users):
+        return None
+    return (
+        "no administrator can get in: with required = true in [access], a super user needs a password or a "
+        "certificate; set first_user and first_password_file there, and name that user in super_users "
+        "(docs/security.md)"
+    )
+
+
+def _hidden_peer(config: Config) -> str | None:
+    """A sentence if the other voters are to reach this node at an address on which it does not listen."""
+    listen = config.peer.listen
+    own = next((voter.address for voter in config.cluster.voters if voter.id == config.node.id), None)
+    if own is None or not is_loopback(listen.host) or is_loopback(own.host):
+        return None
+    return (
+        f"other machines cannot reach this node at {own}, unless a proxy leads them to {listen}; write "
+        f'listen = "0.0.0.0:{listen.port}" in [peer]'
+    )
 
 
 def _kafka_refusal(config: Config) -> str | None:
@@ -30,7 +57,7 @@ def _exposure(config: Config) -> str | None:
     exposed = [
         f"{name} {listener.listen}"
         for name, listener in config.listeners.items()
-        if listener.tls is not True and not _is_loopback(listener.listen)
+        if listener.tls is not True and not is_loopback(listener.listen.host)
     ]
     if not exposed:
         return None
@@ -45,10 +72,10 @@ def _no_login(config: Config) -> str | None:
     exposed = [
         f"{name} {listener.listen}"
         for name, listener in config.listeners.items()
-        if name in ("line", "http") and listener.tls is True and not _is_loopback(listener.listen)
+        if name in ("line", "http") and listener.tls is True and not is_loopback(listener.listen.host)
     ]
     kafka = config.kafka
-    if kafka is not None and kafka.tls and not kafka.has_sasl and not _is_loopback(kafka.listen):
+    if kafka is not None and kafka.tls and not kafka.has_sasl and not is_loopback(kafka.listen.host):
         exposed.append(f"kafka {kafka.listen}")
     if config.access.required or not exposed:
         return None
@@ -56,10 +83,3 @@ def _no_login(config: Config) -> str | None:
         f"ports are open to all: whoever reaches {', '.join(exposed)} can read and change everything there, as TLS "
         "alone keeps no client out; set required = true in [access] (docs/security.md)"
     )
-
-
-def _is_loopback(address: Address) -> bool:
-    try:
-        return ipaddress.ip_address(address.host).is_loopback
-    except ValueError:
-        return address.host.lower().removesuffix(".") == "localhost"

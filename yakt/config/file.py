@@ -7,6 +7,7 @@ several tables, such as two listeners with the same address. Each fault is one l
 
 import difflib
 import errno
+import os
 import re
 import unicodedata
 from collections.abc import Callable, Iterator, Mapping, Sequence
@@ -27,6 +28,7 @@ from yakt.config.settings import (
     ControllerConfig,
     FilePath,
     Form,
+    HostName,
     Listener,
     ListenerName,
     LogConfig,
@@ -39,6 +41,7 @@ from yakt.config.settings import (
 )
 from yakt.config.text import decode_text
 from yakt.config.toml_lines import KeyLines, TomlPath
+from yakt.config.variables import ID_VARIABLE, fill_in
 from yakt.errors import ConfigError
 from yakt.net.address import Address
 from yakt.net.certificates import PrincipalRule
@@ -80,6 +83,11 @@ class _PeerTable(_ListenerTable):
 
 
 @attrs.frozen
+class _HttpTable(_ListenerTable):
+    names: tuple[HostName, ...] = ()
+
+
+@attrs.frozen
 class _KafkaTable(_ListenerTable):
     protocol: SecurityProtocol | None = None
     listener_name: ListenerName = ""
@@ -96,7 +104,7 @@ _TABLES: Mapping[str, type] = {
     "node": NodeConfig,
     "peer": _PeerTable,
     "line": _ListenerTable,
-    "http": _ListenerTable,
+    "http": _HttpTable,
     "kafka": _KafkaTable,
     "quorum": QuorumConfig,
     "controller": ControllerConfig,
@@ -115,13 +123,13 @@ _DEFAULT_LISTEN = {
 _NO_KAFKA_LISTENER = "1 needs the table [kafka], whose address is stored in the log for brokers"
 
 
-def load_config(path: Path) -> Config:
+def load_config(path: Path, node_id: int | None = None) -> Config:
     """Read a node's configuration. Raises ConfigError with every fault of the file, one line each.
 
-    The certificate that it names is read too.
+    The certificate that it names is read too. `node_id` takes the place of the id in the file.
     """
     text = read_text(path)
-    config = parse_config(text, str(path))
+    config = parse_config(text, str(path), node_id)
     if config.tls is not None:
         try:
             check_files(config.tls.certificate, config.tls.key, config.tls.authorities)
@@ -148,7 +156,7 @@ def read_text(path: Path) -> str:
         raise ConfigError([f"{path}: {exc}"]) from None
 
 
-def parse_config(text: str, source: str) -> Config:
+def parse_config(text: str, source: str, node_id: int | None = None) -> Config:
     """Parse a configuration. Raises ConfigError, whose messages begin with `source`, the name of the file."""
     try:
         document = tomli.loads(text)
@@ -162,7 +170,11 @@ def parse_config(text: str, source: str) -> Config:
         raise ConfigError(
             [f"{source}: has no settings: a configuration needs at least the tables [cluster] and [node]"]
         )
+    unfilled = fill_in(document, os.environ, node_id)
     tables, faults = _structure_tables(document)
+    faults = [_Fault(what, path) for path, what in unfilled.items()] + [
+        fault for fault in faults if fault.path not in unfilled
+    ]
     voters = _readable_voters(document)
     own = _own_voter(document, voters)
     is_further = own is None and _has_own_id(document, voters)
@@ -174,6 +186,9 @@ def parse_config(text: str, source: str) -> Config:
     faults += _tls_faults(tables, has_tls="tls" in document)
     if "kafka" in tables:
         faults += _protocol_faults(tables["kafka"], has_tls="tls" in document)
+    access = tables.get("access", AccessConfig())
+    if bool(access.first_user) != bool(access.first_password_file):
+        faults.append(_Fault("first_user and first_password_file need one another", ("access",)))
     quorum = tables.get("quorum", QuorumConfig())
     if quorum.kraft_version and listeners.get("kafka") is None and "kafka" not in document:
         faults.append(_Fault(_NO_KAFKA_LISTENER, ("quorum", "kraft_version")))
@@ -263,6 +278,8 @@ def _faults_of(exc: BaseException, path: TomlPath, kind: Any) -> Iterator[_Fault
             known = [field.name for field in attrs.fields(exc.cl)]
             for name in sorted(exc.extra_fields):
                 yield _unknown_key(name, known, path)
+        case KeyError() if path == ("node", "id"):
+            yield _Fault(f"is missing: write it here, or set ${ID_VARIABLE}", path)
         case KeyError():
             yield _Fault("is missing", path)
         case ValueError():
@@ -510,7 +527,8 @@ def _listeners(
                 uses_tls = _has_tls(protocol)
             has_sasl = (protocol or "").startswith("SASL_")
             known_as = table.listener_name.upper() if isinstance(table, _KafkaTable) else ""  # as Kafka compares them
-            listeners[name] = Listener(listen, advertised, uses_tls, has_sasl, known_as)
+            names = table.names if isinstance(table, _HttpTable) else ()
+            listeners[name] = Listener(listen, advertised, uses_tls, has_sasl, known_as, names)
     return listeners
 
 

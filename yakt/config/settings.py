@@ -45,6 +45,10 @@ SecurityProtocol: TypeAlias = Annotated[
 ListenerName: TypeAlias = Annotated[
     str, Form(r"[A-Za-z0-9_.-]{1,255}", "one name of the brokers' controller.listener.names, such as CONTROLLER")
 ]
+HostName: TypeAlias = Annotated[
+    str, Form(r"(\*\.)?[A-Za-z0-9_.-]{1,253}", "host names without a port, such as yakt.example or *.yakt.example")
+]
+_UserName: TypeAlias = Annotated[str, Form(r"[^:\x00-\x1f]{1,255}", "the name of a user without User:, such as admin")]
 FilePath: TypeAlias = Annotated[Path, "file"]
 _Replication: TypeAlias = Annotated[int, Between(1, 2**15 - 1)]
 
@@ -106,6 +110,8 @@ class Listener:
     """Whether clients log in with SASL, which Kafka's do."""
     listener_name: str = ""
     """What Kafka's brokers call this listener, in capitals; "" if it is not set."""
+    names: tuple[str, ...] = ()
+    """Further host names under which HTTP is served."""
 
     @property
     def security_protocol(self) -> SecurityProtocol:
@@ -151,6 +157,9 @@ class AccessConfig:
 
     required: bool = False
     """Whether clients must say who they are, on every listener, and may do only what ACLs permit them."""
+    first_user: _UserName = ""
+    first_password_file: FilePath | None = None
+    """While no user has a password, `first_user` gets the one in this file."""
     super_users: tuple[_Principal, ...] = ()
     """More super users, besides those in `[controller]`."""
 

@@ -102,8 +102,9 @@ def _format_table(name: str, table: Any, *, has_tls: bool) -> str:
     items: dict[str, object] = attrs.asdict(table, recurse=False)
     if items.pop("has_sasl", False):
         items["protocol"] = table.security_protocol
-    if items.get("listener_name") == "":
-        del items["listener_name"]
+    for key in ("listener_name", "names", "first_user", "first_password_file"):
+        if not items.get(key, True):
+            del items[key]
     if not has_tls:  # it is left out where no node has it, as in the configurations of earlier releases
         items.pop("tls", None)
     return "".join([f"[{name}]\n", *(f"{key} = {_format_value(value)}\n" for key, value in items.items())])

@@ -1,20 +1,55 @@
 """Explains why a node cannot listen on an address, and finds out whether an address belongs to this machine."""
 
 import errno
+import ipaddress
 import socket
+from collections.abc import Collection
 
 from yakt.net.address import Address
 
 
 def find_address_problem(address: Address) -> str | None:
-    """Why nobody can listen on this address on this machine, whatever the port; None if it is possible."""
+    """Why nobody can listen on this address on this machine, whatever the port, or be reached there; None if all
+    is well."""
     try:
-        for family, _, _, _, place in socket.getaddrinfo(address.host, 0, type=socket.SOCK_STREAM):
-            with socket.socket(family) as probe:
-                probe.bind(place)
+        found = socket.getaddrinfo("0.0.0.0" if address.is_wildcard else address.host, 0, type=socket.SOCK_STREAM)
     except OSError as exc:
         return explain_listen_error(exc, address)
-    return None
+    usable, problem = [], None
+    for family, _, _, _, place in found:
+        try:
+            with socket.socket(family) as probe:
+                probe.bind(place)
+            usable.append(str(place[0]))
+        except OSError as exc:
+            problem = explain_listen_error(exc, address)
+    return loopback_warning(address, usable) if usable else problem
+
+
+def is_name(host: str) -> bool:
+    """Whether it has to be looked up."""
+    try:
+        ipaddress.ip_address(host)
+    except ValueError:
+        return True
+    return False
+
+
+def is_loopback(host: str) -> bool:
+    """Whether it stands for the machine on which it is used, whichever that is."""
+    if is_name(host):
+        return f".{host.lower().removesuffix('.')}".endswith(".localhost")
+    return ipaddress.ip_address(host).is_loopback
+
+
+def loopback_warning(address: Address, found: Collection[str]) -> str | None:
+    """A sentence if a name that other machines may know has only loopback addresses here, which are `found`."""
+    if is_loopback(address.host) or not all(map(is_loopback, found)):
+        return None
+    return (
+        f"no other machine can reach {address}: here, {address.host} stands for {' and '.join(found)}; correct "
+        f'/etc/hosts, or write listen = "0.0.0.0:{address.port}"'
+    )
 
 
 def explain_listen_error(exc: OSError, address: Address) -> str:

@@ -6,12 +6,13 @@ from collections.abc import Iterator, Mapping
 from pathlib import Path
 
 from yakt.config.certificate_checks import certificate_warnings
-from yakt.config.exposure import port_warnings
+from yakt.config.exposure import lockout_warning, port_warnings
 from yakt.config.file import load_config
+from yakt.config.password_file import read_password
 from yakt.config.settings import Config
 from yakt.errors import ConfigError
 from yakt.image.unsupported_features import feature_levels, obstacles_in, unsupported_features
-from yakt.net.listening import find_address_problem
+from yakt.net.listening import find_address_problem, is_loopback
 from yakt.offline.files import UnreadableError, find_logs
 from yakt.offline.log_reader import LogFileError
 from yakt.offline.replay import load_image
@@ -50,7 +51,7 @@ def run(arguments: argparse.Namespace) -> int:
     for problem in problems:
         print(problem, file=sys.stderr)
     for path, config in configs.items():
-        for warning in port_warnings(config):
+        for warning in (*port_warnings(config), *_start_warnings(config)):
             print(f"{path}: {warning}", file=sys.stderr)
         for name, listener in config.listeners.items():
             if found := find_address_problem(listener.listen):
@@ -58,6 +59,26 @@ def run(arguments: argparse.Namespace) -> int:
     for warning in certificate_warnings(configs):
         print(warning, file=sys.stderr)
     return FOUND_TROUBLE if problems else 0
+
+
+def _start_warnings(config: Config) -> Iterator[str]:
+    """Why nobody may get into a new cluster. A node that has a log knows better, and says it itself."""
+    if any((config.node.data / LOG_DIRECTORY).glob("*.log")):
+        return
+    if (lockout := lockout_warning(config)) is not None:
+        yield f"unless the cluster has passwords already, {lockout}"
+    if config.access.first_password_file is not None:
+        try:
+            read_password(config.access.first_password_file)
+        except ValueError as exc:
+            yield f"on this machine: {exc} @ $.access.first_password_file"
+
+
+def _machine(config: Config) -> str:
+    """The host by which the other nodes know this one, in a form that can be compared."""
+    voters = [voter.address for voter in config.cluster.voters if voter.id == config.node.id]
+    host = (voters[0] if voters else config.peer.advertised).host
+    return "localhost" if is_loopback(host) else host.lower().removesuffix(".")
 
 
 def _ports(config: Config) -> str:
@@ -89,6 +110,6 @@ def _contradictions(configs: Mapping[Path, Config]) -> Iterator[str]:
         for other_path, other in seen:
             if config.node.id == other.node.id:
                 yield f"{path}: {config.node.id} is also the id in {other_path} @ $.node.id"
-            if config.node.data == other.node.data:
+            if config.node.data == other.node.data and _machine(config) == _machine(other):
                 yield f'{path}: "{config.node.data}" is also the directory in {other_path} @ $.node.data'
         seen.append((path, config))

@@ -2,8 +2,12 @@
 
 import socket
 
+import attrs
+
 from yakt.config.settings import Config
 from yakt.http import listener as http
+from yakt.net.certificates import covers
+from yakt.net.credentials import Credentials
 from yakt.node.figures import NodeFigures
 from yakt.server.listeners import OpenListener
 from yakt.server.running_node import RunningNode
@@ -29,7 +33,7 @@ async def serve(node: RunningNode, listener: OpenListener, connections: int) -> 
         node.service,
         listener.sockets,
         figures,
-        host_names(config),
+        HostNames(host_names(config), credentials),
         node.traffic,
         node.stop,
         http.HttpLimits(connections=connections),
@@ -37,10 +41,22 @@ async def serve(node: RunningNode, listener: OpenListener, connections: int) -> 
     )
 
 
+@attrs.frozen
+class HostNames:
+    """The names under which a node answers: these, and those of the certificate that it uses now."""
+
+    configured: frozenset[str]
+    credentials: Credentials | None
+
+    def __contains__(self, host: object) -> bool:
+        certified = () if self.credentials is None else self.credentials.dns_names
+        return any(covers(name, str(host)) for name in (*self.configured, *certified))
+
+
 def host_names(config: Config) -> frozenset[str]:
     """The host names of this node in lower case: those of the configuration, and the machine's."""
     listeners = (config.peer, config.line, config.http, config.kafka)
     hosts = [address.host for one in listeners if one is not None for address in (one.listen, one.advertised)]
     hosts += [voter.address.host for voter in config.cluster.voters if voter.id == config.node.id]
-    hosts.append(socket.gethostname())
+    hosts += [socket.gethostname(), *(() if config.http is None else config.http.names)]
     return frozenset(host.removesuffix(".").lower() for host in hosts)

@@ -18,6 +18,7 @@ from yakt.raft import events
 from yakt.server import memory, open_files, service_manager
 from yakt.server.certificates import CertificateKeeper, load_credentials
 from yakt.server.client_listeners import ClientListener, client_listeners
+from yakt.server.first_password import set_first_password
 from yakt.server.http_packages import install_command
 from yakt.server.listeners import OpenListener
 from yakt.server.moving_in import check_movable
@@ -81,7 +82,6 @@ async def _run(config: Config, store: Store, stop: trio.Event) -> None:
     keeper = None if credentials is None else CertificateKeeper(credentials, config)
     for warning in port_warnings(config):
         logger.warning(warning)
-    listeners = await open_listeners(config)
     async with trio.open_nursery() as nursery:
         # Signals come first: a process that waits for the line "serving" may stop this one as soon as it reads it.
         if keeper is None:
@@ -89,6 +89,10 @@ async def _run(config: Config, store: Store, stop: trio.Event) -> None:
         else:
             await nursery.start(handle_signals, stop, keeper.read_again)
             nursery.start_soon(keeper.run)
+        listeners = await _open_unless_stopped(config, stop)
+        if listeners is None:
+            nursery.cancel_scope.cancel()
+            return
         service, environment = assemble(config, store, identity_of(config, store, listeners), keeper, nursery)
         traffic = {name: Traffic() for name in ("line", "http", "kafka")}
         node = RunningNode(
@@ -96,6 +100,22 @@ async def _run(config: Config, store: Store, stop: trio.Event) -> None:
         )
         await _serve(node, listeners, nursery)
         nursery.cancel_scope.cancel()
+
+
+async def _open_unless_stopped(config: Config, stop: trio.Event) -> Listeners | None:
+    """The listeners; None if the node is stopped while it waits for its name."""
+    listeners = None
+    async with trio.open_nursery() as nursery:
+
+        async def end_at_stop() -> None:
+            await stop.wait()
+            logger.info("stopping")
+            nursery.cancel_scope.cancel()
+
+        nursery.start_soon(end_at_stop)
+        listeners = await open_listeners(config)
+        nursery.cancel_scope.cancel()
+    return listeners
 
 
 async def _serve(node: RunningNode, listeners: Listeners, nursery: trio.Nursery) -> None:
@@ -116,6 +136,7 @@ async def _serve(node: RunningNode, listeners: Listeners, nursery: trio.Nursery)
         with trio.move_on_after(2 * FOUNDING_WAIT_S):  # A single voter leads when its first client is served.
             await local.leadership.wait_change()
     nursery.start_soon(LeaderLog(driver, local.explainer).run)
+    nursery.start_soon(set_first_password, node.config, node.service)
     done = {name: trio.Event() for name in clients}
 
     async def serve_clients(name: str, connections: int) -> None:

@@ -19,6 +19,7 @@ from yakt.server.signals import IGNORED
 def add_arguments(parser: argparse.ArgumentParser) -> None:
     """Declare what may follow `yakt serve`."""
     parser.add_argument("config", type=Path, help="the node's configuration, such as conf/node1.toml")
+    parser.add_argument("--id", type=int, help="the id of this node, instead of the one in the configuration")
     parser.add_argument("--log-format", choices=("text", "json"), default="text", help="the format of log lines")
     parser.add_argument(
         "--log-level", choices=LEVELS, default="info", help="the lowest level logged; debug logs no more than info"
@@ -30,7 +31,7 @@ def run(arguments: argparse.Namespace) -> int:
     for number in IGNORED:  # while the node starts; afterwards `handle_signals` logs them
         signal.signal(number, signal.SIG_IGN)
     signal.signal(signal.SIGQUIT, _show_threads)
-    config = load_config(arguments.config)
+    config = load_config(arguments.config, arguments.id)
     logger.write = LogLines(sys.stderr.fileno(), arguments.log_format, arguments.log_level, colors=sys.stderr.isatty())
     gc.disable()  # until the node serves: nearly all that it makes before then stays
     trio.run(node.run, config)

@@ -1,0 +1,46 @@
+"""Values that are allowed, but look like the notation of another program, and mean something else here."""
+
+import re
+from collections.abc import Iterator
+from pathlib import Path
+
+from yakt.config.settings import Config
+
+_VARIABLE = re.compile(r"\$\{[^}]*\}|\$\([^)]*\)|\$[A-Za-z_]\w*|\{\{[^}]*\}\}|%[A-Za-z](?![A-Za-z0-9])")
+"""As shells, Kubernetes, templates and systemd write them."""
+
+
+def notation_warnings(config: Config) -> Iterator[str]:
+    """A sentence for each such value, with its place in the file."""
+    paths: dict[str, Path | None] = {
+        "node.data": config.node.data,
+        "access.first_password_file": config.access.first_password_file,
+    }
+    if config.tls is not None:
+        paths |= {f"tls.{key}": getattr(config.tls, key) for key in ("certificate", "key", "authorities")}
+    for key, path in paths.items():
+        if variable := _VARIABLE.search(str(path)):
+            yield f'"{path}" is used as it is written: {variable[0]} is not replaced in a path @ $.{key}'
+    if re.search("[,;]|:/", str(config.node.data)):
+        yield f'"{config.node.data}" is taken as the name of one directory: a node has no list of them @ $.node.data'
+    for table, principals in (("controller", config.controller.super_users), ("access", config.access.super_users)):
+        for index, principal in enumerate(principals):
+            if (remark := _of_principal(principal)) is not None:
+                yield f'"{principal}" {remark} @ $.{table}.super_users[{index}]'
+
+
+def _of_principal(principal: str) -> str | None:
+    kind, _, name = principal.partition(":")
+    if len(parts := re.split(r"\s*;\s*|[,\s]+(?=User:)", principal)) > 1 and "\\;" not in principal:
+        return "is taken as one name: write each in quotes of its own, " + ", ".join(f'"{one}"' for one in parts if one)
+    if variable := _VARIABLE.search(principal):
+        return f"is used as it is written: {variable[0]} is not replaced in a principal"
+    if name == "*":
+        return "stands for a user whose name is *, not for all users"
+    if name.startswith("/") and "=" in name:
+        name = ",".join(reversed(name[1:].split("/")))  # as OpenSSL's -subj has it
+    if "=" in name:
+        name = re.sub(r"(?<!\\)\s*([,=])\s*", r"\1", name)
+        name = re.sub(r"(?:^|(?<=,))(?:cn|ou?|l|st|c|dc|uid)(?==)", lambda found: found[0].upper(), name)
+    meant = f"{'User' if kind.strip().lower() == 'user' else kind}:{name.strip()}"
+    return None if meant == principal else f'is compared letter by letter, so you may mean "{meant}"'

@@ -1,0 +1,50 @@
+"""Gives a cluster without any password its first one, from a file: so it can require logins from its first start."""
+
+import trio
+
+from yakt.config.exposure import lockout_warning
+from yakt.config.password_file import read_password
+from yakt.config.settings import Config
+from yakt.errors import RefusedError
+from yakt.logger import logger
+from yakt.metadata.answers import Answer
+from yakt.metadata.commands import SetScramCredential
+from yakt.metadata.request import THIS_NODE, Options, Request
+from yakt.metadata.scram import ITERATIONS_MIN
+from yakt.node.service import NodeService
+
+PAUSE_S = 1.0
+_SCRAM_SHA_256 = 1
+"""Only this mechanism, the default of SCRAM SET: a credential of the other would outlast a change of the password."""
+
+
+async def set_first_password(config: Config, service: NodeService) -> None:
+    """Return once some user has a password, or after a warning if that cannot be arranged.
+
+    So a password that was changed stays changed, and a deleted user does not come back while any other has one.
+    """
+    user, file = config.access.first_user, config.access.first_password_file
+    lockout, logged = lockout_warning(config), ""
+    while file is not None or lockout is not None:
+        try:
+            await service.read_barrier()
+        except RefusedError:
+            await trio.sleep(PAUSE_S)
+            continue
+        if len(service.image.scram_table):
+            return
+        if file is None:
+            logger.warning(str(lockout))
+            return
+        try:
+            command = SetScramCredential(user, _SCRAM_SHA_256, read_password(file), ITERATIONS_MIN)
+        except ValueError as exc:
+            if str(exc) != logged:
+                logger.warning("the first password is not set yet", reason=(logged := str(exc)))
+        else:
+            # All nodes try this at once, and the first one wins.
+            result = await service.submit(Request(command, THIS_NODE, Options(if_offset=service.applied_end_offset)))
+            if isinstance(result, Answer):
+                logger.info("the first password is set", user=user, file=str(file))
+                return
+        await trio.sleep(PAUSE_S)
