@@ -1,33 +1,31 @@
-"""Nodes of the release before and of the working tree form one cluster, and a cluster is upgraded node by node.
+"""Nodes of an earlier release and of the working tree form one cluster, and a cluster is upgraded node by node.
 
-The release before comes from this repository's own history. Where the history is not there (a shallow clone, an sdist)
-the test is skipped.
+The earlier releases come from this repository's own history. Where the history is not there (a shallow clone, an sdist)
+the tests are skipped; test_stored_by_releases.py needs none.
 """
 
-import json
 import random
-import subprocess
-import sys
 from collections.abc import Callable
 from pathlib import Path
 
-import attrs
 import pytest
 import trio
 
+from tests.backup.commands import start
 from tests.checked_load import CheckedLoad
 from tests.support.cluster import HANGS_S, ask, leader_of, ok, steady
+from tests.support.releases import RELEASES, SOURCES, check_out, cluster_of_releases, image_hash
 from tests.support.voters import check_round, voter_configs
+from yakt import __version__
 from yakt.client.trio_connection import TrioConnection
-from yakt.config.settings import Config
-from yakt.dev.cluster import Cluster, NodeProcess, open_cluster
+from yakt.dev.cluster import Cluster, NodeProcess
 from yakt.dev.configs import dev_configs
 from yakt.line.declarations import COMMANDS
 
-pytestmark = pytest.mark.processes
+pytestmark = [pytest.mark.processes, pytest.mark.slow, pytest.mark.external]
 
-RELEASE_BEFORE = "a3a0cb1"
-SOURCES = Path(__file__).parent.parent
+FIRST = RELEASES[0]
+"""It knows metadata.version up to 21, has no QUORUM ADD, and does not tell its version."""
 SESSION = "session=3600000"
 WRITES = (
     f"BROKER REGISTER {{id}} host=b{{id}} port=9092 {SESSION}",
@@ -48,57 +46,16 @@ WRITES = (
 """A command of each noun. `{id}` is another number each time, `{epoch}` the epoch of the broker registered first."""
 
 
+@pytest.fixture(scope="module", params=RELEASES)
+def release(request: pytest.FixtureRequest) -> str:
+    """The commit of an earlier release."""
+    return str(request.param)
+
+
 @pytest.fixture(scope="module")
-def release_before(tmp_path_factory: pytest.TempPathFactory) -> Path:
-    """The sources of the release before."""
-    directory = tmp_path_factory.mktemp("release-before")
-    archive = subprocess.run(
-        ["git", "-C", str(SOURCES), "archive", RELEASE_BEFORE, "yakt"], capture_output=True, check=False
-    )
-    if archive.returncode:
-        pytest.skip(f"the history of the repository has no {RELEASE_BEFORE}: {archive.stderr.decode().strip()}")
-    subprocess.run(["tar", "-x", "-C", str(directory)], input=archive.stdout, check=True)
-    return directory
-
-
-def run_release(sources: Path, *arguments: str) -> list[str]:
-    """The command line that runs `yakt` from these sources."""
-    program = (
-        f"import sys; sys.path.insert(0, {str(sources)!r}); from yakt.cli import main; sys.exit(main(sys.argv[1:]))"
-    )
-    return [sys.executable, "-c", program, *arguments]
-
-
-def format_plain_config(config: Config) -> str:
-    """A configuration with the keys that both releases know."""
-    voters = ", ".join(f'{{ id = {voter.id}, address = "{voter.address}" }}' for voter in config.cluster.voters)
-    return f"""
-[cluster]
-id = "{config.cluster.id}"
-voters = [{voters}]
-[node]
-id = {config.node.id}
-data = "{config.node.data}"
-[peer]
-listen = "{config.peer.listen}"
-[line]
-listen = "{config.line.listen}"
-[quorum]
-fetch_timeout_ms = {config.quorum.fetch_timeout_ms}
-"""
-
-
-@attrs.define
-class Releases:
-    """Which sources each node runs."""
-
-    configs: list[Config]
-    sources: dict[int, Path]
-
-    def command(self, config_path: Path) -> list[str]:
-        [config] = [config for config in self.configs if config_path.stem == f"node{config.node.id}"]
-        config_path.write_text(format_plain_config(config), encoding="utf-8")
-        return run_release(self.sources[config.node.id], "serve", str(config_path))
+def earlier(release: str, tmp_path_factory: pytest.TempPathFactory) -> Path:
+    """Its sources."""
+    return check_out(release, tmp_path_factory.mktemp(release))
 
 
 async def transfer(cluster: Cluster, to: int) -> None:
@@ -137,40 +94,29 @@ async def check_node(node: NodeProcess, number: int, repeat_at: Callable[[int], 
 def test_the_writes_have_a_command_of_each_noun() -> None:
     nouns = {spec.name.split()[0] for spec in COMMANDS if spec.kind == "write"}
     missing = nouns - {template.split()[0] for template in WRITES}
-    assert missing == {"TOKEN", "QUORUM"}, "Kafka's protocol creates tokens; the release before has no QUORUM ADD"
-
-
-def image_hash(sources: Path, data: Path) -> str:
-    """The hash of the image that a release makes of a stopped node's log."""
-    found = subprocess.run(
-        run_release(sources, "log", "--verify", "--json", str(data)), capture_output=True, check=True
-    )
-    [image] = [one for line in found.stdout.splitlines() if (one := json.loads(line))["_"] == "image"]
-    return str(image["image_hash"])
+    assert missing == {"TOKEN", "QUORUM"}, "Kafka's protocol creates tokens; the first release has no QUORUM ADD"
 
 
 async def test_a_cluster_of_two_releases_works_and_is_upgraded_node_by_node(
-    tmp_path: Path, release_before: Path
+    tmp_path: Path, release: str, earlier: Path
 ) -> None:
-    configs = [
-        steady(attrs.evolve(config, http=None, kafka=None)) for config in dev_configs(tmp_path, nodes=3, base_port=0)
-    ]
-    releases = Releases(configs, {1: release_before, 2: release_before, 3: SOURCES})
+    configs = [steady(config) for config in dev_configs(tmp_path, nodes=3, base_port=0)]
+    sources = {1: earlier, 2: earlier, 3: SOURCES}
     sent: list[tuple[str, str]] = []
     number = 100
-    async with open_cluster(configs, tmp_path, lambda line: None, command=releases.command) as cluster:
-        for node_id in (1, 2):
-            cluster.start(node_id)
-        await cluster.wait_serving(1, 2)
+    async with cluster_of_releases(configs, tmp_path, sources) as cluster:
+        founders = (1, 2) if release == FIRST else (1, 2, 3)  # later releases begin a cluster only with all nodes
+        await start(cluster, *founders)
         await ok(cluster.node(1), "CONFIG SET client-metrics/first metrics=x timeout=60000")
-        cluster.start(3)
-        await cluster.wait_serving(3)
+        if release == FIRST:
+            await start(cluster, 3)
         for leader in (3, 1, 2):
             await transfer(cluster, leader)
-            _, refused = await ask(cluster.node(3), "FEATURE SET metadata.version=22 timeout=60000")
-            assert "INVALID_UPDATE_VERSION" in str(refused), "the release before could not read the log any more"
-            if leader == 3:
-                assert "Controller 1 only supports versions 19-21" in str(refused)
+            if release == FIRST:
+                _, refused = await ask(cluster.node(3), "FEATURE SET metadata.version=22 timeout=60000")
+                assert "INVALID_UPDATE_VERSION" in str(refused), "that release could not read the log any more"
+                if leader == 3:
+                    assert "Controller 1 only supports versions 19-21" in str(refused)
             for node in cluster.nodes.values():
                 number += 1
                 sent += await check_node(node, number, lambda index: cluster.node(index % 3 + 1))
@@ -178,7 +124,7 @@ async def test_a_cluster_of_two_releases_works_and_is_upgraded_node_by_node(
             cluster.terminate(node_id)
             with trio.fail_after(HANGS_S):
                 await cluster.node(node_id).wait_until("down")
-            releases.sources[node_id] = SOURCES
+            sources[node_id] = SOURCES
             cluster.start(node_id)
             await cluster.wait_serving(node_id)
         with trio.fail_after(HANGS_S):  # the leader has to meet the last node again
@@ -188,7 +134,7 @@ async def test_a_cluster_of_two_releases_works_and_is_upgraded_node_by_node(
             assert str((await ok(cluster.node(index % 3 + 1), line)).pairs) == reply, line
         rows, _ = await ask(cluster.node(1), "CONFIG GET client-metrics/first timeout=60000")
         assert [row.pairs["value"] for row in rows] == ["x"]
-    hashes = {image_hash(sources, config.node.data) for config in configs for sources in (release_before, SOURCES)}
+    hashes = {image_hash(one, config.node.data) for config in configs for one in (earlier, SOURCES)}
     assert len(hashes) == 1
     for node in cluster.nodes.values():
         assert "Traceback" not in node.log_path.read_text()
@@ -203,11 +149,11 @@ async def read_all(node: NodeProcess) -> list[str]:
 
 
 async def test_a_cluster_serves_while_it_is_upgraded_and_can_grow_afterwards(
-    tmp_path: Path, release_before: Path
+    tmp_path: Path, release: str, earlier: Path
 ) -> None:
     configs = [steady(config) for config in voter_configs(tmp_path, voters=3, nodes=4)]
-    releases = Releases(configs, {1: release_before, 2: release_before, 3: release_before, 4: SOURCES})
-    async with open_cluster(configs, tmp_path, lambda line: None, command=releases.command) as cluster:
+    sources = {1: earlier, 2: earlier, 3: earlier, 4: SOURCES}
+    async with cluster_of_releases(configs, tmp_path, sources) as cluster:
         first, second, third, fourth = cluster.nodes.values()
         for node in (first, second, third):
             cluster.start(node.id)
@@ -221,27 +167,22 @@ async def test_a_cluster_serves_while_it_is_upgraded_and_can_grow_afterwards(
         load.checked_end = int(str((await ok(first, "STATUS")).pairs["applied"]))
         async with trio.open_nursery() as clients:
             clients.start_soon(load.run, random.Random(1))
-            with trio.fail_after(HANGS_S):
-                await load.wait_progress()
-                for node in (first, second, third):
+            for node in (first, second, third):
+                with trio.fail_after(HANGS_S):
+                    await load.wait_progress()
                     cluster.terminate(node.id)
                     await node.wait_until("down")
                     await load.wait_progress()
-                    releases.sources[node.id] = SOURCES
+                    sources[node.id] = SOURCES
                     cluster.start(node.id)
                     await cluster.wait_serving(node.id)
                     await load.wait_progress()
-                    if node is first:
-                        await transfer(cluster, 2)
-                        message = await wait_refusal(first, "QUORUM ADD id=4", "node 2 leads")
-                        assert "its release does not have this command: upgrade it" in message
-                        await transfer(cluster, 1)
-                        reasons = str((await ok(first, "HEALTH")).pairs["reasons"])
-                        assert "node 2 runs an earlier release, and node 1 YAKt" in reasons
-                        cluster.start(4)
-                        await cluster.wait_serving(4)
-                        message = await wait_refusal(fourth, "QUORUM ADD id=4", "earlier release")
-                        assert "upgrade it, then repeat this" in message
+                if node is not third:  # a leader of each release, with a follower of the other
+                    await restart_follower(cluster, load, leader=third, follower=node)
+                    await restart_follower(cluster, load, leader=node, follower=third)
+                if node is first:
+                    await check_what_is_said_of_two_releases(cluster, release)
+            with trio.fail_after(HANGS_S):
                 while (added := (await ask(fourth, "QUORUM ADD id=4 timeout=60000"))[1]).kind != "ok":
                     assert added.pairs["retry"], added
                 assert added.pairs["voters"] == [1, 2, 3, 4]
@@ -250,6 +191,40 @@ async def test_a_cluster_serves_while_it_is_upgraded_and_can_grow_afterwards(
         for node in cluster.nodes.values():
             assert await read_all(node) == before
         await check_round(list(cluster.nodes.values()), load)
+    for node in cluster.nodes.values():
+        assert "Traceback" not in node.log_path.read_text()
+
+
+async def restart_follower(cluster: Cluster, load: CheckedLoad, *, leader: NodeProcess, follower: NodeProcess) -> None:
+    """Kill a follower of this leader, and start it again when it has missed writes. It must count as a voter again."""
+    with trio.fail_after(HANGS_S):
+        await transfer(cluster, leader.id)
+        await cluster.kill(follower.id)
+        for _ in range(2 * load.writers):
+            await load.wait_progress()
+        cluster.start(follower.id)
+        await cluster.wait_serving(follower.id)
+        await ok(follower, "TOPIC LIST timeout=60000")
+        [other] = {1, 2, 3} - {leader.id, follower.id}
+        cluster.pause(other)
+        await ok(leader, "CONFIG SET client-metrics/majority metrics=x timeout=60000")
+        await ok(leader, "CONFIG DELETE client-metrics/majority metrics timeout=60000")
+        cluster.resume(other)
+
+
+async def check_what_is_said_of_two_releases(cluster: Cluster, release: str) -> None:
+    """Only node 1 is upgraded, and leads. Starts node 4, which is no voter."""
+    first, fourth = cluster.node(1), cluster.node(4)
+    with trio.fail_after(HANGS_S):
+        name = "an earlier release" if release == FIRST else "YAKt 0.1.0"
+        assert f"node 2 runs {name}, and node 1 YAKt {__version__}" in str((await ok(first, "HEALTH")).pairs["reasons"])
+        cluster.start(4)
+        await cluster.wait_serving(4)
+        if release == FIRST:
+            assert "upgrade it, then repeat this" in await wait_refusal(fourth, "QUORUM ADD id=4", "earlier release")
+            await transfer(cluster, 2)
+            message = await wait_refusal(first, "QUORUM ADD id=4", "node 2 leads")
+            assert "its release does not have this command: upgrade it" in message
 
 
 async def wait_refusal(node: NodeProcess, line: str, reason: str) -> str:

@@ -1,0 +1,83 @@
+"""Earlier releases of YAKt: their sources, from this repository's history, and clusters that run them."""
+
+import json
+import subprocess
+import sys
+from collections.abc import AsyncIterator
+from contextlib import asynccontextmanager
+from pathlib import Path
+
+import attrs
+import pytest
+
+from yakt.config.settings import Config
+from yakt.dev.cluster import Cluster, open_cluster
+
+RELEASES = ("a3a0cb1", "b8c3910")
+"""The commits of the earlier releases, the oldest first."""
+SOURCES = Path(__file__).parents[2]
+"""Those of the working tree."""
+
+
+def check_out(release: str, directory: Path) -> Path:
+    """Put the sources of a release into an empty directory. Skips the test if git cannot provide them."""
+    try:
+        archive = subprocess.run(["git", "-C", SOURCES, "archive", release, "yakt"], capture_output=True, check=False)
+    except FileNotFoundError:
+        pytest.skip("git is not installed")
+    if archive.returncode:
+        pytest.skip(f"the history of the repository has no {release}: {archive.stderr.decode().strip()}")
+    subprocess.run(["tar", "-x", "-C", directory], input=archive.stdout, check=True)
+    return directory
+
+
+def run_release(sources: Path, *arguments: str) -> list[str]:
+    """The command line that runs `yakt` from these sources."""
+    program = (
+        f"import sys; sys.path.insert(0, {str(sources)!r}); from yakt.cli import main; sys.exit(main(sys.argv[1:]))"
+    )
+    return [sys.executable, "-c", program, *arguments]
+
+
+def image_hash(sources: Path, data: Path) -> str:
+    """The hash of the image that a release makes of a stopped node's log."""
+    found = subprocess.run(
+        run_release(sources, "log", "--verify", "--json", str(data)), capture_output=True, check=True
+    )
+    [image] = [one for line in found.stdout.splitlines() if (one := json.loads(line))["_"] == "image"]
+    return str(image["image_hash"])
+
+
+def format_plain_config(config: Config) -> str:
+    """A configuration with the keys that all releases know."""
+    voters = ", ".join(f'{{ id = {voter.id}, address = "{voter.address}" }}' for voter in config.cluster.voters)
+    return f"""
+[cluster]
+id = "{config.cluster.id}"
+voters = [{voters}]
+[node]
+id = {config.node.id}
+data = "{config.node.data}"
+[peer]
+listen = "{config.peer.listen}"
+[line]
+listen = "{config.line.listen}"
+[quorum]
+fetch_timeout_ms = {config.quorum.fetch_timeout_ms}
+"""
+
+
+@asynccontextmanager
+async def cluster_of_releases(
+    configs: list[Config], directory: Path, sources: dict[int, Path]
+) -> AsyncIterator[Cluster]:
+    """Nodes that are not started yet. Each runs what `sources` has for its id at the moment when it is started."""
+
+    def command(config_path: Path) -> list[str]:
+        [config] = [config for config in configs if config_path.stem == f"node{config.node.id}"]
+        config_path.write_text(format_plain_config(config), encoding="utf-8")
+        return run_release(sources[config.node.id], "serve", str(config_path))
+
+    plain = [attrs.evolve(config, http=None, kafka=None) for config in configs]
+    async with open_cluster(plain, directory, lambda line: None, command=command) as cluster:
+        yield cluster
