@@ -57,15 +57,19 @@ class Server:
         return answer.startswith(b"HTTP/1.1 200 ") and answer.endswith(b"ok\n")
 
 
+@pytest.fixture
+def limits() -> HttpLimits:
+    return HttpLimits(idle=0.5, stall=0.5)
+
+
 @pytest.fixture(params=["plain", "tls"])
-async def server(request: pytest.FixtureRequest, certs: Path) -> AsyncIterator[Server]:
+async def server(request: pytest.FixtureRequest, certs: Path, limits: HttpLimits) -> AsyncIterator[Server]:
     credentials = tls = None
     if request.param == "tls":
         credentials = Credentials(certs / "node1.pem", certs / "node1.key", certs / "ca.pem")
         tls = ssl.create_default_context(cafile=certs / "ca.pem")
     listeners = await trio.open_tcp_listeners(0, host="127.0.0.1")
     service, traffic, stopping = cast(ControllerService, SimpleNamespace(requires_login=False)), Traffic(), trio.Event()
-    limits = HttpLimits(connections=8, idle=0.5, stall=0.5)
     run = partial(serve, service, listeners, cast(Any, None), frozenset(), {"http": traffic}, stopping, limits)
     with trio.fail_after(HANGS_S):
         async with trio.open_nursery() as nursery:
@@ -104,7 +108,10 @@ async def test_who_reads_nothing_is_disconnected(server: Server) -> None:
     assert await server.is_alive()
 
 
+@pytest.mark.slow
+@pytest.mark.parametrize("limits", [HttpLimits(connections=8)], ids=["8"])
 async def test_too_many_clients_are_turned_away(server: Server) -> None:
+    """With the usual timeouts, so that the first client is still there when the last one has come."""
     streams = [await server.connect() for _ in range(8)]
     while server.traffic.connections < 8:
         await trio.lowlevel.checkpoint()

@@ -69,6 +69,7 @@ async def test_byte_by_byte(server: Server) -> None:
     assert await typist.rest() == whole
 
 
+@pytest.mark.slow
 async def test_noise_of_all_kinds_leaves_the_listener_serving(server: Server) -> None:
     random = Random(7)
     for _ in range(60):
@@ -261,6 +262,7 @@ async def test_a_client_of_nonsense_does_not_hold_up_others(server: Server) -> N
     assert len(await noisy.lines(5000)) == 5000
 
 
+@pytest.mark.slow
 async def test_a_slow_reader_is_not_formatted_ahead_of_nor_read_from() -> None:
     answered = 0
 
@@ -342,15 +344,18 @@ async def test_a_request_that_waits_for_a_leader_holds_up_local_lists_only_for_a
         assert service.seen[-1][0].options.read == "local"
 
 
-async def test_a_line_that_the_node_does_not_read_is_not_late() -> None:
+async def test_a_line_that_the_node_does_not_read_is_not_late(mock_clock: trio.testing.MockClock) -> None:
     service = FakeService(held=True)
     async with serving(service, ClientLimits(line_time=0.01)) as server:
         typist, late = await server.connect(), await server.connect()
         asked = service.asked_for
         await typist.type("TOPIC DELETE a\n" * 1024 + "PI")
         await asked.wait()
+        await trio.testing.wait_all_tasks_blocked()
         await typist.type("NG\n")
         await late.type("PI")
+        await trio.testing.wait_all_tasks_blocked()
+        mock_clock.jump(1)
         assert "did not arrive in time" in await late.line()
         service.release()
         assert (await typist.lines(1025))[-1] == "OK"
