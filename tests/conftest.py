@@ -44,13 +44,8 @@ def pytest_addoption(parser: pytest.Parser) -> None:
 
 
 def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
-    """Use a virtual clock also if only a fixture of the test asks for one: pytest-trio looks at the test alone.
-
-    Leave out in CI what need not run there.
-    """
+    """Use a virtual clock also if only a fixture of the test asks for one: pytest-trio looks at the test alone."""
     for item in items:
-        if "CI" in os.environ and item.get_closest_marker("before_release"):
-            item.add_marker(pytest.mark.skip(reason="CI runs a test that is much like this one"))
         if isinstance(item, pytest.Function) and "autojump_clock" in item.fixturenames:
             item.add_marker(pytest.mark.trio(run=partial(_run_by_its_clock, item)), append=False)
 

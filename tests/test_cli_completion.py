@@ -28,6 +28,8 @@ def environment(tmp_path: Path) -> dict[str, str]:
     return {**os.environ, "PATH": path, "PYTHONPATH": str(ROOT), "HOME": str(tmp_path), "YAKT_SERVER": "127.0.0.1:1"}
 
 
+@pytest.mark.slow
+@pytest.mark.external
 @pytest.mark.parametrize(
     ("shell", "arguments", "setup"),
     [
@@ -54,6 +56,8 @@ def test_tab_completes_commands_and_options(
         terminal.close(force=True)
 
 
+@pytest.mark.slow
+@pytest.mark.external
 def test_fish_completes_commands_and_options(environment: dict[str, str]) -> None:
     if shutil.which("fish") is None:
         pytest.skip("fish is not installed")

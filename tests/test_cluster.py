@@ -33,7 +33,7 @@ WRITERS = 4
 # --- deaths that a majority survives
 
 
-@pytest.mark.parametrize(("nodes", "deaths"), [(3, 1), (5, 2)])
+@pytest.mark.parametrize(("nodes", "deaths"), [(3, 1), pytest.param(5, 2, marks=pytest.mark.slow)])
 async def test_a_majority_goes_on_after_the_death_of_the_others(tmp_path: Path, nodes: int, deaths: int) -> None:
     async with real_cluster(tmp_path, nodes) as cluster:
         first = cluster.node(1)
@@ -51,6 +51,7 @@ async def test_a_majority_goes_on_after_the_death_of_the_others(tmp_path: Path, 
             assert [row.pairs["value"] for row in rows] == ["x"]
 
 
+@pytest.mark.slow
 async def test_a_minority_acknowledges_nothing(tmp_path: Path) -> None:
     async with real_cluster(tmp_path, 3) as cluster:
         await ok(cluster.node(1), "CONFIG SET client-metrics/before metrics=x timeout=60000")
@@ -67,6 +68,7 @@ async def test_a_minority_acknowledges_nothing(tmp_path: Path) -> None:
         await ok(cluster.node(1), "CONFIG SET client-metrics/again metrics=x timeout=60000")
 
 
+@pytest.mark.slow
 async def test_a_suspended_leader_is_replaced_and_follows_when_it_goes_on(tmp_path: Path) -> None:
     async with real_cluster(tmp_path, 3, is_steady=False) as cluster:
         # Until something is committed, a new cluster needs all of its nodes.
@@ -276,6 +278,7 @@ def serve(config_path: Path) -> "subprocess.CompletedProcess[str]":
     return subprocess.run(command, capture_output=True, text=True, timeout=HANGS_S, check=False)
 
 
+@pytest.mark.slow
 async def test_a_directory_in_use_or_of_another_cluster_is_refused(tmp_path: Path) -> None:
     [config] = dev_configs(tmp_path, nodes=1, base_port=0)
     config = attrs.evolve(config, http=None, kafka=None)

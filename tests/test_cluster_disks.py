@@ -31,6 +31,7 @@ def verify(directories: Sequence[Path]) -> str:
     return done.stdout
 
 
+@pytest.mark.slow
 async def test_logs_of_killed_and_running_nodes_are_verified(tmp_path: Path) -> None:
     chance = random.Random(4)
     directories = [tmp_path / f"node{number}" for number in (1, 2, 3)]
@@ -61,6 +62,7 @@ async def test_logs_of_killed_and_running_nodes_are_verified(tmp_path: Path) -> 
     assert len(await trio.to_thread.run_sync(lambda: image_hashes(directories))) == 1
 
 
+@pytest.mark.slow
 async def test_a_node_that_lost_its_disk_follows_without_a_vote(tmp_path: Path) -> None:
     async with real_cluster(tmp_path, 3) as cluster:
         leader = await leader_of(cluster, cluster.node(1))
@@ -92,6 +94,7 @@ def limited_serve(config_path: Path) -> list[str]:
     return [sys.executable, "-c", run]
 
 
+@pytest.mark.slow
 async def test_a_full_disk_ends_the_node_and_loses_nothing(tmp_path: Path) -> None:
     [config] = dev_configs(tmp_path, nodes=1, base_port=0)
     config = attrs.evolve(config, http=None, kafka=None)

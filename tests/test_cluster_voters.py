@@ -286,6 +286,7 @@ async def until_told(node: NodeProcess, line: str, key: str, value: object) -> N
         await trio.sleep(0.05)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("kraft_version", [0, 1])
 async def test_nodes_that_moved_find_each_other_also_after_all_have_restarted(
     tmp_path: Path, kraft_version: int

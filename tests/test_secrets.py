@@ -18,6 +18,7 @@ def files_with(directory: Path, secret: bytes) -> list[str]:
     return [str(path) for path in directory.rglob("*") if path.is_file() and secret in path.read_bytes()]
 
 
+@pytest.mark.slow
 async def test_a_password_is_not_stored_or_logged_by_any_node(tmp_path: Path) -> None:
     async with real_cluster(tmp_path, 3) as cluster:
         with trio.fail_after(HANGS_S):

@@ -126,6 +126,7 @@ def test_usage(clone: Path) -> None:
     )
 
 
+@pytest.mark.external
 @pytest.mark.slow
 @pytest.mark.before_release
 def test_a_fresh_clone_of_this_checkout(tmp_path: Path) -> None:

@@ -10,7 +10,7 @@ from yakt import cli
 from yakt.backup.owner import keeping_owner
 from yakt.dev.configs import dev_configs, format_config
 
-pytestmark = pytest.mark.skipif(os.geteuid() != 0, reason="only root can give files away")
+pytestmark = [pytest.mark.external, pytest.mark.skipif(os.geteuid() != 0, reason="only root can give files away")]
 OWNER = (4321, 8765)
 
 

@@ -8,6 +8,7 @@ from yakt.bench import image
 from yakt.cli import main
 
 
+@pytest.mark.slow
 def test_everything_is_measured(capsys: pytest.CaptureFixture[str]) -> None:
     scale = ["--topics", "30", "--partitions", "60", "--brokers", "6", "--led", "1500"]
     assert main(["bench", "image", "--json", *scale]) == 0

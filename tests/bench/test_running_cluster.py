@@ -92,6 +92,7 @@ def test_a_running_cluster_that_wants_a_login(
     assert [(run["errors"], run["replies"] > 0) for run in runs] == [(0, True)] * 2
 
 
+@pytest.mark.external
 @pytest.mark.processes
 def test_cpu_time_is_found_without_proc(monkeypatch: pytest.MonkeyPatch) -> None:
     if shutil.which("ps") is None:

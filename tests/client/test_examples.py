@@ -36,6 +36,7 @@ async def cluster(tmp_path: Path) -> AsyncIterator[Cluster]:
             yield cluster
 
 
+@pytest.mark.slow
 async def test_the_examples_print_what_the_page_says(cluster: Cluster, tmp_path: Path) -> None:
     address = str(cluster.node(1).line_address)
     for number, program in enumerate(blocks("python")):
@@ -65,6 +66,7 @@ async def test_the_examples_print_what_the_page_says(cluster: Cluster, tmp_path:
         await watching.wait()
 
 
+@pytest.mark.slow
 def test_the_examples_pass_mypy_strict(tmp_path: Path) -> None:
     for number, program in enumerate(blocks("python")):
         (tmp_path / f"example{number}.py").write_text(program, encoding="utf-8")

@@ -150,6 +150,7 @@ class Model:
             assert {*self.acknowledged} <= {*log}, row
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("seed", SEEDS)
 def test_a_clean_election_loses_nothing(seed: int) -> None:
     chance = random.Random(seed)

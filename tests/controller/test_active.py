@@ -201,6 +201,7 @@ def test_a_string_over_the_limit_never_enters_the_log(cluster: Cluster, monkeypa
     assert cluster.active.take_batches() == []
 
 
+@pytest.mark.slow
 def test_what_a_brokers_end_moves_may_take_several_operations() -> None:
     cluster = Cluster()
     for broker_id in (1, 2):

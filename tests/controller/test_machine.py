@@ -1,6 +1,7 @@
 """Random commands, commits and failovers: the leader's way and the follower's make the same image, a snapshot too."""
 
 import hypothesis.strategies as st
+import pytest
 from hypothesis import settings
 from hypothesis.stateful import RuleBasedStateMachine, initialize, invariant, precondition, rule
 
@@ -167,5 +168,5 @@ class Machine(RuleBasedStateMachine):
             assert_equal(loaded, self.cluster.image, offsets=False)
 
 
-TestMachine = Machine.TestCase
+TestMachine = pytest.mark.slow(Machine.TestCase)
 TestMachine.settings = settings(max_examples=200, stateful_step_count=30)

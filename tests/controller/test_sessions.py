@@ -87,6 +87,7 @@ class Machine(RuleBasedStateMachine):
                 assert self.sessions.left_s(broker_id, asked, Instant(self.now)) == pytest.approx(left_s, abs=1e-6)
 
 
+@pytest.mark.slow
 class TestMachine(Machine.TestCase):  # type: ignore[misc,valid-type]
     def setUp(self) -> None:
         patch = mock.patch.object(module, "CHECK_INTERVAL_MIN_S", CHECK_INTERVAL_MIN_S)

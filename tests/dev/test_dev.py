@@ -44,6 +44,7 @@ def expect_all(dev: "pexpect.spawn[str]", *patterns: str) -> None:
         del awaited[dev.expect(awaited)]
 
 
+@pytest.mark.slow
 def test_the_tour(command: list[str], tmp_path: Path) -> None:
     environment = {**os.environ, "TMPDIR": str(tmp_path)}
     tour = subprocess.run(

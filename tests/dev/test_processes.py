@@ -53,6 +53,7 @@ def is_running(pid: int) -> bool:
         return False
 
 
+@pytest.mark.slow
 async def test_start_kill_pause_and_stop(tmp_path: Path) -> None:
     told: list[str] = []
     async with fake_cluster(tmp_path, told) as cluster:
@@ -110,6 +111,7 @@ async def test_an_unexpected_end_shows_the_last_lines_of_the_log(tmp_path: Path)
         assert said.startswith("node 1 was killed (SIGKILL) unexpectedly; its last lines:\n    yakt node 1 serving: ")
 
 
+@pytest.mark.slow
 async def test_nodes_that_do_not_start(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setenv("FAKE_NODE", "broken")
     told: list[str] = []
@@ -120,6 +122,7 @@ async def test_nodes_that_do_not_start(tmp_path: Path, monkeypatch: pytest.Monke
     assert any(line.endswith("\n    cannot listen on port 7: it is broken") for line in told)
 
 
+@pytest.mark.slow
 async def test_nodes_that_do_not_stop_are_killed(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setenv("FAKE_NODE", "deaf")
     monkeypatch.setattr("yakt.dev.cluster.STOP_S", 0.3)
@@ -216,6 +219,7 @@ def wait_gone(pids: list[int]) -> None:
             assert ended, f"left over: {pid}"
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("number", ENDING_SIGNALS, ids=lambda number: number.name)
 def test_signals_stop_everything(tmp_path: Path, number: signal.Signals) -> None:
     with dev_process(tmp_path, stdin=subprocess.DEVNULL) as dev:
@@ -253,6 +257,7 @@ def test_without_prctl_a_suspended_program_ends_with_its_parent() -> None:
             process.kill()
 
 
+@pytest.mark.slow
 def test_commands_from_a_pipe(tmp_path: Path) -> None:
     with dev_process(tmp_path, stdin=subprocess.PIPE) as dev:
         read_pids(dev)
@@ -279,6 +284,7 @@ def _stdin(kind: str, empty: IO[str]) -> dict[str, object]:
     return {"preexec_fn": lambda: os.close(0)} if kind == "closed" else {"stdin": empty}
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("kind", ["closed", "empty file"])
 def test_it_runs_without_input(tmp_path: Path, kind: str) -> None:
     path = tmp_path / "empty"

@@ -99,6 +99,7 @@ def test_kafka_home(machine: Path, tmp_path: Path, monkeypatch: pytest.MonkeyPat
     assert "Kafka 4.3.1 is not installed" in refusal("4.3.1")
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("arguments", "words"),
     [

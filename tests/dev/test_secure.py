@@ -15,6 +15,7 @@ HANGS_S = 120
 PYTHON_YAKT = f"{sys.executable} -m yakt"
 
 
+@pytest.mark.slow
 def test_what_it_prints_can_be_copied(tmp_path: Path) -> None:
     environment = {**os.environ, "TMPDIR": str(tmp_path)}
     words = ["-m", "yakt", "dev", "--secure", "--nodes", "1", "--base-port", "0"]
@@ -45,6 +46,7 @@ def test_what_it_prints_can_be_copied(tmp_path: Path) -> None:
     assert list(tmp_path.iterdir()) == []
 
 
+@pytest.mark.slow
 def test_the_tour_plays_with_tls_too(tmp_path: Path) -> None:
     command = [*PYTHON_YAKT.split(), "dev", "--secure", "--tour", "--base-port", "0", "--data", str(tmp_path)]
     tour = subprocess.run(command, capture_output=True, text=True, timeout=HANGS_S, stdin=subprocess.DEVNULL)

@@ -12,7 +12,7 @@ from tests.http.events import read_events
 from tests.http.nodes import START_S, Nodes, request, until
 from yakt.http.crd.routes import ROUTES
 
-pytestmark = pytest.mark.processes
+pytestmark = [pytest.mark.processes, pytest.mark.external]
 
 NGINX = shutil.which("nginx") or "/usr/sbin/nginx"
 CONFIG = """

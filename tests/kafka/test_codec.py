@@ -1,6 +1,6 @@
 """Round trips of every message in every version, compared with kio, and invalid input."""
 
-import importlib
+import importlib.resources
 import io
 import re
 from typing import Any
@@ -79,6 +79,7 @@ def struct_of(api: Api, way: str) -> Struct[Any]:
     return api.request if way == "request" else api.response
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("api", "version", "way"), VERSIONS, ids=IDS)
 @settings(max_examples=5, deadline=None)
 @given(data=st.data())
@@ -94,22 +95,33 @@ def test_round_trip(api: Api, version: int, way: str, data: st.DataObject) -> No
         assert codec.decode_response(api, version, frame) == (7, body)
 
 
+def kio_folder(api: Api) -> str:
+    return re.sub("(?<=[a-z])(?=[A-Z])", "_", api.name).lower()
+
+
+def is_known_to_kio(api: Api, version: int) -> bool:
+    return (importlib.resources.files("kio") / "schema" / kio_folder(api) / f"v{version}").is_dir()
+
+
 def kio_class(api: Api, version: int, way: str) -> Any:
-    folder = re.sub("(?<=[a-z])(?=[A-Z])", "_", api.name).lower()
-    try:
-        module = importlib.import_module(f"kio.schema.{folder}.v{version}.{way}")
-    except ModuleNotFoundError:
-        return None
+    module = importlib.import_module(f"kio.schema.{kio_folder(api)}.v{version}.{way}")
     return getattr(module, f"{api.name}{way.capitalize()}")
 
 
-@pytest.mark.parametrize(("api", "version", "way"), VERSIONS, ids=IDS)
+KIO_VERSIONS = [
+    pytest.param(
+        *case, marks=pytest.mark.skipif(not is_known_to_kio(*case[:2]), reason="kio does not have this version")
+    )
+    for case in VERSIONS
+]
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(("api", "version", "way"), KIO_VERSIONS, ids=IDS)
 @settings(max_examples=2, deadline=None)
 @given(data=st.data())
 def test_kio_decodes_and_encodes_the_same(api: Api, version: int, way: str, data: st.DataObject) -> None:
     theirs = kio_class(api, version, way)
-    if theirs is None:
-        pytest.skip(f"kio has no {api.name} {version}")
     struct = struct_of(api, way)
     body = codec_of(struct, version, flexible=api.is_flexible(version)).encode(data.draw(values(struct, version)))
     found, end = entity_reader(theirs)(memoryview(body), 0)
@@ -122,6 +134,7 @@ def test_kio_decodes_and_encodes_the_same(api: Api, version: int, way: str, data
 REQUESTS = [(api, version) for api, version, way in VERSIONS if way == "request"]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("api", "version"), REQUESTS, ids=[f"{api.name}-{version}" for api, version in REQUESTS])
 @settings(max_examples=2, deadline=None)
 @given(data=st.data())

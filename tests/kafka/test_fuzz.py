@@ -33,6 +33,7 @@ def test_the_fuzzed_function_reports_other_exceptions(monkeypatch: pytest.Monkey
         fuzz.check(request)
 
 
+@pytest.mark.slow
 @pytest.mark.skipif(importlib.util.find_spec("atheris") is None, reason="atheris has no wheel for this Python")
 def test_fuzzing(tmp_path: Path) -> None:
     corpus = tmp_path / "corpus"

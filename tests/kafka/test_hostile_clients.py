@@ -103,6 +103,7 @@ async def test_an_envelope_with_a_million_elements_is_not_decoded(server: KafkaS
     assert answer.error_code == 35
 
 
+@pytest.mark.slow
 async def test_a_header_with_a_million_tagged_fields_is_not_decoded(server: KafkaServer) -> None:
     client = await server.connect()
     tags = encode_uvarint(900_000) + b"".join(encode_uvarint(tag) + b"\0" for tag in range(900_000))

@@ -49,6 +49,7 @@ def parsed(line: str) -> object:
     return shown(found.request) if isinstance(found.request, RefusedError) else found.request
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("spec", list(COMMANDS), ids=lambda spec: spec.name)
 @settings(max_examples=40)
 @given(st.data())

@@ -22,6 +22,7 @@ ORIGIN = Origin("me", "127.0.0.1:5")
 FORWARDED = [spec for spec in COMMANDS if spec.kind != "connection"]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("spec", FORWARDED, ids=lambda spec: spec.name)
 @settings(max_examples=40)
 @given(st.data())

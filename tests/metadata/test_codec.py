@@ -132,6 +132,7 @@ def _as_kafka_dumps(record: Record, version: int) -> object:
     return {"type": kind, "version": version, "data": fields}
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("declared", "version"), VERSIONS, ids=VERSION_IDS)
 @settings(max_examples=20)
 @given(data=st.data())
@@ -149,6 +150,7 @@ def test_round_trip_and_both_coders_alike(declared: RecordType, version: int, da
     assert decode_batch(body) == [record] * 3
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("level", [21, 22, 23, 29, 30])
 @given(data=st.data())
 @settings(max_examples=30)
@@ -159,6 +161,7 @@ def test_a_batch_of_any_records(level: int, data: st.DataObject) -> None:
     assert [decode(value) for value in batch.values(body)] == records
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("declared", "version"), VERSIONS, ids=VERSION_IDS)
 @settings(max_examples=3)
 @given(data=st.data())
@@ -174,6 +177,7 @@ def test_cut_short_or_with_more_behind(declared: RecordType, version: int, data:
 UNKNOWN = ((500, b"\x01"), (10_000, b"abc"))
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("declared", "version"), VERSIONS, ids=VERSION_IDS)
 @settings(max_examples=5)
 @given(data=st.data())
@@ -190,6 +194,7 @@ def test_unknown_tags_of_inner_structs_survive() -> None:
     assert decode(encode(record)) == record
 
 
+@pytest.mark.slow
 @given(versioned_records(), st.data())
 def test_damaged_records(pair: tuple[Record, int], data: st.DataObject) -> None:
     """A record, or a CodecError; and the one decoded in a batch is the one decoded alone."""
@@ -206,6 +211,7 @@ def test_damaged_records(pair: tuple[Record, int], data: st.DataObject) -> None:
         assert repr(decode_batch(body)) == repr([found])  # repr: a NaN is not equal to itself
 
 
+@pytest.mark.slow
 @given(st.data())
 @settings(max_examples=100)
 def test_a_batchs_framing_is_checked_either_way(data: st.DataObject) -> None:

@@ -464,6 +464,7 @@ async def test_a_snapshot_at_a_follower_that_is_behind_has_the_last_acknowledged
         assert int(str(made.pairs["offset"])) > int(str(written.pairs["offset"]))
 
 
+@pytest.mark.slow
 async def test_a_leader_whose_clock_is_behind_does_not_make_a_snapshot_due_every_second(
     autojump_clock: trio.testing.MockClock,
 ) -> None:

@@ -3,6 +3,7 @@
 from collections.abc import Iterable
 
 import hypothesis.strategies as st
+import pytest
 from hypothesis import given
 
 from tests.controller.cluster import Cluster
@@ -45,6 +46,7 @@ def told(cluster: Cluster, since: int, end: int | None = None) -> list[tuple[str
 STEPS = st.lists(st.tuples(st.sampled_from("abc"), st.integers(0, 6), st.integers(0, 1)), min_size=1, max_size=25)
 
 
+@pytest.mark.slow
 @given(STEPS, st.data())
 def test_a_difference_leads_from_one_state_to_the_other(steps: list[tuple[str, int, int]], data: st.DataObject) -> None:
     cluster = Cluster()

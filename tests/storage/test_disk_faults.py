@@ -41,6 +41,7 @@ def run_with(files: FakeFiles) -> tuple[Workload, StorageError | None]:
     return work, None
 
 
+@pytest.mark.slow
 def test_after_any_failed_operation_the_next_start_is_exact() -> None:
     failures = 0
     number = 0

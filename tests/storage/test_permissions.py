@@ -38,11 +38,12 @@ def as_another_user(action: Callable[[], str]) -> str:
     return result
 
 
+AS_ROOT = pytest.mark.skipif(os.geteuid() != 0, reason="only root can start a process as another user")
+
+
 @pytest.fixture
 def volume() -> Iterator[RealDirectory]:
     """A directory of root's that GROUP may write, as a volume of a container may be."""
-    if os.geteuid() != 0:
-        pytest.skip("only root can start a process as another user")
     with tempfile.TemporaryDirectory() as parent:  # Other users cannot reach pytest's `tmp_path`.
         Path(parent).chmod(0o755)
         directory = RealDirectory(Path(parent))
@@ -52,6 +53,8 @@ def volume() -> Iterator[RealDirectory]:
         yield directory
 
 
+@pytest.mark.external
+@AS_ROOT
 def test_a_data_directory_that_belongs_to_another_user_but_is_writable(volume: RealDirectory) -> None:
     def start_twice() -> str:
         for _ in range(2):
@@ -65,6 +68,8 @@ def test_a_data_directory_that_belongs_to_another_user_but_is_writable(volume: R
     assert f"{volume.root}: its mode is 0770 and cannot be changed to 0700" in result
 
 
+@pytest.mark.external
+@AS_ROOT
 def test_a_log_that_the_node_may_not_write_is_refused_at_start(volume: RealDirectory) -> None:
     """It was opened for reading only, so that the first write failed."""
     store = volume.open()

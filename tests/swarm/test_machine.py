@@ -210,6 +210,7 @@ def test_chaos_affects_at_most_a_third_of_the_brokers() -> None:
     assert kinds == {"kill", "lag", "flap"}
 
 
+@pytest.mark.slow
 @settings(max_examples=30)
 @given(
     seed=st.integers(0, 999),

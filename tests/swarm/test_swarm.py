@@ -110,6 +110,7 @@ async def swarms(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> AsyncIterat
                 yield Swarms(cluster, client)
 
 
+@pytest.mark.slow
 async def test_orders_on_a_real_cluster(swarms: Swarms) -> None:
     async with swarms.running("12", "--topics", "3", "--session", "5", "--heartbeat", "0.5"):
         found = await swarms.order("wait")
@@ -138,6 +139,7 @@ async def test_orders_on_a_real_cluster(swarms: Swarms) -> None:
     assert not (await swarms.client.ask("TOPIC LIST")).rows
 
 
+@pytest.mark.slow
 async def test_a_new_leader_fences_no_healthy_broker(swarms: Swarms) -> None:
     async with swarms.running("30", "--topics", "2", "--session", "6", "--heartbeat", "0.5"):
         await swarms.order("wait")
@@ -151,6 +153,7 @@ async def test_a_new_leader_fences_no_healthy_broker(swarms: Swarms) -> None:
         assert [row.pairs["id"] for row in changed if row.kind == "broker"] == [1007]
 
 
+@pytest.mark.slow
 async def test_two_swarms_and_one_that_stays_registered(swarms: Swarms, capsys: pytest.CaptureFixture[str]) -> None:
     async def run(*words: str) -> tuple[int, str]:
         status = await trio.to_thread.run_sync(cli.main, ["swarm", *words])  # as from another terminal
@@ -184,6 +187,7 @@ async def test_two_swarms_and_one_that_stays_registered(swarms: Swarms, capsys: 
     assert not (await swarms.client.ask("BROKER LIST")).rows
 
 
+@pytest.mark.slow
 async def test_a_swarm_whose_output_is_closed_leaves_no_brokers_behind(swarms: Swarms) -> None:
     """`yakt swarm 3 | head -1`"""
     process = await trio.lowlevel.open_process(

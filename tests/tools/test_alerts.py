@@ -14,6 +14,7 @@ ALERTS = Path(__file__).parents[2] / "tools" / "alerts.yml"
 CASES = Path(__file__).parent / "alerts_test.yml"
 
 
+@pytest.mark.external
 @pytest.mark.parametrize("arguments", [("check", "rules", ALERTS), ("test", "rules", CASES)], ids=["check", "test"])
 def test_promtool(arguments: tuple[str | Path, ...]) -> None:
     if shutil.which("promtool") is None:

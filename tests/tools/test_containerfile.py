@@ -44,6 +44,7 @@ def build(root: Path) -> None:
             assert done.returncode == 0, done.stderr
 
 
+@pytest.mark.external
 @pytest.mark.processes
 def test_the_image_runs_a_secure_node_that_is_healthy_and_stops_in_order(tmp_path: Path, certs: Path) -> None:
     build(tmp_path)

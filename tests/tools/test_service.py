@@ -13,6 +13,7 @@ from yakt.server import open_files
 UNIT = (Path(__file__).parents[2] / "tools" / "yakt.service").read_text(encoding="utf-8")
 
 
+@pytest.mark.external
 def test_systemd_accepts_it(tmp_path: Path) -> None:
     if shutil.which("systemd-analyze") is None:
         pytest.skip("systemd-analyze is needed (Debian: apt-get install systemd)")

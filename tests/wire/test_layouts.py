@@ -13,6 +13,7 @@ from yakt.wire.layouts import LEARN_EVERY, OF_SIZE_MAX, SIZES_MAX, LayoutDecoder
 CONFIG = record_type(ConfigRecord(2, "", "", None)).declared
 
 
+@pytest.mark.slow
 @settings(max_examples=300, derandomize=True, deadline=None)
 @given(versioned_records())
 def test_a_value_with_any_byte_changed_is_read_right_or_passed_on(drawn: tuple[Record, int]) -> None:

@@ -146,6 +146,7 @@ def outers(version: int, flexible: bool) -> st.SearchStrategy[Outer]:
 FORMS = [(0, True), (1, True), (0, False), (1, False)]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("version", "flexible"), FORMS)
 @settings(max_examples=25)
 @given(data=st.data())
@@ -160,6 +161,7 @@ def test_round_trip_with_generated_code_and_interpreter(version: int, flexible: 
     assert codec.read(b"ab" + encoded + b"\xff" * 20, 2, 2 + len(encoded)) == (value, 2 + len(encoded))
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("version", "flexible"), FORMS)
 @settings(max_examples=25)
 @given(data=st.data())
@@ -176,6 +178,7 @@ _ENCODERS = {(version, flexible): encoding.encoder(OUTER, version, flexible, b""
 _READERS = {(version, flexible): decoding.reader(OUTER, version, flexible) for version, flexible in FORMS}
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("version", "flexible"), FORMS)
 @settings(max_examples=6)
 @given(data=st.data())
@@ -191,6 +194,7 @@ def test_incomplete_at_any_byte(version: int, flexible: bool, data: st.DataObjec
             codec.read(encoded, 0, size)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("version", "flexible"), FORMS)
 @settings(max_examples=25)
 @given(data=st.data())

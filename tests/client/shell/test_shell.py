@@ -57,6 +57,7 @@ def test_a_script_runs_to_its_end_and_exits_with_the_first_failure(node: Listeni
     ]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("text", "status"),
     [("", 0), ("PING\n", 0), ("FROB\n", 2), ("QUIT\nTOPIC SHOW y\n", 0), ("TOPIC SHOW y\nFROB\n", 1)],
@@ -272,6 +273,7 @@ def test_ctrl_c_ends_a_script_without_a_traceback(node: ListeningNode) -> None:
     assert shell.returncode == -signal.SIGINT
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("number", [signal.SIGTERM, signal.SIGHUP, signal.SIGQUIT])
 def test_a_signal_that_ends_the_prompt_leaves_a_usable_terminal(
     node: ListeningNode, tmp_path: Path, number: signal.Signals

@@ -447,6 +447,7 @@ class Gaps:
             at = now
 
 
+@pytest.mark.slow
 @pytest.mark.usefixtures("no_collector")
 async def test_diff_over_a_large_log_does_not_delay_commits(client: Living, nursery: trio.Nursery) -> None:
     """The log is replayed while clients write, and other tasks run every few milliseconds."""

@@ -1,0 +1,80 @@
+"""Which tests a run includes, how they are shared between two workers, and what may be skipped in CI.
+
+A run is one of three kinds. Tests that are named, by path, `-k`, `-m` or `--last-failed`, run one after the other.
+`--all` runs every test on two workers. Otherwise the run is the quick one: two workers, and no test that is marked
+`slow` or `external`.
+"""
+
+import os
+from collections.abc import Generator
+
+import pytest
+
+IS_CI = os.environ.get("CI") == "true"
+WORKERS = 2
+_EXTERNAL_FIXTURES = frozenset({"browser", "kafka_tools"})
+_REAL_KAFKA = "tests/kafka/real/"
+
+
+def pytest_addoption(parser: pytest.Parser) -> None:
+    """Add the option `--all`."""
+    parser.addoption("--all", action="store_true", help="also run the tests that are marked slow or external")
+
+
+@pytest.hookimpl(wrapper=True)
+def pytest_cmdline_main(config: pytest.Config) -> Generator[None, int, int]:
+    """Set the options of the quick run and of `--all`, before pytest-xdist reads them."""
+    option = config.option
+    is_named = config.args_source == config.ArgsSource.ARGS or option.keyword or option.markexpr or option.lf
+    if not (is_named or option.all):
+        option.markexpr = "not slow and not external"
+    may_have_workers = hasattr(option, "numprocesses") and not hasattr(config, "workerinput") and not option.usepdb
+    if (option.all or not is_named) and may_have_workers and option.numprocesses is None:
+        option.numprocesses = WORKERS
+        option.dist = "loadfile"
+    return (yield)
+
+
+@pytest.hookimpl(optionalhook=True)
+def pytest_xdist_make_scheduler(config: pytest.Config, log: object) -> object:
+    """Give all tests with real brokers to one worker: they share a cluster, and two would starve each other."""
+    from xdist.scheduler import LoadFileScheduling
+
+    class Scheduling(LoadFileScheduling):
+        def _split_scope(self, nodeid: str) -> str:
+            return _REAL_KAFKA if nodeid.startswith(_REAL_KAFKA) else super()._split_scope(nodeid)
+
+    return Scheduling(config, log) if config.option.dist == "loadfile" else None
+
+
+def pytest_itemcollected(item: pytest.Item) -> None:
+    """Mark as external what uses Java or a browser, and leave out in CI what need not run there."""
+    if _EXTERNAL_FIXTURES.intersection(getattr(item, "fixturenames", ())):
+        item.add_marker(pytest.mark.external)
+    if item.get_closest_marker("before_release"):
+        item.add_marker(pytest.mark.skipif(IS_CI, reason="CI runs a test that is much like this one"))
+
+
+@pytest.hookimpl(wrapper=True)
+def pytest_runtest_makereport(item: pytest.Item) -> Generator[None, pytest.TestReport, pytest.TestReport]:
+    """In CI, only `skipif` may skip a test. `pytest.skip()` says that something is missing on the machine."""
+    report = yield
+    if not hasattr(report, "wasxfail") and not any(mark.args[0] for mark in item.iter_markers("skipif")):
+        _fail_if_skipped_in_ci(report)
+    return report
+
+
+@pytest.hookimpl(wrapper=True)
+def pytest_make_collect_report() -> Generator[None, pytest.CollectReport, pytest.CollectReport]:
+    """The same for a module that `pytest.importorskip` skips."""
+    report = yield
+    _fail_if_skipped_in_ci(report)
+    return report
+
+
+def _fail_if_skipped_in_ci(report: pytest.TestReport | pytest.CollectReport) -> None:
+    if IS_CI and report.skipped:
+        assert isinstance(report.longrepr, tuple)
+        reason = report.longrepr[2].removeprefix("Skipped: ")
+        report.outcome = "failed"
+        report.longrepr = f"With CI=true, nothing that a test needs may be missing: {reason}"
