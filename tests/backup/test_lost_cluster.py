@@ -29,6 +29,7 @@ async def contents(node: NodeProcess, at: int | None = None) -> list[Sequence[Re
     return [(await ask(node, f"{line} timeout=60000{option}"))[0] for line in LISTS]
 
 
+@pytest.mark.slow
 async def test_a_cluster_that_lost_all_disks_is_restored(tmp_path: Path) -> None:
     path = tmp_path / "backup"
     async with real_cluster(tmp_path, 3) as cluster:
@@ -94,6 +95,7 @@ async def test_a_cluster_that_lost_all_disks_is_restored(tmp_path: Path) -> None
         assert "no errors found" in await yakt("log", "--verify", *directories)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("kraft_version", [0, 1])
 async def test_the_survivor_of_a_lost_majority_goes_on_alone(kraft_version: int, tmp_path: Path) -> None:
     """At kraft.version 0 the configuration names the voters, and there is no Kafka listener; at 1 there is one."""

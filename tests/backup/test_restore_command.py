@@ -203,6 +203,7 @@ def piped(data: bytes, *words: object) -> tuple[int, str]:
     return done.returncode, done.stdout.decode()
 
 
+@pytest.mark.slow
 @pytest.mark.processes
 @pytest.mark.parametrize("name", ["-", "/dev/stdin"])
 def test_a_backup_that_comes_through_a_pipe_is_not_called_empty(name: str, config: Path) -> None:

@@ -35,6 +35,7 @@ def test_the_environment_names_no_cluster_to_load(monkeypatch: pytest.MonkeyPatc
         main(["bench", "--only", "writes"])
 
 
+@pytest.mark.slow
 @pytest.mark.processes
 def test_a_running_cluster_with_tls(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]

@@ -204,6 +204,7 @@ _DETAILS = st.dictionaries(
 )
 
 
+@pytest.mark.slow
 @given(_PAIRS, _ROWS)
 def test_answers_go_there_and_back(pairs: dict[str, object], rows: list[Row]) -> None:
     answer = Answer(pairs, rows)  # type: ignore[arg-type]

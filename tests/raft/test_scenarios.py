@@ -33,6 +33,7 @@ def check_transcript(path: Path, *, rewrite: bool) -> None:
     assert result == text
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("path", sorted(SCENARIOS.glob("*.txt")), ids=lambda path: path.stem)
 def test_scenario(path: Path, rewrite: bool) -> None:
     check_transcript(path, rewrite=rewrite)

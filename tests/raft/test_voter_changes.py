@@ -130,6 +130,7 @@ def test_a_disconnected_voter_is_no_part_of_a_live_majority() -> None:
     assert replica.core.obstacle_to_removing(key(3), replica.now) is None
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("seed", range(25))
 def test_random_changes_amid_failures(seed: int) -> None:
     """Committed records are never lost, and in the end there is a leader that commits.

@@ -33,6 +33,7 @@ async def next_message(manager: socket.socket) -> list[str]:
     return manager.recv(4096, socket.MSG_DONTWAIT).decode().splitlines()
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("kind", ["file", "abstract"])
 @pytest.mark.processes
 def test_a_node_reports_that_it_serves_and_that_it_stops(tmp_path: Path, kind: str) -> None:

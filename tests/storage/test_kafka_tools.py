@@ -76,6 +76,7 @@ def test_dump_log_finds_every_batch_valid(tools: Tools, written: Store) -> None:
     assert "Could not decode" not in out
 
 
+@pytest.mark.slow
 def test_metadata_shell_shows_the_image(tools: Tools, written: Store) -> None:
     newest = files(written, "*.checkpoint")[-1]
     assert "__consumer_offsets" in tools.metadata_shell(

@@ -55,6 +55,7 @@ def check(files: FakeFiles, allowed: list[State], label: str) -> None:
         pytest.fail(f"{label}: refused: {exc}")
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("part", range(4))
 def test_at_every_operation(part: int) -> None:
     total = total_operations()
@@ -66,6 +67,7 @@ def test_at_every_operation(part: int) -> None:
             check(*crashed, f"cut after {cut_after}, {label}")
 
 
+@pytest.mark.slow
 def test_again_while_recovering() -> None:
     total = total_operations()
     chance = random.Random(7)

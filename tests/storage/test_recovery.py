@@ -113,6 +113,7 @@ def test_a_damaged_last_batch_after_the_recovery_point_is_removed(directory: Sim
     assert "CRC" in store.recovered.notes[0]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("bit", range(0, FLUSHED[-1].size * 8, 3))
 def test_a_flipped_bit_before_the_recovery_point_is_refused(directory: SimulatedDirectory, bit: int) -> None:
     content = raw(FLUSHED)
@@ -125,6 +126,7 @@ def test_a_flipped_bit_before_the_recovery_point_is_refused(directory: Simulated
     assert directory.content(SEGMENT_0) == bytes(changed)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("bit", range(0, (AFTER[0].size) * 8, 3))
 def test_a_flipped_bit_before_valid_data_is_refused(directory: SimulatedDirectory, bit: int) -> None:
     start = len(raw(FLUSHED))
@@ -136,6 +138,7 @@ def test_a_flipped_bit_before_valid_data_is_refused(directory: SimulatedDirector
     assert directory.content(SEGMENT_0) == bytes(changed)
 
 
+@pytest.mark.slow
 def test_every_flipped_bit_of_the_log_is_noticed() -> None:
     batches = [*epoch_of(0, 1, 2), *epoch_of(5, 2, 1), *epoch_of(8, 4, 1)]
     directory = SimulatedDirectory()

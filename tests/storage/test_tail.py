@@ -2,11 +2,14 @@
 
 import tracemalloc
 
+import pytest
+
 from yakt.batch import RecordBatch
 from yakt.ids import Epoch, Offset
 from yakt.storage.tail import Tail
 
 
+@pytest.mark.slow
 def test_a_thousand_batches_beyond_the_limit_stayed_in_memory() -> None:
     tail = Tail(1_000_000)
     tracemalloc.start()

@@ -436,6 +436,7 @@ def test_plain_values() -> None:
     assert plain(struct_of(One, value=OPTIONAL(INT8)), One(None)) == {"value": None}
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("version", "flexible"), FORMS)
 @settings(max_examples=25)
 @given(data=st.data())
