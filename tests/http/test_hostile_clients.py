@@ -122,3 +122,18 @@ async def test_too_many_clients_are_turned_away(server: Server) -> None:
     while server.traffic.connections:
         await trio.lowlevel.checkpoint()
     assert await server.is_alive()
+
+
+@pytest.mark.parametrize("limits", [HttpLimits()], ids=["usual"])
+@pytest.mark.parametrize("waits", [True, False])
+async def test_a_client_that_has_left_does_not_count_as_connected(server: Server, waits: bool) -> None:
+    """It did for 75 seconds, so that a thousand requests with a connection each made the node refuse all clients."""
+    async with await server.connect() as stream:
+        await stream.send_all(b"GET /livez HTTP/1.1\r\nhost: 127.0.0.1\r\n\r\n")
+        received = b""
+        while waits and not received.endswith(b"ok\n"):
+            received += await stream.receive_some()
+        while not server.traffic.connections:
+            await trio.lowlevel.checkpoint()
+    while server.traffic.connections:
+        await trio.lowlevel.checkpoint()

@@ -7,7 +7,7 @@ import attrs
 import trio
 from hypercorn.app_wrappers import ASGIWrapper
 from hypercorn.config import Config
-from hypercorn.events import Closed, Event, RawData
+from hypercorn.events import Closed, Event, RawData, Updated
 from hypercorn.trio.tcp_server import TCPServer
 from hypercorn.trio.worker_context import WorkerContext
 from hypercorn.typing import ConnectionState
@@ -177,10 +177,11 @@ class _HttpsStream(TlsStream):
 
 
 class _Connection(TCPServer):
-    """A connection of Hypercorn's with two additions.
+    """A connection of Hypercorn's with three additions.
 
-    It is closed if the client reads nothing for `stall` seconds, so that no such client delays a stop. And a client of
-    Kafka's protocol gets no answer: it would take the first four letters of "HTTP" for a size, and allocate a gigabyte.
+    It is closed if the client reads nothing for `stall` seconds, so that no such client delays a stop. It ends when the
+    client has left, whereas Hypercorn would wait for its idle timeout. And a client of Kafka's protocol gets no answer:
+    it would take the first four letters of "HTTP" for a size, and allocate a gigabyte.
     """
 
     def __init__(
@@ -195,24 +196,29 @@ class _Connection(TCPServer):
         super().__init__(app, config, context, state, stream)  # type: ignore[arg-type]  # Hypercorn's own worker passes the same
         self._stall = stall
         self._has_tls = isinstance(stream, TlsStream)
+        self._is_read_to_end = False
         self.kafka_host: str | None = None
         """The client's host, if it speaks Kafka's protocol."""
 
     async def _read_data(self) -> None:
-        if self._has_tls:
+        if not self._has_tls:
+            await self._look_for_kafka()
+        if self.kafka_host is None:
             await super()._read_data()
-            return
+        self._is_read_to_end = True
+        await self.idle_task.stop()
+
+    async def _look_for_kafka(self) -> None:
         socket = self.stream.socket
         try:
             if await socket.recv(1, trio.socket.MSG_PEEK) == b"\0":
                 self.kafka_host = str(socket.getpeername()[0])
-                await self.idle_task.stop()  # otherwise the connection would wait for it
-                return
         except (OSError, trio.ClosedResourceError):
-            pass  # the read below fails in the same way
-        await super()._read_data()
+            pass  # the next read fails in the same way
 
     async def protocol_send(self, event: Event) -> None:
+        if isinstance(event, Updated) and self._is_read_to_end:
+            return
         if not isinstance(event, RawData):
             await super().protocol_send(event)
             return
