@@ -434,6 +434,8 @@ class RaftCore:
             return
         if event.standing is not None and event.standing.history_id and trust.is_founder(quorum, replica):
             first_disks.take_from_founder(quorum, effects, event.standing)
+            if isinstance(quorum.role, Unattached) and quorum.role.deadline == NEVER and quorum.may_stand:
+                quorum.role.deadline = quorum.election_deadline(effects.now)  # It is a voter after all.
         first_disks.on_peer_met(quorum, effects, replica, event.standing)
         trust.judge_peers(quorum)
         voter_records.on_peer_info(

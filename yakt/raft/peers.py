@@ -32,5 +32,5 @@ class Peer(msgspec.Struct):
     claimed_epoch: Epoch = Epoch(-1)
     """The last epoch that it claimed to lead with another disk than the voter's; -1 if it never has."""
     doubted_epoch: Epoch = Epoch(-1)
-    """The last epoch that was not taken from it, because its log was empty; -1 if there is none."""
+    """The last epoch that was not taken from it or told to it, because its log was empty; -1 if there is none."""
     refusal: RefusedTruncation | None = None

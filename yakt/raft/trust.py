@@ -113,31 +113,29 @@ def ignores(quorum: Quorum, effects: Effects, source: NodeId, message: Message) 
 def ignores_epoch(quorum: Quorum, effects: Effects, source: NodeId, epoch: Epoch) -> bool:
     """Whether to drop a message of another epoch, because that could carry an epoch from one history to another.
 
-    A node without a log talks to all histories. It stores which one its epoch comes from, and does not tell that epoch
-    to the others. It may not know, so a node with a log takes an epoch from it only if it is a voter.
+    A node without a log talks to all histories. It stores which one its epoch comes from, and tells it only to the
+    nodes of that history. It may not know, so a node with a log takes an epoch from it only if it is a voter.
     """
     peer = quorum.peers.get(source)
     if peer is None or peer.standing is None:
         return False
-    history_id = peer.standing.history_id
-    if not quorum.log.end_offset:
-        if history_id is None or history_id == quorum.history_id:
-            return False
-        if epoch > quorum.epoch:
-            quorum.history_id = history_id
-            effects.add(SaveHistory(history_id))
-        elif keeps_epoch_from(quorum, source):
-            on_stranger_met(quorum, effects, peer.key, peer.standing)
-            return True
-        return False
-    if history_id is not None or epoch < quorum.epoch:
-        return False
-    if peer.key in first_disks.known(quorum):
-        return False
-    if epoch > peer.doubted_epoch:  # It may have got a log since its hello.
-        peer.doubted_epoch = epoch
-        effects.add(Disconnect(source))
-    return True
+    history_id, has_log = peer.standing.history_id, quorum.log.end_offset > 0
+    if history_id is None:
+        if has_log:
+            is_dropped = epoch > quorum.epoch and peer.key not in first_disks.known(quorum)
+        else:
+            is_dropped = epoch < quorum.epoch and quorum.history_id != ZERO_UUID
+        if is_dropped and max(epoch, quorum.epoch) > peer.doubted_epoch:  # It may have got a log since its hello.
+            peer.doubted_epoch = max(epoch, quorum.epoch)
+            effects.add(Disconnect(source))
+        return is_dropped
+    if not has_log and epoch > quorum.epoch and history_id != quorum.history_id:
+        quorum.history_id = history_id
+        effects.add(SaveHistory(history_id))
+    elif keeps_epoch_from(quorum, source):
+        on_stranger_met(quorum, effects, peer.key, peer.standing)
+        return True
+    return False
 
 
 def keeps_epoch_from(quorum: Quorum, node: NodeId) -> bool:

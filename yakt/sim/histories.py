@@ -21,6 +21,8 @@ class History:
 
     checker: Checker
     answers: ClientHistory
+    snapshots: dict[tuple[OffsetAndEpoch, bytes], StoredSnapshot] = attrs.Factory(dict)
+    """Every snapshot that its nodes have had, by its id and its bytes. A download must be one of them."""
 
 
 class Histories:
@@ -30,8 +32,6 @@ class Histories:
         self._writes_of = writes_of
         self.main = self.begin(voters)
         """The one that the operator means. Clients write to it, and it must make progress in the end."""
-        self.snapshots: dict[tuple[OffsetAndEpoch, bytes], StoredSnapshot] = {}
-        """Every snapshot that a node has had, by its id and its bytes. A download must be one of them."""
 
     def begin(self, voters: Collection[NodeId], start: OffsetAndEpoch = BEGINNING, log_hash: int = 0) -> History:
         """A new history without nodes. Its log starts at `start`, and `log_hash` stands for all that is below."""

@@ -150,6 +150,7 @@ def _healthy(parameters: Parameters) -> Parameters:
         load_max=0.0,
         rot=0.0,
         idle=0.0,
+        think=max(parameters.think, timeout / 6),
         request_timeout=timeout,
     )
 

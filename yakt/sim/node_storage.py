@@ -114,7 +114,7 @@ class NodeStorage:
         log_hash = self.disk.hash_at(snapshot_id.offset)
         assert log_hash is not None
         snapshot = StoredSnapshot(data, log_hash, control)
-        self.disk.snapshots[snapshot_id] = self._node.histories.snapshots[snapshot_id, data] = snapshot
+        self.disk.snapshots[snapshot_id] = self._node.history.snapshots[snapshot_id, data] = snapshot
         self._node.checker.snapshot_taken(self._node, snapshot_id, control)
 
     def read_snapshot(self, snapshot_id: OffsetAndEpoch, position: int, max_bytes: int) -> bytes:
@@ -127,11 +127,11 @@ class NodeStorage:
 
     def check_download(self, snapshot_id: OffsetAndEpoch) -> bool:
         """Whether a download has the bytes of a snapshot that some node has taken."""
-        return (snapshot_id, bytes(self.disk.parts[snapshot_id])) in self._node.histories.snapshots
+        return (snapshot_id, bytes(self.disk.parts[snapshot_id])) in self._node.history.snapshots
 
     def install_snapshot(self, snapshot_id: OffsetAndEpoch) -> None:
         """Complete a download."""
-        snapshot = self._node.histories.snapshots.get((snapshot_id, bytes(self.disk.parts[snapshot_id])))
+        snapshot = self._node.history.snapshots.get((snapshot_id, bytes(self.disk.parts[snapshot_id])))
         if snapshot is None:
             raise ViolationError(
                 "S18 StateEquality", f"node {self._node.id} installs a {snapshot_id} that no node has taken"

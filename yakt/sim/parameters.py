@@ -215,6 +215,10 @@ def draw(seed: int, nodes: int | None = None) -> Parameters:
         rot=maybe(0.05, 0.5, 0.2),
         ailment="hung-disk" if random.random() < 0.25 else None,
     )
+    if parameters.nodes == 1:
+        # Nearly every event is a write here. To replay all of them at each start would take most of the time.
+        every_records = max(parameters.snapshot_every or 100, 10)
+        parameters = attrs.evolve(parameters, writes_max=min(parameters.writes_max, 3), snapshot_every=every_records)
     if parameters.writes_max > 3:
         # Snapshots keep the request ids of all these writes. In chunks of 16 bytes, one would take half a minute.
         parameters = attrs.evolve(parameters, chunk=max(parameters.chunk, 100))

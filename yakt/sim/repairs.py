@@ -146,8 +146,8 @@ class Repairs:
         for lost in (history.checker for history in earlier):
             if any(end >= start.offset or epoch >= start.epoch for end, epoch in (*lost.hashes, lost.start[::-1])):
                 raise ViolationError("S25 CountersJump", f"a history starts at {start}, which a lost one has reached")
-        self.histories.snapshots[start, snapshot.data] = snapshot
         history = self.histories.begin(voters, start, snapshot.log_hash)
+        history.snapshots[start, snapshot.data] = snapshot
         self._made[history] = self._jumps(earlier[1:]) + 1
         return history
 
