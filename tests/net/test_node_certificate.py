@@ -7,6 +7,7 @@ import pytest
 
 from tests.support.company import DAY_S, Issued, mount, new_root, openssl
 from yakt.net import node_certificate
+from yakt.net.chain import Link, time_problem
 from yakt.net.credentials import Credentials, CredentialsError
 
 HOST = "n0.yakt.example"
@@ -95,3 +96,9 @@ def test_a_secret_that_is_swapped_while_it_is_read_is_read_again(
     assert read.dns_names == ["new.example"]
     assert read.is_accepted_at("new.example")
     assert read.state_of_files == files.state()
+
+
+def test_an_authority_that_is_valid_since_the_year_1_does_not_stop_a_start() -> None:
+    """Programs in Go write that if they are given no time."""
+    fields = {"subject": (), "issuer": (), "notBefore": "Jan  1 00:00:00 1 GMT", "notAfter": "Dec 31 23:59:59 9999 GMT"}
+    assert time_problem([Link.of(fields, Path("ca.crt"))], time.time()) is None

@@ -24,7 +24,7 @@ class Link(msgspec.Struct, frozen=True):
     @classmethod
     def of(cls, certificate: Mapping[str, Any], file: Path) -> "Link":
         """From what `ssl.SSLSocket.getpeercert` or `ssl.SSLContext.get_ca_certs` returns."""
-        begins_at, expires_at = (float(ssl.cert_time_to_seconds(certificate[key])) for key in ("notBefore", "notAfter"))
+        begins_at, expires_at = _seconds(certificate["notBefore"]), _seconds(certificate["notAfter"])
         return cls(certificate["subject"], certificate["issuer"], begins_at, expires_at, file)
 
     @property
@@ -76,6 +76,13 @@ def time_problem(chain: Sequence[Link], now: float) -> str | None:
 def format_time(seconds: float) -> str:
     """`2030-01-31 12:00 UTC`."""
     return time.strftime("%Y-%m-%d %H:%M UTC", time.gmtime(seconds))
+
+
+def _seconds(text: str) -> float:
+    try:
+        return float(ssl.cert_time_to_seconds(text))
+    except ValueError:  # a year before 1000
+        return 0.0
 
 
 def _name(link: Link, chain: Sequence[Link]) -> str:

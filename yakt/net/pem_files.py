@@ -108,13 +108,11 @@ def _other_form(data: bytes, part: Part, file: str) -> str | None:
     """What a file is that is not in PEM form, by its first bytes."""
     convert = f"not in PEM form; convert it: {'umask 077; ' if part == 'key' else ''}"
     if re.match(rb"(?s)0(\x80|\x82..|\x83...)\x02\x01\x03", data):  # a sequence that begins with the version 3
-        wanted = {"certificate": "-nokeys", "key": "-nocerts -nodes", "authorities": "-nokeys -cacerts"}[part]
-        return f"is PKCS#12, {convert}openssl pkcs12 -in {file} {wanted} -out {part}.pem"
+        return f"is PKCS#12, {convert}{_from_pkcs12(part, file)}"
     if data.startswith((b"\xfe\xed\xfe\xed", b"\xce\xce\xce\xce")):
         return (
             f"is a keystore of Java's, {convert}keytool -importkeystore -srckeystore {file} -destkeystore store.p12 "
-            f"-deststoretype PKCS12; openssl pkcs12 -in store.p12 {'-nocerts -nodes' if part == 'key' else '-nokeys'} "
-            f"-out {part}.pem"
+            f"-deststoretype PKCS12; {_from_pkcs12(part, 'store.p12')}"
         )
     if re.match(rb"(?s)0(\x80|\x82..)\x06\x09", data):  # one that begins with an object identifier
         return f"is PKCS#7, {convert}openssl pkcs7 -inform DER -in {file} -print_certs -out {part}.pem"
@@ -126,6 +124,14 @@ def _other_form(data: bytes, part: Part, file: str) -> str | None:
     if data.startswith(b"LS0tLS1CRUdJTi"):
         return f"is encoded in base64 once more, {convert}base64 -d {file} > {part}.pem"
     return None
+
+
+def _from_pkcs12(part: Part, file: str) -> str:
+    """A file with a certificate has its key too, so the commands write both."""
+    read = f"openssl pkcs12 -in {file}"
+    if part == "authorities":
+        return f"{read} -nokeys -cacerts -out authorities.pem"
+    return f"{read} -nokeys -out certificate.pem; {read} -nocerts -nodes -out key.pem"
 
 
 def _damage(data: bytes, file: str) -> str | None:

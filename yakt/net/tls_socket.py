@@ -83,13 +83,14 @@ class TlsSocket:
                 sock, server_side=server_side, do_handshake_on_connect=False, server_hostname=server_name
             )
         self._is_believed = True
+        self._is_shut_down = False
         if isinstance(context, NodeContext):
             context.sockets.add(self)
 
     def end_unless_believed(self, authorities: Collection[bytes]) -> bool:
         """End the connection if the other side's certificate was verified by none of these authorities, in DER form,
         or is still to be verified. Its owner finds it lost, and closes it. Returns whether it was ended now."""
-        if not self._is_believed or self.fileno() == -1:
+        if not self._is_believed or self._is_shut_down or self.fileno() == -1:
             return False
         with contextlib.suppress(ValueError, OSError):  # the handshake is not complete, or the connection is lost
             if self.certificate_der is None or any(one in authorities for one in self._verified_chain()):
@@ -166,6 +167,7 @@ class TlsSocket:
 
     def shutdown(self, how: int) -> None:
         """Say that nothing more follows, also to the TLS of the other side. What still comes is not decrypted."""
+        self._is_shut_down = True
         with contextlib.suppress(OSError, ValueError):  # it waits for the other side to say the same
             self._socket.unwrap()
         self._socket.shutdown(how)
