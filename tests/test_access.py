@@ -148,7 +148,7 @@ async def closed_kafka() -> AsyncIterator[KafkaServer]:
             assert isinstance(await service.submit(parse(line)), Answer), line
         super_users = frozenset({"User:admin", "User:CN=admin"})
         service.submissions.access = AccessRules(super_users)
-        running.authorizer = Authorizer(super_users, is_required=True)
+        running.authorizer = Authorizer(AccessRules(super_users), is_required=True)
         yield running
 
 
@@ -775,6 +775,7 @@ async def test_no_refusal_tells_whether_something_hidden_exists() -> None:
                     path = path.replace(part, str(value))
                 status, text = await ask_http(application, spec.method, path, "somebody")
                 assert name == "there" or "there" not in text, (path, text)
+                text = re.sub(r'"offset":[0-9]+', "", text)  # the leader writes the image's hash when it is due
                 found[f"{spec.method} {spec.path}"] = status, text.replace(name, "NAME")
             lines = [
                 f"{name} {words}" for name, (words, _) in COMMAND_ROWS.items() if name not in {"AUTH", "QUIT", "DIFF"}
@@ -842,7 +843,8 @@ async def test_clients_log_in(monkeypatch: pytest.MonkeyPatch, capfd: pytest.Cap
         assert await trio.to_thread.run_sync(main, [*words, "--user", "somebody"]) == 1
         assert await trio.to_thread.run_sync(main, [*words, "--user", "admin", "--json"]) == 0
         told = capfd.readouterr()
-        assert [line.split(" ")[1] for line in told.err.splitlines()] == ["UNAUTHENTICATED", "FORBIDDEN"]
+        refusals = [line.split(" ")[1] for line in told.err.splitlines()]
+        assert refusals == ["login", "UNAUTHENTICATED", "FORBIDDEN"]  # the node logs the first
         assert '"_":"ok","leader":1' in told.out
         monkeypatch.setenv("YAKT_USER", "admin")
         assert await trio.to_thread.run_sync(ask) == 1

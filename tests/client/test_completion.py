@@ -59,3 +59,11 @@ def test_a_new_topic_is_not_called_like_an_existing_one() -> None:
 
 def test_without_an_answer_the_words_of_the_protocol_remain() -> None:
     assert "match=" in [candidate.text for candidate in complete_line("topic list ", lambda _line: ())]
+
+
+@pytest.mark.parametrize("name", ["log.x$(touch marker)", "log.`id`", "log.a b", "log.a\nb", "--server", "check=true"])
+def test_a_name_that_a_user_chose_became_a_command_of_the_shell(name: str) -> None:
+    rows = [Row("config", {"key": key}) for key in (name, "log.dirs")]
+    offered = [one.text for one in complete_line("config delete broker/ ", lambda _line: rows)]
+    assert "log.dirs " in offered
+    assert f"{name} " not in offered

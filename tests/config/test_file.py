@@ -380,7 +380,10 @@ def test_the_security_protocol_for_kafkas_clients(written: str, protocol: str) -
         (TLS + '[peer]\ntls = "maybe"\n', 'f:15: true or "optional" is needed, found the text "maybe" @ $.peer.tls'),
         (TLS + '[line]\ntls = "optional"\n', "f:15: true or false is needed, found "),
         (SMALL + '[tls]\nkey = "k.pem"\nauthorities = "a.pem"\n', "f:10: is missing @ $.tls.certificate"),
-        (TLS + 'principal = "CN"\n', 'f:14: "subject" or "cn" is needed, found the text "CN" @ $.tls.principal'),
+        (
+            TLS + 'principal = "CN"\n',
+            'f:14: "subject" or "cn" is needed, or rules such as "RULE:…,DEFAULT", found the text "CN" @ $.tls',
+        ),
         (SMALL + '[kafka]\nprotocol = "SASL"\n', 'f:11: the text "SASL" is not allowed: choose "PLAINTEXT", "SSL", '),
         (
             SMALL + '[kafka]\nprotocol = "SASL_SSL"\n',

@@ -73,8 +73,12 @@ class Cluster:
 
     # --- deciding
 
-    def submit(self, command: Command, *, request: str = "", client: str = "", **options: Any) -> CommandOutcome:
-        asked = Request(command, Origin(client=client, request=request, by="test"), Options(**options))
+    def submit(
+        self, command: Command, *, request: str = "", client: str = "", principal: str = "", **options: Any
+    ) -> CommandOutcome:
+        asked = Request(
+            command, Origin(client=client, request=request, by="test", principal=principal), Options(**options)
+        )
         while (decided := self.active.submit(asked, Instant(self.now), self.now_ms)) is None:
             pass
         assert decided.end_offset <= self.active.end_offset

@@ -88,9 +88,9 @@ def test_a_request_id_of_an_older_release_still_finds_its_command(command: c.Com
 
 
 def test_every_command_is_covered() -> None:
-    """A Batch has no request id."""
+    """A Batch has no request id, nor has a command that only comes in one."""
     covered = {type(command) for command, _ in CRCS}
-    assert covered == set(_classes(c.Command)) - {c.Batch}
+    assert covered == set(_classes(c.Command)) - {c.Batch, c.DeleteTopicById}
 
 
 def _classes(union: object) -> list[object]:

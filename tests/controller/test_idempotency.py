@@ -68,12 +68,32 @@ def test_requests_are_forgotten_by_age_and_by_number(cluster: Cluster, monkeypat
     for second in range(10):
         cluster.wait(1)
         cluster.do(metrics("y", str(second)))
-        assert cluster.image.requests.get(("me", "old")) is not None
+        assert cluster.image.requests.get(("", "me", "old")) is not None
     cluster.wait(1)
     cluster.do(metrics("z"))
-    assert cluster.image.requests.get(("me", "old")) is None
+    assert cluster.image.requests.get(("", "me", "old")) is None
     for number in range(REQUESTS_OF_CLIENT_MAX + 5):
         cluster.submit(metrics(f"n{number}"), request=f"r{number}", client="me")
     cluster.commit()
-    kept = [request for _, request in cluster.image.requests.all_keys()]
+    kept = [request for _, _, request in cluster.image.requests.all_keys()]
     assert kept == [f"r{number}" for number in range(5, REQUESTS_OF_CLIENT_MAX + 5)]
+
+
+def test_each_user_has_ids_of_its_own_also_after_a_snapshot(cluster: Cluster) -> None:
+    users = ("User:a", "User:b", "")
+    firsts = [cluster.do(metrics("x", user or "none"), request="r", principal=user) for user in users]
+    for number in range(REQUESTS_OF_CLIENT_MAX):
+        cluster.submit(metrics("y", str(number)), request=f"r{number}", principal="User:c")
+    cluster.commit()
+    cluster.image, cluster.follower = cluster.reload(), cluster.reload()
+    cluster.lead()
+    assert [cluster.do(metrics("x", user or "none"), request="r", principal=user) for user in users] == firsts
+
+
+def test_an_id_in_the_snapshot_of_an_earlier_release_counts_for_its_unknown_user(cluster: Cluster) -> None:
+    first = cluster.do(metrics("x"), request="r", principal="User:a")
+    cluster.image.requests.get(("User:a", "", "r")).principal = None  # such a snapshot lacks the field
+    cluster.image, cluster.follower = cluster.reload(), cluster.reload()
+    cluster.lead()
+    cluster.do(metrics("x", "other"))
+    assert cluster.do(metrics("x"), request="r", principal="User:a") == first

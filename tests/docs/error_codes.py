@@ -46,6 +46,7 @@ MEANINGS = {
     "write was applied, or repeat it with the same `request=`.",
     "TLS_REQUIRED": "The port speaks only TLS.",
     "TOO_LARGE": "The HTTP request has too many bytes or lines, or the command is too large to be forwarded.",
+    "TOPIC_DELETION_DISABLED": "The nodes have `topic_deletion = false` in `[controller]`.",
     "TOPIC_EXISTS": "There is a topic with this name already.",
     "UNACCEPTABLE_CREDENTIAL": "The name of the user or the number of iterations is not acceptable.",
     "UNAUTHENTICATED": "The client has not logged in, the password is wrong, or the login has ended.",

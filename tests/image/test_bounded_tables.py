@@ -30,7 +30,7 @@ def test_requests_are_bounded_in_all(monkeypatch: pytest.MonkeyPatch) -> None:
     cluster = Cluster()
     for number in range(8):
         cluster.do(command(number), request="r", client=f"c{number}")
-    assert [client for client, _ in cluster.image.requests.all_keys()] == [f"c{number}" for number in range(3, 8)]
+    assert [client for _, client, _ in cluster.image.requests.all_keys()] == [f"c{number}" for number in range(3, 8)]
 
 
 @pytest.mark.parametrize("jump_s", [3600, 660, -3600])
@@ -58,16 +58,16 @@ def test_a_snapshot_keeps_the_age_of_requests(monkeypatch: pytest.MonkeyPatch) -
         cluster.do(command(number))
     loaded = cluster.reload()
     assert loaded.clock_ms == cluster.image.clock_ms < cluster.image.timestamp_ms
-    assert loaded.requests.get(("", "r")) == row_of(cluster, "r")
+    assert loaded.requests.get(("", "", "r")) == row_of(cluster, "r")
     for image in (loaded, cluster.image):
         image.begin_batch(image.timestamp_ms + 1000)
-        assert image.requests.get(("", "r")) is not None
+        assert image.requests.get(("", "", "r")) is not None
         image.begin_batch(image.timestamp_ms + 1000)
-        assert image.requests.get(("", "r")) is None
+        assert image.requests.get(("", "", "r")) is None
 
 
 def row_of(cluster: Cluster, request: str) -> Any:
-    return cluster.image.requests.get(("", request))
+    return cluster.image.requests.get(("", "", request))
 
 
 def test_a_request_that_was_forgotten_is_applied_anew_and_remembered_anew(monkeypatch: pytest.MonkeyPatch) -> None:

@@ -12,6 +12,7 @@ from tests.kafka.requests import fetching, sample
 from tests.node.cluster import parse
 from yakt.errors import RefusedError
 from yakt.ids import Uuid
+from yakt.image.access import AccessRules, Viewer
 from yakt.kafka import apis, codec, envelope
 from yakt.kafka.apis import APIS, Api
 from yakt.kafka.authorization import Authorizer, authorize
@@ -21,6 +22,7 @@ from yakt.kafka.plan import Plan
 from yakt.kafka.request_context import Caller
 from yakt.metadata import commands as c
 from yakt.metadata.acls import OPERATIONS, PATTERNS, PERMISSIONS, RESOURCE_TYPES, Acl, Rights
+from yakt.metadata.permissions import Need, on_topic
 from yakt.metadata.records import AccessControlEntryRecord
 from yakt.metadata.request import Request
 from yakt.wire.codec import codec_of
@@ -108,7 +110,7 @@ def is_read(api: Api) -> bool:
 @pytest.fixture
 def server(server: KafkaServer, broker: None) -> KafkaServer:
     """A server that authorizes requests. Its super user is `User:admin`."""
-    server.authorizer = Authorizer(frozenset({"User:admin"}))
+    server.authorizer = Authorizer(AccessRules(frozenset({"User:admin"})))
     return server
 
 
@@ -152,12 +154,13 @@ CLUSTER_OPERATIONS = {
 def test_the_operation_on_the_cluster_that_an_api_needs(api: Api) -> None:
     checked = list[tuple[int, int, str]]()
 
-    def is_allowed(*what: Any) -> bool:
-        checked.append(what)
-        return False
+    class Refusing(Viewer):
+        def may(self, need: Need) -> bool:
+            checked.append((need.operation, need.resource_type, need.resource_name))
+            return False
 
     with pytest.raises(RefusedError) as refused:
-        authorize(api, Caller("c", HOST, "User:a"), is_allowed)
+        authorize(api, Caller("c", HOST, "User:a"), Refusing())
     assert refused.value.kafka == 31
     assert checked == [(OPERATIONS[CLUSTER_OPERATIONS[api]], RESOURCE_TYPES["cluster"], "kafka-cluster")]
 
@@ -170,10 +173,10 @@ async def test_permission_to_create_or_delete_on_the_cluster_holds_for_every_top
     server: KafkaServer, granted: str, allowed: set[str]
 ) -> None:
     await grant(server, (granted, "cluster/kafka-cluster", "*"))
-    is_allowed = Authorizer(frozenset()).permissions_of(Caller("c", HOST, "User:a"), server.service.image)
+    viewer = AccessRules(frozenset()).viewer(lambda: server.service.image, "User:a", HOST)
     operations = ("CREATE", "DELETE", "ALTER", "ALTER_CONFIGS", "DESCRIBE")
-    assert {word for word in operations if is_allowed(OPERATIONS[word], RESOURCE_TYPES["topic"], "t")} == allowed
-    assert not is_allowed(OPERATIONS[granted], RESOURCE_TYPES["group"], "g")
+    assert {word for word in operations if viewer.may(on_topic(word, "t"))} == allowed
+    assert not viewer.may(Need(OPERATIONS[granted], RESOURCE_TYPES["group"], "g"))
 
 
 async def test_topics_are_created_and_denied_by_acl(server: KafkaServer) -> None:
@@ -205,7 +208,7 @@ async def test_topics_are_created_and_denied_by_acl(server: KafkaServer) -> None
 async def test_a_follower_does_not_decide_by_its_acls(autojump_clock: trio.testing.MockClock) -> None:
 
     async with running_follower() as follower:
-        follower.authorizer = Authorizer(frozenset({"User:admin"}))
+        follower.authorizer = Authorizer(AccessRules(frozenset({"User:admin"})))
         client = await follower.connect()
         for api, body in (
             (apis.CREATE_TOPICS, topics.CreateTopicsRequest()),
@@ -308,7 +311,7 @@ async def test_a_fetch_that_waited_brings_nothing_once_its_permission_has_ended(
     async with running_server() as server:
         service = server.service
         await service.submit(parse("ACL ADD cluster/ principal=User:b operation=CLUSTER_ACTION"))
-        server.authorizer = Authorizer(frozenset(), is_required=True)
+        server.authorizer = Authorizer(AccessRules(frozenset()), is_required=True)
         client = await server.connect(principal="User:b")
         epoch = server.node.driver.core.epoch
         body = msgspec.structs.replace(fetching(epoch, service.applied_end_offset, epoch), max_wait_ms=60_000)

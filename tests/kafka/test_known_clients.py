@@ -16,6 +16,7 @@ from tests.kafka.harness import Client, find_address, running_server
 from tests.node.cluster import CLUSTER_ID, parse
 from yakt.config.certs import make_authority, make_certificates
 from yakt.ids import NodeId
+from yakt.image.access import AccessRules
 from yakt.kafka import apis
 from yakt.kafka.authorization import Authorizer
 from yakt.kafka.dispatch import DispatcherSettings
@@ -52,7 +53,7 @@ async def listening(certs: Path | None, *, has_sasl: bool = True) -> AsyncIterat
         node_id=NodeId(1),
         cluster_id=CLUSTER_ID,
         find_address=find_address,
-        authorizer=Authorizer(frozenset({f"User:{USER}", "User:CN=alice"}), is_required=True),
+        authorizer=Authorizer(AccessRules(frozenset({f"User:{USER}", "User:CN=alice"})), is_required=True),
         has_sasl=has_sasl,
     )
     async with running_server() as server, trio.open_nursery() as nursery:

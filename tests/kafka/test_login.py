@@ -12,6 +12,7 @@ import trio.testing
 from tests.kafka.harness import Client, KafkaServer, running_follower
 from tests.logs import capture_logs
 from tests.node.cluster import parse
+from yakt.image.access import AccessRules
 from yakt.kafka import apis, codec
 from yakt.kafka.authorization import Authorizer
 from yakt.kafka.login import MECHANISMS
@@ -218,7 +219,7 @@ async def test_a_login_ends_when_the_password_changes(server: KafkaServer) -> No
 
 async def test_who_is_refused_is_in_the_log(server: KafkaServer) -> None:
     """A broker that is refused does not say why it exits."""
-    server.authorizer = Authorizer(frozenset(), is_required=True)
+    server.authorizer = Authorizer(AccessRules(frozenset()), is_required=True)
     client = await server.connect()
     assert await log_in(client, "alice") == 0
     with capture_logs() as logs:
@@ -256,7 +257,7 @@ async def test_a_broker_is_not_refused_by_a_node_that_has_old_acls(
 ) -> None:
     """A broker whose Fetch is refused exits."""
     async with running_follower() as follower:
-        follower.authorizer = Authorizer(frozenset(), is_required=True)
+        follower.authorizer = Authorizer(AccessRules(frozenset()), is_required=True)
         client = await follower.connect(principal="User:broker")
         with pytest.raises(EOFError):
             await client.ask(apis.FETCH, 17, apis.FETCH.request.cls())

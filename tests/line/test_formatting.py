@@ -75,6 +75,11 @@ UNDECLARED = (
     c.RegisterKafkaBroker(1, "c", ZERO_UUID, (), (), None, ()),
     c.RegisterController(1, ZERO_UUID),
     c.Batch(()),
+    c.DeleteTopicById("x", ZERO_UUID),
+    q.FindUuids(),
+    q.FindTopicsWith(0),
+    q.FindChange(0),
+    q.CheckPermissions(()),
     q.FindTimes(()),
     q.FindOffset(0),
 )

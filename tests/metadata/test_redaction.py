@@ -21,6 +21,11 @@ from yakt.queries.in_words import in_words
         "listener.name.sasl_ssl.scram-sha-256.sasl.jaas.config",
         "ssl.keystore.key",
         "my.plugin.secret",
+        "sasl.oauthbearer.assertion.private.key.passphrase",
+        "rsm.config.storage.aws.secret.access.key",
+        "listener.name.a.my.plugin.token",
+        "listener.name.a.plugin.log.dirs",
+        "SSL.KEY.PASSWORD",
     ],
 )
 def test_a_password_of_a_brokers_configs_is_shown_to_nobody(key: str) -> None:
@@ -42,7 +47,16 @@ def test_a_password_of_a_brokers_configs_is_shown_to_nobody(key: str) -> None:
     assert decode(encode(record)) == record, "brokers need it"
 
 
-@pytest.mark.parametrize("key", ["log.retention.ms", "password.encoder.iterations", "ssl.keystore.type", "secret"])
+@pytest.mark.parametrize(
+    "key",
+    [
+        "log.retention.ms",
+        "password.encoder.iterations",
+        "leader.replication.throttled.rate",
+        "listener.name.a.ssl.keystore.type",
+        "listener.name.a.plain.sasl.server.callback.handler.class",
+    ],
+)
 def test_what_is_no_password_is_shown(key: str) -> None:
     assert not is_secret(BROKER_CONFIG, key)
     assert not is_secret(TOPIC_CONFIG, "ssl.keystore.password")

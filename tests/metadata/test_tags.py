@@ -154,7 +154,7 @@ def test_answers_keep_order_and_types(answer: dict[str, object]) -> None:
     assert found is not None
     assert found.answer == answer
     assert list(found.answer) == list(answer)
-    assert remembered_request(found, 100) == RememberedRequest("c", "r", 5, 101, answer)
+    assert remembered_request(found, 100) == RememberedRequest("c", "r", 5, 101, answer, principal="")
 
 
 def test_fields_of_a_later_release_are_skipped() -> None:

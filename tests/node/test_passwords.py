@@ -10,6 +10,7 @@ import trio.testing
 
 from yakt.controller.scram import stored_key_of
 from yakt.errors import RefusedError
+from yakt.logger import logger
 from yakt.metadata.records import UserScramCredentialRecord
 from yakt.node.passwords import DELAY_MAX_S, DELAY_MIN_S, HOST_CHECKS_MAX, Passwords
 
@@ -22,7 +23,7 @@ class Node:
     def __init__(self) -> None:
         self.scram: dict[tuple[str, int], Any] = {}
         self.newer: dict[tuple[str, int], Any] = {}
-        self.image: Any = SimpleNamespace(scram=self.scram)
+        self.image: Any = SimpleNamespace(scram=self.scram, scram_table=SimpleNamespace(changes=0, items={}))
         self.checks = 0
         self.passwords = Passwords(self, self.in_thread)
 
@@ -124,3 +125,17 @@ async def test_a_host_at_its_limit_cannot_try_passwords_at_full_speed(node: Node
         await trio.testing.wait_all_tasks_blocked()
         assert await node.time("alice", "pear") == await node.time("alice", "apple") == ("OVERLOADED", 0.0)
         assert await node.time("alice", "apple", "10.0.0.3") == ("User:alice", 0.0)
+
+
+async def test_a_wrong_password_was_neither_logged_nor_counted(node: Node, monkeypatch: pytest.MonkeyPatch) -> None:
+    logged: list[tuple[str, dict[str, object]]] = []
+    monkeypatch.setattr(logger, "write", lambda _level, event, details: logged.append((event, dict(details))))
+    await node.time("alice", "apple")
+    await node.time("alice", "pear")
+    await node.time("alice", "plum")
+    await node.time("hunter2", "alice", host="10.0.0.2")
+    assert logged == [
+        ("login refused", {"client": "10.0.0.1", "user": "alice", "reason": "the password is wrong"}),
+        ("login refused", {"client": "10.0.0.2", "reason": "there is no such user"}),
+    ]
+    assert node.passwords.refused == {"wrong_password": 2, "unknown_user": 1, "overloaded": 0}

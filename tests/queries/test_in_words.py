@@ -56,7 +56,7 @@ TOPIC = Entity("topic", "orders")
             ],
         ),
         (c.SetConfigs(TOPIC, (("retention.ms", "5"),)), ["retention.ms of topic/orders is now 5"]),
-        (c.SetConfigs(Entity("broker", ""), (("x", "5"),)), ["x of all brokers is now 5"]),
+        (c.SetConfigs(Entity("broker", ""), (("log.roll.ms", "5"),)), ["log.roll.ms of all brokers is now 5"]),
     ],
 )
 def test_commands(cluster: Cluster, command: c.Command, words: list[str]) -> None:

@@ -101,7 +101,7 @@ async def test_rows_that_do_not_fit_into_the_response_are_left_out(
     quorum: Quorum, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(forwarded, "REPLIES_SIZE_MAX", 1500)
-    check = parse(f"CONFIG SET broker/ a={'v' * 1000} check=true")
+    check = parse(f"CONFIG SET broker/ log.dirs={'v' * 1000} check=true")
     whole, cut = await submit(quorum, FOLLOWER, check, check)
     assert (len(whole.rows), whole.pairs.get("cut"), cut.rows, cut.pairs["cut"]) == (1, None, [], ["rows"])
 

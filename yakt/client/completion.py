@@ -1,5 +1,6 @@
 """What may come next in a command: the words of the protocol, and the names that the cluster knows. Pure."""
 
+import re
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from typing import TypeAlias
 
@@ -14,6 +15,8 @@ Ask: TypeAlias = Callable[[str], Sequence[Row]]
 """Sends a line to a server; the rows of the reply, none if there is no answer."""
 
 NAMES_MAX = 1000
+_PLAIN_NAME = re.compile(r"[A-Za-z0-9_.][A-Za-z0-9_.-]*")
+"""Other names of the cluster are not offered. Whoever chose one could make it a shell's command, or an option."""
 _NEW = frozenset({"TOPIC CREATE", "BROKER REGISTER"})
 """Their first argument is a name that does not exist yet."""
 _CONFIG_KEYS: Mapping[str, Sequence[str]] = {
@@ -104,13 +107,18 @@ def _values(spec: CommandSpec, key: str, value: str, ask: Ask) -> Iterator[str]:
         yield from _brokers(ask)
 
 
+def _plain(rows: Sequence[Row], key: str) -> Iterator[str]:
+    """The names in these rows that can be inserted into a line, or a shell's command, as they are."""
+    return filter(_PLAIN_NAME.fullmatch, (str(row.pairs.get(key)) for row in rows))
+
+
 def _topics(start: str, ask: Ask) -> Iterator[str]:
     pattern = f" match={start}*" if start and start.isascii() and not set(start) & set('*?["{}] ') else ""
-    yield from (str(row.pairs.get("name")) for row in ask(f"TOPIC LIST limit={NAMES_MAX}{pattern}"))
+    yield from _plain(ask(f"TOPIC LIST limit={NAMES_MAX}{pattern}"), "name")
 
 
 def _brokers(ask: Ask) -> Iterator[str]:
-    yield from (str(row.pairs.get("id")) for row in ask(f"BROKER LIST limit={NAMES_MAX}"))
+    yield from _plain(ask(f"BROKER LIST limit={NAMES_MAX}"), "id")
 
 
 def _partitions(start: str, ask: Ask) -> Iterator[str]:
@@ -118,8 +126,8 @@ def _partitions(start: str, ask: Ask) -> Iterator[str]:
     if not colon:
         yield from (f"{name}:" for name in _topics(start, ask))
         return
-    for row in ask(f"PARTITION LIST topic={topic} limit={NAMES_MAX}"):
-        yield f"{topic}:{row.pairs.get('partition')}"
+    for number in _plain(ask(f"PARTITION LIST topic={topic} limit={NAMES_MAX}"), "partition"):
+        yield f"{topic}:{number}"
 
 
 def _entities(kind: str, name: str, ask: Ask) -> Iterator[str]:
@@ -134,4 +142,4 @@ def _configs(command: str, entity: str, ask: Ask) -> Iterator[str]:
     if command == "CONFIG SET":
         yield from (f"{key}=" for key in _CONFIG_KEYS.get(entity.partition("/")[0], ()))
     elif command == "CONFIG DELETE":
-        yield from (str(row.pairs.get("key")) for row in ask(f"CONFIG GET {entity}"))
+        yield from _plain(ask(f"CONFIG GET {entity}"), "key")

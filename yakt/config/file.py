@@ -9,6 +9,7 @@ import difflib
 import errno
 import os
 import re
+import shlex
 import unicodedata
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from collections.abc import Set as AbstractSet
@@ -46,6 +47,7 @@ from yakt.errors import ConfigError
 from yakt.net.address import Address
 from yakt.net.certificates import PrincipalRule
 from yakt.net.credentials import CredentialsError, check_files
+from yakt.net.principal_rules import check_rules
 
 MAX_FILE_BYTES = 1 << 20
 _LOOKALIKES = {
@@ -55,6 +57,7 @@ _LOOKALIKES = {
 }
 """Characters of word processors and web pages that look like those of TOML, which Unicode does not tell."""
 _INVISIBLE = re.compile(r"[\x00-\x1f\x7f-\xa0\xad\u200b-\u200f\u2028-\u202f\u2060-\u206f\ufeff]")
+_KAFKAS_PROPERTY = re.compile(r"^[ \t]*(process\.roles|controller\.listener\.names|log\.dirs)[ \t=:]", re.MULTILINE)
 _SYNTAX_ADVICE = {
     "Invalid statement": "a line is [table], key = value, or a comment after #",
     "Expected '=' after a key in a key/value pair": "a setting is written key = value",
@@ -158,6 +161,11 @@ def read_text(path: Path) -> str:
 
 def parse_config(text: str, source: str, node_id: int | None = None) -> Config:
     """Parse a configuration. Raises ConfigError, whose messages begin with `source`, the name of the file."""
+    if _KAFKAS_PROPERTY.search(text):
+        command = f"yakt example-config --from-kafka {shlex.quote(source)}"
+        raise ConfigError(
+            [f"{source}: has Kafka's properties, which a node does not read; `{command}` translates them"]
+        )
     try:
         document = tomli.loads(text)
     except tomli.TOMLDecodeError as exc:
@@ -355,9 +363,12 @@ def _to_tls_use(value: object, _: object) -> TlsUse:
 
 
 def _to_principal_rule(value: object, _: object) -> PrincipalRule:
-    if value != "subject" and value != "cn":  # mypy narrows these
-        raise ValueError(f'"subject" or "cn" is needed, found {_is_a(value)}')
-    return value
+    if isinstance(value, str) and value.lstrip().startswith(("RULE:", "DEFAULT")):
+        check_rules(value)
+        return "subject" if value.strip() == "DEFAULT" else value.strip()
+    if value != "subject" and value != "cn":
+        raise ValueError(f'"subject" or "cn" is needed, or rules such as "RULE:…,DEFAULT", found {_is_a(value)}')
+    return str(value)
 
 
 def _to_number_between(kind: Any) -> Callable[[object, Any], int]:

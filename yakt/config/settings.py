@@ -147,6 +147,8 @@ class ControllerConfig:
     """Whether the brokers have remote.log.storage.system.enable=true."""
     auto_leader_rebalance: bool = True
     """Kafka's auto.leader.rebalance.enable."""
+    topic_deletion: bool = True
+    """Kafka's delete.topic.enable."""
     super_users: tuple[_Principal, ...] = ()
     """Principals that may do everything. If there are any, ACLs decide what others may do."""
 
@@ -162,6 +164,8 @@ class AccessConfig:
     """While no user has a password, `first_user` gets the one in this file."""
     super_users: tuple[_Principal, ...] = ()
     """More super users, besides those in `[controller]`."""
+    allow_without_acl: bool = False
+    """Kafka's allow.everyone.if.no.acl.found."""
 
 
 @attrs.frozen

@@ -78,6 +78,8 @@ def _list(ids: BrokerIds) -> str:
 
 def delete(state: State, command: DeletePartition, context: DecisionContext) -> Decision:
     """PARTITION DELETE. Kafka has no record for this, so the partition is left without replicas and leader."""
+    if not context.settings.topic_deletion:
+        raise errors.topic_deletion_disabled()
     row = find_partition(state, command.topic, command.partition)
     deleted = PartitionChangeRecord(
         row.partition,

@@ -39,6 +39,7 @@ DECIDE: dict[type, Decide] = {
     c.RegisterController: controllers.register,
     c.CreateTopic: topics.create,
     c.DeleteTopic: topics.delete,
+    c.DeleteTopicById: topics.delete_by_id,
     c.AddPartitions: topics.add_partitions,
     c.CreatePartition: assignments.create,
     c.DeletePartition: assignments.delete,

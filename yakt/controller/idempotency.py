@@ -25,8 +25,9 @@ def command_crc(command: object) -> int:
 
 
 def find_first(state: State, origin: Origin, crc: int) -> RememberedRequest | None:
-    """The same request as it was answered before; None if it is new. Raises RefusedError (CONFLICT)."""
-    known = state.requests.get((origin.client, origin.request))
+    """The user's request as it was answered before; None if it is new. Raises RefusedError (CONFLICT)."""
+    known = state.requests.get((origin.principal, origin.client, origin.request))
+    known = known or state.requests.get((None, origin.client, origin.request))  # of an earlier release
     if known is not None and known.crc != crc:
         raise errors.conflict(
             f"request id {origin.request} was already used for another command, at offset {known.offset}; "
@@ -40,11 +41,8 @@ def remember(state: State, origin: Origin, crc: int, answer: Pairs, last_offset:
     """Keep the answer to a new request; `last_offset` is that of the operation's last record."""
     # Followers read the answer from the log, as JSON values: keep the same here.
     known = msgspec.json.decode(msgspec.json.encode(answer))
-    state.requests.put(
-        (origin.client, origin.request),
-        RememberedRequest(origin.client, origin.request, crc, last_offset, known),
-        last_offset,
-    )
+    row = RememberedRequest(origin.client, origin.request, crc, last_offset, known, principal=origin.principal)
+    state.requests.put(row.key, row, last_offset)
 
 
 def without_request(origin: Origin) -> Origin:

@@ -41,6 +41,7 @@ def _last_change(state: State, quorum: QuorumView | None, command: c.Command) ->
         case (
             c.CreateTopic(name=name)
             | c.DeleteTopic(name=name)
+            | c.DeleteTopicById(name=name)
             | c.AddPartitions(topic=name)
             | c.CreatePartition(topic=name)
             | c.DeletePartition(topic=name)

@@ -8,7 +8,7 @@ from yakt.ids import Uuid, format_uuid
 from yakt.image.lookups import find_topic
 from yakt.image.state import State
 from yakt.metadata import errors
-from yakt.metadata.commands import AddPartitions, CreateTopic, DeleteTopic
+from yakt.metadata.commands import AddPartitions, CreateTopic, DeleteTopic, DeleteTopicById
 from yakt.metadata.config_keys import check_configs
 from yakt.metadata.limits import PARTITIONS_OF_COMMAND_MAX
 from yakt.metadata.records import ConfigRecord, PartitionRecord, Record, RemoveTopicRecord, TopicRecord
@@ -157,9 +157,19 @@ def _new_partitions(
 
 def delete(state: State, command: DeleteTopic, context: DecisionContext) -> Decision:
     """TOPIC DELETE. Its single record also removes the partitions and configs."""
+    if not context.settings.topic_deletion:
+        raise errors.topic_deletion_disabled()
     row = find_topic(state, command.name)
     throttled = context.charge_partitions(state, row.partitions)
     return Decision([RemoveTopicRecord(row.id)], {"id": format_uuid(row.id), **throttled})
+
+
+def delete_by_id(state: State, command: DeleteTopicById, context: DecisionContext) -> Decision:
+    """The same, unless the name belongs to another topic by now."""
+    row = state.topics.get(command.name)
+    if row is None or row.id != command.id:
+        raise errors.unknown_topic_id()
+    return delete(state, DeleteTopic(command.name), context)
 
 
 def add_partitions(state: State, command: AddPartitions, context: DecisionContext) -> Decision:

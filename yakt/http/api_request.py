@@ -13,7 +13,7 @@ from yakt.line.declarations import COMMANDS
 from yakt.line.registry import CommandSpec
 from yakt.metadata.answers import Answer, Value
 from yakt.metadata.commands import Command
-from yakt.metadata.queries import AdminCommand, ListFeatures, Query, ShowTopic
+from yakt.metadata.queries import AdminCommand, CheckPermissions, ListFeatures, Query
 from yakt.metadata.request import THIS_NODE, Options, Origin, Request
 from yakt.node.interface import ControllerService
 
@@ -56,10 +56,14 @@ class ApiRequest:
 
     async def run(self, command: ServiceCommand) -> Answer:
         """Run the command that the request is about, with all of the request's parameters. Raises RefusedError."""
+        return await self._submit(*self.prepare(command))
+
+    def prepare(self, command: ServiceCommand) -> tuple[ServiceCommand, Options, Origin]:
+        """The command with the request's parameters. Raises RefusedError if one of them is wrong."""
         spec, _ = arguments_of(command)
         self._refuse_set_parameters(spec, command)
         fields, options, origin = read_options(spec, self.parameters, self.origin)
-        return await self._submit(msgspec.structs.replace(command, **fields) if fields else command, options, origin)
+        return msgspec.structs.replace(command, **fields) if fields else command, options, origin
 
     async def run_related(self, command: ServiceCommand, *, min_offset: int | None = None) -> Answer:
         """Run another command that the request needs. Only `timeout` and `forward` apply to it. Raises RefusedError.
@@ -76,17 +80,25 @@ class ApiRequest:
         """Ask what this node needs to know, and the client does not get to see. Raises RefusedError."""
         return await self._submit(command, self._waiting_options(), THIS_NODE)
 
-    async def check_access(self, query: Query) -> None:
-        """Raises RefusedError if the client may not ask this, before it is told that something does not exist."""
-        if self.service.requires_login:
-            await self.run_related(query)
+    async def look_up(self, query: Query) -> Answer:
+        """Ask for the client what this node has applied by now, without asking the leader. Raises RefusedError."""
+        return await self._submit(query, msgspec.structs.replace(self._waiting_options(), read="local"), self.origin)
 
-    async def may_see_topic(self, name: str) -> bool:
-        """Whether the client may know of a topic with this name, whether or not there is one."""
+    async def require(self, *commands: ServiceCommand) -> None:
+        """Raises RefusedError unless the client has the permissions for all these commands. A request that gives
+        several asks this first, so that a refusal changes nothing."""
+        if self.service.requires_login:
+            ask = self.look_up if self.parameters.get("read") == "local" else self.run_related
+            await ask(CheckPermissions(commands))
+
+    async def may(self, command: ServiceCommand) -> bool:
+        """Whether the client has the permission for this command. Raises RefusedError if that cannot be found out."""
         try:
-            await self.check_access(ShowTopic(name, limit=1))
+            await self.require(command)
         except RefusedError as refusal:
-            return refusal.code != "FORBIDDEN"
+            if refusal.code != "FORBIDDEN":
+                raise
+            return False
         return True
 
     async def wait_until_current(self) -> None:

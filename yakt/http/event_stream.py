@@ -203,7 +203,7 @@ class EventStream(Response):
 
     async def _format(self, events: Sequence[WatchEvent]) -> str:
         offsets = tuple(dict.fromkeys(event.offset for event in events))
-        found = (await self._request.run_related(FindTimes(offsets))).pairs["times"]
+        found = (await self._request.run_for_node(FindTimes(offsets))).pairs["times"]
         assert isinstance(found, list)
         times = dict(zip(offsets, found, strict=True))
         return "".join(format_event(event, times[event.offset]) for event in events)

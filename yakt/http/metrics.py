@@ -196,6 +196,10 @@ class MetricsPage:
             for (asked, result), count in answered.items():
                 requests.add_metric([listener, _name_of(asked), result], count)
         yield requests
+        refused = CounterMetricFamily("yakt_logins_refused", "Logins refused, at all listeners.", labels=["reason"])
+        for reason, count in self._service.refused_logins.items():
+            refused.add_metric([reason], count)
+        yield refused
 
 
 class _Gatherer(Collector):

@@ -1,26 +1,27 @@
 """Decides who may do what. Every listener asks here: for lines, HTTP requests, Kafka's requests and forwarded ones.
 
-`is_allowed` is the decision itself: super users may do everything, and others what the ACLs in the image permit, where
-a denial is stronger than a permission. `AccessRules` applies it to requests and to the rows of their answers, with the
-permissions that `yakt.metadata.permissions` declares.
+`AccessRules` gives the `Viewer` of a request, whose `may` is the decision itself: super users may do everything, and
+others what the ACLs permit, where a denial is stronger than a permission. `yakt.metadata.permissions` declares what
+each command and each row needs. Whatever makes an answer from an image is given the viewer, and leaves out what is
+hidden before it counts, cuts a page or writes a sentence.
 """
 
-from collections.abc import Callable, Collection
+from collections.abc import Callable
 
 import msgspec
 
 from yakt.errors import RefusedError
+from yakt.ids import parse_uuid
 from yakt.image.image import MetadataImage
 from yakt.image.lookups import scram_credentials
 from yakt.image.state import State
-from yakt.metadata.acls import CLUSTER_NAME, CLUSTER_TYPE, OPERATIONS, RESOURCE_TYPES, TOPIC_TYPE, host_of
-from yakt.metadata.answers import Answer, Pairs, Result
-from yakt.metadata.permissions import PERMISSIONS, ROW_NEEDS, Need, on_topic
+from yakt.metadata.acls import CLUSTER_NAME, CLUSTER_TYPE, OPERATIONS, RESOURCE_TYPE_NAMES, TOPIC_TYPE, host_of
+from yakt.metadata.answers import Answer, Pairs, Result, Row
+from yakt.metadata.permissions import DESCRIBE_CLUSTER, PERMISSIONS, ROW_NEEDS, Need, on_tokens_of
+from yakt.metadata.printable import as_word
 from yakt.metadata.properties import CHANGING
 from yakt.metadata.request import THIS_NODE, Origin, Request
 
-_ON_ALL_TOPICS = (OPERATIONS["CREATE"], OPERATIONS["DELETE"])
-"""Operations that are allowed on every topic if they are allowed on the cluster."""
 _DESCRIBE = OPERATIONS["DESCRIBE"]
 _AUTHORIZATION_FAILED = {"topic": 29, "group": 30, "cluster": 31, "transactional-id": 53, "delegation-token": 65}
 """Kafka's error numbers, by the type of the resource."""
@@ -29,16 +30,70 @@ LOGGED_OUT = "the password of this user has changed, or the user was deleted"
 """Why a login has ended."""
 
 
-def is_allowed(image: MetadataImage, super_users: Collection[str], principal: str, host: str, need: Need) -> bool:
-    """Whether this principal at this host may do this, by the rules of Kafka's StandardAuthorizer."""
-    if principal in super_users:
+class Viewer:
+    """What one client may do and see. Each answer is by the ACLs of that moment. This class allows everything."""
+
+    def may(self, need: Need) -> bool:
+        """Whether the client may do this."""
         return True
-    rights = image.acl_table.rights(principal, host)
-    return rights.allow(need.operation, need.resource_type, need.resource_name) or (
-        need.resource_type == TOPIC_TYPE
-        and need.operation in _ON_ALL_TOPICS
-        and rights.allow(need.operation, CLUSTER_TYPE, CLUSTER_NAME)
-    )
+
+    def sees_topic(self, name: str) -> bool:
+        """Whether the client may know of a topic with this name."""
+        return True
+
+    def sees(self, kind: str, pairs: Pairs) -> bool:
+        """Whether the client may see this row or event."""
+        return True
+
+
+UNRESTRICTED = Viewer()
+"""A super user, a node itself, and everybody where no permission is needed."""
+
+
+class _User(Viewer):
+    """Decides by the rules of Kafka's StandardAuthorizer. Without a principal, nothing is allowed."""
+
+    def __init__(
+        self, image: Callable[[], MetadataImage], principal: str, host: str, *, allow_without_acl: bool
+    ) -> None:
+        self._image = image
+        self._principal = principal
+        self._host = host
+        self._allow_without_acl = allow_without_acl
+
+    def _allows(self, operation: int, resource_type: int, name: str) -> bool:
+        if not self._principal:
+            return False
+        acls = self._image().acl_table
+        return acls.rights(self._principal, self._host).allow(operation, resource_type, name) or (
+            self._allow_without_acl and not acls.has_acl(resource_type, name)
+        )
+
+    def may(self, need: Need) -> bool:
+        return self._allows(need.operation, need.resource_type, need.resource_name) or (
+            need.or_on_cluster is not None and self._allows(need.or_on_cluster, CLUSTER_TYPE, CLUSTER_NAME)
+        )
+
+    def sees_topic(self, name: str) -> bool:
+        return self._allows(_DESCRIBE, TOPIC_TYPE, name)
+
+    def sees(self, kind: str, pairs: Pairs) -> bool:
+        find = ROW_NEEDS.get(kind)
+        if find is None:
+            return False
+        need = find(pairs)
+        return need is None or self.may(need) or (kind == "token" and self._has_part_in(pairs))
+
+    def _has_part_in(self, token: Pairs) -> bool:
+        """As Kafka's `DelegationTokenManager.filterToken`."""
+        renewers = token["renewers"]
+        assert isinstance(renewers, tuple | list)
+        owner = str(token["owner"])
+        return self._principal in (owner, token["requester"], *renewers) or self.may(on_tokens_of(owner))
+
+
+NOBODY: Viewer = _User(MetadataImage, "", "", allow_without_acl=False)
+"""A client that has not said who it is."""
 
 
 def unauthenticated(message: str = "this cluster serves known users only") -> RefusedError:
@@ -61,78 +116,87 @@ def login_refusal(state: State, origin: Origin) -> RefusedError | None:
 
 
 class AccessRules(msgspec.Struct, frozen=True):
-    """Who may do what at a node that serves known users only. `super_users` are principals, such as `User:admin`."""
+    """Who may do what. `super_users` are principals, such as `User:admin`.
+
+    `allow_without_acl`: every user may do everything with a resource to which no ACL applies.
+    """
 
     super_users: frozenset[str]
+    allow_without_acl: bool = False
 
-    def may(self, image: MetadataImage, origin: Origin, need: Need) -> bool:
-        """Whether the sender of a request may do this."""
-        principal = origin.principal
-        if principal == THIS_NODE.principal:
-            return True
-        return bool(principal) and is_allowed(image, self.super_users, principal, host_of(origin.address), need)
+    def viewer(self, image: Callable[[], MetadataImage], principal: str, address: str) -> Viewer:
+        """What this principal may do from this address. `image` returns the one whose ACLs count."""
+        if principal in self.super_users:
+            return UNRESTRICTED
+        return _User(image, principal, host_of(address), allow_without_acl=self.allow_without_acl)
+
+    def sender(self, image: Callable[[], MetadataImage], origin: Origin) -> Viewer:
+        """The same for the sender of a request, who may be a node."""
+        if origin.principal == THIS_NODE.principal:
+            return UNRESTRICTED
+        return self.viewer(image, origin.principal, origin.address)
 
     def refusal(self, image: MetadataImage, request: Request, decided: State | None = None) -> RefusedError | None:
         """Why the request must not be carried out; None if it may be. `decided` has newer credentials than `image`."""
         if (refusal := login_refusal(image if decided is None else decided, request.origin)) is not None:
             return refusal
-        if request.origin.principal in self.super_users:
-            return None
-        for need in PERMISSIONS[type(request.command)].needs(request.command):
-            if not self.may(image, request.origin, need):
-                return _forbidden(request.origin, need)
+        viewer = self.sender(lambda: image, request.origin)
+        if viewer is not UNRESTRICTED:
+            for need in PERMISSIONS[type(request.command)].needs(request.command):
+                if not viewer.may(need):
+                    return _forbidden(request.origin, need)
         return None
 
-    def topics_seen_by(self, image: MetadataImage, origin: Origin) -> Callable[[str], bool]:
-        """Which topics the sender of a request may see. Do not keep what is returned."""
-        if origin.principal == THIS_NODE.principal or origin.principal in self.super_users:
-            return lambda _topic: True
-        rights = image.acl_table.rights(origin.principal, host_of(origin.address))
-        return lambda topic: rights.allow(_DESCRIBE, TOPIC_TYPE, topic)
-
-    def may_see(self, image: MetadataImage, origin: Origin, kind: str, pairs: Pairs) -> bool:
-        """Whether somebody may see this row or event."""
-        find = ROW_NEEDS.get(kind)
-        need = None if find is None else find(pairs)
-        if need is None:
-            return find is not None or origin.principal in self.super_users
-        return self.may(image, origin, need)
-
     def shown(self, image: MetadataImage, request: Request, result: Result) -> Result:
-        """The part of a result that the sender of the request may see."""
-        origin = request.origin
+        """The part of a result that the sender of the request may see. A permission may have ended since it was made,
+        and the controller, which makes those of writes, knows none."""
         if type(request.command) not in CHANGING and (refusal := self.refusal(image, request)) is not None:
             return refusal  # the login or the permission has ended since, or this node has only now learnt of that
-        if origin.principal == THIS_NODE.principal or origin.principal in self.super_users:
+        viewer = self.sender(lambda: image, request.origin)
+        if viewer is UNRESTRICTED:
             return result
         if isinstance(result, RefusedError):
-            if "near" in result.details and result.code in ("UNKNOWN_TOPIC", "INVALID_TOPIC"):
-                self._hide_names(image, origin, result)
+            _hide_names(viewer, result)
             return result
+        for item in result.items or ():
+            if isinstance(item, RefusedError):
+                _hide_names(viewer, item)
+        if request.options.check and result.rows:
+            return Answer(result.pairs, [row for row in result.rows if _sees_record(viewer, image, row)])
         if not result.rows or not PERMISSIONS[type(request.command)].has_own_rows:
             return result
-        rows = [row for row in result.rows if self.may_see(image, origin, row.kind, row.pairs)]
+        rows = [row for row in result.rows if viewer.sees(row.kind, row.pairs)]
         pairs = {**result.pairs, "count": len(rows)} if "count" in result.pairs else result.pairs
         return Answer(pairs, rows)
 
-    def _hide_names(self, image: MetadataImage, origin: Origin, refusal: RefusedError) -> None:
-        """Name no topic that the client may not know of."""
-        near = refusal.details["near"]
-        assert isinstance(near, list)
-        known = [name for name in near if self.may(image, origin, on_topic("DESCRIBE", str(name)))]
-        if refusal.code == "INVALID_TOPIC" and not known:  # a new name that collides with this one
+
+def _sees_record(viewer: Viewer, image: MetadataImage, row: Row) -> bool:
+    """Whether `check=true` shows this record. A command about a broker or a default changes partitions of any topic."""
+    fields = row.pairs.get("fields")
+    topic_id = fields.get("topicId") if isinstance(fields, dict) and "partitionId" in fields else None
+    name = None if topic_id is None else image.topic_names.get(parse_uuid(str(topic_id)))
+    return name is None or viewer.sees_topic(name)
+
+
+def _hide_names(viewer: Viewer, refusal: RefusedError) -> None:
+    """Let a refusal name no topic and no broker that the client did not name, and may not know of."""
+    details = dict(refusal.details)
+    if refusal.code == "UNKNOWN_BROKER" and not viewer.may(DESCRIBE_CLUSTER):
+        details.pop("registered", None)
+    if refusal.code in ("UNKNOWN_TOPIC", "INVALID_TOPIC") and isinstance(near := details.pop("near", None), list):
+        if known := [name for name in near if viewer.sees_topic(name)]:
+            details["near"] = known
+        elif refusal.code == "INVALID_TOPIC":  # a new name that collides with this one
             refusal.message = refusal.message.replace(f"existing topic: {near[0]}.", "an existing topic.")
-        details = {key: value for key, value in refusal.details.items() if key != "near"}
-        refusal.details = {**details, "near": known} if known else details
+    refusal.details = details
 
 
 def _forbidden(origin: Origin, need: Need) -> RefusedError:
-    kind = next(word for word, number in RESOURCE_TYPES.items() if number == need.resource_type)
     operation = str(need).partition(" ")[0]
     return RefusedError(
         "FORBIDDEN",
         f"{origin.principal} has no permission to {operation} {need.resource}",
-        kafka=_AUTHORIZATION_FAILED.get(kind, 31),
-        hint=f"ACL ADD {need.resource} principal={origin.principal} operation={operation}",
+        kafka=_AUTHORIZATION_FAILED.get(RESOURCE_TYPE_NAMES[need.resource_type], 31),
+        hint=f"ACL ADD {as_word(need.resource)} principal={as_word(origin.principal)} operation={operation}",
         details={"principal": origin.principal, "operation": operation, "resource": need.resource},
     )

@@ -20,13 +20,14 @@ class AclTable(Table[Uuid, AclRow]):
     found through an index by principal. The index is made at the first question, so that a cluster that asks for no
     permissions does not pay for it. Rights are kept until an ACL changes."""
 
-    __slots__ = ("_by_principal", "_rights", "_rights_size")
+    __slots__ = ("_all", "_by_principal", "_rights", "_rights_size")
 
     def __init__(self, journal: Journal, hash_of: RowHash) -> None:
         super().__init__("acl", journal, hash_of=hash_of, watched=True)
         self._by_principal: dict[str, dict[Uuid, AccessControlEntryRecord]] | None = None
         self._rights: dict[tuple[str, str], Rights] = {}
         self._rights_size = 0
+        self._all: Rights | None = None
 
     def apply(self, changes: Iterable[Change]) -> None:
         for change in changes:
@@ -34,6 +35,7 @@ class AclTable(Table[Uuid, AclRow]):
             self._index(change)
 
     def _index(self, change: Change) -> None:
+        self._all = None
         if self._by_principal is None:
             return
         self._forget_rights()
@@ -65,6 +67,12 @@ class AclTable(Table[Uuid, AclRow]):
             found = self._rights[principal, host] = Rights(records, principal, host)
             self._rights_size += found.size
         return found
+
+    def has_acl(self, resource_type: int, resource_name: str) -> bool:
+        """Whether an ACL of any principal applies to this resource."""
+        if self._all is None:
+            self._all = Rights((row.record for row in self.items.values()), None)
+        return self._all.has_acl(resource_type, resource_name)
 
     def _forget_rights(self) -> None:
         self._rights.clear()

@@ -2,25 +2,22 @@
 
 from collections import OrderedDict, deque
 from collections.abc import Iterable
-from typing import TypeAlias
 
 from yakt.image.tables import Change, Journal, Table
-from yakt.metadata.rows import ClosedBroker, RememberedRequest
+from yakt.metadata.rows import ClosedBroker, RememberedRequest, RequestKey
 
 REQUEST_AGE_MAX_MS = 600_000
 REQUESTS_MAX = 200_000
 REQUESTS_OF_CLIENT_MAX = 1024
 CLOSED_BROKERS_MAX = 1000
 
-RequestKey: TypeAlias = tuple[str, str]
-"""Client name and request id."""
-
 
 class RequestTable(Table[RequestKey, RememberedRequest]):
     """Request ids with the answers that were given, oldest first.
 
-    A request is remembered for ten minutes, unless its client has sent 1024 others since, or all clients 200,000. Ages
-    are measured on the image's clock, which is made from the log alone: every node forgets the same requests.
+    A request is remembered for ten minutes, unless its client has sent 1024 others as the same user since, or all
+    clients 200,000. Ages are measured on the image's clock, which is made from the log alone: every node forgets the
+    same requests.
     """
 
     __slots__ = ("_by_client", "_in_order", "clock_ms")
@@ -28,7 +25,7 @@ class RequestTable(Table[RequestKey, RememberedRequest]):
     def __init__(self, journal: Journal) -> None:
         super().__init__("request", journal)
         self._in_order: OrderedDict[RequestKey, int] = OrderedDict()
-        self._by_client: dict[str, deque[str]] = {}
+        self._by_client: dict[tuple[str | None, str], deque[str]] = {}
         self.clock_ms = 0
         """The image's clock; the image sets it before it applies a batch."""
 
@@ -45,10 +42,10 @@ class RequestTable(Table[RequestKey, RememberedRequest]):
             row.time_ms = self.clock_ms
         self.items[key] = row
         self._in_order[key] = row.time_ms
-        of_client = self._by_client.setdefault(row.client, deque())
+        of_client = self._by_client.setdefault(key[:2], deque())
         of_client.append(row.id)
         if len(of_client) > REQUESTS_OF_CLIENT_MAX:
-            self._forget((row.client, of_client[0]))
+            self._forget((*key[:2], of_client[0]))
         if len(self.items) > REQUESTS_MAX:
             self._forget(next(iter(self._in_order)))
         self.expire()
@@ -63,7 +60,7 @@ class RequestTable(Table[RequestKey, RememberedRequest]):
             self._forget(key)
 
     def _forget(self, key: RequestKey) -> None:
-        client, request_id = key
+        client, request_id = key[:2], key[2]
         del self.items[key]
         del self._in_order[key]
         of_client = self._by_client[client]

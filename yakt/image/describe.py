@@ -211,7 +211,8 @@ def describe_record(record: Any) -> Pairs:
 
 
 def _deleted_record(record: Any) -> Pairs:
-    """The key of what was deleted. An ACL is shown with all its parts, since its id means nothing to people."""
+    """The key of what was deleted. An ACL is shown with all its parts, since its id means nothing to people, and a
+    token with those who may see it."""
     match record:
         case ClientQuotaRecord():
             key = _quota_key(record)
@@ -220,7 +221,8 @@ def _deleted_record(record: Any) -> Pairs:
         case AccessControlEntryRecord():
             key = acl(record)
         case DelegationTokenRecord():
-            key = {"id": record.token_id}
+            key = {"id": record.token_id, "owner": record.owner, "requester": record.requester}
+            key["renewers"] = record.renewers
         case _:
             raise AssertionError(f"changes of {type(record).__name__} are not reported")
     return {**key, "deleted": True}

@@ -248,7 +248,7 @@ class MetadataImage(State):
         state.operation_offset = offset
         if origin.request:
             request = remembered_request(origin, offset)
-            state.requests.put((request.client, request.id), request, request.offset)
+            state.requests.put(request.key, request, request.offset)
         elif len(record.tags) == 1:
             if len(self._known_tags) >= KNOWN_TAGS_MAX:
                 self._known_tags.clear()

@@ -171,7 +171,7 @@ class SnapshotLoader:
         behind_ms = image.timestamp_ms - image.clock_ms
         for request in tag.requests:
             request.time_ms -= behind_ms
-            image.requests.put((request.client, request.id), request, request.offset)
+            image.requests.put(request.key, request, request.offset)
 
     def finish(self) -> MetadataImage:
         """The complete image, ready for the records after the snapshot."""

@@ -6,7 +6,6 @@ from math import inf
 
 from yakt.batch import KRaftVersion, Voters
 from yakt.ids import Uuid
-from yakt.image.bounded_tables import RequestKey
 from yakt.image.partition_table import Partitions
 from yakt.image.shared_values import SharedValues
 from yakt.image.tables import Rows
@@ -28,6 +27,7 @@ from yakt.metadata.rows import (
     QuotaRow,
     RecordRow,
     RememberedRequest,
+    RequestKey,
     ScramRow,
     TokenRow,
     TopicRow,

@@ -11,7 +11,9 @@ from yakt.kafka.messages import cluster as wire
 from yakt.kafka.plan import Plan, attempt, error_of, message_of, refusal
 from yakt.kafka.request_context import RequestContext
 from yakt.metadata import commands, errors
+from yakt.metadata.acls import OPERATIONS
 from yakt.metadata.answers import Result
+from yakt.metadata.permissions import on_cluster
 from yakt.metadata.records import ControllerEndpoint, ControllerFeature, RegisterControllerRecord
 from yakt.raft.statistics import ReplicaStatistics, Statistics
 
@@ -21,6 +23,16 @@ RESULTS_UNTIL = 2
 """From this version on, a successful UpdateFeatures response does not list the features."""
 DOWNGRADES = {1: "", 2: "safe", 3: "unsafe"}
 """How SetFeatures may lower a level, by Kafka's upgrade type. 1 is an upgrade."""
+CLUSTER_OPERATIONS = (
+    "CREATE",
+    "ALTER",
+    "DESCRIBE",
+    "CLUSTER_ACTION",
+    "DESCRIBE_CONFIGS",
+    "ALTER_CONFIGS",
+    "IDEMPOTENT_WRITE",
+)
+NOT_ASKED = -(2**31)
 
 
 def describe_cluster(request: wire.DescribeClusterRequest, context: RequestContext) -> wire.DescribeClusterResponse:
@@ -47,13 +59,21 @@ def describe_cluster(request: wire.DescribeClusterRequest, context: RequestConte
             for end_point in record.end_points
             if end_point.name == name
         ]
+    operations = _operations(context) if request.include_cluster_authorized_operations else NOT_ASKED
     is_registered = any(node.broker_id == context.leader_id for node in nodes)
     return wire.DescribeClusterResponse(
         endpoint_type=CONTROLLERS,
         cluster_id=context.cluster_id,
         controller_id=context.leader_id if is_registered and context.leader_id is not None else -1,
         brokers=tuple(nodes),
+        cluster_authorized_operations=operations,
     )
+
+
+def _operations(context: RequestContext) -> int:
+    """A bit for each operation on the cluster that the caller may perform; none without DESCRIBE (KIP-430)."""
+    allowed = [word for word in CLUSTER_OPERATIONS if context.viewer.may(on_cluster(word))]
+    return sum(1 << OPERATIONS[word] for word in allowed) if "DESCRIBE" in allowed else 0
 
 
 def describe_quorum(request: wire.DescribeQuorumRequest, context: RequestContext) -> wire.DescribeQuorumResponse:

@@ -16,6 +16,7 @@ from yakt.metadata.answers import Result
 from yakt.metadata.commands import ConfigChange
 from yakt.metadata.config_keys import TOPIC_KEYS
 from yakt.metadata.entities import Entity
+from yakt.metadata.permissions import Need
 from yakt.metadata.redaction import is_secret
 from yakt.metadata.rows import BROKER_CONFIG, CLIENT_METRICS_CONFIG, ENTITY_KINDS, GROUP_CONFIG, TOPIC_CONFIG
 
@@ -95,7 +96,7 @@ def _authorize(operation: str, resource_type: int, name: str, context: RequestCo
             resource, code = (a.GROUP_TYPE, name), ErrorCode.GROUP_AUTHORIZATION_FAILED
         case _:
             resource, code = (a.CLUSTER_TYPE, a.CLUSTER_NAME), ErrorCode.CLUSTER_AUTHORIZATION_FAILED
-    if not context.is_allowed(a.OPERATIONS[operation], *resource):
+    if not context.viewer.may(Need(a.OPERATIONS[operation], *resource)):
         raise refusal(code, "Authorization failed.")
 
 
@@ -174,6 +175,6 @@ def default_topic_configs(context: RequestContext) -> dict[str, tuple[str, int]]
 
 
 def _described_config(resource_type: int, key: str, value: str, source: int) -> wire.DescribedConfig:
-    """A password's value is null, as Kafka has it."""
+    """The value of a secret is null, as Kafka has it."""
     is_sensitive = is_secret(resource_type, key)
     return wire.DescribedConfig(key, None if is_sensitive else value, config_source=source, is_sensitive=is_sensitive)

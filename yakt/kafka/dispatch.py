@@ -9,6 +9,7 @@ import trio
 
 from yakt.errors import NotLeaderError, RefusedError
 from yakt.ids import NodeId, Offset
+from yakt.image.access import NOBODY, UNRESTRICTED, Viewer
 from yakt.kafka import api_versions, apis, envelope, fetch
 from yakt.kafka.authorization import Authorizer, authorize
 from yakt.kafka.codec import Header, encode_response
@@ -17,7 +18,7 @@ from yakt.kafka.handlers import HANDLERS
 from yakt.kafka.login import SaslLogin, illegal_authenticate
 from yakt.kafka.messages import connections as wire
 from yakt.kafka.plan import Plan, attempt, error_of, error_response
-from yakt.kafka.request_context import Caller, FindAddress, IsAllowed, RequestContext, allow_all, allow_nothing
+from yakt.kafka.request_context import Caller, FindAddress, RequestContext
 from yakt.metadata.answers import Result
 from yakt.node.interface import ControllerService, Observer
 from yakt.raft.messages import Error, FetchResponse
@@ -29,6 +30,7 @@ FETCH_LEADER_TIMEOUT_S = 0.3
 DESCRIBE_LEADER_TIMEOUT_S = 5.0
 """How long DescribeCluster waits for a leader. A tool that is told of none gives up after a minute without asking
 again."""
+_READS_THAT_WAIT = (apis.FETCH, apis.FETCH_SNAPSHOT, apis.DESCRIBE_CLUSTER)
 
 
 @attrs.frozen(kw_only=True)
@@ -41,6 +43,7 @@ class DispatcherSettings:
     find_address: FindAddress
     authorizer: Authorizer | None = None
     has_sasl: bool = False
+    topic_deletion: bool = True
 
 
 class Dispatcher:
@@ -85,20 +88,36 @@ class Dispatcher:
         Raises RefusedError where the API has no way to report an error, or if this node cannot tell what the caller may
         do. The connection is then closed, and the client asks again.
         """
+        denied = self._denial(header)
+        if denied is not None and self.principal:
+            # The ACLs of this node may be out of date, and a broker whose Fetch is refused exits.
+            await self._service.read_barrier()
+            denied = self._denial(header)
+        if denied is None:
+            response = await self._answer(header, body)
+            # The permission or the login may have ended while a read waited.
+            if header.api not in _READS_THAT_WAIT or (denied := self._denial(header)) is None:
+                return response
+        self._warn("Kafka client refused", api=header.api.name, reason=denied.message)
+        return self._refuse(header, body, self._caller(header), denied)
+
+    def _caller(self, header: Header) -> Caller:
+        """Who the client is at this moment."""
         login = b"" if self.login is None else self.login.credentials
-        caller = Caller(header.client_id or "", self._address, self.principal, bool(self.principal), login=login)
+        return Caller(header.client_id or "", self._address, self.principal, bool(self.principal), login=login)
+
+    def _viewer(self, caller: Caller) -> Viewer:
         authorizer = self._settings.authorizer
-        is_allowed: IsAllowed = allow_all
-        if authorizer is not None and authorizer.is_required:
-            denied = attempt(authorizer.check, header.api, caller, self._service.image)
-            if denied is not None and caller.principal:
-                # The ACLs of this node may be out of date, and a broker whose Fetch is refused exits.
-                await self._service.read_barrier()
-                denied = attempt(authorizer.check, header.api, caller, self._service.image)
-            if denied is not None:
-                self._warn("Kafka client refused", api=header.api.name, reason=denied.message)
-                return self._refuse(header, body, caller, denied)
-            is_allowed = authorizer.permissions_of(caller, self._service.image)
+        if authorizer is None or not (authorizer.is_required or caller.is_forwarded):
+            return UNRESTRICTED
+        return authorizer.rules.viewer(lambda: self._service.image, caller.principal, caller.address)
+
+    def _denial(self, header: Header) -> RefusedError | None:
+        """Why the client may not send this request now."""
+        caller = self._caller(header)
+        return attempt(authorize, header.api, caller, self._viewer(caller))
+
+    async def _answer(self, header: Header, body: Any) -> Any:
         match header.api:
             case apis.SASL_HANDSHAKE:
                 if self.login is None:
@@ -109,13 +128,7 @@ class Dispatcher:
                     return illegal_authenticate("Clients do not log in with SASL at this listener")
                 return await self.login.authenticate(body)
             case apis.FETCH:
-                response = await self._fetch(body)
-                if authorizer is not None:  # the permission or the login may have ended while the request waited
-                    caller = attrs.evolve(caller, principal=self.principal)
-                    denied = attempt(authorizer.check, header.api, caller, self._service.image)
-                    if denied is not None:
-                        return self._refuse(header, body, caller, denied)
-                return response
+                return await self._fetch(body)
             case apis.FETCH_SNAPSHOT:
                 return await self._fetch_snapshot(body)
             case apis.API_VERSIONS:
@@ -129,7 +142,7 @@ class Dispatcher:
                 with trio.move_on_after(DESCRIBE_LEADER_TIMEOUT_S):
                     while self._service.leader_id is None:
                         await self._service.wait_leader_change()
-        context = self._context(header, caller, is_allowed)
+        context = self._context(header, self._caller(header))
         response = HANDLERS[header.api.key](body, context)
         if not isinstance(response, Plan):
             return response
@@ -141,7 +154,9 @@ class Dispatcher:
     def _refuse(self, header: Header, body: Any, caller: Caller, denied: RefusedError) -> Any:
         """The response to a request that the caller may not send."""
         handler = HANDLERS.get(header.api.key)
-        response = None if handler is None else handler(body, self._context(header, caller, allow_nothing))
+        response = (
+            None if handler is None else handler(body, attrs.evolve(self._context(header, caller), viewer=NOBODY))
+        )
         if header.api is apis.DESCRIBE_CONFIGS:  # it has only errors for each resource
             return response
         return error_response(header.api, response if isinstance(response, Plan) else None, denied)
@@ -164,7 +179,7 @@ class Dispatcher:
                 raise NotLeaderError(self._service.leader_id)
         return plan.response(results)
 
-    def _context(self, header: Header, caller: Caller, is_allowed: IsAllowed = allow_all) -> RequestContext:
+    def _context(self, header: Header, caller: Caller) -> RequestContext:
         service, settings = self._service, self._settings
         return RequestContext(
             version=header.version,
@@ -177,7 +192,8 @@ class Dispatcher:
             find_address=settings.find_address,
             statistics=service.statistics,
             wall_ms=time.time_ns() // 1_000_000,
-            is_allowed=is_allowed,
+            viewer=self._viewer(caller),
+            topic_deletion=settings.topic_deletion,
         )
 
     async def _open(self, request: wire.EnvelopeRequest) -> wire.EnvelopeResponse:
@@ -194,15 +210,13 @@ class Dispatcher:
     async def _answer_forwarded(self, forwarded: envelope.ForwardedRequest) -> Any:
         """Raises NotLeaderError if this node is not the active controller."""
         api, caller, authorizer = forwarded.header.api, forwarded.caller, self._settings.authorizer
-        is_allowed: IsAllowed = allow_all
         if authorizer is not None:
             if not self._service.is_controller:  # its ACLs may be out of date
                 raise NotLeaderError(self._service.leader_id)
-            is_allowed = authorizer.permissions_of(caller, self._service.image)
             if authorizer.is_required:  # then only brokers forward, and they know their clients
                 caller = attrs.evolve(caller, is_proven=True)
-        context = self._context(forwarded.header, caller, is_allowed)
-        denied = attempt(authorize, api, caller, is_allowed)
+        context = self._context(forwarded.header, caller)
+        denied = attempt(authorize, api, caller, context.viewer)
         if denied is not None:
             return self._refuse(forwarded.header, forwarded.body, caller, denied)
         response = HANDLERS[api.key](forwarded.body, context)

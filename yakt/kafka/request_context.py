@@ -6,6 +6,7 @@ from typing import TypeAlias
 import attrs
 
 from yakt.ids import NodeId
+from yakt.image.access import UNRESTRICTED, Viewer
 from yakt.image.image import MetadataImage
 from yakt.metadata.request import Origin
 from yakt.net.address import Address
@@ -14,22 +15,8 @@ from yakt.raft.statistics import Statistics
 FindAddress: TypeAlias = Callable[[NodeId], Address | None]
 """Returns the address of a controller's Kafka listener, or None until its peers have learned it."""
 
-IsAllowed: TypeAlias = Callable[[int, int, str], bool]
-"""Whether the caller may perform an operation on a resource of a type and a name. The numbers are Kafka's, as in
-`yakt.metadata.acls`."""
-
 CLIENT_ID_SIZE_MAX = 256
 """Characters of a client id that are stored with the records a request writes."""
-
-
-def allow_all(_operation: int, _resource_type: int, _name: str) -> bool:
-    """The permissions of super users, and of everybody at a node without an authorizer."""
-    return True
-
-
-def allow_nothing(_operation: int, _resource_type: int, _name: str) -> bool:
-    """The permissions of those who have not said who they are."""
-    return False
 
 
 @attrs.frozen
@@ -74,4 +61,7 @@ class RequestContext:
     statistics: Callable[[], Statistics]
     wall_ms: int
     """The time of day, in milliseconds since 1970."""
-    is_allowed: IsAllowed = allow_all
+    viewer: Viewer = UNRESTRICTED
+    """What the caller may do."""
+    topic_deletion: bool = True
+    """Kafka's delete.topic.enable."""

@@ -3,6 +3,7 @@
 from collections import Counter
 from collections.abc import Callable, Mapping, Sequence
 from functools import cache
+from typing import Any
 
 from yakt.errors import RefusedError
 from yakt.ids import ZERO_UUID, Uuid, parse_uuid
@@ -13,15 +14,14 @@ from yakt.kafka.messages import topics as wire
 from yakt.kafka.plan import Plan, attempt, batch, error_of, message_of, refusal
 from yakt.kafka.request_context import RequestContext
 from yakt.metadata import commands, errors
-from yakt.metadata.acls import OPERATIONS, TOPIC_TYPE
 from yakt.metadata.answers import Answer, Result
 from yakt.metadata.limits import PARTITIONS_OF_COMMAND_MAX
+from yakt.metadata.permissions import Need, on_topic, to_find_for_deletion
 from yakt.metadata.request import MutationQuota
-from yakt.metadata.topic_names import check_name
+from yakt.metadata.topic_names import METADATA_TOPIC, check_name
 
-_CREATE, _DELETE, _ALTER, _DESCRIBE, _DESCRIBE_CONFIGS = (
-    OPERATIONS[word] for word in ("CREATE", "DELETE", "ALTER", "DESCRIBE", "DESCRIBE_CONFIGS")
-)
+DELETION_DISABLED_SINCE = 3
+"""The first version of DeleteTopics whose clients know the error TOPIC_DELETION_DISABLED."""
 DETAILS_SINCE = 5
 """The first version of CreateTopics whose response has the partitions, replication factor and configs of each topic."""
 
@@ -37,7 +37,9 @@ def create_topics(request: wire.CreateTopicsRequest, context: RequestContext) ->
             raise refusal(ErrorCode.POLICY_VIOLATION, "Excessively large number of partitions per request.")
         if counts[topic.name] > 1:
             raise refusal(ErrorCode.INVALID_REQUEST, "Duplicate topic name.")
-        _authorize(context, _CREATE, topic.name)
+        if topic.name == METADATA_TOPIC:
+            raise refusal(ErrorCode.INVALID_REQUEST, f"Creation of internal topic {topic.name} is prohibited.")
+        _authorize(context, on_topic("CREATE", topic.name))
         try:
             return _create_command(topic)
         except RefusedError:
@@ -76,9 +78,9 @@ def _mutation_quota(context: RequestContext, *, strict_since: int) -> MutationQu
     return "strict" if context.version >= strict_since else "permissive"
 
 
-def _authorize(context: RequestContext, operation: int, topic: str) -> None:
+def _authorize(context: RequestContext, need: Need) -> None:
     """Raises RefusedError (TOPIC_AUTHORIZATION_FAILED)."""
-    if not context.is_allowed(operation, TOPIC_TYPE, topic):
+    if not context.viewer.may(need):
         raise refusal(ErrorCode.TOPIC_AUTHORIZATION_FAILED, "Authorization failed.")
 
 
@@ -130,7 +132,7 @@ def _created(
             topic.name, error_code=error_of(result), error_message=message_of(result), configs=()
         )
     topic_id = parse_uuid(str(result.pairs["id"]))
-    if not context.is_allowed(_DESCRIBE_CONFIGS, TOPIC_TYPE, topic.name):
+    if not context.viewer.may(on_topic("DESCRIBE_CONFIGS", topic.name)):
         return wire.CreatableTopicResult(
             topic.name, topic_id, topic_config_error_code=ErrorCode.TOPIC_AUTHORIZATION_FAILED, configs=()
         )
@@ -161,31 +163,52 @@ def _number(answer: Answer, key: str) -> int:
 
 
 def delete_topics(request: wire.DeleteTopicsRequest, context: RequestContext) -> Plan:
-    """Topics are named, or from version 6 on given by their id."""
-    states = [*request.topics, *(wire.DeleteTopicState(name=name) for name in request.topic_names)]
-    named = [(state, _name_of(state, context)) for state in states]
-    counts = Counter(name for _, name in named if name is not None)
-    # A topic that is given twice, also once by its name and once by its id, is answered once.
-    once = {state.topic_id if name is None else name: (state, name) for state, name in reversed(named)}
-    topics = list(reversed(once.values()))
+    """Topics are named, or from version 6 on given by their id. The checks are in the order of Kafka's
+    `ControllerApis.deleteTopics`, so that no answer tells of a topic that the caller may not describe."""
+    viewer = context.viewer
+    counts = Counter([*request.topics, *(wire.DeleteTopicState(name=name) for name in request.topic_names)])
+    named = [(state, _name_of(state, context)) for state in counts]
 
-    def item(state: wire.DeleteTopicState, name: str | None) -> commands.DeleteTopic:
+    def command(state: wire.DeleteTopicState, name: str | None) -> commands.DeleteTopic | commands.DeleteTopicById:
+        if not context.topic_deletion:
+            if context.version < DELETION_DISABLED_SINCE:
+                raise refusal(ErrorCode.INVALID_REQUEST, "Topic deletion is disabled.")
+            raise errors.topic_deletion_disabled()
         if state.name is not None and state.topic_id != ZERO_UUID:
             raise refusal(ErrorCode.INVALID_REQUEST, "You may not specify both topic name and topic id.")
         if state.name is None and state.topic_id == ZERO_UUID:
             raise refusal(ErrorCode.INVALID_REQUEST, "Neither topic name nor id were specified.")
+        if counts[state] > 1:
+            raise refusal(ErrorCode.INVALID_REQUEST, f"Duplicate topic {'id' if state.name is None else 'name'}.")
         if name is None:
             raise refusal(ErrorCode.UNKNOWN_TOPIC_ID, "This server does not host this topic ID.")
-        if counts[name] > 1:
-            why = "The provided topic name maps to an ID that was already supplied."
-            raise refusal(ErrorCode.INVALID_REQUEST, why)
-        _authorize(context, _DELETE, name)
+        if state.name is None:
+            _authorize(context, on_topic("DELETE", name))
+            return commands.DeleteTopicById(name, Uuid(state.topic_id))
+        _authorize(context, to_find_for_deletion(name))
+        if context.image.topics.get(name) is None and not viewer.may(on_topic("DELETE", name)):
+            raise errors.unknown_topic(name, context.image.end_offset)
+        _authorize(context, on_topic("DELETE", name))
         return commands.DeleteTopic(name)
+
+    # A topic that is given once by its name and once by its id is answered once, if the caller may delete it both ways.
+    items: dict[object, Any] = {}
+    given: dict[object, tuple[wire.DeleteTopicState, str | None]] = {}
+    for state, name in named:
+        item = attempt(command, state, name)
+        key = state if isinstance(item, RefusedError) else name
+        if key in items:
+            item = refusal(
+                ErrorCode.INVALID_REQUEST, "The provided topic name maps to an ID that was already supplied."
+            )
+        items[key] = item
+        given.setdefault(key, (state, name))
+    topics = list(given.values())
 
     def shown_name(state: wire.DeleteTopicState, name: str | None) -> str | None:
         """The name of a topic given by its id is shown only to callers who may delete or describe the topic."""
-        may_see = any(context.is_allowed(one, TOPIC_TYPE, name or "") for one in (_DELETE, _DESCRIBE))
-        return name if state.name is not None or may_see else None
+        may_see = name is not None and (viewer.sees_topic(name) or viewer.may(on_topic("DELETE", name)))
+        return name if state.name is not None or (may_see and context.topic_deletion) else None
 
     def respond(results: Sequence[Result]) -> wire.DeleteTopicsResponse:
         return wire.DeleteTopicsResponse(
@@ -201,7 +224,7 @@ def delete_topics(request: wire.DeleteTopicsRequest, context: RequestContext) ->
         )
 
     return Plan(
-        [attempt(item, state, name) for state, name in topics],
+        list(items.values()),
         respond,
         timeout_ms=request.timeout_ms,
         combine=batch,
@@ -223,7 +246,7 @@ def create_partitions(request: wire.CreatePartitionsRequest, context: RequestCon
     def item(topic: wire.CreatePartitionsTopic) -> commands.AddPartitions:
         if counts[topic.name] > 1:
             raise refusal(ErrorCode.INVALID_REQUEST, "Duplicate topic name.")
-        _authorize(context, _ALTER, topic.name)
+        _authorize(context, on_topic("ALTER", topic.name))
         given = topic.assignments
         return commands.AddPartitions(
             topic.name, topic.count, None if given is None else tuple(one.broker_ids for one in given)

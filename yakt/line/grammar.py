@@ -317,15 +317,6 @@ def usage_fault(line: str) -> str | None:
     return format_end(parsed.request).rstrip("\n") if isinstance(parsed.request, RefusedError) else None
 
 
-_SECRET_KEYS = tuple(f"{one.key}=" for spec in COMMANDS for one in spec.options if one.secret)
-
-
-def holds_secret(line: str) -> bool:
-    """Whether the line may hold a secret, and must not be shown or kept. It need not be a valid command."""
-    folded = line.lower()
-    return any(key in folded for key in _SECRET_KEYS)
-
-
 def is_safe_to_repeat(line: str) -> bool:
     """Whether the line may be sent again if its outcome is unknown: it changes nothing, or has a `request=`."""
     parsed = parse(line.encode())

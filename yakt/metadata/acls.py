@@ -40,6 +40,7 @@ OPERATIONS: Mapping[str, int] = {
     "IDEMPOTENT_WRITE": 12,
     "CREATE_TOKENS": 13,
     "DESCRIBE_TOKENS": 14,
+    "TWO_PHASE_COMMIT": 15,
 }
 PERMISSIONS: Mapping[str, int] = {"DENY": 2, "ALLOW": 3}
 TOPIC_TYPE, GROUP_TYPE = RESOURCE_TYPES["topic"], RESOURCE_TYPES["group"]
@@ -174,16 +175,21 @@ class Rights:
     question then only looks at the ACLs of one resource and of the prefixes of its name.
     """
 
-    def __init__(self, records: Iterable[AccessControlEntryRecord], principal: str, host: str) -> None:
+    def __init__(self, records: Iterable[AccessControlEntryRecord], principal: str | None, host: str = "") -> None:
+        """Without a principal, these are the ACLs of all principals and hosts."""
         self._found: dict[tuple[int, int, str], list[tuple[int, int]]] = {}
         """By resource type, pattern and name: (permission, operation) pairs."""
         for record in records:
-            if record.principal in (principal, EVERYBODY) and record.host in (WILDCARD, host):
+            if principal is None or (record.principal in (principal, EVERYBODY) and record.host in (WILDCARD, host)):
                 resource = record.resource_type, record.pattern_type, record.resource_name
                 self._found.setdefault(resource, []).append((record.permission_type, record.operation))
         self.size = sum(map(len, self._found.values()))
         """How many ACLs these are."""
         self._prefix_sizes = sorted({len(name) for _, pattern, name in self._found if pattern == PREFIXED})
+
+    def has_acl(self, resource_type: int, resource_name: str) -> bool:
+        """Whether one of these ACLs applies to that resource, whatever it says."""
+        return any((resource_type, *pattern) in self._found for pattern in self._patterns_of(resource_name))
 
     def allow(self, operation: int, resource_type: int, resource_name: str) -> bool:
         """Whether the operation on that resource is allowed."""

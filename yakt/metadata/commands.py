@@ -118,6 +118,13 @@ class DeleteTopic(msgspec.Struct, frozen=True, gc=False):
     name: str
 
 
+class DeleteTopicById(msgspec.Struct, frozen=True, gc=False):
+    """A topic that DeleteTopics gives by its id. `name` is that of the topic, for which the permission is needed."""
+
+    name: str
+    id: Uuid
+
+
 class AddPartitions(msgspec.Struct, frozen=True, gc=False):
     """PARTITION ADD. `count` is the new total; `assignment` holds the replicas of each partition that is added."""
 
@@ -399,6 +406,7 @@ Command: TypeAlias = (
     | HeartbeatBroker
     | CreateTopic
     | DeleteTopic
+    | DeleteTopicById
     | AddPartitions
     | CreatePartition
     | DeletePartition

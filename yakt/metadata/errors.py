@@ -56,6 +56,15 @@ def unknown_topic(name: str, end_offset: int, near: Sequence[str] = ()) -> Refus
     )
 
 
+def unknown_topic_id() -> RefusedError:
+    return RefusedError("UNKNOWN_TOPIC", "This server does not host this topic ID.", kafka=100)
+
+
+def topic_deletion_disabled() -> RefusedError:
+    why = "Topic deletion is disabled: the nodes have topic_deletion = false in [controller]."
+    return RefusedError("TOPIC_DELETION_DISABLED", why, kafka=73)
+
+
 def topic_exists(name: str, offset: int) -> RefusedError:
     return RefusedError(
         "TOPIC_EXISTS",

@@ -17,11 +17,15 @@ from yakt.metadata.entities import Entity, TopicPartition
 
 
 class Need(msgspec.Struct, frozen=True, gc=False):
-    """An operation on a resource, by Kafka's numbers and the name of the resource."""
+    """An operation on a resource, by Kafka's numbers and the name of the resource.
+
+    `or_on_cluster` is an operation on the cluster whose permission will do as well.
+    """
 
     operation: int
     resource_type: int
     resource_name: str
+    or_on_cluster: int | None = None
 
     def __str__(self) -> str:
         return f"{a.OPERATION_NAMES[self.operation]} {self.resource}"
@@ -53,8 +57,14 @@ def on_cluster(operation: str) -> Need:
 
 
 def on_topic(operation: str, name: str) -> Need:
-    """The need of an operation on a topic."""
-    return Need(a.OPERATIONS[operation], a.TOPIC_TYPE, name)
+    """The need of an operation on a topic. CREATE and DELETE on the cluster allow that for every topic."""
+    number = a.OPERATIONS[operation]
+    return Need(number, a.TOPIC_TYPE, name, number if operation in ("CREATE", "DELETE") else None)
+
+
+def to_find_for_deletion(name: str) -> Need:
+    """What somebody needs, besides DELETE, to delete a topic by its name. DELETE includes it, unless it is denied."""
+    return Need(a.OPERATIONS["DESCRIBE"], a.TOPIC_TYPE, name, a.OPERATIONS["DELETE"])
 
 
 def _on_entity(operation: str, entity: Entity) -> Need:
@@ -71,6 +81,14 @@ def _cluster(operation: str) -> Permission:
 
 def _topic(operation: str, field: str = "topic") -> Permission:
     return Permission(f"{operation} on the topic", lambda command: (on_topic(operation, getattr(command, field)),))
+
+
+def _deletion(field: str) -> Permission:
+    def needs(command: object) -> Needs:
+        name = getattr(command, field)
+        return on_topic("DELETE", name), to_find_for_deletion(name)
+
+    return Permission("DELETE on the topic", needs)
 
 
 def _configs(operation: str) -> Permission:
@@ -94,15 +112,20 @@ _NOTHING = "nothing but a known user"
 _OWN_ROWS = "nothing but a known user; the reply has what you may DESCRIBE"
 _KNOWN = Permission(_NOTHING, lambda _command: ())
 _ROWS = Permission(_OWN_ROWS, lambda _command: (), has_own_rows=True)
+_FOUND = Permission("nothing but a known user; only topics that you may DESCRIBE are found", lambda _command: ())
 _BROKER_ACTION = _cluster("CLUSTER_ACTION")
+_OF_EACH = Permission(
+    "what each of its commands needs", lambda batch: tuple(need for one in batch.commands for need in needs_of(one))
+)
 _ALTER, _DESCRIBE = _cluster("ALTER"), _cluster("DESCRIBE")
 
 PERMISSIONS: Mapping[type, Permission] = {
     c.CreateTopic: _topic("CREATE", "name"),
-    c.DeleteTopic: _topic("DELETE", "name"),
+    c.DeleteTopic: _deletion("name"),
+    c.DeleteTopicById: _topic("DELETE", "name"),
     c.AddPartitions: _topic("ALTER"),
     c.CreatePartition: _topic("ALTER"),
-    c.DeletePartition: _topic("DELETE"),
+    c.DeletePartition: _deletion("topic"),
     c.ReassignPartition: _ALTER,
     c.CancelReassignment: _ALTER,
     c.ElectLeader: _ALTER,
@@ -134,9 +157,7 @@ PERMISSIONS: Mapping[type, Permission] = {
     c.AssignDirectories: _BROKER_ACTION,
     c.AllocateProducerIds: _BROKER_ACTION,
     c.RegisterProducer: _BROKER_ACTION,
-    c.Batch: Permission(
-        "what each of its commands needs", lambda batch: tuple(need for one in batch.commands for need in needs_of(one))
-    ),
+    c.Batch: _OF_EACH,
     # Reads.
     q.ShowSummary: _DESCRIBE,
     q.GetConfigs: _configs("DESCRIBE_CONFIGS"),
@@ -167,6 +188,10 @@ PERMISSIONS: Mapping[type, Permission] = {
     q.Compare: _ROWS,
     q.FindTimes: _KNOWN,
     q.FindOffset: _KNOWN,
+    q.FindChange: _KNOWN,
+    q.FindUuids: _FOUND,
+    q.FindTopicsWith: _FOUND,
+    q.CheckPermissions: _OF_EACH,
     # The node and the quorum.
     q.ShowStatus: _DESCRIBE,
     q.ShowHealth: _DESCRIBE,
@@ -200,7 +225,12 @@ def _token_row(pairs: Pairs) -> Need:
     return Need(a.OPERATIONS["DESCRIBE"], a.RESOURCE_TYPES["delegation-token"], str(pairs["id"]))
 
 
-_DESCRIBE_CLUSTER = on_cluster("DESCRIBE")
+def on_tokens_of(owner: str) -> Need:
+    """What allows somebody to see all tokens of a principal, besides the need of each token's row."""
+    return Need(a.OPERATIONS["DESCRIBE_TOKENS"], a.RESOURCE_TYPES["user"], owner)
+
+
+DESCRIBE_CLUSTER = on_cluster("DESCRIBE")
 
 ROW_NEEDS: Mapping[str, Callable[[Pairs], Need | None]] = {
     "topic": lambda pairs: on_topic("DESCRIBE", str(pairs["name"])),
@@ -209,9 +239,9 @@ ROW_NEEDS: Mapping[str, Callable[[Pairs], Need | None]] = {
     "token": _token_row,
     "feature": lambda _pairs: None,
     "quota": lambda _pairs: on_cluster("DESCRIBE_CONFIGS"),
-    "broker": lambda _pairs: _DESCRIBE_CLUSTER,
-    "producer": lambda _pairs: _DESCRIBE_CLUSTER,
-    "scram": lambda _pairs: _DESCRIBE_CLUSTER,
-    "acl": lambda _pairs: _DESCRIBE_CLUSTER,
+    "broker": lambda _pairs: DESCRIBE_CLUSTER,
+    "producer": lambda _pairs: DESCRIBE_CLUSTER,
+    "scram": lambda _pairs: DESCRIBE_CLUSTER,
+    "acl": lambda _pairs: DESCRIBE_CLUSTER,
 }
 """By the kind of a row or event: what somebody must be allowed to see it; None for everybody who is known."""

@@ -22,3 +22,11 @@ def printable(text: str) -> str:
     if text.isprintable():
         return text
     return _UNFIT.sub(lambda found: json.dumps(found.group())[1:-1], text)
+
+
+_PLAIN_WORD = re.compile(r"[A-Za-z0-9_@%+=:,./*-]+")
+
+
+def as_word(text: str) -> str:
+    """A user's text as one value in a command that a hint offers: in quotes, unless it is plain."""
+    return text if _PLAIN_WORD.fullmatch(text) else printable(json.dumps(text, ensure_ascii=False))

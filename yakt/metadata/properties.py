@@ -79,6 +79,7 @@ PROPERTIES: Mapping[type, Properties] = {
     c.DeleteProducer: _WRITE,
     c.AddVoter: msgspec.structs.replace(_WRITE, is_slow=True),  # it waits for the node to catch up
     c.RemoveVoter: _WRITE,
+    c.DeleteTopicById: _KAFKA_WRITE,
     c.AlterPartitions: _KAFKA_WRITE,
     c.AssignDirectories: _KAFKA_WRITE,
     c.AlterConfigs: _KAFKA_WRITE,
@@ -91,6 +92,10 @@ PROPERTIES: Mapping[type, Properties] = {
     q.ShowProducer: _QUERY,
     q.ListFeatures: _QUERY,
     q.ListControllers: _QUERY,
+    q.FindUuids: _QUERY,
+    q.FindTopicsWith: _QUERY,
+    q.FindChange: _QUERY,
+    q.CheckPermissions: _QUERY,
     # Only a broker can have any number of configs.
     q.GetConfigs: Properties("query", rows=lambda query: 1000 if query.entity.kind == "broker" else 5),
     q.ShowTopic: _LIST,

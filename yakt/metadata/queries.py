@@ -158,6 +158,35 @@ class FetchChanges(msgspec.Struct, frozen=True, gc=False):
     view: bool = False
 
 
+class FindUuids(msgspec.Struct, frozen=True, gc=False):
+    """Topics, each given by name or uuid, and brokers, each given by id or uuid. What is unknown has no row.
+
+    A row `topic` has `given`, `name` and `uuid`; a row `broker` has `given`, `id`, `uuid` and `closed`.
+    """
+
+    topics: tuple[str, ...] = ()
+    brokers: tuple[int | str, ...] = ()
+
+
+class FindTopicsWith(msgspec.Struct, frozen=True, gc=False):
+    """The answer's `topics` are the names of those that have a partition with this number."""
+
+    partition: int
+
+
+class FindChange(msgspec.Struct, frozen=True, gc=False):
+    """The answer's `first` is the offset of the first change from `since` on, or null if there is none. It has no
+    `first` if the changes of that time are no longer in memory."""
+
+    since: int
+
+
+class CheckPermissions(msgspec.Struct, frozen=True, gc=False):
+    """Does nothing, and is refused if one of these commands would be refused for lack of a permission."""
+
+    commands: tuple[msgspec.Struct, ...]
+
+
 Query: TypeAlias = (
     ShowSummary
     | GetConfigs
@@ -175,6 +204,10 @@ Query: TypeAlias = (
     | ListAcls
     | ListTokens
     | FetchChanges
+    | FindUuids
+    | FindTopicsWith
+    | FindChange
+    | CheckPermissions
 )
 
 

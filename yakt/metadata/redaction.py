@@ -1,28 +1,27 @@
 """Secrets that the log holds for brokers, and that YAKt never shows: passwords, and keys made from them."""
 
+import re
 from collections.abc import Mapping
 
+from yakt.metadata.broker_keys import HARMLESS_KEYS
 from yakt.metadata.rows import BROKER_CONFIG
 
 REDACTED = "[redacted]"
 SECRET_FIELDS: Mapping[str, tuple[str, ...]] = {"UserScramCredentialRecord": ("salt", "storedKey", "serverKey")}
 """Secret fields by record type. With these, somebody could test guesses of a password, or impersonate a server."""
-_PASSWORDS = (
-    "delegation.token.master.key",
-    "delegation.token.secret.key",
-    "sasl.jaas.config",
-    "ssl.keystore.certificate.chain",
-    "ssl.keystore.key",
-    "ssl.truststore.certificates",
-)
-"""Kafka's configs of type PASSWORD whose names do not end in `password`."""
-_ENDINGS = (".password", ".secret", *(f".{name}" for name in _PASSWORDS))
-"""How the names of secret configs end. Those for one listener begin with `listener.name.`."""
+_FOR_LISTENER = re.compile(r"listener\.name\.[^.]*\.(?:[^.]+\.(?=sasl\.(?:login|server)\.|connections\.max\.reauth))?")
+"""What stands before a config for one listener, or for one of its SASL mechanisms."""
 
 
 def is_secret(resource_type: int, key: str) -> bool:
-    """Whether the value of a config is secret, which only configs of brokers are."""
-    return resource_type == BROKER_CONFIG and (key in _PASSWORDS or key.endswith(_ENDINGS))
+    """Whether the value of a config is secret, which only configs of brokers are.
+
+    As in Kafka's `KafkaConfig.maybeSensitive`, an unknown key is secret: a plug-in may keep its password there.
+    """
+    if resource_type != BROKER_CONFIG or key in HARMLESS_KEYS:
+        return False
+    prefix = _FOR_LISTENER.match(key)
+    return prefix is None or key[prefix.end() :] not in HARMLESS_KEYS
 
 
 def shown_value(resource_type: int, key: str, value: str) -> str:

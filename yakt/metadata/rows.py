@@ -225,7 +225,8 @@ class ProducerRow(msgspec.Struct, frozen=True, gc=False):
 class RememberedRequest(msgspec.Struct, gc=False):
     """A request id with the answer that its command was given; `offset` is that of the operation's last record.
 
-    `time_ms` is filled in when the operation is committed. After that the row never changes.
+    `time_ms` is filled in when the operation is committed. After that the row never changes. `principal` is whose id
+    it is; it is None in the snapshot of a release in which all users shared their ids.
     """
 
     client: str
@@ -234,6 +235,16 @@ class RememberedRequest(msgspec.Struct, gc=False):
     offset: int
     answer: Pairs
     time_ms: int = 0
+    principal: str | None = None
+
+    @property
+    def key(self) -> "RequestKey":
+        """Its key in the table of requests."""
+        return self.principal, self.client, self.id
+
+
+RequestKey: TypeAlias = tuple[str | None, str, str]
+"""Principal, client name and request id."""
 
 
 R = TypeVar("R")

@@ -21,6 +21,8 @@ class ControllerSettings:
     """Kafka's unclean.leader.election.enable, as the controller's static configuration has it."""
     tiered_storage: bool = False
     """Whether the brokers have remote.log.storage.system.enable=true."""
+    topic_deletion: bool = True
+    """Kafka's delete.topic.enable."""
     unclean_election_interval_s: float = 300.0
     """Kafka's unclean.leader.election.interval.ms."""
     preferred_election_interval_s: float = 300.0

@@ -157,7 +157,14 @@ _CLOSED_BROKER = struct_of(
     time_ms=INT64,
 )
 _REQUEST = struct_of(
-    RememberedRequest, client=STRING, id=STRING, crc=UINT32, offset=INT64, answer=_ANSWER, time_ms=INT64
+    RememberedRequest,
+    client=STRING,
+    id=STRING,
+    crc=UINT32,
+    offset=INT64,
+    answer=_ANSWER,
+    time_ms=INT64,
+    principal=field(NULLABLE_STRING, tag=0),
 )
 _STATE = struct_of(
     StateTag,
@@ -223,6 +230,7 @@ def remembered_request(origin: OriginTag, offset: int) -> RememberedRequest:
         crc=origin.crc,
         offset=offset + origin.count - 1,
         answer=origin.answer or {},
+        principal=origin.principal,
     )
 
 

@@ -22,7 +22,8 @@ class Address(NamedTuple):
         """Parse `host:port`, or `[::1]:7101` for IPv6. Raises ValueError, whose message says what is wrong."""
         scheme, slashes, rest = text.partition("://")
         if slashes:
-            raise ValueError(f'"{text}": leave out "{scheme}://"; an address is host:port, as in {rest.split("/")[0]}')
+            meant = ("0.0.0.0" if rest.startswith(":") else "") + rest.split("/")[0]  # Kafka's :9093 is all addresses
+            raise ValueError(f'"{text}": leave out "{scheme}://"; an address is host:port, as in {meant}')
         host, colon, port = text.rpartition(":")
         if host in ("", "*") and colon and _PORT.fullmatch(port):
             raise ValueError(f'"{text}" is not host:port; to listen on all addresses, write 0.0.0.0:{port}')

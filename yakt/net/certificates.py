@@ -3,10 +3,13 @@
 import ipaddress
 import ssl
 from collections.abc import Collection, Iterator, Mapping
-from typing import Any, Literal, TypeAlias
+from typing import Annotated, Any, TypeAlias
 
-PrincipalRule: TypeAlias = Literal["subject", "cn"]
-"""What of a client's certificate is its principal: the whole subject, or its common name alone."""
+from yakt.net.principal_rules import mapped_name
+
+PrincipalRule: TypeAlias = Annotated[str, "principal"]
+"""What of a client's certificate is its principal: the "subject", its common name ("cn"), or what Kafka's mapping rules
+make of the subject."""
 
 _SCHEME = "yakt://"
 _COMMON_NAME = "2.5.4.3"
@@ -63,6 +66,8 @@ def principal_of(certificate: bytes, rule: PrincipalRule) -> str:
     """
     if rule == "subject":
         name = subject_of(certificate)
+    elif rule != "cn":
+        name = mapped_name(rule, subject_of(certificate))
     else:
         names = [value for part in _subject(certificate) for kind, _, value in part if kind == _COMMON_NAME]
         name = names[-1].decode(errors="replace") if names else ""

@@ -4,6 +4,7 @@ import trio
 
 from yakt.errors import RefusedError
 from yakt.ids import Offset
+from yakt.image.access import Viewer
 from yakt.metadata import queries
 from yakt.metadata.answers import Answer, Pairs, Result, Row
 from yakt.metadata.commands import AddVoter
@@ -18,21 +19,20 @@ from yakt.node.quorum.voter_addition import add_voter
 from yakt.node.quorum.voter_replacement import replace_voter
 from yakt.node.quorum.voter_state import ensure_voter
 from yakt.node.snapshots import find_snapshot, parse_snapshot_id, read_part, snapshot_row, verify_snapshot
-from yakt.queries.pages import MaySeeTopic
 
 LOG_READ_BYTES = 64 * 1024
 LOG_SLICE_ROWS = 100
 """How many records are described before other tasks run: a few milliseconds of work."""
 
 
-def answer_at_once(node: LocalNode, request: Request, may_see_topic: MaySeeTopic) -> Result | None:
+def answer_at_once(node: LocalNode, request: Request, viewer: Viewer) -> Result | None:
     """The answer to a command that needs no waiting; None for every other."""
     try:
         match request.command:
             case queries.ShowStatus():
                 return show_status(node)
             case queries.Explain(subject=Entity() | TopicPartition() as subject):
-                return explain(node, subject, may_see_topic)
+                return explain(node, subject, viewer)
     except RefusedError as refusal:
         return refusal
     except Exception as exc:
@@ -40,7 +40,7 @@ def answer_at_once(node: LocalNode, request: Request, may_see_topic: MaySeeTopic
     return None
 
 
-async def answer(node: LocalNode, request: Request) -> Result:
+async def answer(node: LocalNode, request: Request, viewer: Viewer) -> Result:
     """The answer to a command that may take a while. The caller sets a time limit. Raises RefusedError."""
     match request.command:
         case queries.ListSnapshots():
@@ -73,7 +73,7 @@ async def answer(node: LocalNode, request: Request) -> Result:
             return Answer({"offset": await node.times.first_at(time_ms, node.driver.loader.end_offset)})
         case queries.ReadHistory() | queries.Blame() | queries.Compare():
             await node.leadership.confirm(request.options)
-            return await log_queries.answer(node.history, request.command, request.options)
+            return await log_queries.answer(node.history, request.command, request.options, viewer)
         case queries.CreateSnapshot():
             return await create_snapshot(node, request.command, request.options)
         case queries.ReadSnapshot(id=name, start=start):
@@ -109,9 +109,9 @@ def show_status(node: LocalNode) -> Answer:
     )
 
 
-def explain(node: LocalNode, subject: Entity | TopicPartition, may_see_topic: MaySeeTopic) -> Answer:
+def explain(node: LocalNode, subject: Entity | TopicPartition, viewer: Viewer) -> Answer:
     """EXPLAIN. Raises RefusedError."""
-    lines = node.explainer.explain(subject, may_see_topic)
+    lines = node.explainer.explain(subject, viewer)
     return Answer({"offset": node.driver.loader.end_offset}, [Row("text", {"text": line}) for line in lines])
 
 

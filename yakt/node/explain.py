@@ -8,6 +8,7 @@ from collections.abc import Callable, Collection, Iterator
 import attrs
 
 from yakt.ids import NodeId, Offset
+from yakt.image.access import UNRESTRICTED, Viewer
 from yakt.metadata.entities import Entity, TopicPartition
 from yakt.metadata.settings import ControllerSettings
 from yakt.node.driver import Driver
@@ -17,7 +18,6 @@ from yakt.node.quorum.health import QuorumHealth, name_of, other_directory
 from yakt.queries import explain
 from yakt.queries.explain import ExplainContext, duration, type_
 from yakt.queries.in_words import numbers
-from yakt.queries.pages import MaySeeTopic, everybody
 from yakt.raft.peers import Distrust
 from yakt.raft.statistics import ReplicaStatistics, Statistics
 from yakt.storage.store import Store
@@ -38,14 +38,14 @@ class Explainer:
     disk_bytes: Callable[[], tuple[int, int] | None] = lambda: None
     """Returns the size of the file system with the data directory, and what is free."""
 
-    def explain(self, subject: Entity | TopicPartition, may_see_topic: MaySeeTopic = everybody) -> list[str]:
+    def explain(self, subject: Entity | TopicPartition, viewer: Viewer = UNRESTRICTED) -> list[str]:
         """EXPLAIN of a partition or a broker. Raises RefusedError if there is none."""
         image = self.driver.loader.image
         if isinstance(subject, TopicPartition):
-            return explain.partition(image, self._context(), subject.topic, subject.partition)
-        return explain.broker(image, self._context(may_see_topic), int(subject.name))
+            return explain.partition(image, self._context(viewer), subject.topic, subject.partition)
+        return explain.broker(image, self._context(viewer), int(subject.name))
 
-    def _context(self, may_see_topic: MaySeeTopic = everybody) -> ExplainContext:
+    def _context(self, viewer: Viewer = UNRESTRICTED) -> ExplainContext:
         driver, leader = self.driver, self.driver.leader_id
         active = driver.loader.active
         return ExplainContext(
@@ -54,7 +54,7 @@ class Explainer:
             now=driver.environment.now(),
             leader="no leader is known here" if leader is None else self._name(leader),
             describe_offset=self._describe_offset,
-            may_see_topic=may_see_topic,
+            viewer=viewer,
         )
 
     def _name(self, node: NodeId) -> str:

@@ -1,7 +1,7 @@
 """The interfaces between a node and its adapters. An adapter knows nothing else of a node."""
 
 from collections import Counter
-from collections.abc import AsyncIterator, Callable, Sequence
+from collections.abc import AsyncIterator, Callable, Mapping, Sequence
 from typing import Protocol
 
 import msgspec
@@ -173,6 +173,11 @@ class ControllerService(MetadataService, Protocol):
         """
         ...
 
+    @property
+    def refused_logins(self) -> Mapping[str, int]:
+        """How many logins this node has refused, at all listeners, by reason."""
+        ...
+
     def open_observer(self) -> Observer:
         """A new observer. Raises RefusedError (OVERLOADED) if there are too many."""
         ...
@@ -193,7 +198,10 @@ class ControllerService(MetadataService, Protocol):
 
     @property
     def image(self) -> MetadataImage:
-        """The metadata as committed and applied at this node. It changes in place: pin it to use it across an await."""
+        """The metadata as committed and applied at this node. It changes in place: pin it to use it across an await.
+
+        It is not filtered. Kafka's handlers read it after `authorize`; lines and HTTP requests ask queries instead.
+        """
         ...
 
     def statistics(self) -> Statistics:

@@ -26,12 +26,16 @@ from typing import Protocol
 import trio
 
 from yakt.errors import RefusedError
+from yakt.ids import Instant
 from yakt.image.access import unauthenticated
 from yakt.image.image import MetadataImage
 from yakt.image.lookups import scram_credentials
+from yakt.logger import logger
 from yakt.metadata.acls import host_of
 from yakt.metadata.records import UserScramCredentialRecord
-from yakt.metadata.scram import ITERATIONS_MIN, is_password
+from yakt.metadata.scram import is_password
+from yakt.net.log_limiter import LogLimiter
+from yakt.node.decoys import Decoys
 from yakt.node.interface import ScramChallenge
 
 CHECKS_MAX = 256
@@ -46,6 +50,8 @@ HOSTS_MAX = 10_000
 KNOWN_MAX = 4096
 """Right passwords that are recognized without another check."""
 CATCH_UP_S = 1.0
+NAME_SIZE_MAX = 256
+"""Characters of a user's name in the log."""
 
 
 class CredentialSource(Protocol):
@@ -79,6 +85,10 @@ class Passwords:
         """By host."""
         self._wrong: dict[str, tuple[int, float]] = {}
         """By host: how many wrong passwords came lately, and when the last did."""
+        self._decoys = Decoys()
+        self._log_limiter = LogLimiter()
+        self.refused = Counter({"wrong_password": 0, "unknown_user": 0, "overloaded": 0})
+        """Logins that were refused at any listener, by reason."""
 
     async def check(self, user: str, password: str, address: str) -> str:
         """See `MetadataService.authenticate`."""
@@ -91,7 +101,7 @@ class Passwords:
             await other.wait()
             if self._is_known(host, user, mark):
                 return f"User:{user}"
-            raise _wrong()
+            raise self._wrong_password(user, host)
         if self._is_overloaded(host):
             for credential in scram_credentials(self._metadata.image, user):
                 self._known.pop((host, credential.stored_key), None)
@@ -100,7 +110,7 @@ class Passwords:
             try:
                 found = await self._find(user, password, host)
                 if found is None:
-                    raise _wrong()
+                    raise self._wrong_password(user, host)
                 if len(self._known) >= KNOWN_MAX:
                     del self._known[next(iter(self._known))]
                 self._known[host, found.stored_key] = mark
@@ -117,7 +127,8 @@ class Passwords:
         row = self._metadata.image.scram.get((user, mechanism))
         if row is None and not self._has_caught_up:
             raise RefusedError("NO_LEADER", "this node has just started, and does not know all users yet", retry=True)
-        return ScramChallenge(_nobody(self._key, user, mechanism) if row is None else row.record, secrets.token_hex(16))
+        decoy = self._decoys.credential(self._metadata.image, user, mechanism)  # for known users too: it takes time
+        return ScramChallenge(decoy if row is None else row.record, secrets.token_hex(16))
 
     async def judge_proof(self, credential: UserScramCredentialRecord, address: str, *, is_right: bool) -> None:
         """See `ControllerService.judge_proof`."""
@@ -125,12 +136,26 @@ class Passwords:
         with self._one_check(host):
             if not is_right or credential not in scram_credentials(self._metadata.image, credential.name):
                 await trio.sleep(self._delay_s(host))
-                raise _wrong()
+                raise self._wrong_password(credential.name, host)
+
+    def _wrong_password(self, user: str, host: str) -> RefusedError:
+        """A name that is no user's is not logged: it may be a password that was typed in the wrong place."""
+        if scram_credentials(self._metadata.image, user):
+            self._note_refusal("wrong_password", host, user=user[:NAME_SIZE_MAX], why="the password is wrong")
+        else:
+            self._note_refusal("unknown_user", host, why="there is no such user")
+        return unauthenticated("the user or the password is wrong")
+
+    def _note_refusal(self, reason: str, host: str, *, why: str, **details: object) -> None:
+        self.refused[reason] += 1
+        now = Instant(trio.current_time())
+        self._log_limiter.log(logger.warning, host, now, "login refused", client=host, **details, reason=why)
 
     @contextmanager
     def _one_check(self, host: str) -> Iterator[None]:
         """Count a check of this host. Raises RefusedError (OVERLOADED) if there are too many."""
         if self._is_overloaded(host):
+            self._note_refusal("overloaded", host, why="too many passwords are being checked")
             raise RefusedError("OVERLOADED", "too many passwords are being checked; try again", retry=True)
         self._checks[host] += 1
         try:
@@ -152,7 +177,7 @@ class Passwords:
         """The credential that has this password; None, later, if there is none."""
         started_at = trio.current_time()
         tried = scram_credentials(self._metadata.image, user)
-        found = await self._first_match(password, tried or [_nobody(self._key, user)])
+        found = await self._first_match(password, tried or [self._decoys.credential(self._metadata.image, user, 1)])
         if found is None:
             with trio.move_on_after(CATCH_UP_S), suppress(RefusedError):
                 await self._metadata.read_barrier()  # the password may have been set at another node just now
@@ -185,14 +210,3 @@ class Passwords:
             del self._wrong[next(iter(self._wrong))]
         self._wrong[host] = count, now
         return float(min(DELAY_MIN_S * 2 ** min(count - 1, 10), DELAY_MAX_S))
-
-
-def _wrong() -> RefusedError:
-    return unauthenticated("the user or the password is wrong")
-
-
-def _nobody(key: bytes, user: str, mechanism: int = 1) -> UserScramCredentialRecord:
-    """A credential without a password, as its StoredKey is no hash of anything known. The user always has the same, so
-    that nobody can tell it from one of a known user."""
-    salt = hmac.digest(key, f"{mechanism} {user}".encode("utf-8", "surrogatepass"), "sha256")
-    return UserScramCredentialRecord(user, mechanism, salt, key, key, ITERATIONS_MIN)

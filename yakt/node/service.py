@@ -3,7 +3,7 @@
 It knows no text, socket or frame: adapters bring `Request` values and take `Result` values away.
 """
 
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Mapping, Sequence
 
 import attrs
 import msgspec
@@ -11,7 +11,7 @@ import trio
 
 from yakt.errors import RefusedError
 from yakt.ids import NodeId, Offset
-from yakt.image.access import AccessRules, login_of, login_refusal
+from yakt.image.access import AccessRules, Viewer, login_of, login_refusal
 from yakt.image.image import MetadataImage
 from yakt.metadata import commands, queries
 from yakt.metadata.answers import Answer, Result
@@ -98,18 +98,18 @@ class NodeService:
 
     def watch(self, since: int | None, kind: str | None, match: str | None, origin: Origin = NO_ORIGIN) -> Watcher:
         """See `MetadataService.watch`."""
-        access = self.submissions.access
-        if access is None:
-            return self._hub.watch(since, kind, match)
-        if (refusal := login_refusal(self.image, origin)) is not None:
+        if self.requires_login and (refusal := login_refusal(self.image, origin)) is not None:
             raise refusal
-        return self._hub.watch(
-            since, kind, match, lambda kind, pairs: access.may_see(self.driver.loader.image, origin, kind, pairs)
-        )
+        return self._hub.watch(since, kind, match, self.submissions.viewer(origin).sees)
 
     async def authenticate(self, user: str, password: str, address: str) -> str:
         """See `MetadataService.authenticate`."""
         return await self._passwords.check(user, password, address)
+
+    @property
+    def refused_logins(self) -> Mapping[str, int]:
+        """See `ControllerService.refused_logins`."""
+        return self._passwords.refused
 
     def login_of(self, user: str) -> bytes:
         """See `MetadataService.login_of`."""
@@ -205,20 +205,20 @@ class NodeService:
 
     async def _slow_results(self, requests: Sequence[Request]) -> Sequence[Result]:
         first = requests[0]
-        command = first.command
+        command, viewer = first.command, self.submissions.viewer(first.origin)
         if PROPERTIES[type(command)].way != "query":
-            return [await admin.answer(self.node, first)]
+            return [await admin.answer(self.node, first, viewer)]
         at = first.options.at_offset
         if at is not None:
             await self.node.leadership.confirm(first.options)
             if isinstance(command, queries.FetchChanges):
-                return [await log_queries.fetch(self.node.history, command, at)]
+                return [await log_queries.fetch(self.node.history, command, at, viewer)]
             async with self.node.history.state_at(at) as image:
                 return self.submissions.answers(image, requests)
         assert isinstance(command, queries.FetchChanges)
-        return [await self._fetch(first, command)]
+        return [await self._fetch(first, command, viewer)]
 
-    async def _fetch(self, request: Request, fetch: queries.FetchChanges) -> Result:
+    async def _fetch(self, request: Request, fetch: queries.FetchChanges, viewer: Viewer) -> Result:
         """FETCH that waits for a change, reads the log, or is a broker's heartbeat too."""
         if fetch.broker is not None:
             seen = None if fetch.since is None else fetch.since - 1
@@ -229,17 +229,20 @@ class NodeService:
                 return result
         await self.node.leadership.confirm(request.options)
         if fetch.since is not None and fetch.since < self.submissions.oldest_in_memory:
-            found = await log_queries.fetch(self.node.history, fetch, self.driver.loader.end_offset)
+            found = await log_queries.fetch(self.node.history, fetch, self.driver.loader.end_offset, viewer)
             if found.rows or fetch.wait_ms == 0:
                 return found
             fetch = msgspec.structs.replace(fetch, since=found.pairs["next"])
         with trio.move_on_after(fetch.wait_ms / 1000):
-            while True:
-                found = answer(self.driver.loader.image, fetch)
+            while (refusal := self.submissions.admit(request)) is None:
+                found = answer(self.image, fetch, viewer)
                 if found.rows or fetch.wait_ms == 0:
                     return found
+                if "snapshot" not in found.pairs:  # changes that are hidden are not looked through again
+                    fetch = msgspec.structs.replace(fetch, since=found.pairs["next"])
                 await self._hub.wait_applied()
-        return answer(self.driver.loader.image, fetch)
+            return refusal
+        return answer(self.image, fetch, viewer)
 
 
 @attrs.define(eq=False)

@@ -13,7 +13,7 @@ import attrs
 
 from yakt.errors import NotLeaderError, RefusedError
 from yakt.ids import Instant
-from yakt.image.access import AccessRules
+from yakt.image.access import UNRESTRICTED, AccessRules, Viewer
 from yakt.image.image import MetadataImage
 from yakt.metadata.answers import Result
 from yakt.metadata.properties import Way
@@ -33,7 +33,6 @@ from yakt.node.request_groups import (
     next_group,
 )
 from yakt.queries.answer import answer
-from yakt.queries.pages import MaySeeTopic, everybody
 
 Deliver: TypeAlias = Callable[[Sequence[Result]], None]
 
@@ -149,22 +148,22 @@ class Submissions:
         """The answers to queries from this image, with a refusal for each that cannot be answered."""
         results: list[Result] = []
         origin: Origin | None = None
-        may_see_topic: MaySeeTopic = everybody
+        viewer = UNRESTRICTED
         for request in requests:
             if request.origin is not origin:
                 origin = request.origin
-                may_see_topic = self.topics_seen_by(origin)
+                viewer = self.viewer(origin)
             try:
-                results.append(answer(image, request.command, may_see_topic))  # type: ignore[arg-type]
+                results.append(answer(image, request.command, viewer))  # type: ignore[arg-type]
             except RefusedError as refusal:
                 results.append(refusal.with_traceback(None))  # the traceback would keep all requests in memory
             except Exception as exc:
                 results.append(failed_to_answer(exc, request.command))
         return results
 
-    def topics_seen_by(self, origin: Origin) -> MaySeeTopic:
-        """Which topics the sender of a request may see, by the ACLs of now."""
-        return everybody if self.access is None else self.access.topics_seen_by(self._driver.loader.image, origin)
+    def viewer(self, origin: Origin) -> Viewer:
+        """What the sender of a request may see. The present ACLs count, also for a state of the past."""
+        return UNRESTRICTED if self.access is None else self.access.sender(lambda: self._driver.loader.image, origin)
 
     def deadline_of(self, options: Options) -> Instant:
         """When the time of a group that starts now is over."""
@@ -283,7 +282,7 @@ class _Progress:
         elif self._kind == "query" and not needs_task(first, oldest):
             group = ReadGroup(requests, owner.deadline_of(first.options), owner.serve, self.take)
             owner.node.leadership.submit_reads(group, first.options)
-        elif (result := admin.answer_at_once(owner.node, first, owner.topics_seen_by(first.origin))) is not None:
+        elif (result := admin.answer_at_once(owner.node, first, owner.viewer(first.origin))) is not None:
             self.take([result])
         else:
             owner.start_slow(requests, self.take)

@@ -9,6 +9,7 @@ from typing import Any
 
 from yakt.ids import Uuid
 from yakt.image import describe
+from yakt.image.access import UNRESTRICTED, Viewer
 from yakt.image.image import MetadataImage
 from yakt.image.lookups import config_resource, find_topic
 from yakt.metadata import errors
@@ -18,20 +19,21 @@ from yakt.metadata.features import KRAFT_VERSION, SUPPORTED
 from yakt.metadata.queries import Query
 from yakt.metadata.records import NO_LEADER
 from yakt.metadata.rows import BROKER_CONFIG, TOPIC_CONFIG, BrokerRow, PartitionRow, TopicRow
-from yakt.queries import changes, security
+from yakt.queries import changes, lookups, security
 from yakt.queries.newer_features import newer_levels
-from yakt.queries.pages import MaySeeTopic, everybody, keys_after, one_row, page, with_offset
+from yakt.queries.pages import keys_after, one_row, page, with_offset
 
 
-def answer(image: MetadataImage, query: Query, may_see_topic: MaySeeTopic = everybody) -> Answer:
-    """Answer from the image as it is now. Lists of topics and partitions have only what the client may see.
+def answer(image: MetadataImage, query: Query, viewer: Viewer = UNRESTRICTED) -> Answer:
+    """Answer from the image as it is now. The caller has checked the query's permission, and lists have only
+    what the viewer may see.
 
     Raises RefusedError for an unknown entity, or a wrong `after=`.
     """
     find = _ANSWERS.get(type(query))
     if find is not None:
         return find(image, query)
-    return _TOPIC_LISTS[type(query)](image, query, may_see_topic)
+    return _FILTERED[type(query)](image, query, viewer)
 
 
 def _number(text: str | None) -> int | None:
@@ -97,7 +99,7 @@ def _topic(image: MetadataImage, query: q.ShowTopic) -> Answer:
     )
 
 
-def _topics(image: MetadataImage, query: q.ListTopics, may_see: MaySeeTopic) -> Answer:
+def _topics(image: MetadataImage, query: q.ListTopics, viewer: Viewer) -> Answer:
     matches = _matcher(query.match)
     counts = image.partition_table.counts
 
@@ -112,7 +114,7 @@ def _topics(image: MetadataImage, query: q.ListTopics, may_see: MaySeeTopic) -> 
 
     def is_wanted(row: TopicRow) -> bool:
         has_problem = row.id in counts.leaderless or row.id in counts.under_replicated
-        return (has_problem or not query.problems) and may_see(row.name)
+        return (has_problem or not query.problems) and viewer.sees_topic(row.name)
 
     if query.match is not None and not any(letter in query.match for letter in "*?["):
         rows = [row] if (row := image.topics.get(query.match)) is not None else []
@@ -132,7 +134,7 @@ def _topics_of(image: MetadataImage, ids: Collection[Uuid]) -> list[str] | None:
     return sorted(name for name in map(image.topic_names.get, ids) if name is not None)
 
 
-def _partitions(image: MetadataImage, query: q.ListPartitions, may_see: MaySeeTopic) -> Answer:
+def _partitions(image: MetadataImage, query: q.ListPartitions, viewer: Viewer) -> Answer:
     if query.topic is not None:
         find_topic(image, query.topic)
     after = _partition_key(query.after)
@@ -144,7 +146,7 @@ def _partitions(image: MetadataImage, query: q.ListPartitions, may_see: MaySeeTo
             and (query.leader is None or query.leader == row.leader)
             and (not query.leaderless or row.leader == NO_LEADER)
             and (not query.under_replicated or len(row.isr) < len(row.replicas))
-            and may_see(row.topic)
+            and viewer.sees_topic(row.topic)
         )
 
     wanted = filter(is_wanted, _partitions_after(image, query, after))
@@ -296,13 +298,17 @@ _ANSWERS: Mapping[type, Callable[[MetadataImage, Any], Answer]] = {
     q.ListQuotas: security.quotas,
     q.ListScramCredentials: security.scram,
     q.ListAcls: security.acls,
-    q.ListTokens: security.tokens,
-    q.FetchChanges: changes.fetch,
+    q.FindChange: lookups.first_change,
+    q.CheckPermissions: lambda _image, _query: Answer({}),
 }
 """By the class of the query. To look it up is much faster than to match one pattern after the other."""
-_TOPIC_LISTS: Mapping[type, Callable[[MetadataImage, Any, MaySeeTopic], Answer]] = {
+_FILTERED: Mapping[type, Callable[[MetadataImage, Any, Viewer], Answer]] = {
     q.ListTopics: _topics,
     q.ListPartitions: _partitions,
+    q.ListTokens: security.tokens,
+    q.FetchChanges: changes.fetch,
+    q.FindUuids: lookups.uuids,
+    q.FindTopicsWith: lookups.topics_with,
 }
-"""Queries whose answers only have the topics that the client may see."""
-assert {*_ANSWERS, *_TOPIC_LISTS} == {*Query.__args__}
+"""Queries whose answers only have what the client may see."""
+assert {*_ANSWERS, *_FILTERED} == {*Query.__args__}

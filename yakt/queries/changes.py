@@ -5,6 +5,7 @@ from collections.abc import Iterator
 import msgspec
 
 from yakt.image import describe
+from yakt.image.access import UNRESTRICTED, Viewer
 from yakt.image.image import MetadataImage
 from yakt.image.tables import Change
 from yakt.metadata.answers import Answer, Pairs, Row
@@ -14,18 +15,18 @@ from yakt.metadata.rows import TOPIC_CONFIG, TopicRow
 VIEW_KINDS = frozenset(("broker", "topic", "partition"))
 
 
-def fetch(image: MetadataImage, query: FetchChanges) -> Answer:
+def fetch(image: MetadataImage, query: FetchChanges, viewer: Viewer = UNRESTRICTED) -> Answer:
     """Answer with the changes since `query.since`, or with the whole state if the image does not know them.
 
     `next=` is the offset from which the next query goes on. `snapshot=true` marks the whole state.
     """
     since = query.since
     if since is None:
-        return whole_state(image, query, None)
+        return whole_state(image, query, viewer, None)
     if since > image.end_offset:
-        return whole_state(image, query, "ahead")
+        return whole_state(image, query, viewer, "ahead")
     if since < image.recent_changes.start_offset:
-        return whole_state(image, query, "compacted")
+        return whole_state(image, query, viewer, "compacted")
     rows: list[Row] = []
     next_offset = image.end_offset
     changes = image.recent_changes.changes
@@ -38,8 +39,10 @@ def fetch(image: MetadataImage, query: FetchChanges) -> Answer:
             break
         if (query.view and change.kind not in VIEW_KINDS) or not is_shown(image, change, since):
             continue
-        rows.append(Row(change.kind, {"offset": change.offset, **_describe_present(change)}))
-        last_offset = change.offset
+        pairs = _describe_present(change)
+        if viewer.sees(change.kind, pairs):
+            rows.append(Row(change.kind, {"offset": change.offset, **pairs}))
+            last_offset = change.offset
     return Answer({"next": next_offset, "high_watermark": image.end_offset}, rows)
 
 
@@ -72,9 +75,13 @@ def is_shown(image: MetadataImage, change: Change, since: int) -> bool:
     return table.removed_offset(key, change.part) in (change.offset, None)
 
 
-def whole_state(image: MetadataImage, query: FetchChanges, reason: str | None) -> Answer:
+def whole_state(image: MetadataImage, query: FetchChanges, viewer: Viewer, reason: str | None) -> Answer:
     """Everything. `reason` says why the changes are not known: `compacted` or `ahead`; None if none were asked for."""
-    rows = [Row(kind, pairs) for kind, pairs in _describe_all(image) if not query.view or kind in VIEW_KINDS]
+    rows = [
+        Row(kind, pairs)
+        for kind, pairs in _describe_all(image)
+        if (not query.view or kind in VIEW_KINDS) and viewer.sees(kind, pairs)
+    ]
     pairs: Pairs = {"snapshot": True, "next": image.end_offset, "high_watermark": image.end_offset}
     if reason is not None:
         pairs["reason"] = reason

@@ -9,6 +9,7 @@ from typing import Protocol
 import msgspec
 
 from yakt.ids import Instant
+from yakt.image.access import UNRESTRICTED, Viewer
 from yakt.image.effective_configs import (
     MIN_INSYNC_REPLICAS,
     ConfigSource,
@@ -19,11 +20,12 @@ from yakt.image.lookups import find_partition
 from yakt.image.state import State
 from yakt.metadata import errors
 from yakt.metadata.directories import is_directory_of_broker
+from yakt.metadata.permissions import DESCRIBE_CLUSTER, on_topic
+from yakt.metadata.printable import as_word
 from yakt.metadata.records import NO_LEADER
 from yakt.metadata.rows import RECOVERING, BrokerRow, ClosedBroker, PartitionRow
 from yakt.metadata.settings import ControllerSettings
 from yakt.queries.in_words import brokers
-from yakt.queries.pages import MaySeeTopic, everybody
 
 NAMES_MAX = 5
 """Partitions that are named; others are only counted."""
@@ -64,8 +66,17 @@ class ExplainContext(msgspec.Struct, frozen=True, kw_only=True):
     """The node that leads, `node 2 (10.0.0.2:7102)`, or that none is known."""
     describe_offset: Callable[[int], str]
     """When, by whom and why the record at an offset was written."""
-    may_see_topic: MaySeeTopic = everybody
-    """Partitions of other topics are only counted."""
+    viewer: Viewer = UNRESTRICTED
+    """Partitions of hidden topics are only counted. No sentence depends on a config that is hidden."""
+
+    @property
+    def sees_brokers(self) -> bool:
+        """Without this, the viewer learns of a broker only whether it is available, as Kafka's clients do."""
+        return self.viewer.may(DESCRIBE_CLUSTER)
+
+    def sees_configs(self, topic: str) -> bool:
+        """Whether the viewer may know the configs of a topic."""
+        return self.viewer.may(on_topic("DESCRIBE_CONFIGS", topic))
 
 
 def new_cluster_waits(missing: str) -> str:
@@ -192,7 +203,7 @@ def _leaderless(state: State, context: ExplainContext, row: PartitionRow) -> Ite
     if len(row.isr) == 1 and len(row.replicas) > 1:
         yield _unflushed(row.isr[0])
     alive = [one for one in row.replicas if one not in row.isr + row.elr and _trouble(state, row, one) is None]
-    if is_unclean_election_allowed(state, context.settings, row.topic):
+    if context.sees_configs(row.topic) and is_unclean_election_allowed(state, context.settings, row.topic):
         yield (
             "unclean.leader.election.enable is on for this topic: any replica leads as soon as its broker is alive, "
             "even if it lacks records."
@@ -220,7 +231,7 @@ def _recovery(state: State, context: ExplainContext, row: PartitionRow, member: 
     then = f"then it leads {row.name}"
     if broker is None:
         yield f"Broker {member} must register again and send a heartbeat; {then}."
-        yield type_(_registration(member, state.closed.get(member)))
+        yield type_(_registration(context, member, state.closed.get(member)))
     elif broker.fenced:
         yield from _unfencing(context, broker, then)
     elif broker.shutting_down:
@@ -280,7 +291,7 @@ def _out_of_sync(state: State, context: ExplainContext, row: PartitionRow, out: 
             yield from _unfencing(context, broker, "then it can catch up with the leader")
         elif broker is None:
             yield f"Broker {member} is out of sync because it is not registered."
-            yield type_(_registration(member, state.closed.get(member)))
+            yield type_(_registration(context, member, state.closed.get(member)))
         elif trouble is not None:
             yield f"Broker {member} is out of sync because {_clause(trouble)}."
             yield type_(f"EXPLAIN broker/{member}")
@@ -293,7 +304,7 @@ def _out_of_sync(state: State, context: ExplainContext, row: PartitionRow, out: 
         f"{brokers(ready).capitalize()} {is_are} alive. The leader, broker {row.leader}, adds {it} to the ISR again "
         "after it has caught up."
     )
-    if is_simulated(leader, context.settings):
+    if context.sees_brokers and is_simulated(leader, context.settings):
         isr = [member for member in row.replicas if member in row.isr or member in ready]
         yield type_(
             f"PARTITION ISR {row.name} broker={row.leader} epoch={leader.epoch} leader-epoch={row.leader_epoch} "
@@ -316,7 +327,8 @@ def _reassignment(row: PartitionRow) -> Iterator[str]:
 def _guarantees(state: State, context: ExplainContext, row: PartitionRow) -> Iterator[str]:
     found = effective_topic_config(state, context.settings.node_id, row.topic, MIN_INSYNC_REPLICAS)
     least = found.value.strip()
-    if found.source is not ConfigSource.DEFAULT and least.isdecimal() and len(row.isr) < int(least):
+    is_known = found.source is not ConfigSource.DEFAULT and context.sees_configs(row.topic)
+    if is_known and least.isdecimal() and len(row.isr) < int(least):
         yield (
             f"Producers with acks=all are refused: {MIN_INSYNC_REPLICAS} is {int(least)}, but only {len(row.isr)} "
             f"replica{'s'[: len(row.isr) != 1]} {'is' if len(row.isr) == 1 else 'are'} in sync."
@@ -333,9 +345,10 @@ def is_simulated(broker: BrokerRow, settings: ControllerSettings) -> bool:
     return is_directory_of_broker(settings.cluster_id, broker.id, broker.directories)
 
 
-def _registration(broker_id: int, closed: ClosedBroker | None) -> str:
-    host, port = (closed.host, str(closed.port)) if closed is not None and closed.host else ("HOST", "PORT")
-    return f"BROKER REGISTER {broker_id} host={host} port={port}"
+def _registration(context: ExplainContext, broker_id: int, closed: ClosedBroker | None) -> str:
+    if closed is None or not closed.host or not context.sees_brokers:
+        return f"BROKER REGISTER {broker_id} host=HOST port=PORT"
+    return f"BROKER REGISTER {broker_id} host={as_word(closed.host)} port={closed.port}"
 
 
 def broker(state: State, context: ExplainContext, broker_id: int) -> list[str]:
@@ -352,7 +365,7 @@ def broker(state: State, context: ExplainContext, broker_id: int) -> list[str]:
     return [
         f"Broker {broker_id} is not registered: it was unregistered {context.describe_offset(closed.offset)}.",
         *_replicas(state, context, broker_id),
-        type_(_registration(broker_id, closed)),
+        type_(_registration(context, broker_id, closed)),
     ]
 
 
@@ -387,7 +400,10 @@ def _unfencing(context: ExplainContext, row: BrokerRow, then: str | None) -> Ite
     """What unfences a broker, and what happens then."""
     session = None if context.sessions is None else context.sessions.get(row.id, row.epoch)
     after = f"; {then}" if then is not None else ""
-    if session is not None and -1 < session.applied_offset < row.registered_offset:
+    if not context.sees_brokers:
+        yield f"Broker {row.id} is fenced. A heartbeat unfences it{after}."
+        yield type_(f"EXPLAIN broker/{row.id}")
+    elif session is not None and -1 < session.applied_offset < row.registered_offset:
         yield (
             f"Broker {row.id} sends heartbeats, but stays fenced until it has applied its own registration, at offset "
             f"{row.registered_offset}{after}. So far it has applied the log up to offset {session.applied_offset}."
@@ -457,7 +473,7 @@ def _replicas(state: State, context: ExplainContext, broker_id: int) -> Iterator
 
 
 def _first_names(context: ExplainContext, rows: Sequence[PartitionRow]) -> list[str]:
-    seen = sorted((row.topic, row.partition, row.name) for row in rows if context.may_see_topic(row.topic))
+    seen = sorted((row.topic, row.partition, row.name) for row in rows if context.viewer.sees_topic(row.topic))
     return [name for _, _, name in seen[:NAMES_MAX]]
 
 

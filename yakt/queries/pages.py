@@ -2,7 +2,7 @@
 
 from bisect import bisect_right
 from collections.abc import Callable, Iterable, Iterator
-from typing import Any, TypeAlias, TypeVar
+from typing import Any, TypeVar
 
 from yakt.ids import format_uuid
 from yakt.image.image import MetadataImage
@@ -11,13 +11,6 @@ from yakt.metadata.rows import PartitionRow
 
 LIMIT_MAX = 10_000
 T = TypeVar("T")
-MaySeeTopic: TypeAlias = Callable[[str], bool]
-"""Whether the client may know of a topic, by its name."""
-
-
-def everybody(_topic: str) -> bool:
-    """Where no permission is needed."""
-    return True
 
 
 def page(

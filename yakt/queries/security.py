@@ -5,6 +5,7 @@ from typing import Any, TypeVar
 
 from yakt.ids import Uuid, format_uuid, parse_uuid
 from yakt.image import describe
+from yakt.image.access import Viewer
 from yakt.image.image import MetadataImage
 from yakt.image.tables import Rows
 from yakt.metadata import errors
@@ -49,12 +50,16 @@ def acls(image: MetadataImage, query: q.ListAcls) -> Answer:
     return _list(image, image.acls, query, "acl", format_uuid, parse_uuid, is_wanted)
 
 
-def tokens(image: MetadataImage, query: q.ListTokens) -> Answer:
+def tokens(image: MetadataImage, query: q.ListTokens, viewer: Viewer) -> Answer:
     """By id."""
 
     def is_wanted(key: str) -> bool:
         row = image.tokens.get(key)
-        return row is not None and query.owner in (None, row.record.owner)
+        return (
+            row is not None
+            and query.owner in (None, row.record.owner)
+            and viewer.sees("token", describe.token(row.record))
+        )
 
     return _list(image, image.tokens, query, "token", str, str, is_wanted)
 

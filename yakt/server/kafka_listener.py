@@ -7,6 +7,7 @@ from yakt.kafka.dispatch import DispatcherSettings
 from yakt.net.address import Address
 from yakt.server.listeners import OpenListener
 from yakt.server.running_node import RunningNode
+from yakt.server.settings import access_rules
 
 
 def connections_max() -> int:
@@ -19,6 +20,7 @@ async def serve(node: RunningNode, listener: OpenListener, connections: int) -> 
     config, own_id = node.config, node.config.node.id
     assert config.kafka is not None
     is_required = config.access.required
+    has_acls = is_required or config.super_users or config.access.allow_without_acl
 
     def find_address(other: int) -> Address | None:
         return listener.address if other == own_id else node.environment.kafka_address(NodeId(other))
@@ -27,7 +29,8 @@ async def serve(node: RunningNode, listener: OpenListener, connections: int) -> 
         node_id=own_id,
         cluster_id=config.cluster.id,
         find_address=find_address,
-        authorizer=Authorizer(config.super_users, is_required) if config.super_users or is_required else None,
+        authorizer=Authorizer(access_rules(config), is_required) if has_acls else None,
+        topic_deletion=config.controller.topic_deletion,
         has_sasl=config.kafka.has_sasl,
     )
     await kafka.serve(

@@ -11,7 +11,6 @@ import trio
 from yakt import __version__
 from yakt.config.settings import Config
 from yakt.ids import Uuid
-from yakt.image.access import AccessRules
 from yakt.logger import logger
 from yakt.metadata.rows import PROTOCOLS
 from yakt.node.assembly import build_driver, build_service
@@ -27,7 +26,7 @@ from yakt.server.environment import ServerEnvironment
 from yakt.server.listeners import OpenListener, open_listener
 from yakt.server.peer_requests import PeerEventHandler
 from yakt.server.registration import FEATURES, endpoints_of, registration_of, security_settings, settings_hash
-from yakt.server.settings import controller_settings, log_settings, peer_security, raft_config
+from yakt.server.settings import access_rules, controller_settings, log_settings, peer_security, raft_config
 from yakt.storage.store import Store
 
 
@@ -115,9 +114,9 @@ def assemble(
         observers=environment.observers,
         link_trouble=environment.link_trouble,
         random=chance,
-        access=AccessRules(config.super_users) if config.access.required else None,
         certificate_troubles=list if keeper is None else keeper.troubles,
         expect_peer=environment.expect_peer,
+        access=access_rules(config) if config.access.required else None,
         disk_bytes=lambda: disk_bytes(config.node.data),
     )
     environment.links = Links(

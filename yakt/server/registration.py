@@ -16,8 +16,11 @@ from yakt.peer.messages import Feature, Identity
 from yakt.raft.events import PeerMet
 
 _ACCESS_KEYS = {
-    "required": "required of [access]", "super_users": "super_users of [access]", "principal": "principal of [tls]"
-}  # fmt: skip
+    "required": "required of [access]",
+    "super_users": "super_users of [access]",
+    "allow_without_acl": "allow_without_acl of [access]",
+    "principal": "principal of [tls]",
+}
 _SECURITY_KEYS = _ACCESS_KEYS | {
     "line": "tls of [line]",
     "http": "tls of [http]",
@@ -88,8 +91,10 @@ def security_settings(config: Config) -> str:
     if config.access.super_users:
         names = "\n".join(sorted(set(config.access.super_users)))
         words.append(f"super_users={hashlib.sha256(names.encode()).hexdigest()[:16]}")
-    if config.tls is not None and config.tls.principal != "subject":
-        words.append(f"principal={config.tls.principal}")
+    if config.access.allow_without_acl:
+        words.append("allow_without_acl=true")
+    if config.tls is not None and (rule := config.tls.principal) != "subject":
+        words.append(f"principal={rule if rule == 'cn' else hashlib.sha256(rule.encode()).hexdigest()[:16]}")
     for name, listener in config.listeners.items():
         if name != "peer":
             words.append(f"{name}={listener.security_protocol}")

@@ -7,6 +7,7 @@ import attrs
 
 from yakt.config.settings import Config, LogConfig
 from yakt.ids import NodeId
+from yakt.image.access import AccessRules
 from yakt.metadata.settings import ControllerSettings
 from yakt.net.address import Address
 from yakt.net.credentials import Credentials
@@ -61,5 +62,11 @@ def controller_settings(config: Config) -> ControllerSettings:
         broker_session_timeout_ms=config.controller.broker_session_timeout_ms,
         unclean_leader_election=config.controller.unclean_leader_election,
         tiered_storage=config.controller.tiered_storage,
+        topic_deletion=config.controller.topic_deletion,
         preferred_election_interval_s=300.0 if config.controller.auto_leader_rebalance else math.inf,
     )
+
+
+def access_rules(config: Config) -> AccessRules:
+    """Who may do what, wherever this node asks."""
+    return AccessRules(config.super_users, config.access.allow_without_acl)

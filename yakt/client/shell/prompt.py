@@ -15,8 +15,8 @@ from yakt.client.blocking_client import BlockingClient
 from yakt.client.completion import complete_line
 from yakt.client.login import Login
 from yakt.client.shell.cluster import CLIENT_NAME
+from yakt.client.shell.secrets import holds_secret
 from yakt.errors import YaktError
-from yakt.line.grammar import holds_secret
 from yakt.metadata.answers import Row
 from yakt.net.address import Address
 
@@ -66,7 +66,7 @@ def history_path() -> Path:
 
 
 class _HistoryWithoutSecrets(FileHistory):
-    """Does not store lines that may hold a password."""
+    """Does not store lines that may hold a secret."""
 
     def append_string(self, string: str) -> None:
         """Called by prompt_toolkit for each line."""

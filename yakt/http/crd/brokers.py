@@ -5,7 +5,7 @@ from collections import deque
 from yakt.errors import RefusedError
 from yakt.http.api_request import ApiRequest
 from yakt.http.crd.fields import Fields
-from yakt.http.crd.lookup import find_broker, uuids_now
+from yakt.http.crd.lookup import find_broker, find_uuids
 from yakt.http.crd.records import CHANGE_RECORD, change_fields, envelope, integer_of, with_top_level_ids
 from yakt.http.crd.replies import (
     RouteReply,
@@ -78,14 +78,20 @@ async def change(request: ApiRequest, given: object, fields: Fields) -> RouteRep
         protocol=fields.text("securityProtocol"),
         rack="" if fields.is_null("rackId") else fields.text("rackId"),
     )
+    second = None if status is None else FenceBroker(broker_id) if status == "FENCED" else HeartbeatBroker(broker_id)
+    if second is not None:
+        await request.require(command, second)
     answer = await request.run(command)
     dry_run = dry_run_reply(answer)
     if dry_run is not None:
         return dry_run
-    if status == "FENCED":
-        answer = await request.run_related(FenceBroker(broker_id))
-    elif status == "ALIVE":
-        answer = await request.run_related(HeartbeatBroker(broker_id))
+    if second is not None:
+        try:
+            answer = await request.run_related(second)
+        except RefusedError as refusal:
+            refusal.message = f"the other fields were changed, but not brokerStatus: {refusal.message}"
+            refusal.maybe = True
+            raise
     row = await _read_back(request, broker_id, answer)
     (time_ms,) = await read_times(request, (row,))
     found = envelope(CHANGE_RECORD, change_fields(row.pairs), integer_of(row.pairs, "offset"), time_ms)
@@ -95,7 +101,7 @@ async def change(request: ApiRequest, given: object, fields: Fields) -> RouteRep
 async def unregister(request: ApiRequest, given: object) -> RouteReply:
     """Unregister a broker and answer with its uuid. Its id may register again."""
     broker_id = await find_broker(request, given)
-    uuid = uuids_now(request).broker_uuid(broker_id)
+    uuid = (await find_uuids(request, brokers=[broker_id])).broker_uuid(broker_id)
     answer = await request.run(UnregisterBroker(broker_id))
     dry_run = dry_run_reply(answer)
     if dry_run is not None:

@@ -1,38 +1,47 @@
 """Finds brokers and topics by whatever name a client gives: an id, a uuid, or a topic's name."""
 
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 
 import attrs
 
 from yakt.errors import RefusedError
 from yakt.http.api_request import ApiRequest
+from yakt.http.crd.records import integer_of
 from yakt.http.problems import bad_field
-from yakt.ids import format_uuid, parse_uuid
-from yakt.image.image import MetadataImage
 from yakt.metadata import errors
-from yakt.metadata.queries import ShowBroker, ShowSummary
+from yakt.metadata.answers import Row
+from yakt.metadata.queries import FindUuids, ListBrokers, ShowTopic
+
+_BROKER_KEYS = {"partition": "leader", "producer": "broker", "broker": "id"}
+"""By the kind of a row: its key for the broker that a record may show by its uuid."""
 
 
 @attrs.frozen
-class ImageUuids:
-    """The uuids in the metadata as this node has applied it. See `yakt.http.crd.records.UuidLookup`."""
+class Uuids:
+    """Uuids by a broker's id and by a topic's name. See `yakt.http.crd.records.UuidLookup`."""
 
-    image: MetadataImage
+    found: Mapping[object, str]
 
     def broker_uuid(self, broker_id: int) -> str | None:
         """See `UuidLookup`."""
-        row = self.image.brokers.get(broker_id) or self.image.closed.get(broker_id)
-        return None if row is None else format_uuid(row.incarnation)
+        return self.found.get(broker_id)
 
     def topic_uuid(self, name: str) -> str | None:
         """See `UuidLookup`."""
-        row = self.image.topics.get(name)
-        return None if row is None else format_uuid(row.id)
+        return self.found.get(name)
 
 
-def uuids_now(request: ApiRequest) -> ImageUuids:
-    """The uuids at this moment. Do not keep the result over an `await`: it would keep the whole image in memory."""
-    return ImageUuids(request.service.image)
+async def find_uuids(request: ApiRequest, topics: Sequence[str] = (), brokers: Sequence[int] = ()) -> Uuids:
+    """The uuids of these topics and brokers, as far as the client may see them."""
+    rows = (await request.look_up(FindUuids(tuple(topics), tuple(brokers)))).rows if topics or brokers else ()
+    return Uuids({row.pairs["given"]: str(row.pairs["uuid"]) for row in rows})
+
+
+async def uuids_in(request: ApiRequest, rows: Sequence[Row]) -> Uuids:
+    """The uuids that the records of these rows need, and that the rows do not have themselves."""
+    topics = {str(row.pairs["topic"]) for row in rows if row.kind == "partition" and "topic_id" not in row.pairs}
+    brokers = {row.pairs.get(_BROKER_KEYS.get(row.kind, "")) for row in rows if "uuid" not in row.pairs}
+    return await find_uuids(request, tuple(topics), [one for one in brokers if isinstance(one, int)])
 
 
 async def find_broker(request: ApiRequest, given: object, *, with_closed: bool = False) -> int:
@@ -45,30 +54,18 @@ async def find_broker(request: ApiRequest, given: object, *, with_closed: bool =
     if not text:
         raise bad_field("brokerId", "is required")
     await request.wait_until_current()
-    image = request.service.image
+    for row in (await request.look_up(FindUuids(brokers=(int(text) if _is_id(text) else text,)))).rows:
+        if with_closed or not row.pairs["closed"]:
+            return integer_of(row.pairs, "id")
+    if _is_id(text) and not await request.may(ListBrokers()):
+        return int(text)
+    registered = await request.look_up(ListBrokers(limit=10))
+    offset = integer_of(registered.pairs, "offset")
     if _is_id(text):
-        broker_id = int(text)
-        if image.brokers.get(broker_id) is not None or (with_closed and image.closed.get(broker_id) is not None):
-            return broker_id
-        try:
-            await request.check_access(ShowBroker(broker_id))
-        except RefusedError as refusal:
-            if refusal.code != "FORBIDDEN":
-                raise
-            return broker_id
-        image = request.service.image
-        raise errors.unknown_broker(broker_id, image.end_offset, image.broker_ids())
-    for row in image.brokers.rows():
-        if format_uuid(row.incarnation) == text:
-            return row.id
-    if with_closed:
-        for closed in image.closed.rows():
-            if format_uuid(closed.incarnation) == text:
-                return closed.id
-    await request.check_access(ShowSummary())
+        raise errors.unknown_broker(int(text), offset, [integer_of(row.pairs, "id") for row in registered.rows])
     raise RefusedError(
         "UNKNOWN_BROKER",
-        f"no broker {text[:64]} at offset {image.end_offset}",
+        f"no broker {text[:64]} at offset {offset}",
         kafka=102,
         hint="BROKER LIST",
         details={"broker": text[:64]},
@@ -95,21 +92,12 @@ async def find_topic(request: ApiRequest, given: str) -> str:
     whether or not there is such a topic, and no uuid tells a name.
     """
     await request.wait_until_current()
-    name = _topic_name(request.service.image, given)
-    if name == given or not await request.may_see_topic(name or given):
+    found = await request.look_up(FindUuids(topics=(given,)))
+    if found.rows:
+        return str(found.rows[0].pairs["name"])
+    if not await request.may(ShowTopic(given)):
         return given
-    if name is None:
-        raise errors.unknown_topic(given[:256], request.service.image.end_offset, ())
-    return name
-
-
-def _topic_name(image: MetadataImage, given: str) -> str | None:
-    try:
-        row = image.topic_by_id(parse_uuid(given))
-    except ValueError:
-        row = None
-    row = row or image.topics.get(given)
-    return None if row is None else row.name
+    raise errors.unknown_topic(given[:256], integer_of(found.pairs, "offset"), ())
 
 
 def _is_id(text: str) -> bool:

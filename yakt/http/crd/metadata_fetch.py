@@ -7,14 +7,14 @@ import trio
 
 from yakt.http.api_request import ApiRequest
 from yakt.http.crd.fields import Fields, read_number
-from yakt.http.crd.lookup import find_broker, uuids_now
+from yakt.http.crd.lookup import find_broker, uuids_in
 from yakt.http.crd.records import RECORD_OF, Envelope, envelope, fields_of, integer_of, key_of
 from yakt.http.crd.replies import RouteReply, read_times
 from yakt.http.problems import bad_value
 from yakt.http.timestamps import parse_timestamp
 from yakt.metadata.answers import Answer
 from yakt.metadata.commands import HeartbeatBroker
-from yakt.metadata.queries import FetchChanges, FindOffset, FindTimes, ShowQuorum
+from yakt.metadata.queries import FetchChanges, FindChange, FindOffset, FindTimes, ShowQuorum
 
 AGE_MAX_MS = 600_000
 """A client that is further behind gets the whole state instead of the changes."""
@@ -41,6 +41,7 @@ async def fetch(request: ApiRequest, fields: Fields, *, view: bool, heartbeat: b
     broker_id = await find_broker(request, fields.get("brokerId", "internalUUID")) if heartbeat else None
     position, given_ms = await _read_position(request, fields)
     if broker_id is not None and position is None:
+        request.prepare(FetchChanges(0, limit=CHANGES_MAX, view=view))  # a wrong parameter must not come too late
         await request.run_related(HeartbeatBroker(broker_id))
         broker_id = None
     since = position or 0
@@ -86,13 +87,10 @@ def read_offset(value: object) -> int | None:
 async def _is_too_old(request: ApiRequest, since: int, given_ms: int | None) -> bool:
     """Whether the given time, or else the first change at or after `since`, is too long ago by the leader's clock."""
     if given_ms is None:
-        recent = request.service.image.recent_changes
-        if since < recent.start_offset:
-            return True
-        first = next(iter(recent.since(since, 1)), None)
-        if first is None:
-            return False
-        found = (await request.run_related(FindTimes((first.offset,)))).pairs["times"]
+        change = (await request.look_up(FindChange(since))).pairs
+        if change.get("first") is None:
+            return "first" not in change
+        found = (await request.run_related(FindTimes((integer_of(change, "first"),)))).pairs["times"]
         assert isinstance(found, list)
         given_ms = int(found[0])
     return is_old(integer_of((await request.run_for_node(ShowQuorum())).pairs, "time"), given_ms)
@@ -121,11 +119,10 @@ async def _by_record(
     upserted: dict[str, list[Envelope]] = defaultdict(list)
     deleted: dict[str, list[Envelope]] = defaultdict(list)
     times = await read_times(request, answer.rows)
-    uuids = uuids_now(request)
+    uuids = await uuids_in(request, answer.rows)
     for count, (row, time_ms) in enumerate(zip(answer.rows, times, strict=True), 1):
         if count % ROWS_PER_STEP == 0:
             await trio.lowlevel.checkpoint()
-            uuids = uuids_now(request)
         record = RECORD_OF[row.kind]
         is_deleted = bool(row.pairs.get("deleted"))
         fields = (key_of if is_deleted else fields_of)(row.kind, row.pairs, uuids)

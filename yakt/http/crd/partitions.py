@@ -5,13 +5,13 @@ from collections.abc import Sequence
 from yakt.errors import RefusedError
 from yakt.http.api_request import ApiRequest
 from yakt.http.crd.fields import Fields, read_number
-from yakt.http.crd.lookup import find_broker, find_brokers, find_topic, uuids_now
+from yakt.http.crd.lookup import find_broker, find_brokers, find_topic, find_uuids
 from yakt.http.crd.records import integer_of
 from yakt.http.crd.replies import RouteReply, dry_run_reply, list_reply, record_reply
 from yakt.http.problems import bad_field
 from yakt.metadata.answers import Answer, Row
 from yakt.metadata.commands import CreatePartition, DeletePartition, ReassignPartition
-from yakt.metadata.queries import ListPartitions, ShowSummary, ShowTopic
+from yakt.metadata.queries import FindTopicsWith, ListPartitions, ShowTopic
 
 REASSIGNMENT_TRIES = 8
 """How often a change of replicas is tried, if other writes to the topic come between."""
@@ -70,7 +70,7 @@ async def delete(request: ApiRequest, given: str | None, number: object) -> Rout
         raise bad_field("topicUUID", "is required")
     partition = _read_partition_id(number if number is not None else request.take_parameter("partitionId"))
     name = await find_topic(request, topic)
-    uuid = uuids_now(request).topic_uuid(name)
+    uuid = (await find_uuids(request, topics=[name])).topic_uuid(name)
     answer = await request.run(DeletePartition(name, partition))
     dry_run = dry_run_reply(answer)
     if dry_run is not None:
@@ -93,7 +93,7 @@ async def remove_replica(request: ApiRequest, given: str, number: object, broker
 async def change_replicas(request: ApiRequest, fields: Fields, key: str) -> RouteReply:
     """Add the one broker in `addingReplicas`, or remove the one in `removingReplicas`; `key` says which field it is.
 
-    The body may leave out the topic if only one topic has a partition of that number.
+    The body may leave out the topic if only one topic that the client may see has a partition of that number.
     """
     partition = fields.required_number("partitionId")
     brokers = fields.items(key)
@@ -106,15 +106,10 @@ async def change_replicas(request: ApiRequest, fields: Fields, key: str) -> Rout
 
 async def _only_topic_with(request: ApiRequest, partition: int) -> str:
     await request.wait_until_current()
-    await request.check_access(ShowSummary())
-    image = request.service.image
-    found: list[str] = []
-    for topic in image.topics.rows():
-        row = image.partitions.get((topic.id, partition))
-        if row is not None and row.replicas:
-            found.append(topic.name)
+    found = (await request.look_up(FindTopicsWith(partition))).pairs["topics"]
+    assert isinstance(found, list)
     if len(found) == 1:
-        return found[0]
+        return str(found[0])
     if not found:
         raise _no_partition("?", partition)
     raise RefusedError(

@@ -1,12 +1,13 @@
 """Producers, each registered with a broker."""
 
+from yakt.errors import RefusedError
 from yakt.http.api_request import ApiRequest
 from yakt.http.crd.fields import Fields, read_number
 from yakt.http.crd.lookup import find_broker
 from yakt.http.crd.records import integer_of
 from yakt.http.crd.replies import RouteReply, dry_run_reply, list_reply, record_reply
 from yakt.metadata.commands import DeleteProducer, RegisterProducer
-from yakt.metadata.queries import ListProducers, ShowProducer
+from yakt.metadata.queries import ListProducers, ShowBroker, ShowProducer
 
 
 async def register(request: ApiRequest, fields: Fields) -> RouteReply:
@@ -16,11 +17,7 @@ async def register(request: ApiRequest, fields: Fields) -> RouteReply:
     """
     broker_id = await find_broker(request, fields.get("brokerId", "internalUUID"))
     given = fields.number("brokerEpoch")
-    row = request.service.image.brokers.get(broker_id)
-    if row is None:  # the client may not see that, and is refused below
-        epoch = given or 0
-    else:
-        epoch = row.epoch if given is None or given == row.changes else given
+    epoch = await _epoch_of(request, broker_id, given)
     answer = await request.run(RegisterProducer(broker_id, epoch, fields.number("producerId")))
     dry_run = dry_run_reply(answer)
     if dry_run is not None:
@@ -28,6 +25,17 @@ async def register(request: ApiRequest, fields: Fields) -> RouteReply:
     producer_id, offset = integer_of(answer.pairs, "producer"), integer_of(answer.pairs, "offset")
     written = await request.run_related(ShowProducer(producer_id, full=True), min_offset=offset)
     return await record_reply(request, written, 201)
+
+
+async def _epoch_of(request: ApiRequest, broker_id: int, given: int | None) -> int:
+    """Kafka's epoch of the broker. A broker need not be allowed to DESCRIBE it, and is only told it in its producer."""
+    try:
+        [row] = (await request.run_for_node(ShowBroker(broker_id))).rows
+    except RefusedError as refusal:
+        if refusal.code != "UNKNOWN_BROKER":
+            raise
+        return given or 0  # the client may not see that, and its command is refused
+    return integer_of(row.pairs, "epoch") if given is None or given == row.pairs["changes"] else given
 
 
 async def list_all(request: ApiRequest) -> RouteReply:

@@ -6,7 +6,7 @@ from urllib.parse import urlencode
 import attrs
 
 from yakt.http.api_request import ApiRequest
-from yakt.http.crd.lookup import uuids_now
+from yakt.http.crd.lookup import uuids_in
 from yakt.http.crd.records import Envelope, envelopes, integer_of, with_top_level_ids
 from yakt.metadata.answers import Answer, Row
 from yakt.metadata.queries import FindTimes
@@ -53,7 +53,7 @@ def dry_run_reply(answer: Answer) -> RouteReply | None:
 async def read_envelopes(request: ApiRequest, rows: Sequence[Row]) -> list[Envelope]:
     """The rows as this API shows them. They must have their `offset`."""
     times = await read_times(request, rows)
-    return envelopes(rows, times, uuids_now(request))
+    return envelopes(rows, times, await uuids_in(request, rows))
 
 
 async def read_times(request: ApiRequest, rows: Sequence[Row]) -> Sequence[int]:
@@ -61,6 +61,6 @@ async def read_times(request: ApiRequest, rows: Sequence[Row]) -> Sequence[int]:
     if not rows:
         return ()
     offsets = tuple(integer_of(row.pairs, "offset") for row in rows)
-    found = (await request.run_related(FindTimes(offsets))).pairs["times"]
+    found = (await request.run_for_node(FindTimes(offsets))).pairs["times"]
     assert isinstance(found, list)
     return found

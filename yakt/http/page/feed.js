@@ -20,7 +20,7 @@ export function openStream() {
   clearTimeout(timer);
   const { status } = state;
   const since = newest !== null ? newest + 1 : Math.max(status.log_start, status.applied - PAST_EVENTS);
-  const opened = new EventSource(`/v1/watch?since=${since}`);
+  const opened = new EventSource(`${location.origin}/v1/watch?since=${since}`);
   stream = opened;
   for (const kind of KINDS) opened.addEventListener(kind, (message) => hear(JSON.parse(message.data)));
   opened.addEventListener("open", () => {

@@ -2,7 +2,8 @@
 
 /** A reply: `ok` false for a refusal; `pairs` of its last line, `rows` of those before it, each with its kind in `_`. */
 export async function ask(lines, signal) {
-  const response = await fetch("/v1/lines", {
+  // A relative URL would inherit user:password@ from the page's own, and browsers refuse to fetch that.
+  const response = await fetch(`${location.origin}/v1/lines`, {
     method: "POST",
     headers: { "content-type": "text/plain; charset=utf-8" },
     body: lines.join("\n") + "\n",

@@ -3,9 +3,10 @@ memory."""
 
 import re
 from collections import deque
-from collections.abc import Iterable, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 from contextlib import aclosing
 
+from yakt.image.access import UNRESTRICTED, Viewer
 from yakt.image.describe import describe
 from yakt.image.image import MetadataImage
 from yakt.image.lookups import find_broker, find_partition, find_topic
@@ -28,21 +29,21 @@ NET_MAX = 500_000
 """How many entities may differ between two states that are compared; so many need some hundred megabytes."""
 
 
-async def answer(history: History, command: ReadHistory | Blame | Compare, options: Options) -> Answer:
+async def answer(history: History, command: ReadHistory | Blame | Compare, options: Options, viewer: Viewer) -> Answer:
     """The answer from what is committed and applied at this node. Raises RefusedError."""
     if isinstance(command, Compare):
         if options.at_offset is not None:
             raise errors.bad_argument("at", "DIFF takes both offsets as arguments")
-        return await compare(history, command)
+        return await compare(history, command, viewer)
     end = history.end_offset if options.at_offset is None else options.at_offset
     history.check(end, "at")
-    return await (blame if isinstance(command, Blame) else tell)(history, command, end)  # type: ignore[arg-type]
+    return await (blame if isinstance(command, Blame) else tell)(history, command, end, viewer)  # type: ignore[arg-type]
 
 
 # --- one entity -------------------------------------------------------------------------------------------------------
 
 
-async def tell(history: History, command: ReadHistory, end_offset: int) -> Answer:
+async def tell(history: History, command: ReadHistory, end_offset: int, viewer: Viewer) -> Answer:
     """HISTORY: one page. `since` in its OK is the first offset that is kept."""
     after = _offset(command.after)
     since = history.start_offset if after is None else after + 1
@@ -50,7 +51,7 @@ async def tell(history: History, command: ReadHistory, end_offset: int) -> Answe
     about, rows, more = HistoryFilter(command.subject), list[Row](), False
     async with aclosing(history.steps(since, end_offset, about)) as steps:
         async for step in steps:
-            rows += [_row(step, change, say=command.say) for change in step.changes if about.shows(change)]
+            rows += [_row(step, change, say=command.say) for change in _shown(step, about, viewer)]
             end = _end_of_page(rows, command.limit)
             if end < len(rows):
                 more = True
@@ -72,18 +73,26 @@ def _end_of_page(rows: Sequence[Row], limit: int) -> int:
     return end
 
 
-async def blame(history: History, command: Blame, end_offset: int) -> Answer:
+async def blame(history: History, command: Blame, end_offset: int, viewer: Viewer) -> Answer:
     """BLAME: the last change. The log is searched from its end, one range between two snapshots at a time."""
     for start, end in reversed(history.spans()):
         about, last = HistoryFilter(command.subject), deque[tuple[Step, Change]](maxlen=1)
         async with aclosing(history.steps(start, min(end, end_offset), about)) as steps:
             async for step in steps:
-                last.extend((step, change) for change in step.changes if about.shows(change))
+                last.extend((step, change) for change in _shown(step, about, viewer))
         if last:
             rows = [_row(*last[0], say=command.say)]
             return Answer({"count": 1, "offset": end_offset}, rows)
     _check_known(history.present, command.subject)
     raise history.compacted("since")
+
+
+def _shown(step: Step, about: HistoryFilter, viewer: Viewer) -> Iterator[Change]:
+    return (change for change in step.changes if about.shows(change) and _is_seen(change, viewer))
+
+
+def _is_seen(change: Change, viewer: Viewer) -> bool:
+    return viewer is UNRESTRICTED or viewer.sees(change.kind, describe(change))
 
 
 def _row(step: Step, change: Change, *, say: bool) -> Row:
@@ -119,7 +128,7 @@ def _offset(text: str | None) -> int | None:
 # --- all entities -----------------------------------------------------------------------------------------------------
 
 
-async def compare(history: History, command: Compare) -> Answer:
+async def compare(history: History, command: Compare, viewer: Viewer) -> Answer:
     """DIFF: one page."""
     if command.start > command.end:
         refusal = errors.bad_argument("to", f"{command.end} is before {command.start}; give the earlier offset first")
@@ -133,14 +142,14 @@ async def compare(history: History, command: Compare) -> Answer:
         raise errors.bad_argument(
             "from", f"more than {NET_MAX} entities changed in between; compare offsets that are closer together"
         )
-    shown, following = await _page(history, net.differing(), -1 if after is None else after, command.limit)
+    shown, following = await _page(history, net.differing(), -1 if after is None else after, command.limit, viewer)
     pairs: Pairs = {"count": len(shown), "offset": command.end}
     if following is not None:
         pairs["next"] = str(following - 1)
     return Answer(pairs, shown)
 
 
-async def fetch(history: History, query: FetchChanges, end_offset: int) -> Answer:
+async def fetch(history: History, query: FetchChanges, end_offset: int, viewer: Viewer) -> Answer:
     """FETCH and VIEW of changes that are no longer in the image, or of the state at an offset."""
     history.check(end_offset, "at")
     since, net = query.since, None
@@ -149,8 +158,8 @@ async def fetch(history: History, query: FetchChanges, end_offset: int) -> Answe
     if since is None or net is None:
         reason = None if since is None else "ahead" if since > end_offset else "compacted"
         async with history.state_at(end_offset) as image:
-            return changes.whole_state(image, query, reason)
-    shown, following = await _page(history, net.changed(view=query.view), since - 1, query.limit)
+            return changes.whole_state(image, query, viewer, reason)
+    shown, following = await _page(history, net.changed(view=query.view), since - 1, query.limit, viewer)
     return Answer({"next": end_offset if following is None else following, "high_watermark": end_offset}, shown)
 
 
@@ -171,12 +180,14 @@ async def _net(history: History, since: int, end_offset: int) -> NetChanges | No
     return net
 
 
-async def _page(history: History, found: Iterable[LastChange], after: int, limit: int) -> tuple[list[Row], int | None]:
+async def _page(
+    history: History, found: Iterable[LastChange], after: int, limit: int, viewer: Viewer
+) -> tuple[list[Row], int | None]:
     """The first rows after offset `after`, about `limit` of them, and the offset at which the next page begins, if
     there is one. There may be very many, so only the smallest offsets are kept while the rest is looked through."""
     first: list[LastChange] = []
     for count, placed in enumerate(found, 1):
-        if placed[0] > after:
+        if placed[0] > after and _is_seen(placed.change, viewer):
             first.append(placed)
         if len(first) > 2 * limit + PIECE:
             first = _cut(first, limit)

@@ -1,0 +1,35 @@
+"""Which lines the shell keeps out of its history."""
+
+import pytest
+
+from yakt.client.shell.secrets import holds_secret
+
+
+@pytest.mark.parametrize(
+    "line",
+    [
+        "AUTH alice PASSWORD=x",
+        "config set broker/ ssl.keystore.key=x",
+        'CONFIG SET broker/1 log.retention.ms=5 rsm.config.access.key="x y"',
+        "config set brokr/ plugin.token=x",
+        "confg set broker/ token = x",
+        'config set broker/ {"plugin.token":"x"}',
+        "confg set brokr/ sasl.jaas.config=x",
+    ],
+)
+def test_the_value_of_a_secret_config_was_written_to_the_history(line: str) -> None:
+    assert holds_secret(line)
+
+
+@pytest.mark.parametrize(
+    "line",
+    [
+        "config set broker/ log.retention.ms=5 by=ann check=true",
+        "config set topic/secret retenton.ms=5",
+        "config delete broker/ ssl.keystore.key",
+        "history broker/1 say=true limit=5",
+        "broker register 1 host=h port=1",
+    ],
+)
+def test_other_lines_are_kept(line: str) -> None:
+    assert not holds_secret(line)

@@ -1,0 +1,87 @@
+"""Kafka's `ssl.principal.mapping.rules` (KIP-371), which make a user's name from the subject of a certificate. Pure.
+
+`RULE:^CN=(.*?),OU=ops$/$1/L,DEFAULT` has two rules. The first whose pattern matches the whole subject counts.
+"""
+
+import re
+import warnings
+from functools import lru_cache
+from typing import NamedTuple
+
+_PART = r"(?:\\.|[^\\/])*"
+_RULE = re.compile(rf"(?:DEFAULT|RULE:(?P<pattern>{_PART})/(?P<replacement>{_PART})/(?P<case>[LU]?))?\s*(?:,\s*|\Z)")
+_IN_REPLACEMENT = re.compile(r"\\(?P<literal>.)|\$(?P<digits>[0-9]+)|\$\{(?P<name>[A-Za-z][A-Za-z0-9]*)\}|\$")
+_ESCAPE_OR_NAMED_GROUP = re.compile(r"\\.|\(\?<(?=[A-Za-z])")
+
+
+class _Rule(NamedTuple):
+    pattern: re.Pattern[str]
+    template: str
+    """The replacement as Python writes it."""
+    case: str
+
+
+_DEFAULT = _Rule(re.compile(r"\A.*", re.DOTALL), r"\g<0>", "")
+
+
+def check_rules(text: str) -> None:
+    """Raises ValueError, whose message says which rule is wrong."""
+    if not _parse(text):
+        raise ValueError("there is no rule: write RULE:PATTERN/REPLACEMENT/ or DEFAULT")
+
+
+def mapped_name(rules: str, subject: str) -> str:
+    """The name for a subject such as `CN=alice,O=Example`; "" if no rule matches it."""
+    for rule in _parse(rules):
+        if rule.pattern.fullmatch(subject):
+            name = rule.pattern.sub(rule.template, subject)
+            return name.lower() if rule.case == "L" else name.upper() if rule.case == "U" else name
+    return ""
+
+
+@lru_cache(8)
+def _parse(text: str) -> tuple[_Rule, ...]:
+    rules, rest = [], text.strip()
+    while rest:
+        found = _RULE.match(rest)
+        if found is None:
+            raise ValueError(f"{rest[:80]} is no rule: write RULE:PATTERN/REPLACEMENT/, then L, U or nothing")
+        if found["pattern"] is not None:
+            pattern = _compile(found["pattern"])
+            rules.append(_Rule(pattern, _template(found["replacement"], pattern), found["case"]))
+        elif rest.startswith("DEFAULT"):
+            rules.append(_DEFAULT)
+        rest = rest[found.end() :]
+    return tuple(rules)
+
+
+def _compile(pattern: str) -> re.Pattern[str]:
+    """A pattern of Java's. What Python would understand in another way, such as `[a-z&&[^x]]`, is refused."""
+    own = _ESCAPE_OR_NAMED_GROUP.sub(lambda found: {"(?<": "(?P<", r"\z": r"\Z"}.get(found[0], found[0]), pattern)
+    with warnings.catch_warnings():
+        warnings.simplefilter("error", FutureWarning)
+        try:
+            return re.compile(own, re.ASCII)
+        except (re.error, FutureWarning, OverflowError, ValueError) as exc:
+            raise ValueError(
+                f"the pattern {pattern[:80]} cannot be used ({exc}): write it with plain classes such as [A-Za-z]"
+            ) from None
+
+
+def _template(replacement: str, pattern: re.Pattern[str]) -> str:
+    """`$12` is group 12 if there is one, and else group 1 and a 2. A number that is no group stays as it is."""
+
+    def translate(found: re.Match[str]) -> str:
+        if found["literal"] is not None:
+            return found["literal"].replace("\\", r"\\")
+        if found["name"] in pattern.groupindex:
+            return rf"\g<{found['name']}>"
+        digits = found["digits"]
+        if digits is None:
+            raise ValueError(f"{found[0]} in the replacement {replacement[:80]} names no group; write \\$ for a $")
+        for size in range(min(len(digits), 3), 0, -1):
+            if int(digits[:size]) <= pattern.groups:
+                return rf"\g<{int(digits[:size])}>{digits[size:]}"
+        return found[0]
+
+    return _IN_REPLACEMENT.sub(translate, replacement)
