@@ -54,7 +54,7 @@ SUBCOMMANDS: Mapping[str, Subcommand] = {
     "log": Subcommand("yakt.offline.command", "show or verify the metadata log of a YAKt or Kafka node, offline"),
     "check-config": Subcommand("yakt.offline.check_config", "check configuration files"),
     "probe": Subcommand("yakt.client.probe", "ask the node on this machine whether it answers, without a login"),
-    "example-config": Subcommand("yakt.config.example", "write configuration files to start from"),
+    "example-config": Subcommand("yakt.offline.example_config", "write configuration files to start from"),
     "certs": Subcommand("yakt.config.certs", "make certificates for a trial or a small installation, and renew them"),
     "completion": Subcommand("yakt.cli.completion", "print a script that completes yakt commands in bash, zsh or fish"),
 }

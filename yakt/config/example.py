@@ -18,9 +18,11 @@ SIZES = (1, 3, 5)
 """How many nodes a quorum may have."""
 
 
-def add_arguments(parser: argparse.ArgumentParser) -> None:
-    """Declare the arguments of `yakt example-config`."""
-    parser.add_argument("directory", type=directory_path, help="where to write node1.toml, node2.toml and so on")
+def add_arguments(parser: argparse.ArgumentParser) -> "argparse._MutuallyExclusiveGroup":
+    """Declare the arguments of `yakt example-config`. Returns the options of which at most one may be given."""
+    parser.add_argument(
+        "directory", nargs="?", type=directory_path, help="where to write node1.toml, node2.toml and so on"
+    )
     places = parser.add_mutually_exclusive_group()
     places.add_argument(
         "--nodes", type=int, choices=SIZES, default=3, help="how many nodes, all on this machine (default: 3)"
@@ -35,6 +37,7 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
     )  # fmt: skip
     parser.add_argument("--id", type=int, help="the id of the further node")
     parser.add_argument("--host", help="the machine of the further node, by name or IP address (default: the same one)")
+    return places
 
 
 def _parse_host(text: str) -> str:
@@ -101,7 +104,16 @@ def _join(arguments: argparse.Namespace) -> int:
         except argparse.ArgumentTypeError as exc:
             raise ConfigError([str(exc)]) from None
     file: Path = arguments.directory / f"node{node_id}.toml"
-    text = further_node(read_text(source), str(source), node_id, host)
+    write_new(file, further_node(read_text(source), str(source), node_id, host))
+    place = f"Copy the file to {host}, and start" if host else "Start"
+    print(f"{place} the node; it follows as an observer:")
+    print(f"  yakt serve {file.name if host else shlex.quote(str(file))}")
+    print(f"Then let it vote:\n  yakt quorum add id={node_id}")
+    return 0
+
+
+def write_new(file: Path, text: str) -> None:
+    """Write a file that does not exist yet. Raises ConfigError."""
     try:
         file.parent.mkdir(parents=True, exist_ok=True)
         with file.open("x", encoding="utf-8") as out:
@@ -110,11 +122,6 @@ def _join(arguments: argparse.Namespace) -> int:
         raise ConfigError([f"{file}: exists already; choose another directory or id"]) from None
     except OSError as exc:
         raise ConfigError([f"{exc.filename}: cannot be written: {exc.strerror}"]) from None
-    place = f"Copy the file to {host}, and start" if host else "Start"
-    print(f"{place} the node; it follows as an observer:")
-    print(f"  yakt serve {file.name if host else shlex.quote(str(file))}")
-    print(f"Then let it vote:\n  yakt quorum add id={node_id}")
-    return 0
 
 
 def format_example(

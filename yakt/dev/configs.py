@@ -102,9 +102,11 @@ def _format_table(name: str, table: Any, *, has_tls: bool) -> str:
     items: dict[str, object] = attrs.asdict(table, recurse=False)
     if items.pop("has_sasl", False):
         items["protocol"] = table.security_protocol
-    for key in ("listener_name", "names", "first_user", "first_password_file"):
+    for key in ("listener_name", "names", "first_user", "first_password_file", "allow_without_acl"):
         if not items.get(key, True):
             del items[key]
+    if items.get("topic_deletion"):  # nodes of earlier releases know none of these keys
+        del items["topic_deletion"]
     if not has_tls:  # it is left out where no node has it, as in the configurations of earlier releases
         items.pop("tls", None)
     return "".join([f"[{name}]\n", *(f"{key} = {_format_value(value)}\n" for key, value in items.items())])

@@ -1,0 +1,349 @@
+"""Translates the properties of one of Kafka's controllers into the tables of a node's configuration. Pure.
+
+Every property is either taken, or gets a sentence that says what to do about it. No sentence repeats a secret.
+"""
+
+import re
+from collections.abc import Mapping, Sequence
+from typing import TypeAlias
+
+import attrs
+
+from yakt.errors import ConfigError
+from yakt.metadata.broker_keys import HARMLESS_KEYS
+from yakt.metadata.config_keys import JAVA_BLANKS, LONG_MAX, split_list
+from yakt.net.address import Address
+from yakt.net.principal_rules import check_rules
+
+Setting: TypeAlias = bool | int | str | Sequence["Setting"] | Mapping[str, "Setting"]
+PEER_PORT, LINE_PORT = 7101, 7201
+STANDARD_AUTHORIZER = "org.apache.kafka.metadata.authorizer.StandardAuthorizer"
+
+NUMBERS: Mapping[str, tuple[str, str]] = {
+    "controller.quorum.election.timeout.ms": ("quorum", "election_timeout_ms"),
+    "controller.quorum.fetch.timeout.ms": ("quorum", "fetch_timeout_ms"),
+    "broker.session.timeout.ms": ("controller", "broker_session_timeout_ms"),
+    "num.partitions": ("controller", "default_partitions"),
+    "default.replication.factor": ("controller", "default_replication"),
+    "min.insync.replicas": ("controller", "min_insync_replicas"),
+    "metadata.log.max.record.bytes.between.snapshots": ("log", "snapshot_bytes"),
+    "metadata.log.max.snapshot.interval.ms": ("log", "snapshot_interval_ms"),
+    "metadata.log.segment.bytes": ("log", "segment_bytes"),
+    "metadata.max.retention.bytes": ("log", "retention_bytes"),
+    "metadata.max.retention.ms": ("log", "retention_ms"),
+}
+SWITCHES: Mapping[str, tuple[str, str]] = {
+    "unclean.leader.election.enable": ("controller", "unclean_leader_election"),
+    "remote.log.storage.system.enable": ("controller", "tiered_storage"),
+    "auto.leader.rebalance.enable": ("controller", "auto_leader_rebalance"),
+    "delete.topic.enable": ("controller", "topic_deletion"),
+}
+"""By property: the table and the key of the setting that means the same."""
+
+_ADVICE = {
+    r".*\.policy\.class\.name": "nodes run no policies, so what this one refuses is accepted: limit users with ACLs",
+    r"principal\.builder\.class": "a user is the name of its login, or what principal of [tls] makes of its "
+    "certificate: check that ACLs and super users have these names",
+    r"client\.quota\.callback\.class": "nodes enforce only the quotas of QUOTA SET",
+    r"delegation\.token\..*": "nodes issue and renew no delegation tokens: give their users passwords first",
+    r"(kafka\.)?metrics?\..*": "nodes have /metrics for Prometheus instead: add a table [http]",
+    r"config\.providers.*": "nodes read no providers: write the values themselves where a line here asks for them",
+    r"leader\.imbalance\.check\.interval\.seconds|unclean\.leader\.election\.interval\.ms": "nodes do this every five "
+    "minutes; PARTITION LEADER does it at once",
+    r"controller\.quorum\.auto\.join\.enable": "a node becomes a voter by QUORUM ADD",
+    r"max\.connection.*": "nodes have limits of their own; QUOTA SET connection_creation_rate limits an address",
+    r"connections\.max\.reauth\.ms": "nothing to do: a login ends when its password changes",
+    r"ssl\.(cipher\.suites|enabled\.protocols|protocol)": "nodes take TLS 1.2 and 1.3, with the ciphers of OpenSSL",
+    r".*callback\.handler\.class|sasl\.(kerberos|oauthbearer)\..*": "nodes know only the passwords of SCRAM SET: give "
+    "each user one, and let it log in with SCRAM or PLAIN",
+    r"(ssl|sasl)\..*": "nothing to do: the listener for brokers does not need it",
+    r"(log\.|message\.max\.bytes|compression\.).*": "keep it in the brokers' files; a node reports Kafka's default, or "
+    "that of CONFIG SET broker/, for a topic that has no value of its own",
+}
+"""What to do about a property that is not taken, by the first pattern that matches its name."""
+_FOR_LISTENER = re.compile(r"listener\.name\.[^.]*\.(?:(?:plain|scram-sha-\d+|gssapi|oauthbearer)\.)?")
+_JAAS_OPTION = re.compile(r"""([^\s=;"']+)\s*=\s*(?:"(?:\\.|[^"\\])*"|'(?:\\.|[^'\\])*'|[^\s;]+)""")
+
+
+@attrs.frozen
+class Stored:
+    """What the controller's directory says: the cluster's id, and the voters' listeners if its log has them."""
+
+    cluster_id: str = ""
+    voters: Mapping[int, Address] = attrs.Factory(dict)
+
+
+class Translation:
+    """Call `translate` once. It and the constructor raise ConfigError for properties that cannot move."""
+
+    def __init__(self, properties: Mapping[str, str], source: str) -> None:
+        self._source = source
+        self._properties = {key: value.strip(JAVA_BLANKS) for key, value in properties.items()}
+        self.taken: set[str] = set()
+        self.tables: dict[str, dict[str, Setting]] = {"cluster": {}, "node": {}}
+        self.left: dict[str, str] = {}
+        """What to do, by each property that does not carry over, or not by itself."""
+        self.steps: list[str] = []
+        """What else has to be done or known before the move."""
+        self._check_roles()
+        self.node_id = self._number(
+            "broker.id" if "broker.id" in properties and "node.id" not in properties else "node.id"
+        )
+        directories = split_list(self._take("metadata.log.dir") or self._take("log.dirs") or self._take("log.dir"))
+        self.data = directories[0] if directories else "/tmp/kafka-logs"
+        self.taken |= {"log.dirs", "log.dir", "broker.id"} & properties.keys()
+        names = split_list(self._required("controller.listener.names").upper())
+        self._listener = names[0]
+        if len(names) > 1:
+            self.left["controller.listener.names"] = (
+                f"a node has one listener for Kafka, {names[0]}: let all brokers and tools use that one first"
+            )
+
+    def translate(self, stored: Stored) -> None:
+        """Fill `tables`, `left` and `steps`."""
+        self._place(stored)
+        protocol = self._protocol()
+        self.tables["kafka"] |= {"protocol": protocol, "listener_name": self._listener}
+        for key, (table, setting) in NUMBERS.items():
+            if self._take(key):
+                number = self._number(key)
+                is_off = table == "log" and number <= 0
+                self.tables.setdefault(table, {})[setting] = LONG_MAX if is_off else number
+        for key, (table, setting) in SWITCHES.items():
+            if text := self._take(key).lower():
+                if text not in ("true", "false"):
+                    raise self._fault(f"{key} must be true or false, not {text[:40]}")
+                self.tables.setdefault(table, {})[setting] = text == "true"
+        self._access(protocol)
+        if protocol.endswith("SSL"):
+            self._tls()
+        if protocol.startswith("SASL_"):
+            self._logins()
+        for key in self._properties:
+            if key not in self.taken:
+                self.left.setdefault(key, _advice(key))
+
+    # --- reading properties
+
+    def _fault(self, what: str) -> ConfigError:
+        return ConfigError([f"{self._source}: {what}"])
+
+    def _take(self, key: str) -> str:
+        """The value; "" if it is not set, or comes from a provider."""
+        value = self._properties.get(key, "")
+        if key in self._properties:
+            self.taken.add(key)
+        if "config.providers" in self._properties and re.search(r"\$\{[^}]*:[^}]*\}", value):
+            self.left[key] = "its value comes from a provider: write it into a copy of the file, and translate that"
+            return ""
+        return value
+
+    def _required(self, key: str) -> str:
+        if not (value := self._take(key)):
+            raise self._fault(f"{key} is missing, or has no plain value: give the whole file of a controller")
+        return value
+
+    def _number(self, key: str) -> int:
+        text = self._required(key)
+        if not re.fullmatch(r"[+-]?[0-9]{1,19}", text):
+            raise self._fault(f"{key} must be a whole number, not {text[:40]}")
+        return int(text)
+
+    def _key_for_listener(self, key: str) -> str:
+        """The property that counts for the controller's listener."""
+        own = f"listener.name.{self._listener.lower()}.{key}"
+        return own if own in self._properties else key
+
+    def _take_for_listener(self, key: str) -> str:
+        return self._take(self._key_for_listener(key))
+
+    def _address(self, key: str, text: str) -> Address:
+        """Without a host, Kafka listens on all addresses."""
+        try:
+            return Address.parse(f"0.0.0.0{text}" if text.startswith(":") else text)
+        except ValueError as exc:
+            raise self._fault(f"{key}: {exc}") from None
+
+    def _endpoint(self, key: str) -> Address | None:
+        """The address of the controller's listener in a list such as `CONTROLLER://:9093,OTHER://:9094`."""
+        for entry in split_list(self._take(key)):
+            name, _, address = entry.partition("://")
+            if name.upper() == self._listener:
+                return self._address(key, address)
+        return None
+
+    def _check_roles(self) -> None:
+        roles = split_list(self._required("process.roles"))
+        if "controller" not in roles:
+            raise self._fault(f"process.roles is {','.join(roles)[:40]}, not controller: give the file of a controller")
+        if "broker" in roles:
+            raise self._fault("this server is a broker too, and cannot move: use separate controllers first")
+
+    # --- addresses
+
+    def _voters(self, stored: Stored) -> dict[int, Address]:
+        """The log's voters count if it has any, as they do for Kafka."""
+        key, voters = "controller.quorum.voters", {}
+        for entry in split_list(self._take(key)):
+            node, _, address = entry.partition("@")
+            if not re.fullmatch(r"[0-9]{1,10}", node):
+                raise self._fault(f"{key}: {entry[:80]} is not ID@HOST:PORT")
+            voters[int(node)] = self._address(key, address)
+        if stored.voters:
+            self._take("controller.quorum.bootstrap.servers")
+        return dict(sorted((stored.voters or voters).items()))
+
+    def _place(self, stored: Stored) -> None:
+        """Nodes on one machine get ports one after the other, which each works out alike from the voters."""
+        listen = self._endpoint("listeners")
+        if listen is None:
+            raise self._fault(f"listeners has no {self._listener}://HOST:PORT, which controller.listener.names names")
+        voters = self._voters(stored)
+        advertised = self._endpoint("advertised.listeners")
+        if advertised is None or advertised.is_wildcard:
+            advertised = voters.get(self.node_id, listen)
+        if listen.is_wildcard and ":" in advertised.host:
+            listen = listen._replace(host="::")
+        hosts = {node: address.host for node, address in voters.items()}
+        hosts.setdefault(self.node_id, advertised.host)
+        places = {node: list(hosts.values())[:at].count(host) for at, (node, host) in enumerate(hosts.items())}
+        peers = {node: str(Address(host, PEER_PORT + places[node])) for node, host in hosts.items()}
+        own = places[self.node_id]
+        self.tables |= {
+            "cluster": {"id": stored.cluster_id, "voters": [{"id": node, "address": peers[node]} for node in voters]},
+            "node": {"id": self.node_id, "data": self.data},
+            "peer": {"listen": str(Address(listen.host, PEER_PORT + own)), "advertised": peers[self.node_id]},
+            "line": {"listen": f"127.0.0.1:{LINE_PORT + own}"},
+            "kafka": {"listen": str(listen), "advertised": str(advertised)},
+        }
+        if not stored.cluster_id:
+            self.steps.append(
+                f"Write the cluster's id into [cluster]: {self.data} has no meta.properties here. "
+                "kafka-cluster.sh cluster-id prints it."
+            )
+        if not voters:
+            self.left["controller.quorum.bootstrap.servers"] = (
+                "it has no ids, and the log is not here: run this command on the controller's machine, or write each "
+                f'voter into [cluster] as {{ id = ID, address = "HOST:{PEER_PORT}" }}'
+            )
+        if len(voters) > 1:
+            addresses = ", ".join(peers.values())
+            self.steps.append(f"Nodes reach one another at new addresses, which firewalls must allow: {addresses}.")
+
+    def _protocol(self) -> str:
+        entries = (entry.partition(":") for entry in split_list(self._take("listener.security.protocol.map").upper()))
+        known = ("PLAINTEXT", "SSL", "SASL_PLAINTEXT", "SASL_SSL")
+        default = self._listener if self._listener in known else "PLAINTEXT"
+        protocol = {name.strip(): value.strip() for name, _, value in entries}.get(self._listener, default)
+        if protocol not in known:
+            raise self._fault(f"listener.security.protocol.map: {protocol[:40]} is none of {', '.join(known)}")
+        return protocol
+
+    # --- security
+
+    def _access(self, protocol: str) -> None:
+        authorizer = self._take("authorizer.class.name")
+        users = [name for one in self._take("super.users").split(";") if (name := one.strip(JAVA_BLANKS))]
+        is_open = self._take("allow.everyone.if.no.acl.found").lower() == "true"
+        asks = self._take_for_listener("ssl.client.auth").lower() if protocol == "SSL" else ""
+        refuses_strangers = asks == "requested" and bool(authorizer) and not is_open and "User:ANONYMOUS" not in users
+        is_required = protocol.startswith("SASL_") or asks == "required" or refuses_strangers
+        if not authorizer:  # Kafka then lets everybody who gets in do everything
+            for key in self._properties.keys() & {"super.users", "allow.everyone.if.no.acl.found"}:
+                self.left[key] = "nothing to do: it had no effect without authorizer.class.name"
+            users, is_open = [], is_required
+            if is_required:
+                self.steps.append("Every user may do everything, as before, until ACLs are added: nodes apply them.")
+        elif authorizer != STANDARD_AUTHORIZER:
+            self.left["authorizer.class.name"] = (
+                "nodes decide as Kafka's StandardAuthorizer does: write the rules of this one as ACLs first"
+            )
+        self.tables["access"] = {"required": is_required, "super_users": users, "allow_without_acl": is_open}
+        if authorizer and not is_required and "User:ANONYMOUS" not in users:
+            self.steps.append(
+                "Clients of this listener need not say who they are, so a node checks only what brokers forward: let "
+                "only brokers reach it, or turn logins on."
+            )
+            if not users and not is_open:
+                self.steps.append("Name somebody in super_users of [access]: without one, no ACL is checked at all.")
+        if is_required and not protocol.endswith("SSL"):
+            self.steps.append("Add a table [tls]: without it, whoever reaches the port of [peer] can act as a node.")
+        if protocol == "SASL_SSL" and (key := self._key_for_listener("ssl.client.auth")) != "ssl.client.auth":
+            self.left[key] = "at a listener with SASL, nodes ask for a password and for no certificate"
+
+    def _tls(self) -> None:
+        name = f"node{self.node_id}"
+        keystore = self._store("keystore", f"{name}.pem", "-nodes")
+        self.tables["tls"] = {
+            "certificate": keystore,
+            "key": keystore,
+            "authorities": self._store("truststore", f"{name}-authorities.pem", "-nokeys"),
+        }
+        key = self._key_for_listener("ssl.principal.mapping.rules")
+        if (rules := self._take(key)) not in ("", "DEFAULT"):
+            self.tables["tls"]["principal"] = rules
+            try:
+                check_rules(rules)
+            except ValueError as exc:
+                self.left[key] = f"change principal of [tls]: {exc}"
+
+    def _store(self, store: str, converted: str, option: str) -> str:
+        """The file with what a keystore or truststore has. Any other than a plain PEM file has to be converted."""
+        key = self._key_for_listener(f"ssl.{store}.location")
+        location, kind = self._take(key), self._take_for_listener(f"ssl.{store}.type").upper() or "JKS"
+        self._take_for_listener(f"ssl.{store}.password")
+        is_locked = store == "keystore" and bool(self._take_for_listener("ssl.key.password"))
+        parts = ("key", "certificate.chain") if store == "keystore" else ("certificates",)
+        inline = [one for part in parts if self._take(one := self._key_for_listener(f"ssl.{store}.{part}"))]
+        if location and kind == "PEM" and not is_locked:
+            return location
+        private = "umask 077; " if store == "keystore" else ""
+        if inline:
+            for one in inline:
+                self.left[one] = f"save its text in {converted}, with line breaks; a key must not be encrypted"
+        elif not location:
+            what = "key and the certificate" if private else "authorities"
+            self.left[key] = f"it is not set here: save the {what} in {converted}"
+        elif kind == "PEM":
+            self.left[key] = (
+                f"its key is encrypted: {private}(openssl pkey -in {location}; "
+                f"sed -n '/BEGIN CERT/,/END CERT/p' {location}) > {converted}"
+            )
+        else:
+            copy = location if kind == "PKCS12" else f"{converted}.p12"
+            keytool = f"keytool -importkeystore -srckeystore {location} -destkeystore {copy} -deststoretype PKCS12; "
+            convert = f"{'' if copy == location else keytool}openssl pkcs12 -in {copy} {option} -out {converted}"
+            self.left[key] = f"nodes read PEM files: {private}{convert}"
+        return converted
+
+    def _logins(self) -> None:
+        key = self._key_for_listener("sasl.enabled.mechanisms")
+        mechanisms = split_list(self._take(key).upper() or "GSSAPI")
+        self._take("sasl.mechanism.controller.protocol")
+        if others := [one for one in mechanisms if one != "PLAIN" and not one.startswith("SCRAM-")]:
+            self.left[key] = f"nodes have no {' or '.join(others)}: let brokers and tools use SCRAM or PLAIN first"
+        prefix = f"listener.name.{self._listener.lower()}."
+        for bits in (256, 512):
+            self._take(f"{prefix}scram-sha-{bits}.sasl.jaas.config")
+        if "PLAIN" not in mechanisms:
+            return
+        key = f"{prefix}plain.sasl.jaas.config"
+        options = _JAAS_OPTION.findall(self._take(key))
+        users = ", ".join(option.removeprefix("user_") for option in options if option.startswith("user_"))
+        self.left[key] = (
+            f"nodes check PLAIN against SCRAM credentials. Before the controllers stop, give "
+            f"{users or 'each user of the JAAS file'} the same password as one: kafka-configs.sh --bootstrap-server "
+            "BROKER --alter --entity-type users --entity-name USER --add-config 'SCRAM-SHA-256=[password=PASSWORD]'"
+        )
+        self.steps.append("Every user with a SCRAM credential can log in at a node, and may do what its ACLs allow.")
+
+
+def _advice(key: str) -> str:
+    prefix = _FOR_LISTENER.match(key)
+    name = key if prefix is None else key[prefix.end() :]
+    for pattern, advice in _ADVICE.items():
+        if re.fullmatch(pattern, name):
+            return advice
+    if name in HARMLESS_KEYS:
+        return "nothing to do: it is for brokers, or tunes Kafka's own server"
+    return "Kafka does not define it, and nodes have no plug-ins: check whether something relies on it"
