@@ -20,7 +20,7 @@ from yakt.dev.configs import dev_configs
 from yakt.net.address import Address
 from yakt.net.node_certificate import Files
 
-pytestmark = pytest.mark.slow
+pytestmark = [pytest.mark.slow, pytest.mark.processes]
 
 HOST = "127.0.0.1"
 API_VERSIONS = bytes.fromhex("0000000a 0012 0000 00000001 ffff")
@@ -60,6 +60,12 @@ def is_served(connection: ssl.SSLSocket, listener: str) -> bool:
 async def logged(node: NodeProcess, text: str) -> None:
     while text not in node.log_path.read_text():  # noqa: ASYNC110
         await trio.sleep(0.05)
+
+
+async def let_lead(node: NodeProcess) -> None:
+    """A transfer is over when any other node leads: on a busy machine, the chosen one may lose its election."""
+    while (await ok(node, f"QUORUM TRANSFER to={node.id} timeout=60000")).pairs["leader"] != node.id:
+        pass
 
 
 async def test_each_listener_resumes_no_session_and_drops_the_users_of_a_removed_authority(tmp_path: Path) -> None:
@@ -137,7 +143,7 @@ async def test_a_node_with_a_certificate_for_its_host_is_admitted_by_its_address
             new = cluster.node(4)
             for node in (1, 2, 3):
                 await ok(cluster.node(node), "BROKER LIST timeout=60000")
-            await ok(cluster.node(1), "QUORUM TRANSFER to=1 timeout=60000")
+            await let_lead(cluster.node(1))
             await logged(new, "no leader: ")
             told = new.log_path.read_text()
             assert f"QUORUM ADD id=4 address={new.config.peer.advertised}" in told
@@ -152,7 +158,7 @@ async def test_a_node_with_a_certificate_for_its_host_is_admitted_by_its_address
             added = await ok(follower, f"QUORUM ADD id=4 address={new.config.peer.advertised} timeout=60000")
             assert added.pairs["voters"] == [1, 2, 3, 4]
 
-            await ok(follower, "QUORUM TRANSFER to=4 timeout=60000")
+            await let_lead(new)
             cluster.start(3)
             await cluster.wait_serving()
             assert await leader_of(cluster, cluster.node(3)) is new
