@@ -31,7 +31,8 @@ def leading(size: int = 5) -> Replica:
 
 
 def following() -> Replica:
-    return Replica.make(election=ElectionState(Epoch(4), LEADER, None))
+    log = LogState(end_offset=Offset(1), epochs=(OffsetAndEpoch(Epoch(1), Offset(0)),))
+    return Replica.make(election=ElectionState(Epoch(4), LEADER, None), log=log)
 
 
 def answered(effects: list[Effect]) -> list[int]:

@@ -151,6 +151,7 @@ MUTANTS = (
         ),
         checks=frozenset({"S6"}),
         seeds=150,
+        first=108,
         shape=SCATTERED,
     ),
     Mutant(
@@ -165,6 +166,7 @@ MUTANTS = (
         ),
         checks=frozenset({"S1"}),
         seeds=150,
+        first=8,
         shape={
             "nodes": 5,
             "tcp": False,
@@ -218,7 +220,7 @@ MUTANTS = (
                 "        leader = Leader(\n"
                 "            epoch_start_offset=quorum.log.end_offset,\n"
                 "            followers={voter: ReplicaProgress() for voter in quorum.voters.others},\n"
-                "            check_quorum_deadline=Instant(effects.now + 1.0),\n"
+                "            check_quorum_deadline=quorum.check_quorum_deadline(effects.now),\n"
                 "            begin_at=effects.now,\n"
                 "        )\n"
                 "        _enter(quorum, effects, leader, found)\n",
@@ -239,6 +241,7 @@ MUTANTS = (
             ),
         ),
         checks=frozenset({"S5", "S7", "S9"}),
+        first=6,
         shape={**SCATTERED, "snapshot_every": None},
     ),
     Mutant(
@@ -257,6 +260,7 @@ MUTANTS = (
             TRUNCATES_ANYTHING,
         ),
         checks=frozenset({"S10"}),
+        first=19,
         shape={**SCATTERED, "tcp": False, "duplication": 0.5, "spike": 0.2, "delay": 0.005, "crash_every": 0.5},
     ),
     Mutant(
@@ -309,6 +313,7 @@ MUTANTS = (
         ),
         checks=frozenset({"S17"}),
         seeds=100,
+        first=85,
         shape={**SCATTERED, "readers": 3},
     ),
     Mutant(
@@ -369,6 +374,7 @@ MUTANTS = (
             ),
         ),
         checks=frozenset({"S15"}),
+        first=6,
         shape={**CRASHY, "kraft_version": 1, "wipe_every": None},
     ),
     Mutant(
@@ -592,18 +598,21 @@ MUTANTS = (
         name="M55-committed-records-are-truncated-after-a-rollback",
         edits=(TRUNCATES_ANYTHING,),
         checks=frozenset({"S10"}),
+        first=9,
         shape={**QUIET, **SCATTERED, "roll_back_every": 0.5},
     ),
     Mutant(
         name="M56-a-leader-whose-disk-hangs-leads-on",
         edits=(("yakt/raft/slow_disk.py", "    if now - pace.sync_since < limit or", "    if True or"),),
         checks=frozenset({"L9"}),
+        first=9,
         shape={**QUIET, "nodes": 3, "ailment": "hung-disk", "core_only": False, "flush": 0.003},
     ),
     Mutant(
         name="M57-a-follower-whose-disk-hangs-counts-in-health",
         edits=(("yakt/node/quorum/health.py", '    if voter.get("trouble"):\n        return False\n', ""),),
         checks=frozenset({"L10"}),
+        first=3,
         shape={**QUIET, "nodes": 3, "ailment": "hung-disk", "core_only": False, "flush": 0.003},
     ),
     Mutant(
@@ -619,6 +628,7 @@ MUTANTS = (
         ),
         checks=frozenset({"L1", "L10"}),
         seeds=300,
+        first=62,
         shape={
             **QUIET,
             "nodes": 3,
@@ -646,12 +656,14 @@ MUTANTS = (
         name="M60-timers-do-not-grow-with-slow-syncs",
         edits=(("yakt/raft/pace.py", "by_epochs), self.slack_max)", "by_epochs), 0.0)"),),
         checks=frozenset({"L9", "L10"}),
+        first=2,
         shape={**QUIET, **DEFAULT_TIMEOUTS, "nodes": 3, "ailment": "slow-syncs", "core_only": False},
     ),
     Mutant(
         name="M61-voters-change-without-a-roll-call",
         edits=(("yakt/raft/voter_changes.py", "    answered = {\n", "    return True\n    answered = {\n"),),
         checks=frozenset({"S24"}),
+        first=35,
         shape={**QUIET, **VOTERS_CHANGE, "wipe_every": 0.2},
     ),
 )

@@ -112,8 +112,11 @@ def _bytes_behind(simulation: Simulation, node: SimulatedNode) -> int:
 
 def _check_tolerates(simulation: Simulation, ailing: SimulatedNode | None, limit: float) -> None:
     parameters, scheduler, operator = simulation.parameters, simulation.scheduler, simulation.operator
-    # No leader can know of a fault at once. It has had its check-quorum timeout, and a write.
-    scheduler.run(until=scheduler.now + 1.5 * parameters.fetch_timeout / (1 - parameters.clock_skew))
+    # No leader can know of a fault at once. A sync counts as hanging after the check-quorum timeout and the slack, and
+    # a follower says so in its next fetch.
+    slack = 0.0 if ailing is None or ailing.core is None else ailing.core.quorum.pace.slack
+    timeouts = 1.5 if ailing is None else 2.5
+    scheduler.run(until=scheduler.now + (timeouts * parameters.fetch_timeout + slack) / (1 - parameters.clock_skew))
     wait(simulation, limit, lambda: bool(operator.leaders), "L9 HealthyMajorityServes", "no leader")
     leader = operator.leaders[-1]
     assert leader.core is not None
