@@ -135,6 +135,7 @@ def with_kafka_python(port: int, certs: Path | None, mechanism: str, password: s
 @pytest.mark.parametrize("has_tls", [False, True])
 @pytest.mark.parametrize("mechanism", ["SCRAM-SHA-256", "SCRAM-SHA-512", "PLAIN"])
 @pytest.mark.parametrize(("log_in", "welcome"), [(with_librdkafka, "AUTH_REQ -> UP"), (with_kafka_python, CLUSTER_ID)])
+@pytest.mark.slow
 async def test_a_client_logs_in(certs: Path, log_in: LogIn, welcome: str, mechanism: str, has_tls: bool) -> None:
     async with listening(certs if has_tls else None) as port:
         for password, expected in ((PASSWORD, welcome), ("wrong", "Authentication failed")):

@@ -130,7 +130,6 @@ class SimulatedBrokers:
         for broker_id, broker in self.brokers.items():
             if (row := self.image.brokers.get(broker_id)) is not None:  # of an earlier run with the same data
                 broker.session.previous_epoch = row.epoch
-                self._fence(broker_id)
             self._nursery.start_soon(self._keep_session, broker)
         order = Order("start", tuple(self.brokers))
         self.obey(order)
@@ -143,7 +142,7 @@ class SimulatedBrokers:
         for broker_id in order.ids:
             if broker_id not in self.brokers:
                 ids = self.settings.ids
-                raise OrderError(f"there is no broker {broker_id}: the ids are {ids[0]} to {ids[-1]}")
+                raise OrderError(f"there is no broker {broker_id!r}: the ids are {ids[0]} to {ids[-1]}")
         if isinstance(order, FailOrder):
             self._failures.add(order)
             return
@@ -251,6 +250,8 @@ class SimulatedBrokers:
     def _take_session(self, broker: Broker) -> list[PartitionKey]:
         """Returns the partitions that may be affected."""
         session, port, states = broker.session, broker.port, self._replicas.brokers
+        if session.phase is not BrokerPhase.DOWN and not port.is_open:
+            self._begin_start(broker)
         row = self.image.brokers.get(session.id)
         if row is not None and row.epoch != session.epoch:
             row = None
@@ -258,8 +259,6 @@ class SimulatedBrokers:
             broker.has_started = False
             if port.is_open:
                 port.shut()
-        elif not port.is_open:
-            port.open(self._nursery)
         broker.has_started |= row is not None and not row.fenced
         is_running = broker.has_started and not session.is_silent
         port.set_running(is_running)
@@ -272,6 +271,18 @@ class SimulatedBrokers:
             (ids.add if is_in else ids.discard)(session.id)
         broker.woken.set()
         return list(self.image.partitions.keys_of(session.id))
+
+    def _begin_start(self, broker: Broker) -> None:
+        """Open the port, and end the session from before a crash, which a real broker would wait out."""
+        session = broker.session
+        try:
+            broker.port.open(self._nursery)
+        except OSError as exc:
+            session.kill()
+            session.reason = f"it cannot listen on {session.address}: {exc.strerror}"
+            self._shared.report(f"broker {session.id} has failed: {session.reason}")
+        if self.image.brokers.get(session.id) is not None:
+            self._fence(session.id)
 
     # --- metadata
 

@@ -13,7 +13,9 @@ from yakt.kafka.error_codes import ErrorCode
 from yakt.kafka.messages import brokers as wire
 
 PARTITIONS_MAX = 2000
-"""Of one round of requests."""
+"""Of one request."""
+REQUESTS_MAX = 16
+"""At one time. The controller commits them together."""
 RETRY_S = 0.1
 
 
@@ -24,17 +26,24 @@ async def request_isr_changes(controller: Controller, replicas: Replicas, epoch_
     """
     changes = replicas.isr_changes
     by_leader = defaultdict(list)
-    for partition in list(changes)[:PARTITIONS_MAX]:
+    for partition in changes:
         by_leader[partition.row.leader].append(partition)
     answered: list[Partition] = []
-    for leader, partitions in by_leader.items():
-        wanted = [(one, changes[one]) for one in partitions if one in changes and one.row.leader == leader]
-        if wanted:
-            for partition, isr in wanted:
-                partition.begin_isr_change(isr)
-            response = await controller.ask(ALTER_PARTITION, _request(leader, wanted, epoch_of))
-            if response.error_code != ErrorCode.REQUEST_TIMED_OUT:  # which leaves the outcome unknown
-                answered += [partition for partition, _ in wanted]
+
+    async def request_in_turn() -> None:
+        while by_leader:
+            leader, partitions = by_leader.popitem()
+            wanted = [(one, changes[one]) for one in partitions if one in changes and one.row.leader == leader]
+            if wanted := wanted[:PARTITIONS_MAX]:
+                for partition, isr in wanted:
+                    partition.begin_isr_change(isr)
+                response = await controller.ask(ALTER_PARTITION, _request(leader, wanted, epoch_of))
+                if response.error_code != ErrorCode.REQUEST_TIMED_OUT:  # which leaves the outcome unknown
+                    answered.extend(partition for partition, _ in wanted)
+
+    async with trio.open_nursery() as nursery:
+        for _ in range(min(len(by_leader), REQUESTS_MAX)):
+            nursery.start_soon(request_in_turn)
     await controller.catch_up()
     for partition in answered:
         partition.end_isr_change()

@@ -2,6 +2,7 @@
 
 import errno
 import socket
+import traceback
 from collections.abc import Awaitable, Callable
 from functools import partial
 
@@ -22,7 +23,7 @@ _OUT_OF_RESOURCES = (errno.EMFILE, errno.ENFILE, errno.ENOBUFS, errno.ENOMEM)
 
 
 class Port:
-    """It stays bound while its broker is down, so that clients are refused and no other program can take it.
+    """It stays bound while its broker is down, so that clients are refused and the kernel gives it to nobody else.
 
     The constructor raises OSError if the port is in use; 0 stands for any that is free.
     """
@@ -45,7 +46,7 @@ class Port:
         return self._scope is not None
 
     def open(self, nursery: trio.Nursery) -> None:
-        """Accept connections. Their requests wait until `set_running`."""
+        """Accept connections. Their requests wait until `set_running`. Raises OSError."""
         self._socket.listen(BACKLOG)
         self._scope = trio.CancelScope()
         nursery.start_soon(self._accept, self._socket, self._scope)
@@ -104,7 +105,8 @@ class Port:
             except (CodecError, RemoteProtocolError) as exc:
                 connections.warn(client, "Kafka client disconnected", reason=str(exc))
             except Exception as exc:  # a fault of this program, which must not concern other clients
-                connections.warn(client, "Kafka request could not be answered", exc_info=exc)
+                self._shared.report_once("a broker has failed to answer a request, which is a fault of YAKt")
+                connections.warn(client, "Kafka client disconnected", reason="".join(traceback.format_exception(exc)))
             finally:
                 self._streams.remove(stream)
                 connections.remove(scope)

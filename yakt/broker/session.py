@@ -36,6 +36,12 @@ class Session(SimulatedBroker):
         else:
             super().start(now)
 
+    def stop(self, now: Instant) -> None:
+        """Begin a controlled shutdown. One that lags does not catch up meanwhile."""
+        is_lagging = self.is_lagging
+        super().stop(now)
+        self.is_lagging = is_lagging
+
     def pause(self) -> None:
         """Send nothing more. Whether it is fenced is unknown until it sends a heartbeat again."""
         self.is_silent = self.is_fenced = True

@@ -54,7 +54,8 @@ class BlockingClient:
     for a file that cannot be used, or for a user without a password.
 
     `ca` is a file with the authorities whose nodes are believed, `cert` and `key` say who this client is; with any of
-    them, the connections use TLS. By default they are those of `$YAKT_CA`, `$YAKT_CERT` and `$YAKT_KEY`.
+    them, the connections use TLS. By default they are those of `$YAKT_CA`, `$YAKT_CERT` and `$YAKT_KEY`. With
+    `tls=False`, all of these are ignored.
 
     Each connection logs in as `user`; without one, as `$YAKT_USER` with the password in `$YAKT_PASSWORD`, if there is
     one.
@@ -71,8 +72,9 @@ class BlockingClient:
         key: File = None,
         user: str | None = None,
         password: str | None = None,
+        tls: bool = True,
     ) -> None:
-        self._tls = find_tls(ca, cert, key)
+        self._tls = find_tls(ca, cert, key) if tls else None
         self._routing = Routing(choose_servers(servers))
         self._login = choose_login(user, password)
         self._name = name

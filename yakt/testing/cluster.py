@@ -98,7 +98,9 @@ class KafkaCluster:
                 started = self._decode(output.readline())
             self._port = started["port"]
             self._addresses = dict(started["brokers"])
-            self._client = BlockingClient(started["servers"], name="yakt-testing", timeout=self.timeout, user="")
+            self._client = BlockingClient(
+                started["servers"], name="yakt-testing", timeout=self.timeout, user="", tls=False
+            )
         except BaseException:
             self.close()
             raise
@@ -227,13 +229,13 @@ class KafkaCluster:
         """
         self._ask("the order to fail", "fail", ids or self.broker_ids, api, error, count)
 
-    def logs(self) -> str:
+    def logs(self, lines: int = LOG_LINES) -> str:
         """The last lines in the log of the brokers, which names what they have refused, and in those of the nodes."""
-        lines = []
+        shown = []
         for path in sorted(self._directory.glob("*.log")) if self._directory else ():
-            last = path.read_text(encoding="utf-8", errors="replace").splitlines()[-LOG_LINES:]
-            lines += [f"{path.name}:", *(f"    {line}" for line in last)]
-        return "\n".join(lines)
+            last = path.read_text(encoding="utf-8", errors="replace").splitlines()[-lines:]
+            shown += [f"{path.name}:", *(f"    {line}" for line in last)]
+        return "\n".join(shown)
 
     # --- the child process
 

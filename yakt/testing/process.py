@@ -94,6 +94,9 @@ class _Orders:
                 await self.nodes.wait_serving(node.id)
         if order.ids and wait:
             await self.brokers.wait_visible(order)
+            for session in (self.brokers.brokers[one].session for one in order.ids):
+                if action == "start" and session.reason:
+                    raise OrderError(f"broker {session.id} has not started: {session.reason}")
 
     async def _partition(self, name: str, number: int, known_epoch: int) -> tuple[object, ...]:
         """The state of a partition, as soon as it has another epoch than the known one."""

@@ -16,6 +16,8 @@ RESPONSE_SIZE_MAX = 55 * 1024 * 1024
 """Kafka's fetch.max.bytes."""
 LATEST, EARLIEST, MAX_TIMESTAMP, EARLIEST_LOCAL = -1, -2, -3, -4
 """Timestamps that have a meaning of their own in ListOffsets. Lower ones ask about tiered storage."""
+LEADER_HINT_SINCE = 16
+"""Earlier versions of Fetch have a field for the leader, but none for its address."""
 OFFSET_NOT_AVAILABLE_SINCE = 5
 """A version of ListOffsets."""
 
@@ -74,7 +76,9 @@ class _Reading:
                 raise RequestError(ErrorCode.OFFSET_OUT_OF_RANGE)
         except RequestError as exc:
             self._is_urgent = True
-            leader = wire.FetchLeader(*self._call.leader_hint(exc.code, topic.topic, topic.topic_id, number))
+            leader = wire.FetchLeader()
+            if self._call.version >= LEADER_HINT_SINCE:
+                leader = wire.FetchLeader(*self._call.leader_hint(exc.code, topic.topic, topic.topic_id, number))
             return wire.FetchPartitionResult(number, exc.code, -1, current_leader=leader, records=b"")
         self.partitions.append(partition)
         size_max = min(self._size_max, self._size + asked.partition_max_bytes)

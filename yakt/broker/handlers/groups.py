@@ -26,6 +26,8 @@ MANY_KEYS_SINCE = 4
 """A version of FindCoordinator."""
 MANY_MEMBERS_SINCE = 3
 """A version of LeaveGroup."""
+PROTOCOL_REQUIRED_SINCE = 5
+"""A version of SyncGroup."""
 NOT_FOUND_SINCE = 6
 """The first version of DescribeGroups in which a group that does not exist is an error."""
 
@@ -100,6 +102,8 @@ async def join_group(request: wire.JoinGroupRequest, call: Call) -> wire.JoinGro
 async def sync_group(request: wire.SyncGroupRequest, call: Call) -> wire.SyncGroupResponse:
     """Answered when the leader has sent the assignments."""
     try:
+        if call.version >= PROTOCOL_REQUIRED_SINCE and None in (request.protocol_type, request.protocol_name):
+            raise RequestError(ErrorCode.INCONSISTENT_GROUP_PROTOCOL)
         _group_of_member(request.group_id, call)
         return await _response(
             request.group_id, call, lambda group, respond: group.sync(trio.current_time(), request, respond)

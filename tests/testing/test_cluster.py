@@ -1,0 +1,119 @@
+"""`KafkaCluster` and the fixture, as the authors of other programs use them."""
+
+import os
+import re
+import subprocess
+import sys
+from concurrent.futures import ThreadPoolExecutor
+from pathlib import Path
+
+import pytest
+
+from tests.broker.benchmark import children_of
+from tests.broker.wire import WAIT_S, eventually
+from yakt.errors import RefusedError
+from yakt.testing import KafkaCluster, KafkaClusterError
+
+pytestmark = pytest.mark.processes
+
+ROOT = Path(__file__).parents[2]
+
+
+@pytest.mark.slow
+def test_the_tests_in_the_manual_pass_side_by_side(tmp_path: Path) -> None:
+    [code] = re.findall(r"^```python\n(.*?)^```$", (ROOT / "docs" / "testing.md").read_text(), re.MULTILINE | re.DOTALL)
+    (tmp_path / "test_copied.py").write_text(code)
+    (tmp_path / "tmp").mkdir()
+    done = subprocess.run(
+        [sys.executable, "-m", "pytest", "-p", "yakt.testing.fixtures", "-p", "xdist", "-n", "2"],
+        cwd=tmp_path,
+        env={
+            **os.environ,
+            "PYTEST_DISABLE_PLUGIN_AUTOLOAD": "1",
+            "TMPDIR": str(tmp_path / "tmp"),
+            "YAKT_USER": "somebody-of-another-cluster",
+            "YAKT_CA": "/of/another/cluster.pem",
+        },
+        capture_output=True,
+        text=True,
+        check=False,
+    )
+    assert "3 passed" in done.stdout, done.stdout + done.stderr
+    assert list((tmp_path / "tmp").glob("yakt*")) == []
+
+
+def test_the_plugin_imports_nothing_until_it_is_used() -> None:
+    code = (
+        "import sys, yakt.testing; assert 'pytest' not in sys.modules\n"
+        "import yakt.testing.fixtures; assert 'yakt.testing.cluster' not in sys.modules\n"
+        "yakt.testing.KafkaCluster; assert 'trio' not in sys.modules"
+    )
+    subprocess.run([sys.executable, "-c", code], check=True)
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("end", ["close", "SIGKILL"])
+def test_nothing_is_left_behind(tmp_path: Path, end: str) -> None:
+    code = (
+        "import threading, yakt.testing\n"
+        "cluster = yakt.testing.KafkaCluster()\n"
+        "thread = threading.Thread(target=cluster.open); thread.start(); thread.join()\n"
+        "cluster.kill(11); cluster.pause(1); print(flush=True); input(); cluster.close(); print(flush=True); input()"
+    )
+    environment = {**os.environ, "TMPDIR": str(tmp_path)}
+    pipe = subprocess.PIPE
+    with subprocess.Popen([sys.executable, "-c", code], stdin=pipe, stdout=pipe, env=environment, bufsize=0) as parent:
+        try:
+            assert parent.stdout.readline() == b"\n"
+            started = children_of(parent.pid)
+            assert len(started) == 2
+            if end == "close":
+                parent.stdin.write(b"\n")
+                assert parent.stdout.readline() == b"\n"
+                assert not any(map(_runs, started))
+        finally:
+            parent.kill()
+    eventually(lambda: not any(map(_runs, started)))
+    assert list(tmp_path.iterdir()) == []
+
+
+def _runs(pid: int) -> bool:
+    try:
+        return Path(f"/proc/{pid}/stat").read_text().rpartition(")")[2].split()[0] != "Z"
+    except OSError:
+        return False
+
+
+@pytest.mark.slow
+def test_mistakes_waits_and_timeouts() -> None:
+    for wrong in ({"brokers": 0}, {"brokers": 1001}, {"nodes": 2}, {"memory": 64}, {"timeout": 0}):
+        with pytest.raises(ValueError, match=str(*wrong.values())):
+            KafkaCluster(**wrong)
+    cluster = KafkaCluster(brokers=2, timeout=WAIT_S)
+    with pytest.raises(KafkaClusterError, match="not open"):
+        cluster.kill(11)
+    with cluster, ThreadPoolExecutor() as threads:
+        assert cluster.broker_ids == (11, 12)
+        cluster.create_topic("t", 2, replication=2)
+        with pytest.raises(RefusedError, match="already exists"):
+            cluster.create_topic("t")
+        first = cluster.partition("t", 1)
+        moved = threads.submit(cluster.partition, "t", 1, until=lambda state: state.leader != first.leader)
+        cluster.kill(first.leader)
+        assert moved.result().isr == first.replicas[1:]
+        for call, words in (
+            (lambda: cluster.kill(13), "there is no broker 13"),
+            (lambda: cluster.kill("11"), "there is no broker '11'"),
+            (lambda: cluster.stop(), "needs the id"),
+            (lambda: cluster.pause(first.leader), "is down"),
+            (lambda: cluster.partition("t", 2), "t has no partition 2"),
+            (lambda: cluster.fail(api="Fetch", error="TIMEOUT"), "no error TIMEOUT"),
+        ):
+            with pytest.raises(ValueError, match=words):
+                call()
+        cluster.timeout = 0.2
+        with pytest.raises(TimeoutError, match=r"(?s)took more than 0.2 s.*node1.log:\n    \S"):
+            cluster.partition("t", until=lambda _: False)
+        cluster.timeout = WAIT_S
+        cluster.start(first.leader)
+    cluster.close()
