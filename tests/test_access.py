@@ -171,6 +171,7 @@ def test_every_command_is_in_the_matrix_and_declares_its_permission() -> None:
     assert shown == ROW_NEEDS.keys()
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("how", ["password", "certificate"])
 async def test_lines(how: str, tmp_path: Path) -> None:
     if how == "certificate":

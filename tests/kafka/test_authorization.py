@@ -17,13 +17,13 @@ from yakt.kafka import apis, codec, envelope
 from yakt.kafka.apis import APIS, Api
 from yakt.kafka.authorization import Authorizer, authorize
 from yakt.kafka.handlers import HANDLERS
-from yakt.kafka.messages import configs, connections, security, topics
+from yakt.kafka.messages import cluster, configs, connections, security, topics
 from yakt.kafka.plan import Plan
 from yakt.kafka.request_context import Caller
 from yakt.metadata import commands as c
 from yakt.metadata.acls import OPERATIONS, PATTERNS, PERMISSIONS, RESOURCE_TYPES, Acl, Rights
 from yakt.metadata.permissions import Need, on_topic
-from yakt.metadata.records import AccessControlEntryRecord
+from yakt.metadata.records import AccessControlEntryRecord, RemoveAccessControlEntryRecord
 from yakt.metadata.request import Request
 from yakt.wire.codec import codec_of
 from yakt.wire.schema import schema_of
@@ -327,3 +327,21 @@ async def test_a_fetch_that_waited_brings_nothing_once_its_permission_has_ended(
             await service.submit(parse("ACL DELETE principal=User:b"))
         assert error_codes(answers[0]) == {31}
         assert answers[0].responses == ()
+
+
+@pytest.mark.usefixtures("autojump_clock")
+async def test_describe_cluster_answered_after_its_permission_had_ended() -> None:
+    async with running_follower() as follower, trio.open_nursery() as nursery:
+        image = follower.service.image
+        acl = record("cluster/kafka-cluster", "ALTER")
+        image.replay(image.end_offset, 1, 0, [acl])
+        follower.authorizer = Authorizer(AccessRules(frozenset()), is_required=True)
+        client = await follower.connect(principal="User:a")
+
+        async def revoke() -> None:
+            await trio.sleep(1)  # the request waits for a leader
+            image.replay(image.end_offset, 1, 0, [RemoveAccessControlEntryRecord(acl.id)])
+
+        nursery.start_soon(revoke)
+        answer = await client.ask(apis.DESCRIBE_CLUSTER, 1, cluster.DescribeClusterRequest(endpoint_type=2))
+        assert (answer.error_code, answer.cluster_id) == (31, "")

@@ -62,6 +62,7 @@ async def test_sighup_does_not_end_a_node_and_is_logged(tmp_path: Path) -> None:
 
 
 @pytest.mark.processes
+@pytest.mark.slow
 @pytest.mark.parametrize("fault", ["file", "port"])
 def test_a_node_that_cannot_start_says_why_and_ends_with_status_1(tmp_path: Path, fault: str) -> None:
     [config] = dev_configs(tmp_path, nodes=1, base_port=0)

@@ -7,7 +7,7 @@ from typing import Annotated, Any, TypeAlias
 
 from yakt.net.principal_rules import mapped_name
 
-PrincipalRule: TypeAlias = Annotated[str, "principal"]
+PrincipalRule: TypeAlias = Annotated[str, "rule for names"]
 """What of a client's certificate is its principal: the "subject", its common name ("cn"), or what Kafka's mapping rules
 make of the subject."""
 

@@ -1,0 +1,38 @@
+"""The page of a node that serves known users only."""
+
+import base64
+from pathlib import Path
+from typing import Any
+
+import attrs
+import pytest
+
+from tests.http.nodes import Node, until
+from yakt.config.settings import AccessConfig
+from yakt.dev.configs import dev_configs, format_config
+
+pytestmark = pytest.mark.processes
+api = pytest.importorskip("playwright.sync_api")
+
+
+def test_the_node_did_not_answer_a_page_with_a_password_in_its_url(browser: Any, tmp_path: Path) -> None:
+    (tmp_path / "password").write_text("apple\n")
+    access = AccessConfig(
+        required=True, super_users=("User:admin",), first_user="admin", first_password_file=tmp_path / "password"
+    )
+    node = Node(attrs.evolve(dev_configs(tmp_path, nodes=1, base_port=0)[0], access=access), tmp_path / "node.toml")
+    node.path.write_text(format_config(node.config))
+    node.start()
+    try:
+        login = {"authorization": "Basic " + base64.b64encode(b"admin:apple").decode()}
+        until(lambda: node.get("/status", headers=login).status == 200)
+        with browser.new_context() as context:
+            page = context.new_page()
+            page.set_default_timeout(60_000)
+            with page.expect_response(lambda response: "/v1/watch" in response.url and response.ok):
+                page.goto(f"http://admin:apple@127.0.0.1:{node.port}/")
+            api.expect(page.locator("#quorum tbody tr")).to_contain_text("leader", timeout=60_000)
+            with page.expect_response(lambda response: "/openapi.json" in response.url and response.ok):
+                page.goto(f"http://admin:apple@127.0.0.1:{node.port}/docs")
+    finally:
+        node.kill()
