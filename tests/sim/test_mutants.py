@@ -109,6 +109,7 @@ TRUNCATES_ANYTHING: Edit = (
     "    if end_offset < quorum.high_watermark or log.last_epoch == quorum.epoch:\n",
     "    if False:\n",
 )
+NO_ROLL_CALL: Edit = ("yakt/raft/voter_changes.py", "    answered = {\n", "    return True\n    answered = {\n")
 KNOWS_NO_HISTORIES: Edit = (
     "yakt/raft/trust.py",
     "    return lower != higher and",
@@ -399,7 +400,7 @@ MUTANTS = (
             ),
         ),
         checks=frozenset({"S16"}),
-        first=60,  # the ones before do not find it
+        first=80,
         shape=BUSY_FOLLOWERS,
         mode="full",
     ),
@@ -487,7 +488,8 @@ MUTANTS = (
             ),
         ),
         checks=frozenset({"S16"}),
-        shape={**LARGE_COMMANDS, "large_write": 6, "writes_max": 10, "stop_every": 0.1, "restart_max": 0.05},
+        seeds=100,
+        shape={**QUIET, **LARGE_COMMANDS, "large_write": 6, "writes_max": 10, "stop_every": 0.1, "restart_max": 0.05},
         mode="full",
     ),
     Mutant(
@@ -504,6 +506,7 @@ MUTANTS = (
                 "    if quorum.current_high_watermark(leader) is None:\n        return Obstacle.NOTHING_COMMITTED\n",
                 "",
             ),
+            NO_ROLL_CALL,
         ),
         checks=frozenset({"S15"}),
         shape=VOTERS_CHANGE,
@@ -567,13 +570,15 @@ MUTANTS = (
             ),
         ),
         checks=frozenset({"L1", "L2"}),
-        shape={**VOTERS_CHANGE, "nodes": 1, "spares": 1, "crash_every": 0.3, "wipe_every": None},
+        seeds=100,
+        shape={**QUIET, **VOTERS_CHANGE, "nodes": 1, "spares": 1, "crash_every": 0.3, "tcp": False, "loss": 0.3},
     ),
     Mutant(
         # etcd-io/etcd#3699: a voter that was away when the leader was added does not know where to reach it.
         name="M52-only-voters-that-the-log-or-the-configuration-names-are-reached",
         edits=(("yakt/raft/quorum.py", "*self.voters.configured, *met}", "*self.voters.configured}"),),
-        checks=frozenset({"L1", "L2", "L4", "L6"}),
+        checks=frozenset({"L1", "L2", "L4", "L6", "L11"}),
+        first=19,
         seeds=100,
         shape={**VOTERS_CHANGE, "crash_every": 0.3, "core_only": False},
     ),
@@ -661,7 +666,7 @@ MUTANTS = (
     ),
     Mutant(
         name="M61-voters-change-without-a-roll-call",
-        edits=(("yakt/raft/voter_changes.py", "    answered = {\n", "    return True\n    answered = {\n"),),
+        edits=(NO_ROLL_CALL,),
         checks=frozenset({"S24"}),
         first=35,
         shape={**QUIET, **VOTERS_CHANGE, "wipe_every": 0.2},

@@ -443,6 +443,8 @@ class RaftCore:
         )
         if isinstance(quorum.role, Leader):
             voter_changes.forget_other_disks(quorum.role, replica)
+        elif isinstance(quorum.role, Prospective | Candidate) and quorum.is_elected_by(quorum.role.granted):
+            vote.count_votes(quorum, effects)  # A vote that it has got was that of an unproven disk.
 
     def _on_connected(self, effects: Effects, peer: NodeId, *, recognized_as_voter: bool) -> None:
         """Requests can be sent to `peer`: send now what could not be sent before."""

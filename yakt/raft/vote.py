@@ -30,7 +30,7 @@ def start_election(quorum: Quorum, effects: Effects) -> None:
     """Become Prospective. If this node is the only voter, it becomes the leader in the same step."""
     transitions.become_prospective(quorum, effects)
     if not quorum.voters.others:
-        _count_votes(quorum, effects)
+        count_votes(quorum, effects)
 
 
 def send_requests(quorum: Quorum, effects: Effects, role: Prospective | Candidate) -> None:
@@ -141,10 +141,10 @@ def on_response(quorum: Quorum, effects: Effects, source: Source, response: Vote
         role.rejected.add(source)
     else:
         return  # The request will be repeated.
-    _count_votes(quorum, effects)
+    count_votes(quorum, effects)
 
 
-def _count_votes(quorum: Quorum, effects: Effects) -> None:
+def count_votes(quorum: Quorum, effects: Effects) -> None:
     """Change the role if the election is decided. A single voter goes from Prospective to Leader here."""
     role = quorum.role
     if isinstance(role, Prospective):

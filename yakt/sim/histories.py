@@ -5,11 +5,12 @@ and with each empty disk, which may become a cluster of its own. A node with an 
 first takes an epoch or a record from. Each history has its own checker, since Raft promises nothing between them.
 """
 
+from collections import Counter
 from collections.abc import Collection
 
 import attrs
 
-from yakt.ids import NodeId, OffsetAndEpoch
+from yakt.ids import Epoch, NodeId, OffsetAndEpoch
 from yakt.sim.checker import BEGINNING, Checker, WritesOf
 from yakt.sim.client_history import ClientHistory
 from yakt.sim.disk import StoredSnapshot
@@ -21,8 +22,18 @@ class History:
 
     checker: Checker
     answers: ClientHistory
+    leaders: Counter[Epoch] = attrs.Factory(Counter)
+    """How often a leader was elected in each epoch, also after a split."""
     snapshots: dict[tuple[OffsetAndEpoch, bytes], StoredSnapshot] = attrs.Factory(dict)
     """Every snapshot that its nodes have had, by its id and its bytes. A download must be one of them."""
+
+    @property
+    def has_twin_records(self) -> bool:
+        """Whether a rollback has let one epoch be led twice, so that other records may have the same offset and epoch.
+
+        Raft cannot tell them apart. The hash of the image can, and a node that finds the difference must stop.
+        """
+        return max(self.leaders.values(), default=0) > 1
 
 
 class Histories:

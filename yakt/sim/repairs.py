@@ -9,7 +9,7 @@ from functools import partial
 
 from yakt.backup.only_voter import recovered_state
 from yakt.backup.restored_state import RestoredState, restore_state
-from yakt.errors import ViolationError
+from yakt.errors import ReplayError, ViolationError
 from yakt.ids import Epoch, NodeId, Offset, OffsetAndEpoch, Uuid
 from yakt.image.image import MetadataImage
 from yakt.sim.disk import SavedElection, SimulatedDisk, StoredSnapshot
@@ -50,7 +50,7 @@ class Repairs:
             for other in self.operator.members:
                 other.crash("in a disaster")
         if random.random() < 0.5:
-            history: History | None = self._recover(node, is_mistake=is_mistake)
+            history = self._recover(node, is_mistake=is_mistake)
         else:
             count = random.randint(len(self.voters) // 2 + 1, len(self.voters))
             chosen = [self.nodes[voter] for voter in random.sample(self.voters, count)]
@@ -65,10 +65,10 @@ class Repairs:
     def begin_anew(self) -> None:
         """The main history cannot go on: recover the node whose log ends last. If none has a log, start all anew."""
         members = [node for node in self.operator.members if node.disk.end_offset]
-        if members:
-            survivor = max(members, key=lambda node: (node.disk.last_epoch, node.disk.end_offset))
-            self._make_main(self._recover(survivor))
-            return
+        for node in sorted(members, key=lambda node: (node.disk.last_epoch, node.disk.end_offset), reverse=True):
+            if (history := self._recover(node)) is not None:
+                self._make_main(history)
+                return
         self._make_main(self.histories.begin(self.voters))
         for node in self.nodes.values():
             node.crash("to be emptied")
@@ -93,13 +93,19 @@ class Repairs:
         self.scheduler.log("sim", f"goes on with the history that starts at {history.checker.start}")
         self.histories.main = history
 
-    def _recover(self, node: SimulatedNode, *, is_mistake: bool = False) -> History:
+    def _recover(self, node: SimulatedNode, *, is_mistake: bool = False) -> History | None:
+        """None if its log cannot be replayed."""
         node.crash("to be recovered")
         old, history_id = node.disk, Uuid(self.scheduler.random.randbytes(16))
         since = [] if is_mistake else self._made_since(node.history)
         epoch = old.quorum_state.epoch
         repair = partial(recovered_state, me=node.key, epoch=epoch, history_id=history_id, again=self._jumps(since))
-        state, snapshot = node.rewrite(old, old.end_offset, repair)
+        try:
+            state, snapshot = node.rewrite(old, old.end_offset, repair)
+        except ReplayError:
+            if not node.history.has_twin_records:
+                raise
+            return None
         history = self._begin([node.history, *since], [node.id], state, snapshot)
         disk = _disk_with(state, snapshot, old.voters)
         disk.directories = dict(old.directories)
@@ -108,10 +114,10 @@ class Repairs:
         return history
 
     def _restore(self, nodes: Sequence[SimulatedNode], *, is_mistake: bool) -> History | None:
-        """None if the backup is of a cluster that had not begun, or if an equal one was restored before."""
+        """None if the backup is of a cluster that had not begun or is in doubt, or if an equal one was restored."""
         assert self._backup is not None
         source, saved, end_offset = self._backup
-        if end_offset <= source.checker.start.offset:
+        if end_offset <= source.checker.start.offset or source.has_twin_records:
             return None
         now_ms = START_MS + int(self.scheduler.now * 1000)
         since = [] if is_mistake else self._made_since(source)

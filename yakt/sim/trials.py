@@ -31,16 +31,19 @@ def run_trials(simulation: Simulation, late: float, unit: float) -> None:
     """
     healthy = simulation.parameters
     limit = COMMITS_WITHIN * unit
-    # One slow writer is enough to see commits, and saves events.
-    for client in simulation.clients[1:]:
+    # One slow writer is enough to see commits, and saves events. It waits until all have caught up, since with tiny
+    # chunks a download can take longer than the leader keeps a snapshot.
+    writer = simulation.clients[0]
+    for client in simulation.clients:
         client.is_stopped = True
     timeout = healthy.election_timeout
     simulation.set_parameters(attrs.evolve(healthy, think=timeout, writes_max=1, request_timeout=4 * timeout))
-    simulation.clients[0].stop_waiting()
+    writer.stop_waiting()
     wait(
         simulation, late + limit, lambda: _is_settled(simulation), "L4 ReconfigNotStuck", "a change of the voters waits"
     )
     wait(simulation, late + limit, lambda: _do_all_count(simulation), "L11 IntactVotersCount", "tolerates is too low")
+    writer.resume()
     ailing = _fall_ill(simulation, limit)
     try:
         if healthy.ailment is not None:
