@@ -108,6 +108,7 @@ async def test_a_node_goes_on_when_its_terminal_is_closed(tmp_path: Path) -> Non
 
 
 @pytest.mark.processes
+@pytest.mark.external
 def test_sigterm_stops_the_first_process_of_a_container_while_it_starts(tmp_path: Path) -> None:
     if os.geteuid() != 0 or shutil.which("unshare") is None:
         pytest.skip("a PID namespace needs root and unshare")

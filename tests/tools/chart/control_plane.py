@@ -1,0 +1,164 @@
+"""Kubernetes' own API server and controllers, on the loopback interface, with helm and kubectl for them.
+
+There is no scheduler and no kubelet: `tests.tools.chart.pods` runs the pods.
+"""
+
+import http.client
+import json
+import os
+import secrets
+import shutil
+import socket
+import ssl
+import subprocess
+import time
+from collections.abc import Callable, Iterator, Mapping, Sequence
+from contextlib import ExitStack, closing, contextmanager, suppress
+from pathlib import Path
+from typing import Any
+
+import attrs
+import pytest
+
+CHART = Path(__file__).parents[3] / "tools" / "chart"
+PATIENCE_S = 240
+"""Only a test that fails waits so long."""
+WITH_THE_TEST = ("setpriv", "--pdeathsig", "KILL")
+"""Put before a command, it ends the process even if the test is killed."""
+
+
+def need(*programs: str) -> None:
+    """Skip the test if one of these is missing."""
+    if missing := [program for program in programs if shutil.which(program) is None]:
+        pytest.skip(f"the chart's tests need {', '.join(missing)}: .ci/run shows how to install them")
+
+
+def run(*command: object, text: str = "", status: int | None = 0) -> "subprocess.CompletedProcess[str]":
+    """Run a command with this input, and check its exit status, unless that is None."""
+    words = [*WITH_THE_TEST, *map(str, command)]
+    done = subprocess.run(words, input=text, capture_output=True, text=True, timeout=PATIENCE_S, check=False)
+    assert status is None or done.returncode == status, f"{words}\n{done.stdout}{done.stderr}"
+    return done
+
+
+def until(condition: Callable[[], object], what: str) -> None:
+    """Ask again and again, as Kubernetes' own probes do."""
+    deadline = time.monotonic() + PATIENCE_S
+    while not condition():
+        assert time.monotonic() < deadline, f"waited in vain until {what}"
+        time.sleep(0.4)
+
+
+def helm(home: Path, *words: object, values: Mapping[str, Any], status: int = 0) -> "subprocess.CompletedProcess[str]":
+    """Run helm with nothing of the user's own settings, and with the cluster whose files are in `home`, if any."""
+    environment = ("env", "-i", f"PATH={os.environ['PATH']}", f"HOME={home}", f"KUBECONFIG={home}/kubeconfig")
+    return run(*environment, "helm", *words, CHART, "--values", "-", text=json.dumps(values), status=status)
+
+
+@attrs.frozen
+class ControlPlane:
+    """A running API server. `home` has its files."""
+
+    home: Path
+    port: int
+    token: str
+
+    def ask(self, method: str, path: str, body: object = None) -> tuple[int, Any]:
+        """The status and the JSON of a response."""
+        context = ssl.create_default_context(cafile=self.home / "apiserver.crt")
+        kind = "application/merge-patch+json" if method == "PATCH" else "application/json"
+        with closing(http.client.HTTPSConnection("127.0.0.1", self.port, timeout=PATIENCE_S, context=context)) as api:
+            headers = {"authorization": f"Bearer {self.token}", "content-type": kind}
+            api.request(method, path, None if body is None else json.dumps(body), headers)
+            response = api.getresponse()
+            text = response.read()
+        return response.status, json.loads(text) if text.startswith(b"{") else text
+
+    def do(self, method: str, path: str, body: object = None) -> Any:
+        """The same for a request that must succeed."""
+        status, answer = self.ask(method, path, body)
+        assert status < 300, answer
+        return answer
+
+    def kubectl(self, *words: str, text: str = "", status: int = 0) -> "subprocess.CompletedProcess[str]":
+        """Run kubectl with this input."""
+        own = f"--kubeconfig={self.home}/kubeconfig", f"--cache-dir={self.home}/cache"
+        return run("kubectl", *own, *words, text=text, status=status)
+
+    def make_namespace(self, name: str) -> None:
+        """One with the Pod Security level "restricted"."""
+        labels = {f"pod-security.kubernetes.io/{mode}": "restricted" for mode in ("enforce", "warn")}
+        self.do("POST", "/api/v1/namespaces", {"metadata": {"name": name, "labels": labels}})
+        self.do("POST", f"/api/v1/namespaces/{name}/serviceaccounts", {"metadata": {"name": "default"}})
+
+
+@contextmanager
+def running_control_plane(home: Path) -> Iterator[ControlPlane]:
+    """Start etcd, the API server, and the controllers of StatefulSets and disruption budgets."""
+    need("setpriv", "openssl", "etcd", "kube-apiserver", "kube-controller-manager", "kubectl", "helm")
+    with socket.create_server(("127.0.0.1", 0)) as probe:
+        plane = ControlPlane(home, probe.getsockname()[1], secrets.token_hex(16))
+    (home / "tokens").write_text(f"{plane.token},test,test,system:masters\n")
+    (home / "kubeconfig").write_text(json.dumps(_kubeconfig(plane)))
+    run("openssl", "ecparam", "-genkey", "-name", "prime256v1", "-noout", "-out", home / "accounts.key")
+    with ExitStack() as stack:
+
+        def start(program: str, *options: str) -> "subprocess.Popen[bytes]":
+            log = stack.enter_context((home / f"{program}.log").open("wb"))
+            command = [*WITH_THE_TEST, program, *options]
+            process = stack.enter_context(subprocess.Popen(command, cwd=home, stdout=log, stderr=log))
+            stack.callback(process.kill)
+            return process
+
+        def is_ready() -> bool:
+            assert server.poll() is None, (home / "kube-apiserver.log").read_text()[-3000:]
+            with suppress(OSError):
+                return plane.ask("GET", "/readyz")[0] == 200
+            return False
+
+        start("etcd", *_ETCD)
+        server = start("kube-apiserver", f"--secure-port={plane.port}", f"--cert-dir={home}", *_API_SERVER)
+        until(is_ready, "the API server is ready")
+        start("kube-controller-manager", *_CONTROLLERS)
+        yield plane
+
+
+def _kubeconfig(plane: ControlPlane) -> object:
+    cluster = {"server": f"https://127.0.0.1:{plane.port}", "certificate-authority": f"{plane.home}/apiserver.crt"}
+    return {
+        "apiVersion": "v1",
+        "kind": "Config",
+        "clusters": [{"name": "test", "cluster": cluster}],
+        "users": [{"name": "test", "user": {"token": plane.token}}],
+        "contexts": [{"name": "test", "context": {"cluster": "test", "user": "test"}}],
+        "current-context": "test",
+    }
+
+
+_ETCD: Sequence[str] = (  # on sockets in its working directory, whose names have to look like addresses
+    "--listen-client-urls=unix://clients:0",
+    "--advertise-client-urls=unix://clients:0",
+    "--listen-peer-urls=unix://peers:0",
+    "--initial-advertise-peer-urls=unix://peers:0",
+    "--initial-cluster=default=unix://peers:0",
+    "--unsafe-no-fsync",
+)
+_API_SERVER: Sequence[str] = (
+    "--etcd-servers=unix://clients:0",
+    "--bind-address=127.0.0.1",
+    "--advertise-address=127.0.0.1",
+    "--endpoint-reconciler-type=none",
+    "--service-cluster-ip-range=10.96.0.0/24",
+    "--token-auth-file=tokens",
+    "--authorization-mode=RBAC",
+    "--service-account-issuer=test",
+    "--service-account-key-file=accounts.key",
+    "--service-account-signing-key-file=accounts.key",
+    "--disable-admission-plugins=StorageObjectInUseProtection",  # its controller does not run
+)
+_CONTROLLERS: Sequence[str] = (
+    "--kubeconfig=kubeconfig",
+    "--controllers=statefulset,disruption",
+    "--leader-elect=false",
+    "--secure-port=0",
+)

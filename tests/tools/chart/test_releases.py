@@ -1,0 +1,276 @@
+"""The chart under helm, Kubernetes' API server and its controller of StatefulSets, with nodes that really run."""
+
+import json
+import re
+import shutil
+from collections.abc import Iterator
+from pathlib import Path
+from typing import Any
+
+import attrs
+import pytest
+
+from tests.tools.chart.control_plane import ControlPlane, helm, running_control_plane, until
+from tests.tools.chart.pods import Kubelet, Pod, running_kubelet
+from yakt.config.certs import make_authority, make_certificates
+
+pytestmark = [pytest.mark.processes, pytest.mark.external, pytest.mark.slow]
+
+PASSWORD = "first password\n"
+"""With its line end, as `kubectl create secret --from-file` keeps it."""
+SECURE = {
+    "tls": {"secretName": "yakt-tls"},
+    "logins": {"secretName": "yakt-admin"},
+    "backup": {"schedule": "17 3 * * *", "claimName": "backups", "secretName": "yakt-admin", "keep": 1},
+}
+WAIT = "timeout=120000"
+
+
+@pytest.fixture(scope="module")
+def plane(tmp_path_factory: pytest.TempPathFactory) -> Iterator[ControlPlane]:
+    with running_control_plane(tmp_path_factory.mktemp("kubernetes")) as running:
+        yield running
+
+
+@attrs.define
+class Release:
+    """The release `yakt`, and what an operator does with it. What is typed and answered is printed."""
+
+    kubelet: Kubelet
+    values: dict[str, Any]
+    written: list[str] = attrs.Factory(list)
+
+    def upgrade(self, **values: Any) -> None:
+        print(f"$ helm upgrade --install {json.dumps(values)}")
+        self.values |= {"minReadySeconds": 0, **values}
+        words = "upgrade", "--install", "--disable-openapi-validation", "--namespace", self.kubelet.namespace, "yakt"
+        assert "violate" not in helm(self.kubelet.plane.home, *words, values=self.values).stderr
+
+    def pod(self, node: int) -> Pod:
+        return self.kubelet.pods[f"yakt-{node}"]
+
+    def yakt(self, node: int, line: str, status: int | None = 0) -> str:
+        answer = self.pod(node).exec(f"yakt {line}", f"YAKT_PASSWORD={PASSWORD}", status=status)
+        print(f"yakt-{node}$ yakt {line}\n{answer}")
+        return answer
+
+    def address(self, node: int) -> str:
+        return f"yakt-{node}.yakt-nodes.{self.kubelet.namespace}.svc.cluster.local:7101"
+
+    def wait(self, *, running: int, ready: list[int], updated: bool = True) -> None:
+        """Until so many pods have started, these of them are ready, and, if `updated`, no update is under way."""
+        kubelet = self.kubelet
+
+        def is_reached() -> bool:
+            path = f"/apis/apps/v1/namespaces/{kubelet.namespace}/statefulsets/yakt"
+            found = kubelet.plane.do("GET", path)
+            status, uids = found["status"], {pod.uid for pod in kubelet.pods.values()}
+            return (
+                status.get("observedGeneration") == found["metadata"]["generation"]
+                and (not updated or status.get("updatedReplicas") == running)
+                and len(uids) == running
+                and uids == {one["metadata"]["uid"] for one in kubelet.plane.do("GET", f"{kubelet.api}/pods")["items"]}
+                and kubelet.ready == [f"yakt-{node}" for node in ready]
+                and all(kubelet.probe(pod, "livenessProbe") for pod in kubelet.pods.values())
+            )
+
+        kubelet.run_until(is_reached, f"{running} pods run, and {ready} are ready")
+        print(f"# {running} pods run, ready: {kubelet.ready}")
+
+    def lose_volume(self, node: int) -> None:
+        print(f"$ kubectl delete pvc data-yakt-{node}; kubectl delete pod yakt-{node}")
+        for path in (f"persistentvolumeclaims/data-yakt-{node}", f"pods/yakt-{node}"):
+            self.kubelet.plane.do("DELETE", f"{self.kubelet.api}/{path}")
+
+    def write(self, node: int, name: str) -> None:
+        self.yakt(node, f"quota set user={name} producer_byte_rate=1 request={name} {WAIT}")
+        self.written.append(name)
+
+    def check_data(self, node: int) -> None:
+        assert sorted(re.findall(r"user=(\w+)", self.yakt(node, f"quota list {WAIT}"))) == sorted(self.written)
+
+
+def test_the_api_server_accepts_all_objects_at_the_restricted_level(plane: ControlPlane) -> None:
+    plane.make_namespace("checked")
+    for kind in ("ServiceMonitor", "PrometheusRule"):  # Their real definitions come with the Prometheus Operator.
+        plural, anything = f"{kind.lower()}s", {"type": "object", "x-kubernetes-preserve-unknown-fields": True}
+        version = {"name": "v1", "served": True, "storage": True, "schema": {"openAPIV3Schema": anything}}
+        names = {"kind": kind, "plural": plural}
+        spec = {"group": "monitoring.coreos.com", "scope": "Namespaced", "names": names, "versions": [version]}
+        definition = {"metadata": {"name": f"{plural}.monitoring.coreos.com"}, "spec": spec}
+        plane.do("POST", "/apis/apiextensions.k8s.io/v1/customresourcedefinitions", definition)
+    until(lambda: str(plane.ask("GET", "/apis/monitoring.coreos.com/v1")).count("singularName") == 2, "both are known")
+
+    def apply(values: dict[str, Any], status: int) -> str:
+        objects = helm(plane.home, "template", "--namespace=checked", "yakt", values=values).stdout
+        words = "apply", "--namespace=checked", "--dry-run=server", "--validate=strict", "--warnings-as-errors", "-f-"
+        done = plane.kubectl(*words, text=objects, status=status)
+        return done.stdout + done.stderr
+
+    accepted = apply({**SECURE, "monitoring": {"serviceMonitor": True, "alerts": True, "secretName": "monitor"}}, 0)
+    print(accepted)
+    assert accepted.count("created (server dry run)") == 8
+    assert 'would violate PodSecurity "restricted' in apply({"podSecurityContext": {"runAsNonRoot": False}}, 1)
+
+
+def add_secrets(kubelet: Kubelet, directory: Path) -> None:
+    """One certificate for all pods, and the first password."""
+    domain = f"{kubelet.namespace}.svc.cluster.local"
+    make_authority(directory)
+    make_certificates(directory, {0: [f"*.yakt-nodes.{domain}", f"yakt.{domain}"]}, [])
+    files = {"tls.crt": "node0.pem", "tls.key": "node0.key", "ca.crt": "ca.pem"}
+    secrets = {
+        "yakt-tls": {key: (directory / name).read_text() for key, name in files.items()},
+        "yakt-admin": {"username": "admin", "password": PASSWORD},
+    }
+    for name, data in secrets.items():
+        kubelet.plane.do("POST", f"{kubelet.api}/secrets", {"metadata": {"name": name}, "stringData": data})
+
+
+def start_with_late_dns(release: Release) -> None:
+    kubelet = release.kubelet
+    kubelet.has_dns = False
+    release.upgrade()
+    release.wait(running=3, ready=[])
+    kubelet.run_until(lambda: all("cannot be reached" in pod.log.read_text() for pod in kubelet.started), "all dial")
+    assert kubelet.get(release.pod(0), "/readyz") == (503, "not ready\n")
+    kubelet.has_dns = True
+    release.wait(running=3, ready=[0, 1, 2])
+    kubelet.run_until(lambda: any("first password is set" in pod.log.read_text() for pod in kubelet.started), "it is")
+    assert kubelet.get(release.pod(0), "/metrics")[0] == 401
+    by_service = "--user", f"admin:{PASSWORD}", "--header", f"host: yakt.{kubelet.namespace}"
+    assert kubelet.get(release.pod(1), "/status", *by_service)[0] == 200
+    release.write(0, "installed")
+
+
+def update_one_after_the_other(release: Release) -> None:
+    kubelet, stopped = release.kubelet, list[str]()
+
+    def check(pod: Pod) -> None:
+        """Each node that has come back votes before the next one goes."""
+        assert all(kubelet.pods[name].was_ready for name in stopped[-1:]), f"{pod.name} is stopped too early"
+        stopped.append(pod.name)
+
+    kubelet.before_stop = check
+    release.upgrade(settings={"log": {"retention_ms": 86_400_000}})
+    release.wait(running=3, ready=[0, 1, 2])
+    kubelet.before_stop = lambda _pod: None
+    print("# started:", *(f"{pod.name}={pod.address}" for pod in kubelet.started))
+    assert stopped == ["yakt-2", "yakt-1", "yakt-0"]
+    release.write(1, "updated")
+
+
+def replace_a_volume(release: Release) -> None:
+    kubelet = release.kubelet
+    release.lose_volume(1)
+    release.wait(running=3, ready=[0, 2])
+    kubelet.run_until(lambda: kubelet.get(release.pod(1), "/readyz")[0] == 200, "the empty node follows")
+    assert kubelet.get(release.pod(1), "/voterz") == (503, "not ready\n")
+    eviction = {"apiVersion": "policy/v1", "kind": "Eviction", "metadata": {"name": "yakt-0"}}
+    path = f"{kubelet.api}/pods/yakt-0/eviction?dryRun=All"
+    until(lambda: kubelet.plane.ask("POST", path, eviction)[0] == 429, "the budget forbids another eviction")
+    release.yakt(0, f"quorum ensure id=1 address={release.address(1)} {WAIT}")
+    release.wait(running=3, ready=[0, 1, 2])
+
+
+def back_up(release: Release) -> None:
+    kubelet = release.kubelet
+    claim = {"accessModes": ["ReadWriteOnce"], "resources": {"requests": {"storage": "1Gi"}}}
+    kubelet.plane.do("POST", f"{kubelet.api}/persistentvolumeclaims", {"metadata": {"name": "backups"}, "spec": claim})
+    directory = kubelet.claimed("backups")
+    directory.mkdir()
+    old, foreign = directory / "secure.yakt.2001-01-01T000000Z.backup", directory / "secure.yakt.by-hand.backup"
+    old.touch()
+    foreign.touch()
+    job = kubelet.plane.do("GET", "/apis/batch/v1/namespaces/secure/cronjobs/yakt-backup")["spec"]["jobTemplate"]
+    pod = job["spec"]["template"]
+    pod["metadata"]["name"] = "backup"
+    kubelet.plane.do("POST", f"{kubelet.api}/pods", pod)
+    kubelet.run_until(lambda: "backup" in kubelet.pods and kubelet.pods["backup"].process.poll() is not None, "it ends")
+    print(kubelet.pods["backup"].log.read_text(), end="")
+    [saved] = set(directory.glob("*.backup")) - {foreign}
+    assert saved != old
+    assert b"updated" in saved.read_bytes()
+    assert foreign.exists()
+    kubelet.plane.do("DELETE", f"{kubelet.api}/pods/backup")
+
+
+def grow_and_shrink(release: Release) -> None:
+    old = [release.pod(node) for node in range(3)]
+    release.upgrade(replicas=5)
+    release.wait(running=5, ready=[0, 1, 2])
+    for node in (3, 4):
+        release.yakt(0, f"quorum ensure id={node} address={release.address(node)} {WAIT}")
+    release.wait(running=5, ready=[0, 1, 2, 3, 4])
+    release.write(4, "five")
+    for node in (4, 3):
+        release.yakt(0, f"quorum ensure id={node} votes=false {WAIT}")
+    release.upgrade(replicas=3)
+    release.wait(running=3, ready=[0, 1, 2])
+    assert [release.pod(node) for node in range(3)] == old, "none was restarted"
+
+
+def test_the_life_of_a_cluster_with_tls_and_logins(plane: ControlPlane, tmp_path: Path) -> None:
+    with running_kubelet(plane, "secure", tmp_path) as kubelet:
+        add_secrets(kubelet, tmp_path / "certs")
+        release = Release(kubelet, dict(SECURE))
+        start_with_late_dns(release)
+        update_one_after_the_other(release)
+        replace_a_volume(release)
+        back_up(release)
+        grow_and_shrink(release)
+        release.check_data(1)
+
+
+def test_no_change_of_replicas_loses_data(plane: ControlPlane, tmp_path: Path) -> None:
+    with running_kubelet(plane, "sizes", tmp_path) as kubelet:
+        release = Release(kubelet, {})
+        release.upgrade(replicas=1, beginAlone=True)
+        release.wait(running=1, ready=[0])
+        release.write(0, "one")
+
+        release.upgrade(replicas=3, beginAlone=False)  # Two empty nodes of three must not begin a cluster.
+        release.wait(running=3, ready=[0], updated=False)
+        for node in (1, 2):
+            release.yakt(0, f"quorum ensure id={node} {WAIT}")
+        release.wait(running=3, ready=[0, 1, 2])
+        release.write(2, "three")
+
+        release.upgrade(replicas=1)  # by mistake, while all three vote, and then the only volume that is in use is lost
+        release.wait(running=1, ready=[])
+        release.lose_volume(0)
+        release.wait(running=1, ready=[])
+        assert "NO_LEADER" in release.yakt(0, "quota set user=lost producer_byte_rate=1 timeout=3000", status=3)
+
+        release.upgrade(replicas=3)  # with the volumes that were left
+        release.wait(running=3, ready=[1, 2])
+        release.yakt(1, f"quorum ensure id=0 {WAIT}")
+        release.wait(running=3, ready=[0, 1, 2])
+        release.check_data(0)
+
+        words = "upgrade", "--namespace=sizes", "yakt"
+        assert "Forbidden" in helm(plane.home, *words, values={"firstId": 10}, status=1).stderr
+
+
+@pytest.mark.before_release
+def test_a_backup_is_restored_in_pods_that_run_no_node(plane: ControlPlane, tmp_path: Path) -> None:
+    with running_kubelet(plane, "restored", tmp_path) as kubelet:
+        release = Release(kubelet, {})
+        release.upgrade(replicas=2)
+        release.wait(running=2, ready=[0, 1])
+        release.write(0, "saved")
+        release.yakt(0, "snapshot save /var/lib/yakt/monday.backup")
+        release.yakt(0, f"quota set user=later producer_byte_rate=1 {WAIT}")
+        shutil.copy(kubelet.claimed("data-yakt-0") / "monday.backup", kubelet.claimed("data-yakt-1"))
+        (kubelet.claimed("data-yakt-1") / "monday.backup").chmod(0o644)
+
+        release.upgrade(maintenance=True)
+        release.wait(running=2, ready=[0, 1])
+        for pod in kubelet.pods.values():
+            pod.exec("mv /var/lib/yakt/data /var/lib/yakt/data.old")
+            pod.exec("sh -c 'cat /var/lib/yakt/monday.backup | yakt snapshot restore - --config /etc/yakt/config/*'")
+
+        release.upgrade(maintenance=False)
+        plane.do("DELETE", f"{kubelet.api}/pods")
+        release.wait(running=2, ready=[0, 1])
+        release.check_data(1)

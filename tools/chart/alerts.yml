@@ -1,0 +1,152 @@
+# Alerts for Prometheus. Add this file to `rule_files`, and scrape each cluster in a job of its own whose name begins with
+# "yakt"; docs/operations.md shows how. The commands in the descriptions ask the nodes that $YAKT_SERVER names.
+groups:
+  - name: yakt
+    rules:
+      - alert: YaktWritesStopped
+        expr: max by (job) (yakt_ready) == 0 or max by (job) (up{job=~"yakt.*"}) == 0
+        for: 30s
+        labels: { severity: critical }
+        annotations:
+          summary: "{{ $labels.job }}: no node commits writes."
+          description: >-
+            There is no leader, or too few voters run. `yakt explain write` says what is missing. Start the nodes that are
+            down.
+
+      - alert: YaktNoFurtherLoss
+        expr: |
+          max by (job) (yakt_quorum_tolerates) == 0
+            and max by (job) (yakt_ready) == 1
+            and max by (job) (yakt_quorum_voters) > 1
+        for: 2m
+        labels: { severity: critical }
+        annotations:
+          summary: "{{ $labels.job }}: if one more voter is lost, writes stop."
+          description: >-
+            Stop and restart none of the nodes that still run. `yakt health` names each voter that does not count, and what
+            to do about it.
+
+      - alert: YaktVoterLost
+        expr: yakt_quorum_voter_last_fetch_seconds > 10
+        for: 1m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.job }}: voter {{ $labels.voter }} does not follow the leader."
+          description: >-
+            `yakt health` says why, and `yakt quorum show` how many more voters may be lost (tolerates=). On the voter's
+            machine, `journalctl -u yakt -n 50` shows what it logged last.
+
+      - alert: YaktNeedsAttention
+        expr: yakt_health_reasons > 0 and yakt_ready == 1
+        for: 15m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.job }}: node {{ $labels.instance }} serves, but has found something wrong."
+          description: >-
+            A voter's disk hangs, a node has another history, or a configuration is unsafe, for instance.
+            `yakt health --server HOST:PORT`, with the address of this node, says what it is and what to do.
+
+      - alert: YaktNodeDown
+        expr: up{job=~"yakt.*"} == 0
+        for: 1m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.job }}: node {{ $labels.instance }} does not answer."
+          description: >-
+            On its machine, `systemctl status yakt` tells whether it runs, and the last line of `journalctl -u yakt -n 50`
+            why it ended. `systemctl start yakt` starts it again.
+
+      - alert: YaktNodeCutOff
+        expr: yakt_ready == 0 and on (job) max by (job) (yakt_ready) == 1
+        for: 1m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.job }}: node {{ $labels.instance }} does not reach the leader."
+          description: >-
+            The cluster commits writes, but not those that are sent to this node. `yakt explain write --server HOST:PORT`,
+            with the address of this node, says what it lacks.
+
+      - alert: YaktNodeRestarts
+        expr: changes(process_start_time_seconds{job=~"yakt.*"}[15m]) > 2
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.job }}: node {{ $labels.instance }} starts again and again."
+          description: "On its machine, `journalctl -u yakt -n 100` says why it ends."
+
+      - alert: YaktLeaderChanges
+        expr: max by (job) (increase(yakt_quorum_elections_total[15m])) > 4
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.job }}: the leader changes again and again."
+          description: >-
+            Its machine, disk or network stalls for longer than `fetch_timeout_ms`. `journalctl -u yakt -g leader` shows the
+            leaders. Move the work that disturbs them, or raise `fetch_timeout_ms` and `election_timeout_ms` on all nodes.
+
+      - alert: YaktDiskNearlyFull
+        expr: yakt_disk_free_bytes / yakt_disk_size_bytes < 0.1
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.job }}: the disk of {{ $labels.instance }} has {{ $value | humanizePercentage }} left."
+          description: >-
+            A node stops when its disk is full. On its machine, `du -xsh /var/lib/yakt` shows what the node uses. Free the
+            space that others use, or make the file system larger; delete nothing in the data directory.
+
+      - alert: YaktSlowSyncs
+        expr: histogram_quantile(0.99, sum by (job, instance, le) (rate(yakt_fsync_seconds_bucket[5m]))) > 0.1
+        for: 10m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.job }}: the disk of {{ $labels.instance }} takes {{ $value | humanizeDuration }} for a sync."
+          description: >-
+            Every write waits for syncs. On its machine, `iostat -x 5` shows how busy the disk is. If this node leads,
+            `yakt quorum transfer` lets another node lead.
+
+      - alert: YaktOpenFiles
+        expr: process_open_fds{job=~"yakt.*"} / process_max_fds > 0.8
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.job }}: node {{ $labels.instance }} has nearly as many files open as it may."
+          description: >-
+            It will accept no more clients. On its machine, `ss -tn state established` shows who is connected; raise
+            LimitNOFILE= in the systemd unit.
+
+      - alert: YaktCertificateExpires
+        expr: yakt_certificate_expires_timestamp_seconds - time() < 14 * 86400
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.job }}: the certificate of node {{ $labels.instance }}, or an authority in its chain, expires within two weeks."
+          description: >-
+            Then no node and no client can connect to it any more. `yakt health --server HOST:PORT`, with the address of
+            this node, names the file to replace; no restart is needed.
+
+      - alert: YaktPartitionsLeaderless
+        expr: max by (job) (yakt_partitions_leaderless) > 0
+        for: 1m
+        labels: { severity: critical }
+        annotations:
+          summary: "{{ $labels.job }}: {{ $value }} partitions have no leader."
+          description: >-
+            Nobody can read or write them. `yakt partition list leaderless=true` lists them, and
+            `yakt explain TOPIC:PARTITION` says which broker would help.
+
+      - alert: YaktPartitionsUnderReplicated
+        expr: max by (job) (yakt_partitions_under_replicated) > 0
+        for: 30m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.job }}: {{ $value }} partitions have replicas that are not in sync."
+          description: >-
+            `yakt partition list under-replicated=true` lists them. Most often a broker is down or slow:
+            `yakt broker list counts=true` shows the brokers with out_of_sync=.
+
+      - alert: YaktBrokersFenced
+        expr: max by (job) (yakt_brokers{state="fenced"}) > 0
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.job }}: {{ $value }} brokers are fenced."
+          description: >-
+            They send no heartbeats. `yakt broker list fenced=true` lists them, and `yakt explain broker/ID` says since when.
+            `yakt broker unregister ID` removes one that will not come back.

@@ -1,0 +1,29 @@
+{{- $replicas := int .Values.replicas }}
+{{- if and .Values.beginAlone (gt $replicas 1) }}
+{{- fail "beginAlone is only for replicas=1: set it to false, and leave it so even if the cluster shrinks again" }}
+{{- end }}
+{{- if and .Release.IsInstall (eq $replicas 1) (kindIs "invalid" .Values.beginAlone) }}
+{{- fail "replicas=1 needs a choice: beginAlone=true for a new cluster of one node, or beginAlone=false for a cluster that was larger" }}
+{{- end }}
+{{- /*
+Nodes with empty volumes begin a cluster only when all that this file names are there, and empty. A node whose file names
+nobody else would do so at once, although the data may be on the volumes of pods that were scaled away. So it is told of
+a second node, and waits for it.
+*/}}
+{{- $named := .Values.beginAlone | empty | ternary (max $replicas 2) 1 }}
+apiVersion: v1
+kind: ConfigMap
+metadata:
+  name: {{ include "yakt.name" . }}
+  labels: {{- include "yakt.labels" . | nindent 4 }}
+data:
+  node.toml: |
+    [cluster]
+    id = "{{ include "yakt.clusterId" . }}"
+    voters = [
+    {{- range $index := until (int $named) }}
+    {{- $id := add $index $.Values.firstId }}
+      { id = {{ $id }}, address = "{{ include "yakt.name" $ }}-{{ $id }}.{{ include "yakt.domain" $ }}:7101" },
+    {{- end }}
+    ]
+    {{- include "yakt.settings" . | indent 4 | trimPrefix "    " }}

@@ -1,0 +1,43 @@
+{{- if .Values.monitoring.serviceMonitor }}
+---
+apiVersion: monitoring.coreos.com/v1
+kind: ServiceMonitor
+metadata:
+  name: {{ include "yakt.name" . }}
+  labels:
+    {{- include "yakt.labels" . | nindent 4 }}
+    {{- with .Values.monitoring.labels }}{{ toYaml . | nindent 4 }}{{ end }}
+spec:
+  selector: # the Service that has all pods, also those that are not ready
+    matchLabels: {{- include "yakt.nodeLabels" . | nindent 6 }}
+  endpoints:
+    - port: http
+      path: /metrics
+      relabelings: # The alerts expect a job for each cluster, whose name begins with "yakt".
+        - {action: replace, targetLabel: job, replacement: "yakt/{{ .Release.Namespace }}/{{ .Release.Name }}"}
+        - {action: replace, targetLabel: instance, sourceLabels: [__meta_kubernetes_pod_name]}
+      {{- if include "yakt.hasTls" (list . "http") }}
+      scheme: https
+      tlsConfig:
+        serverName: {{ include "yakt.service" . }}
+        ca:
+          secret: {name: {{ quote .Values.tls.secretName }}, key: ca.crt}
+      {{- end }}
+      {{- if .Values.logins.secretName }}
+      {{- $secret := required "with logins, the ServiceMonitor needs a user: set monitoring.secretName" .Values.monitoring.secretName }}
+      basicAuth:
+        username: {name: {{ quote $secret }}, key: username}
+        password: {name: {{ quote $secret }}, key: password}
+      {{- end }}
+{{- end }}
+{{- if .Values.monitoring.alerts }}
+---
+apiVersion: monitoring.coreos.com/v1
+kind: PrometheusRule
+metadata:
+  name: {{ include "yakt.name" . }}
+  labels:
+    {{- include "yakt.labels" . | nindent 4 }}
+    {{- with .Values.monitoring.labels }}{{ toYaml . | nindent 4 }}{{ end }}
+spec: {{- .Files.Get "alerts.yml" | nindent 2 }}
+{{- end }}

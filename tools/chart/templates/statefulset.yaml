@@ -1,0 +1,113 @@
+{{- $scheme := include "yakt.hasTls" (list . "http") | empty | ternary "HTTP" "HTTPS" }}
+apiVersion: apps/v1
+kind: StatefulSet
+metadata:
+  name: {{ include "yakt.name" . }}
+  labels: {{- include "yakt.nodeLabels" . | nindent 4 }}
+spec:
+  replicas: {{ int .Values.replicas }}
+  ordinals:
+    start: {{ int .Values.firstId }}
+  serviceName: {{ include "yakt.name" . }}-nodes
+  podManagementPolicy: Parallel # No node is ready before the others have started.
+  minReadySeconds: {{ int .Values.minReadySeconds }}
+  persistentVolumeClaimRetentionPolicy: {whenDeleted: Retain, whenScaled: Retain}
+  selector:
+    matchLabels: {{- include "yakt.nodeLabels" . | nindent 6 }}
+  template:
+    metadata:
+      labels: {{- include "yakt.nodeLabels" . | nindent 8 }}
+      annotations:
+        # A changed setting restarts the nodes. A change of `replicas` does not, unless the node was alone.
+        checksum/settings: {{ list (include "yakt.settings" .) (include "yakt.clusterId" .) (empty .Values.beginAlone) | toJson | sha256sum | quote }}
+        {{- with .Values.podAnnotations }}{{ toYaml . | nindent 8 }}{{ end }}
+    spec:
+      {{- include "yakt.pod" . | nindent 6 }}
+      affinity: {{ toJson .Values.affinity }}
+      priorityClassName: {{ quote .Values.priorityClassName }}
+      topologySpreadConstraints:
+        {{- range $key, $otherwise := dict "topology.kubernetes.io/zone" .Values.unevenZones "kubernetes.io/hostname" "DoNotSchedule" }}
+        - topologyKey: {{ $key }}
+          maxSkew: 1
+          whenUnsatisfiable: {{ $otherwise }}
+          nodeTaintsPolicy: Honor
+          labelSelector:
+            matchLabels: {{- include "yakt.nodeLabels" $ | nindent 14 }}
+        {{- end }}
+      containers:
+        - name: yakt
+          {{- include "yakt.container" . | nindent 10 }}
+          {{- if .Values.maintenance }}
+          command: [sh, -c, "trap 'exit 0' TERM; sleep infinity & wait"]
+          {{- else }}
+          command: [yakt, serve, /etc/yakt/config/node.toml]
+          startupProbe: # A node answers once it has replayed its log.
+            httpGet: {path: /livez, port: http, scheme: {{ $scheme }}}
+            periodSeconds: 2
+            timeoutSeconds: 2
+            failureThreshold: {{ div .Values.startupSeconds 2 }}
+          livenessProbe: # It does not depend on other nodes: a restart would not bring them back.
+            httpGet: {path: /livez, port: http, scheme: {{ $scheme }}}
+            periodSeconds: 10
+            timeoutSeconds: 10
+            failureThreshold: 12
+          readinessProbe: # Updates and evictions wait for it. /readyz would also be true of a node that has lost its vote.
+            httpGet: {path: /voterz, port: http, scheme: {{ $scheme }}}
+            periodSeconds: 3
+            timeoutSeconds: 5
+            failureThreshold: 3
+          {{- end }}
+          ports:
+            - {name: peer, containerPort: 7101}
+            - {name: line, containerPort: 7201}
+            - {name: http, containerPort: 7301}
+            - {name: kafka, containerPort: 7401}
+          env:
+            - name: POD_INDEX
+              valueFrom:
+                fieldRef:
+                  fieldPath: metadata.labels['apps.kubernetes.io/pod-index']
+            # The others are for `kubectl exec POD -- yakt …`.
+            - name: YAKT_SERVER
+              value: {{ include "yakt.name" . }}-$(POD_INDEX).{{ include "yakt.domain" . }}:7201
+            {{- if include "yakt.hasTls" (list . "line") }}
+            - {name: YAKT_CA, value: /etc/yakt/tls/ca.crt}
+            {{- end }}
+            {{- if .Values.logins.secretName }}
+            - {name: YAKT_USER, value: {{ quote .Values.logins.admin }}}
+            {{- end }}
+          volumeMounts:
+            - {name: data, mountPath: /var/lib/yakt}
+            - {name: tmp, mountPath: /tmp}
+            - {name: config, mountPath: /etc/yakt/config, readOnly: true}
+            {{- if .Values.tls.secretName }}
+            - {name: tls, mountPath: /etc/yakt/tls, readOnly: true}
+            {{- end }}
+            {{- if .Values.logins.secretName }}
+            - {name: logins, mountPath: /etc/yakt/logins, readOnly: true}
+            {{- end }}
+      volumes:
+        - {name: tmp, emptyDir: {}}
+        - {name: config, configMap: {name: {{ include "yakt.name" . }}}}
+        {{- with .Values.tls.secretName }}
+        - name: tls
+          secret: {secretName: {{ quote . }}, defaultMode: 288} # 0440: a node refuses a key that everybody can read
+        {{- end }}
+        {{- with .Values.logins.secretName }}
+        - name: logins # It is only needed at the first start.
+          secret: {secretName: {{ quote . }}, defaultMode: 288, optional: true}
+        {{- end }}
+  volumeClaimTemplates:
+    - metadata:
+        name: data
+        annotations:
+          # Kubernetes refuses changes here. Another first id would replace all pods by ones with empty volumes.
+          yakt/first-id: {{ int .Values.firstId | quote }}
+      spec:
+        accessModes: [ReadWriteOnce]
+        {{- if kindIs "string" .Values.volume.storageClassName }}
+        storageClassName: {{ quote .Values.volume.storageClassName }}
+        {{- end }}
+        resources:
+          requests:
+            storage: {{ .Values.volume.size }}
