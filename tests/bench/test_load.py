@@ -113,6 +113,14 @@ def test_errors_are_counted_and_shown(monkeypatch: pytest.MonkeyPatch) -> None:
     assert len(measured.first_errors) <= 5
 
 
+def test_a_run_that_is_shorter_than_one_request_still_measures_a_reply() -> None:
+    with server(b"OK\n") as (address, _):
+        run = load(address, "1")
+        measured = run.run(0)
+        run.close()
+    assert measured.replies > 0
+
+
 def test_a_server_that_hangs_up_is_an_error() -> None:
     with server(b"OK\n", hang_up_after=5) as (address, _):
         run = load(address, "1")

@@ -105,7 +105,10 @@ class Load:
             raise
 
     def run(self, seconds: float, warm_up: float = 0.0) -> Measured:
-        """Send for `warm_up` and then `seconds` seconds, of which only the latter count. Raises OSError."""
+        """Send for `warm_up` and then `seconds` seconds, of which only the latter count. Raises OSError.
+
+        If no reply has come by then, the run goes on until one does, for at most STALL_S: it would measure nothing.
+        """
         for client in self._clients.values():
             self._send(client, self._shape.depth)
         if warm_up:
@@ -114,6 +117,8 @@ class Load:
         self._replies = 0
         started, cpu = time.perf_counter(), time.process_time()
         self._loop(started + seconds)
+        while not (self._replies or self._error_count) and time.perf_counter() < started + seconds + STALL_S:
+            self._loop(time.perf_counter() + 0.05)
         took = time.perf_counter() - started
         own = (time.process_time() - cpu) / took
         replies, latencies = self._replies, list(self._latencies)
