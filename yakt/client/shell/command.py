@@ -6,8 +6,8 @@ import os
 import signal
 import sys
 import termios
-from collections.abc import AsyncIterator, Sequence
-from contextlib import suppress
+from collections.abc import AsyncGenerator, Sequence
+from contextlib import aclosing, suppress
 
 import trio
 
@@ -112,8 +112,8 @@ async def _run_script(servers: Sequence[Address], as_json: bool, login: Login | 
     cluster = ShellConnection(
         servers, "json" if as_json else "kv", lambda text, _line: output.write(f"{text}\n"), login=login
     )
-    async with trio.open_nursery() as nursery:
-        async for number, text in _read_script():
+    async with trio.open_nursery() as nursery, aclosing(_read_script()) as script:
+        async for number, text in script:
             try:
                 line = plain_line(text)
             except ScriptError as exc:
@@ -134,7 +134,7 @@ async def _run_script(servers: Sequence[Address], as_json: bool, login: Login | 
     return status
 
 
-async def _read_script() -> AsyncIterator[tuple[int, str]]:
+async def _read_script() -> AsyncGenerator[tuple[int, str], None]:
     """The lines of standard input with their numbers, as they come."""
     reader = ScriptReader()
     number = 0

@@ -2,6 +2,7 @@
 
 import os
 import time
+import weakref
 from collections.abc import Callable, Iterable, Sequence
 from pathlib import Path
 
@@ -33,6 +34,7 @@ class NameLookup:
         user, password = ("", "") if login is None else login
         self._client = BlockingClient(servers, name=CLIENT_NAME, timeout=NAMES_TIMEOUT_S, user=user, password=password)
         self._answers: dict[str, tuple[float, Sequence[Row]]] = {}
+        weakref.finalize(self, self._client.close)
 
     def ask(self, line: str) -> Sequence[Row]:
         """The rows of the reply, which may be NAMES_AGE_S old."""
