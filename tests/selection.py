@@ -13,7 +13,8 @@ import pytest
 IS_CI = os.environ.get("CI") == "true"
 WORKERS = 2
 _EXTERNAL_FIXTURES = frozenset({"browser", "kafka_tools"})
-_REAL_KAFKA = "tests/kafka/real/"
+_SHARING = ("tests/kafka/real/", "tests/broker/both/", "tests/http/")
+"""The tests in each of these directories share a cluster."""
 
 
 def pytest_addoption(parser: pytest.Parser) -> None:
@@ -37,12 +38,12 @@ def pytest_cmdline_main(config: pytest.Config) -> Generator[None, int, int]:
 
 @pytest.hookimpl(optionalhook=True)
 def pytest_xdist_make_scheduler(config: pytest.Config, log: object) -> object:
-    """Give all tests with real brokers to one worker: they share a cluster, and two would starve each other."""
+    """Give a worker a whole file at a time, or a whole directory if its tests share a cluster."""
     from xdist.scheduler import LoadFileScheduling
 
     class Scheduling(LoadFileScheduling):
         def _split_scope(self, nodeid: str) -> str:
-            return _REAL_KAFKA if nodeid.startswith(_REAL_KAFKA) else super()._split_scope(nodeid)
+            return next(filter(nodeid.startswith, _SHARING), None) or super()._split_scope(nodeid)
 
     return Scheduling(config, log) if config.option.dist == "loadfile" else None
 

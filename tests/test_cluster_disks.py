@@ -58,7 +58,7 @@ async def test_logs_of_killed_and_running_nodes_are_verified(tmp_path: Path) -> 
             await ok(node, f"TOPIC LIST min={told} timeout=60000")
     said = await trio.to_thread.run_sync(lambda: verify(directories))
     assert said.count("is equal to the image of the log below") == 2
-    assert " 0 hashes told" not in said
+    assert "agrees with 0 hashes" not in said
     assert len(await trio.to_thread.run_sync(lambda: image_hashes(directories))) == 1
 
 

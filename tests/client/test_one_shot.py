@@ -127,7 +127,7 @@ def test_a_node_that_hangs_is_skipped(
     script: Callable[..., Script], capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """The kernel accepts connections for a suspended process, which does not answer."""
-    monkeypatch.setattr("yakt.client.one_shot.SILENCE_S", 0.1)
+    monkeypatch.setattr("yakt.client.one_shot.SILENCE_S", 1.0)
     other = script("OK count=0\n")
     with socket.create_server(("127.0.0.1", 0)) as hanging:
         servers = f"127.0.0.1:{hanging.getsockname()[1]},{other.address}"

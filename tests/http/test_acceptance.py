@@ -463,7 +463,7 @@ def test_a_page_whose_name_points_to_the_node_neither_reads_nor_writes(nodes: No
     headers = {"Host": host, "Origin": f"http://{host}"}
     refused = nodes[0].ask("POST", "/v1/lines", b"TOPIC CREATE evil\n", headers=headers)
     assert (refused.status, refused.body["code"], refused.body["host"]) == (403, "FORBIDDEN", host)
-    assert "advertised in the [http]" in refused.body["detail"]
+    assert "`names` in the [http]" in refused.body["detail"]
     for path in ("/", "/v1/topics", "/v1/watch", "/status"):
         assert nodes[0].get(path, headers={"Host": host}).status == 403
     until(lambda: nodes[0].get("/readyz", headers={"Host": host}).status == 200)

@@ -61,6 +61,7 @@ async def test_sighup_does_not_end_a_node_and_is_logged(tmp_path: Path) -> None:
     assert "most recent call first" in log, "as in a JVM, SIGQUIT shows what the threads do"
 
 
+@pytest.mark.slow
 @pytest.mark.processes
 @pytest.mark.slow
 @pytest.mark.parametrize("fault", ["file", "port"])
