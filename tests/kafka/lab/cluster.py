@@ -100,10 +100,13 @@ class KafkaCluster:
 
     async def _ask_read(self, line: str) -> Answer:
         """Ask as `client.ask` does, which repeats a read at another node if the first does not answer."""
-        noun, verb, *words = line.split()
+        words = line.split()
+        spec = COMMANDS.find(tuple(line.upper().split()[:2]))
+        assert spec is not None, line
+        del words[: len(spec.words)]
         keys = dict(word.split("=", 1) for word in words if "=" in word)
         arguments = [word for word in words if "=" not in word]
-        return await self.client.ask(f"{noun} {verb}", *arguments, timeout=WAIT_S, **keys)
+        return await self.client.ask(spec.name, *arguments, timeout=WAIT_S, **keys)
 
     def leader(self) -> int:
         """The id of the leader. Waits for the next one if the last leader was lost."""

@@ -92,6 +92,16 @@ class KafkaQuorum:
             controller.start(nursery)
         await processes.wait_serving(self.controllers, START_S)
 
+    async def wait_snapshots(self, epoch: int) -> None:
+        """Wait until each has a snapshot of a later epoch. That takes enough bytes, which come with time."""
+        with trio.fail_after(START_S):
+            for controller in self.controllers:
+                while True:
+                    [files] = find_logs([controller.data])
+                    if any(snapshot_id.epoch > epoch for snapshot_id, _ in files.snapshots):
+                        break
+                    await trio.sleep(0.1)  # no event tells of it
+
     async def stop(self) -> None:
         """Stop all with SIGTERM."""
         await processes.stop(self.controllers, 20, lambda line: None)
@@ -175,6 +185,7 @@ async def test_a_cluster_moves_to_yakt_and_back(
             assert "producer_byte_rate=777000" in described
             assert "SCRAM-SHA-256=iterations=" in described
             assert "principal=User:alice" in await run("acls", "--list", "--topic", "before")
+            await kafka.wait_snapshots(epoch)
             await kafka.stop()
         finally:
             with trio.CancelScope(shield=True):

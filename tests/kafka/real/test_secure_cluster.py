@@ -99,6 +99,11 @@ def logs_of_nodes(cluster: KafkaCluster) -> str:
     return "".join(node.log_path.read_text() for node in cluster.processes.nodes.values())
 
 
+def wait_placed(cluster: KafkaCluster, topic: str) -> None:
+    """Wait until the broker has reported the directory of a new topic's replica, which is a change of that topic."""
+    cluster.wait(f"HISTORY topic/{topic}", lambda rows: any(row.get("principal") == "User:broker" for row in rows))
+
+
 def get(url: str, certs: Path, user: str, password: str) -> int:
     """The status of a GET with Basic authentication."""
     basic = base64.b64encode(f"{user}:{password}".encode()).decode()
@@ -157,12 +162,14 @@ def test_brokers_and_users_log_in_and_do_what_they_may(
         group = ("--group", "readers", "--from-beginning", "--max-messages", "1")
         assert "hello" in alice.run("console-consumer", "--topic", "orders", *group).out
         setting = ("--alter", "--add-config", "retention.ms=777000", "--entity-type", "topics", "--entity-name")
+        wait_placed(cluster, "orders")
         assert alice.run("configs", *setting, "orders").status == 0
         [change] = cluster.ask("BLAME topic/orders").rows
         assert (change.pairs["key"], change.pairs["principal"]) == ("retention.ms", "User:alice")
 
         # At the nodes themselves, Kafka's tools need ALTER on the cluster, as at Kafka's controllers.
         cluster.ask("TOPIC CREATE payments")
+        wait_placed(cluster, "payments")
         at_nodes = ("--bootstrap-controller", cluster.controllers)
         admin_at_nodes, alice_at_nodes = (
             User(name, at_nodes, certs, cluster.tools(), "SCRAM-SHA-256") for name in ("admin", "alice")

@@ -1,0 +1,80 @@
+"""Kafka's controllers start on a directory with everything that only YAKt writes, and YAKt goes on after them."""
+
+import shutil
+from collections.abc import Callable
+from functools import partial
+from pathlib import Path
+
+import attrs
+import pytest
+import trio
+
+from tests.backup.commands import restore, start, yakt
+from tests.kafka.lab.kafka_controller import KafkaController
+from tests.kafka.lab.releases import EACH_RELEASE
+from tests.kafka.lab.tools import Tools
+from tests.support.cluster import ask, ok
+from yakt.batch import LeaderChange
+from yakt.dev import processes
+from yakt.dev.cluster import open_cluster
+from yakt.dev.configs import dev_configs
+from yakt.ids import ZERO_UUID, Offset
+from yakt.storage import format as fmt
+from yakt.wire import batch as wire
+
+pytestmark = [pytest.mark.processes, pytest.mark.slow]
+START_S = 180.0
+
+
+@pytest.mark.parametrize("version", EACH_RELEASE)
+async def test_a_controller_of_kafka_starts_on_the_directory_of_a_restored_node(
+    kafka_tools: Callable[[str], Tools], version: str, tmp_path: Path
+) -> None:
+    tools = kafka_tools(version)
+    [config] = [attrs.evolve(one, http=None) for one in dev_configs(tmp_path, nodes=1, base_port=0)]
+    assert config.kafka is not None
+    data, address = config.node.data, config.kafka.listen
+    async with open_cluster([config], tmp_path, lambda line: None) as cluster:
+        node = cluster.node(1)
+        await start(cluster, 1)
+        await ok(node, "CONFIG SET broker/ log.retention.ms=777000 timeout=60000")
+        await yakt("snapshot", "save", str(tmp_path / "backup"), "--server", str(node.line_address))
+        await cluster.kill(1)
+        await restore(node, tmp_path / "backup")
+        await start(cluster, 1)
+        await ok(node, "CONFIG SET broker/ message.max.bytes=888000 timeout=60000")
+    segment = max((data / fmt.LOG_DIRECTORY).glob("*.log"))
+    shutil.copy(segment, data / fmt.truncated_name(1, Offset(int(segment.stem))))  # a lone node never truncates
+    assert {"yakt.voters", "yakt.history", "yakt.high-watermark"} <= {path.name for path in data.iterdir()}
+    controls = [record for batch in wire.split(segment.read_bytes()) for record in batch.control]
+    assert any(isinstance(record, LeaderChange) and record.history_id != ZERO_UUID for record in controls)
+    history = (data / "yakt.history").read_bytes()
+
+    controller = KafkaController(
+        id=1, port=address.port, voters=[f"1@{address}"], data=data, release=tools.release,
+        log_path=tmp_path / "kafka.log", report=lambda line: None,
+    )  # fmt: skip
+    configs = partial(
+        tools, "configs", "--bootstrap-controller", str(address), "--entity-type", "brokers", "--entity-default"
+    )
+    async with trio.open_nursery() as nursery:
+        try:
+            controller.start(nursery)
+            await processes.wait_serving([controller], START_S)
+            described = await trio.to_thread.run_sync(configs, "--describe")
+            assert "log.retention.ms=777000" in described
+            assert "message.max.bytes=888000" in described
+            await trio.to_thread.run_sync(configs, "--alter", "--add-config", "log.segment.bytes=9990000")
+            await processes.stop([controller], 60, lambda line: None)
+            await controller.wait_until("down")
+        finally:
+            processes.kill_all([controller])
+    assert "ERROR" not in controller.log_path.read_text()
+
+    async with open_cluster([config], tmp_path, lambda line: None) as cluster:
+        await start(cluster, 1)
+        rows, _ = await ask(cluster.node(1), "CONFIG GET broker/ timeout=60000")
+        assert {row.pairs["key"] for row in rows} == {"log.retention.ms", "message.max.bytes", "log.segment.bytes"}
+        await ok(cluster.node(1), "CONFIG DELETE broker/ log.segment.bytes timeout=60000")
+    assert (data / "yakt.history").read_bytes() == history
+    assert "no errors found" in await yakt("log", "--verify", str(data))
