@@ -2,10 +2,17 @@
 
 import os
 
+import pytest
+
 from yakt.sim.seed import simulate
 
 SEEDS = int(os.environ.get("YAKT_SIM_SEEDS", "200" if os.environ.get("CI") else "60"))
 """How many seeds run in fast mode. A quarter as many run in full mode."""
+
+
+def chunks(count: int, size: int) -> list[object]:
+    """The first seed of each test, as parameters. Only the first of these tests is a quick one."""
+    return [pytest.param(first, marks=[pytest.mark.slow] if first else []) for first in range(0, count, size)]
 
 
 def check(first: int, count: int, mode: str) -> None:

@@ -5,14 +5,14 @@ The seeds of the full mode are in `test_seeds_of_whole_nodes.py`, so that anothe
 
 import pytest
 
-from tests.sim.seeds import SEEDS, check
+from tests.sim.seeds import SEEDS, check, chunks
 from yakt.sim.seed import simulate
 
 CHUNK = 20
 """Seeds in each test. Files with many tests are started first, and these take the longest."""
 
 
-@pytest.mark.parametrize("first", range(0, SEEDS, CHUNK))
+@pytest.mark.parametrize("first", chunks(SEEDS, CHUNK))
 def test_the_core_passes_all_checks(first: int) -> None:
     check(first, min(CHUNK, SEEDS - first), "fast")
 

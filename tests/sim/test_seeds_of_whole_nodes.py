@@ -2,11 +2,11 @@
 
 import pytest
 
-from tests.sim.seeds import SEEDS, check
+from tests.sim.seeds import SEEDS, check, chunks
 
 CHUNK = 5
 
 
-@pytest.mark.parametrize("first", range(0, SEEDS // 4, CHUNK))
+@pytest.mark.parametrize("first", chunks(SEEDS // 4, CHUNK))
 def test_whole_nodes_pass_all_checks(first: int) -> None:
     check(first, min(CHUNK, SEEDS // 4 - first), "full")
