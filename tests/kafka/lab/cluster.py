@@ -234,7 +234,7 @@ def running_cluster(
     """
     releases = [tools(version).release for version in versions]
     opened: list[KafkaCluster | BaseException] = []
-    is_open, may_close = threading.Event(), trio.Event()
+    is_open, may_close = threading.Event(), threading.Event()
     told: list[str] = []
 
     def prepare(config: Config) -> Config:
@@ -258,7 +258,7 @@ def running_cluster(
             async with open_client(servers, name="kafka-cluster") as client:
                 opened.append(KafkaCluster(cluster, client, releases, trio.lowlevel.current_trio_token(), tools))
                 is_open.set()
-                await may_close.wait()
+                await trio.to_thread.run_sync(may_close.wait, abandon_on_cancel=True)
 
     def in_thread() -> None:
         try:
@@ -270,14 +270,14 @@ def running_cluster(
 
     thread = threading.Thread(target=in_thread, name="kafka-cluster")
     thread.start()
-    is_open.wait()
-    first = opened[0]
-    if isinstance(first, BaseException):
-        raise RuntimeError("\n".join(told)) from first
     try:
+        is_open.wait()
+        first = opened[0]
+        if isinstance(first, BaseException):
+            raise RuntimeError("\n".join(told)) from first
         yield first
     finally:
-        trio.from_thread.run_sync(may_close.set, trio_token=first._token)
+        may_close.set()  # also after Ctrl-C during the start, or the thread would keep the run from ending
         thread.join()
     for exc in opened[1:]:
         assert isinstance(exc, BaseException)
