@@ -6,6 +6,7 @@ A run is one of three kinds. Tests that are named, by path, `-k`, `-m` or `--las
 """
 
 import os
+import shutil
 from collections.abc import Generator
 
 import pytest
@@ -13,6 +14,8 @@ import pytest
 IS_CI = os.environ.get("CI") == "true"
 WORKERS = 2
 _EXTERNAL_FIXTURES = frozenset({"browser", "kafka_tools"})
+_LACKS_OPENSSL = shutil.which("openssl") is None
+_NO_OPENSSL = ("needs the program openssl", "No such file or directory: 'openssl'")
 _SHARING = ("tests/kafka/real/", "tests/broker/both/", "tests/http/")
 """The tests in each of these directories share a cluster."""
 
@@ -58,8 +61,19 @@ def pytest_itemcollected(item: pytest.Item) -> None:
 
 @pytest.hookimpl(wrapper=True)
 def pytest_runtest_makereport(item: pytest.Item) -> Generator[None, pytest.TestReport, pytest.TestReport]:
-    """In CI, only `skipif` may skip a test. `pytest.skip()` says that something is missing on the machine."""
+    """In CI, only `skipif` may skip a test. `pytest.skip()` says that something is missing on the machine.
+
+    Tests of every package make certificates, and few machines lack openssl. So they need no marker: on such a machine,
+    a test that ends because openssl is missing counts as skipped.
+    """
     report = yield
+    if report.failed and _LACKS_OPENSSL and any(words in report.longreprtext for words in _NO_OPENSSL):
+        report.outcome = "skipped"
+        report.longrepr = (
+            str(item.path),
+            1,
+            "openssl is needed to make certificates (Debian: apt-get install openssl)",
+        )
     if not hasattr(report, "wasxfail") and not any(mark.args[0] for mark in item.iter_markers("skipif")):
         _fail_if_skipped_in_ci(report)
     return report
