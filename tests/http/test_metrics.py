@@ -1,19 +1,36 @@
 """The dashboard and the alerts of this repository ask for metrics that a node serves."""
 
+import http.client
 import re
+import ssl
+from contextlib import closing
 from pathlib import Path
 
 import pytest
 
-from tests.http.nodes import open_nodes
+from yakt.dev.cluster import open_cluster
+from yakt.dev.configs import dev_configs
+from yakt.dev.secure import secured
 
 TOOLS = Path(__file__).parents[2] / "tools"
 
 
 @pytest.mark.processes
-def test_the_dashboard_and_the_alerts_ask_for_metrics_that_exist(tmp_path: Path) -> None:
-    with open_nodes(tmp_path, count=1) as nodes:
-        page = nodes[0].get("/metrics").body
+async def test_the_dashboard_and_the_alerts_ask_for_metrics_that_exist(tmp_path: Path) -> None:
+    """At a node with TLS, since only that has a certificate to report on."""
+    certs = tmp_path / "certs"
+    [config] = secured(dev_configs(tmp_path, nodes=1, base_port=0), certs)
+    assert config.http is not None
+    context = ssl.create_default_context(cafile=certs / "ca.pem")
+    context.load_cert_chain(certs / "admin.pem", certs / "admin.key")
+    connection = http.client.HTTPSConnection("127.0.0.1", config.http.listen.port, context=context, timeout=60)
+    async with open_cluster([config], tmp_path, lambda line: None) as cluster:
+        cluster.start(1)
+        await cluster.wait_serving()
+        with closing(connection):
+            for path in ("/v1/topics", "/metrics"):  # requests are counted from the first one on
+                connection.request("GET", path)
+                page = connection.getresponse().read().decode()
     served = set(re.findall(r"^(\w+)(?:\{.*\})? ", page, re.MULTILINE))
     for file in ("grafana.json", "alerts.yml"):
         text = (TOOLS / file).read_text(encoding="utf-8")

@@ -11,6 +11,7 @@ import trio
 
 from tests.line.service import PATIENCE_S, Typist
 from yakt.dev.configs import dev_configs
+from yakt.line.replies import parse_reply_line
 from yakt.server import node
 
 PROTOCOL = Path(__file__).parent.parent.parent / "yakt" / "line" / "PROTOCOL.md"
@@ -55,6 +56,19 @@ def pattern(line: str) -> str:
     return "".join(shapes.get(part, re.escape(part)) for part in parts)
 
 
+async def wait_quiet(port: int) -> None:
+    """Wait until no record is under way. The last one is the hash that a leader adds within a second of a write."""
+    typist = await connect(port)
+    async with typist.stream:
+        with trio.fail_after(60):
+            while True:
+                status = parse_reply_line((await typist.ask("STATUS"))[-1].encode()).pairs
+                end = int(str(status["log_end"]))
+                if status["applied"] == end and "NoOp" in (await typist.ask(f"LOG from={end - 1} limit=1"))[0]:
+                    return
+                await trio.sleep(0.05)
+
+
 async def test_every_exchange(port: int) -> None:
     first = await connect(port)
     async with first.stream:
@@ -69,6 +83,8 @@ async def test_every_exchange(port: int) -> None:
                     assert re.fullmatch(pattern(line[3:]), said), f"\nexpected {line[3:]}\nsaid     {said}"
                     played += 1
                 else:
+                    if line.startswith("C: EXPLAIN write"):
+                        await wait_quiet(port)
                     await typist.type(line.removeprefix("C: ") + "\n")
     assert played >= 53
 
