@@ -101,6 +101,16 @@ VOTERS_CHANGE: Mapping[str, Any] = {
     "restart_max": 0.3,
 }
 """An operator adds and removes voters all the time."""
+CRASHES_WITHIN_STEPS: Mapping[str, Any] = {
+    "crash_between": 0.03,
+    "lose_unsynced": False,
+    "crash_every": None,
+    "partition_every": None,
+    "restart_max": 0.05,
+    "delay": 0.001,
+    "think": 0.2,
+}
+"""A leader crashes between an append and the messages about it, and little else goes wrong."""
 QUIET: Mapping[str, Any] = {"roll_back_every": None, "edit_every": None, "repair_every": None, "wipe_every": None}
 """No directory is touched by anybody but its node."""
 
@@ -489,6 +499,7 @@ MUTANTS = (
         ),
         checks=frozenset({"S16"}),
         seeds=100,
+        first=60,
         shape={**QUIET, **LARGE_COMMANDS, "large_write": 6, "writes_max": 10, "stop_every": 0.1, "restart_max": 0.05},
         mode="full",
     ),
@@ -509,6 +520,7 @@ MUTANTS = (
             NO_ROLL_CALL,
         ),
         checks=frozenset({"S15"}),
+        first=4,
         shape=VOTERS_CHANGE,
     ),
     Mutant(
@@ -570,8 +582,8 @@ MUTANTS = (
             ),
         ),
         checks=frozenset({"L1", "L2"}),
-        seeds=100,
-        shape={**QUIET, **VOTERS_CHANGE, "nodes": 1, "spares": 1, "crash_every": 0.3, "tcp": False, "loss": 0.3},
+        first=27,
+        shape={**QUIET, **VOTERS_CHANGE, **CRASHES_WITHIN_STEPS, "nodes": 1, "spares": 1},
     ),
     Mutant(
         # etcd-io/etcd#3699: a voter that was away when the leader was added does not know where to reach it.
