@@ -118,7 +118,7 @@ class SimulatedNode(ABC):
         self.hangs_until = 0.0
         """No sync of the disk ends before this time of the scheduler."""
         self.is_shutting_down = False
-        """A clean shutdown has begun: the core will not stand for election before the next start."""
+        """A clean shutdown was asked for: the core will not stand for election before the next start."""
         self.steps = 0
         self.high_watermark = Offset(0)
         self.changes_asked: list[float] = []
@@ -425,8 +425,8 @@ class SimulatedNode(ABC):
 
     def shut_down(self) -> None:
         """Begin a clean shutdown."""
+        self.is_shutting_down = True
         if self.can_run_now(self.shut_down):
-            self.is_shutting_down = True
             self.handle(ShutdownRequested())
 
     def transfer_leadership(self, to: NodeId | None) -> None:
