@@ -201,12 +201,8 @@ class RaftCore:
                 and trust.ignores(quorum, effects, source, event.message)
             ):
                 return effects.in_order
-            epoch = event.message.epoch
-            if (
-                epoch != quorum.epoch
-                and isinstance(source, int)
-                and trust.ignores_epoch(quorum, effects, source, epoch)
-            ):
+            may_be_news = event.message.epoch != quorum.epoch or quorum.election.leader_id is None
+            if may_be_news and isinstance(source, int) and trust.ignores_epoch(quorum, effects, source, event.message):
                 return effects.in_order
             if pace.sync_since != NEVER and quorum.disk_hangs(now) and slow_disk.sits_out(quorum, event.message):
                 return effects.in_order

@@ -17,7 +17,7 @@ While the log names no voters, `yakt.raft.first_disks` decides which disk is a v
 from collections.abc import Collection
 
 from yakt.batch import LeaderChange
-from yakt.ids import ZERO_UUID, Epoch, NodeId, Offset, ReplicaKey, Uuid
+from yakt.ids import ZERO_UUID, NodeId, Offset, ReplicaKey, Uuid
 from yakt.raft import first_disks
 from yakt.raft.effects import Disconnect, Effects, SaveHistory, SaveVoters
 from yakt.raft.messages import Message, Standing, VoteRequest
@@ -110,8 +110,8 @@ def ignores(quorum: Quorum, effects: Effects, source: NodeId, message: Message) 
     return distrust is Distrust.OTHER_HISTORY or claims_to_lead or isinstance(message, VoteRequest)
 
 
-def ignores_epoch(quorum: Quorum, effects: Effects, source: NodeId, epoch: Epoch) -> bool:
-    """Whether to drop a message of another epoch, because that could carry an epoch from one history to another.
+def ignores_epoch(quorum: Quorum, effects: Effects, source: NodeId, message: Message) -> bool:
+    """Whether to drop a message, because it could carry an epoch, or its leader, from one history to another.
 
     A node without a log talks to all histories. It stores which one its epoch comes from, and tells it only to the
     nodes of that history. It may not know, so a node with a log takes an epoch from it only if it is a voter.
@@ -119,10 +119,11 @@ def ignores_epoch(quorum: Quorum, effects: Effects, source: NodeId, epoch: Epoch
     peer = quorum.peers.get(source)
     if peer is None or peer.standing is None:
         return False
-    history_id, has_log = peer.standing.history_id, quorum.log.end_offset > 0
+    epoch, history_id, has_log = message.epoch, peer.standing.history_id, quorum.log.end_offset > 0
     if history_id is None:
         if has_log:
-            is_dropped = epoch > quorum.epoch and peer.key not in first_disks.known(quorum)
+            names_leader = epoch == quorum.epoch and getattr(message, "leader_id", None) is not None
+            is_dropped = (epoch > quorum.epoch or names_leader) and peer.key not in first_disks.known(quorum)
         else:
             is_dropped = epoch < quorum.epoch and quorum.history_id != ZERO_UUID
         if is_dropped and max(epoch, quorum.epoch) > peer.doubted_epoch:  # It may have got a log since its hello.
@@ -132,7 +133,7 @@ def ignores_epoch(quorum: Quorum, effects: Effects, source: NodeId, epoch: Epoch
     if not has_log and epoch > quorum.epoch and history_id != quorum.history_id:
         quorum.history_id = history_id
         effects.add(SaveHistory(history_id))
-    elif keeps_epoch_from(quorum, source):
+    elif epoch < quorum.epoch and keeps_epoch_from(quorum, source):
         on_stranger_met(quorum, effects, peer.key, peer.standing)
         return True
     return False
