@@ -2,7 +2,6 @@
 record."""
 
 import json
-import os
 import subprocess
 import sys
 import threading
@@ -127,16 +126,17 @@ class _Tool:
         self.name = name
         command = release.command(release.main_of(tool), *arguments)
         self.process = subprocess.Popen(
-            [sys.executable, "-I", "-S", die_with_parent.__file__, str(os.getpid()), *command],
-            stdin=subprocess.DEVNULL, stdout=subprocess.PIPE, stderr=subprocess.DEVNULL, text=True,
+            [sys.executable, "-I", "-S", die_with_parent.__file__, *command],
+            stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=subprocess.DEVNULL, text=True,
         )  # fmt: skip
         self._journal = event_log
         self._reader = threading.Thread(target=self._read, name=name)
         self._reader.start()
 
     def _read(self) -> None:
+        assert self.process.stdin is not None
         assert self.process.stdout is not None
-        with self.process.stdout as lines:
+        with self.process.stdin, self.process.stdout as lines:  # die_with_parent needs the input to stay open
             for line in lines:
                 # The last line of a killed process may be incomplete.
                 if line.startswith("{") and line.endswith("}\n"):
