@@ -123,6 +123,8 @@ class SimulatedNode(ABC):
         self.high_watermark = Offset(0)
         self.changes_asked: list[float] = []
         """When it got each request to change the voters that it has not answered."""
+        self._founded: dict[ReplicaKey, History] = {}
+        """The history in which each of its disks has last stood for election without a log."""
         self._sender: Origin | None = None
         """Of the message that the next step handles."""
 
@@ -253,6 +255,15 @@ class SimulatedNode(ABC):
             return True
         members = [checker.nodes[voter] for voter in self.disk.voters if voter in checker.nodes]
         return checker.committed_end > 0 and not any(member.disk.end_offset for member in members)
+
+    def _stand_without_a_log(self) -> None:
+        """A disk that is rolled back to before it founded a history gives the same name again: that is a rollback."""
+        before = self._founded.get(self.key)
+        if before is not None and self.key in before.checker.rolled_back:
+            self.move_to(before)
+        elif self._would_found_a_cluster():
+            self.move_to(self.histories.begin(self.disk.voters))
+        self._founded[self.key] = self.history
 
     def make_core(self, core_class: type[RaftCore], seal_control: SealControl) -> RaftCore:
         """The core as a real node creates it from its data directory."""
@@ -445,8 +456,7 @@ class SimulatedNode(ABC):
         self.steps += 1
         sender, self._sender = self._sender, None
         if not self.disk.end_offset and any(type(one) is do.SaveElection and one.voted == self.key for one in effects):
-            if self._would_found_a_cluster():
-                self.move_to(self.histories.begin(self.disk.voters))
+            self._stand_without_a_log()
         elif sender is not None and sender.history is not self.history:
             taken = [effect for effect in effects if isinstance(effect, TAKING)]
             if taken and not self.disk.end_offset:
