@@ -12,7 +12,7 @@ The simulated records and snapshots are tiny, so `Parameters` says how many byte
 from typing import NamedTuple, Protocol, TypeAlias
 
 from yakt.batch import RecordBatch
-from yakt.ids import NodeId
+from yakt.ids import NodeId, ReplicaKey
 from yakt.raft.events import BytesArrived, Event, PeerMet, StrangerMet
 from yakt.raft.messages import (
     BeginQuorumEpochRequest,
@@ -59,6 +59,8 @@ class Origin(NamedTuple):
     history: History
     has_log: bool
     """Whether any node of that history had a log. Until then, it has no epoch of its own to hand on."""
+    empty_disk: ReplicaKey | None
+    """The sender, if its own log was empty."""
 
 
 class NetworkNode(Protocol):

@@ -170,7 +170,8 @@ class SimulatedNode(ABC):
 
     @property
     def origin(self) -> Origin:
-        return Origin(self.history, bool(self.checker.hashes) or self.disk.end_offset > 0)
+        is_empty = not self.disk.end_offset
+        return Origin(self.history, not is_empty or bool(self.checker.hashes), self.key if is_empty else None)
 
     @staticmethod
     def can_repeat(write: WriteId) -> bool:
@@ -461,7 +462,7 @@ class SimulatedNode(ABC):
             taken = [effect for effect in effects if isinstance(effect, TAKING)]
             if taken and not self.disk.end_offset:
                 self.move_to(sender.history)
-            elif taken and sender.has_log:
+            elif taken and sender.has_log and not self._is_own_voters_vote(sender, taken[0]):
                 raise ViolationError("S23 HistoriesNeverMix", f"another history makes node {self.id} do {taken[0]}")
         plan = self.crash_plan
         if plan.steps >= 0 and len(effects) > 1:
@@ -469,6 +470,13 @@ class SimulatedNode(ABC):
             if plan.steps < 0:
                 return int(self.scheduler.random.random() * len(effects))
         return -1
+
+    def _is_own_voters_vote(self, sender: Origin, effect: do.Effect) -> bool:
+        """A voter without a log may have heard another history's epoch. Its vote in this history's own still counts."""
+        is_own_election = (
+            type(effect) is do.SaveElection and effect.voted == self.key and effect.leader_id in (None, self.id)
+        )
+        return is_own_election and sender.empty_disk in self.checker.voters_of(self.disk)
 
     def end_step(self) -> None:
         """All effects of a step are carried out."""
