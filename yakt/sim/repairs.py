@@ -33,6 +33,7 @@ class Repairs:
         self._backup: tuple[History, SimulatedDisk, Offset] | None = None
         """A copy of a disk of that history, and the end of what its node knew to be committed."""
         self._restored: set[Uuid] = set()
+        self._has_lost_count = False
         self._made: dict[History, int] = {}
         """By all restores and recoveries so far, each with the number of jumps that it counts as."""
 
@@ -139,7 +140,8 @@ class Repairs:
         """A careful operator tells the command how many restores and recoveries there were since its source began."""
         made = list(self._made)
         since = made[made.index(history) + 1 :] if history in made else made
-        return since if self._jumps(since) <= AGAIN_MAX else []
+        self._has_lost_count |= self._jumps(since) > AGAIN_MAX
+        return [] if self._has_lost_count else since
 
     def _jumps(self, histories: Sequence[History]) -> int:
         return sum(self._made[history] for history in histories)
