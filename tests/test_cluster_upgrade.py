@@ -59,11 +59,10 @@ def earlier(release: str, tmp_path_factory: pytest.TempPathFactory) -> Path:
 
 
 async def transfer(cluster: Cluster, to: int) -> None:
-    """Make a node the leader."""
-    leader = await leader_of(cluster, cluster.node(to))
-    if leader.id != to:
-        await ok(leader, f"QUORUM TRANSFER to={to} timeout=60000")
-    assert (await leader_of(cluster, cluster.node(to))).id == to
+    """Make a node the leader. It has a head start of only 150 ms, so on a busy machine another may be elected first."""
+    with trio.fail_after(HANGS_S):
+        while (leader := await leader_of(cluster, cluster.node(to))).id != to:
+            await ok(leader, f"QUORUM TRANSFER to={to} timeout=60000")
 
 
 async def check_node(node: NodeProcess, number: int, repeat_at: Callable[[int], NodeProcess]) -> list[tuple[str, str]]:

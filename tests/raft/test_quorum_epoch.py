@@ -11,6 +11,8 @@ from yakt.raft.messages import (
     BeginQuorumEpochRequest,
     EndQuorumEpochRequest,
     Error,
+    FetchRequest,
+    FetchResponse,
     QuorumEpochResponse,
     VoteRequest,
 )
@@ -123,3 +125,13 @@ def test_a_resigned_leader_stands_only_in_a_higher_epoch() -> None:
     assert replica.core.leader_id is None
     replica.wait(0.3)
     assert (replica.core.role_name, replica.core.epoch) == ("unattached", 5)
+
+
+def test_a_response_that_was_overtaken_by_the_resignation_does_not_keep_the_successor_from_standing() -> None:
+    """The two travel over different connections."""
+    replica = Replica.make(election=ElectionState(Epoch(4), NodeId(3), None))
+    correlation = replica.correlation(FetchRequest, 3)
+    replica.receive(NodeId(3), EndQuorumEpochRequest(epoch=Epoch(4), leader_id=NodeId(3), preferred_successors=(1, 2)))
+    replica.receive(NodeId(3), FetchResponse(leader_id=NodeId(3), epoch=Epoch(4)), correlation)
+    replica.wait(0.001)
+    assert replica.core.role_name == "prospective"

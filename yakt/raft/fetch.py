@@ -236,6 +236,8 @@ def _refuse(quorum: Quorum, effects: Effects, role: Follower, offset: Offset) ->
 
 def confirm_leader(quorum: Quorum, effects: Effects, role: Follower) -> None:
     """A fetch has succeeded, so the leader is alive: restart the fetch timer."""
+    if role.has_leader_resigned:
+        return
     role.deadline = quorum.fetch_deadline(effects.now)
     role.leader_contact = LeaderContact.CONFIRMED
     quorum.fast_election_round = 0

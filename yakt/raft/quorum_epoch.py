@@ -98,7 +98,7 @@ def on_end_request(
     role = quorum.role
     if error is not Error.NONE or not isinstance(role, Follower) or not quorum.may_stand:
         return
-    role.leader_contact = LeaderContact.UNCONFIRMED
+    role.leader_contact, role.has_leader_resigned = LeaderContact.UNCONFIRMED, True
     quorum.fast_election_round = max(quorum.fast_election_round, 1)
     pause = successor_backoff(quorum.config.election_timeout, request.preferred_successors, quorum.me.id)
     role.deadline = Instant(effects.now + pause)

@@ -120,6 +120,8 @@ class Follower:
     inflight: InflightFetch | None = None
     download: SnapshotDownload | None = None
     leader_contact: LeaderContact = LeaderContact.UNCONFIRMED
+    has_leader_resigned: bool = False
+    """It has said so. A response that it sent before may still arrive, over the other connection."""
     is_receiving: bool = False
     """A part of the response to `inflight` has arrived, so the request must not be repeated."""
     is_log_prefix: bool = False
