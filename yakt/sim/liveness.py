@@ -119,7 +119,11 @@ def _check_idle(simulation: Simulation, nodes: list[SimulatedNode], late: float,
         wait(
             simulation, limit, simulation.operator.finish_changes, "L4 ReconfigNotStuck", "a change of the voters waits"
         )
-    wait(simulation, limit, lambda: _are_logs_equal(simulation), "L6 LaggardCatchesUp", "logs that differ")
+    # A download takes a round trip for each chunk, and some seeds have chunks of a few bytes.
+    parameters = simulation.parameters
+    size = max((size for node in nodes if node.core for size in node.core.quorum.log.snapshots.values()), default=0)
+    download = size / parameters.chunk * 2 * parameters.delay * (1 + parameters.jitter / 2)
+    wait(simulation, limit + download, lambda: _are_logs_equal(simulation), "L6 LaggardCatchesUp", "logs that differ")
     if simulation.parameters.kraft_version:
         wait(simulation, limit, lambda: _are_voters_current(simulation), "L8 VotersCurrent", "an old voter set")
     epoch = max(node.epoch for node in nodes)
