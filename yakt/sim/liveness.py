@@ -78,7 +78,7 @@ def _can_go_on(simulation: Simulation, members: Collection[NodeId]) -> bool:
 
 
 def _time_of_old_delays(simulation: Simulation, before: Parameters) -> float:
-    """A message, a sync or a timer that began before the repair may still take so long."""
+    """A message, a sync, a timer or a client's request that began before the repair may still take so long."""
     ends = [max(node.hangs_until, node.blocked_until) for node in simulation.nodes.values()]
     ends += [end for link in simulation.network.links.values() for end in link.busy_until.values()]
     left = max(0.0, max(ends) - simulation.scheduler.now)
@@ -89,6 +89,7 @@ def _time_of_old_delays(simulation: Simulation, before: Parameters) -> float:
         10 * before.election_timeout if before.spike else 0.0,
         before.slow_flush_max if before.slow_flush else 0.0,
         before.load_max,
+        before.request_timeout,
         RETRY_TIMEOUTS * before.fetch_timeout / (1 - before.clock_skew) if before.rot else 0.0,
     )
 
