@@ -387,6 +387,18 @@ def test_cleaning_by_size_keeps_the_newest_snapshot_and_the_log_after_it(directo
     assert store.recovered.notes == ()
 
 
+def test_a_log_beyond_its_retention_does_not_wait_for_a_second_snapshot(directory: DirectoryUnderTest) -> None:
+    limits = LogLimits(segment_bytes=4096, retention_bytes=12_000, tail_bytes=0)
+    store = directory.open(limits=limits)
+    fill(store, epoch_of(0, 1, 100, size=200))
+    assert store.clean(NOW_MS) is None
+    take_snapshot(store, 191, 1)
+    assert store.clean(NOW_MS) == replica(1, 191)
+    assert store.statistics().log_bytes <= limits.retention_bytes
+    assert store.clean(NOW_MS) is None
+    assert reopened(directory, store, clean=False, limits=limits).recovered.start_offset == 191
+
+
 def test_cleaning_by_age(directory: DirectoryUnderTest) -> None:
     store = directory.open(limits=LogLimits(retention_ms=1000))
     fill(store, epoch_of(0, 1, 5))

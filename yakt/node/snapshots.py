@@ -31,7 +31,7 @@ CHECK_S = 1.0
 PROMISED_MAX = 4
 """Each snapshot that is still to be written keeps the rows that have changed since it was requested."""
 CLEAN_S = 60.0
-"""How often the log is trimmed."""
+"""How often the log is trimmed, apart from after each snapshot."""
 PACE = 4.0
 """After each slice the writer pauses for this many times as long as the slice took, so that commits are not delayed."""
 PART_SIZE = 3 << 16
@@ -66,6 +66,7 @@ class Snapshots:
     _last_at: float = attrs.field(init=False)
     """When the last snapshot was written, by the monotonic clock."""
     _stagger: float = attrs.field(init=False)
+    _trim_at: float = attrs.field(init=False, default=0.0)
     _counts: dict[OffsetAndEpoch, int] = attrs.Factory(dict)
     _turn: trio.Lock = attrs.Factory(trio.Lock)
     _wanted: trio.Event = attrs.Factory(trio.Event)
@@ -106,20 +107,18 @@ class Snapshots:
     async def run(self) -> None:
         """Write snapshots when they are due or requested, trim the log, and save the recovery point; until
         cancelled."""
-        last_clean = trio.current_time()
+        self._trim_at = trio.current_time() + CLEAN_S
         while True:
             with trio.move_on_after(CHECK_S):
                 await self._wanted.wait()
+            self._wanted = trio.Event()
             self.store.save_recovery_point()
             if self._promised:
-                self._wanted = trio.Event()
                 await self._write_promised()
-                last_clean = -CLEAN_S
             elif self._is_due():
                 await self.take()
-                last_clean = -CLEAN_S
-            if trio.current_time() - last_clean >= CLEAN_S:
-                last_clean = trio.current_time()
+            if trio.current_time() >= self._trim_at:
+                self._trim_at = trio.current_time() + CLEAN_S
                 self.trim()
 
     def _is_due(self) -> bool:
@@ -216,6 +215,8 @@ class Snapshots:
         )
         self._last_at = self.driver.environment.now()
         self._stagger = 1 + self.chance() / 2
+        self._trim_at = 0.0
+        self._wanted.set()
         self.driver.take(events.SnapshotCreated(snapshot_id, taken.size))
         self.driver.end_turn()
 

@@ -431,21 +431,25 @@ class Store:
         """Delete old snapshots, and the log before the oldest one that is left. To be called about once a minute.
 
         As in Kafka, this happens while there are at least two snapshots and the total size or the age of the oldest one
-        exceeds its limit. Returns the oldest snapshot that is left, or None if nothing was deleted.
+        exceeds its limit. The log before the first snapshot is deleted if the size alone exceeds it. Returns the oldest
+        snapshot that is left, or None if nothing was deleted.
         """
         self._snapshots.sweep(now_ms)
         oldest: OffsetAndEpoch | None = None
         ids = list(self._snapshots.ids)
-        while len(ids) >= 2 and self._is_too_much(ids[0], now_ms):
+        if ids and self._log.start_offset < ids[0].offset and self._is_too_large():
+            oldest = ids[0]
+            self._log.trim(oldest.offset)
+        while len(ids) >= 2 and (self._is_too_large() or self._is_too_old(ids[0], now_ms)):
             self._snapshots.retire(ids.pop(0), now_ms)
             oldest = ids[0]
             self._log.trim(max(self._log.start_offset, oldest.offset))
         return oldest
 
-    def _is_too_much(self, oldest: OffsetAndEpoch, now_ms: int) -> bool:
-        total = self._log.size + sum(size for _, size in self._snapshots.sizes)
-        if total > self._limits.retention_bytes:
-            return True
+    def _is_too_large(self) -> bool:
+        return self._log.size + sum(size for _, size in self._snapshots.sizes) > self._limits.retention_bytes
+
+    def _is_too_old(self, oldest: OffsetAndEpoch, now_ms: int) -> bool:
         return now_ms - self._snapshots.find(oldest).timestamp_ms > self._limits.retention_ms
 
     def _on_snapshot(self, snapshot: SnapshotFile) -> None:
