@@ -36,6 +36,7 @@ MEANINGS = {
     "OFFSET_COMPACTED": "The log no longer reaches back to this offset. `oldest=` is the first that it has.",
     "OVERLOADED": "The node has reached a limit of connections, watches or waiting requests. Try later, or elsewhere.",
     "POLICY_VIOLATION": "The operation is too large, or would use up something of which there is only so much.",
+    "READ_ONLY": "The node is that of `yakt open` or `yakt follow`, and changes nothing. Nothing was applied.",
     "REQUEST_TIMEOUT": "The body of the HTTP request did not arrive in time.",
     "RESOURCE_NOT_FOUND": "The user has no such credential.",
     "SNAPSHOT_NOT_FOUND": "This node has no snapshot with this id.",

@@ -18,6 +18,7 @@ _STATUS: Mapping[str, int] = {
     "UNKNOWN_PRODUCER_ID": 404,
     "NOT_FOUND": 404,
     "METHOD_NOT_ALLOWED": 405,
+    "READ_ONLY": 405,
     "REQUEST_TIMEOUT": 408,
     "TOPIC_EXISTS": 409,
     "TOPIC_DELETION_DISABLED": 409,
@@ -52,6 +53,8 @@ def status_of(refusal: RefusedError, *, forwards: bool = True) -> int:
 
 def headers_of(refusal: RefusedError) -> Mapping[str, str]:
     """The headers that a refusal needs: a browser then asks for the user and the password."""
+    if refusal.code == "READ_ONLY":
+        return {"allow": "GET, HEAD"}
     if refusal.code != "UNAUTHENTICATED":
         return {}
     return {"www-authenticate": 'Basic realm="YAKt", charset="UTF-8"'}

@@ -49,9 +49,14 @@ class MetadataImage(State):
     `timestamp_ms` is the largest timestamp of any batch in it. `clock_ms` is a clock by which rows expire. It is made
     from the timestamps as well, but advances by at most a second per batch and never goes back: so a leader whose wall
     clock is wrong, or jumps, makes nothing expire. It stands still while nothing is written.
+
+    A `lenient` image is that of a node that only reads. It skips each record that is unknown or does not fit.
     """
 
-    def __init__(self) -> None:
+    def __init__(self, *, lenient: bool = False) -> None:
+        self.is_lenient = lenient
+        self.skipped = 0
+        """How many records were skipped. If any were, the image may differ from the cluster's metadata."""
         self.end_offset = 0
         self.epoch = 0
         """The leader epoch of the last record; 0 before the first."""
@@ -207,7 +212,13 @@ class MetadataImage(State):
                     else:
                         raise ReplayError("no transaction is open")
             except (ReplayError, CodecError) as exc:
-                raise ReplayError(f"offset {next(offsets) - 1}, {kind.__name__}: {exc}") from exc
+                failed = next(offsets) - 1
+                if not self.is_lenient:
+                    raise ReplayError(f"offset {failed}, {kind.__name__}: {exc}") from exc
+                self.skipped += 1
+                for place in range(failed + 1 - base_offset, len(records)):
+                    self.replay_on(state, base_offset + place, (records[place],), ())
+                return
 
     def _untagged(self, state: State, run: Run) -> Run:
         """Take note of the tagged fields that Kafka does not define, and pass on no value that has them."""
@@ -256,8 +267,8 @@ class MetadataImage(State):
 
     def _compare_hash(self, state: State, form: int, offset: int, leaders_hash: int) -> None:
         """Compare this image with the leader's hash of the image below `offset`. Raises ReplayError if they differ."""
-        if form != HASH_FORM:
-            return  # computed by another release, in a way that this one does not know
+        if form != HASH_FORM or self.skipped:
+            return  # computed by another release, in a way that this one does not know; or known to differ
         if leaders_hash != state.hash:
             raise ReplayError(
                 f"this node's metadata differs from the leader's: the hash of the image below offset {offset} is "

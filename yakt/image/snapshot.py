@@ -126,9 +126,15 @@ class SnapshotLoader:
     """
 
     def __init__(
-        self, end_offset: int, epoch: int, timestamp_ms: int = 0, control: Iterable[ControlRecord] = ()
+        self,
+        end_offset: int,
+        epoch: int,
+        timestamp_ms: int = 0,
+        control: Iterable[ControlRecord] = (),
+        *,
+        lenient: bool = False,
     ) -> None:
-        self.image = MetadataImage()
+        self.image = MetadataImage(lenient=lenient)
         """It is not complete before `finish`."""
         self.image.take_control(control)
         self.image.begin_batch(timestamp_ms)
@@ -139,7 +145,7 @@ class SnapshotLoader:
     def add(self, loaded: Sequence[Record], values: Sequence[bytes] = ()) -> None:
         """Apply the next records; `values` as in `MetadataImage.replay`.
 
-        Raises ReplayError for a record that does not fit those before it.
+        Raises ReplayError for a record that does not fit those before it, unless the image is lenient.
         """
         image, offset = self.image, self._offset
         offsets = repeat(offset, len(loaded))
@@ -154,9 +160,15 @@ class SnapshotLoader:
                     next(iter(run))  # so that the error names this record
                     raise ReplayError("records of this type have no place in a snapshot")
             except (ReplayError, CodecError) as exc:
-                image.abandon_batch()
-                number = self._count + len(loaded) - length_hint(offsets) - 1
-                raise ReplayError(f"record {number} of the snapshot, {kind.__name__}: {exc}") from exc
+                after = len(loaded) - length_hint(offsets)
+                if not image.is_lenient:
+                    image.abandon_batch()
+                    number = self._count + after - 1
+                    raise ReplayError(f"record {number} of the snapshot, {kind.__name__}: {exc}") from exc
+                image.skipped += 1
+                for record in loaded[after:]:
+                    self.add((record,))
+                break
         self._count += len(loaded)
         image.forget_changes()  # or the changes of the whole snapshot would be kept until the end
 

@@ -7,7 +7,8 @@ passes through `encode`, and through `decode_batch` at each follower, so both ar
 
 from collections import defaultdict
 from collections.abc import Callable, Iterator
-from typing import Any, Final
+from contextlib import suppress
+from typing import Any, Final, cast
 
 import msgspec
 
@@ -331,13 +332,45 @@ def decode_values(body: bytes, count: int | None = None) -> tuple[list[Record], 
     return records, values
 
 
-def decode_pieces(body: bytes, size: int) -> Iterator[tuple[list[Record], list[bytes]]]:
-    """As `decode_values`, but in pieces of at most `size` records, so that other work can be done in between."""
+def decode_pieces(body: bytes, size: int, *, lenient: bool = False) -> Iterator[tuple[list[Record], list[bytes]]]:
+    """As `decode_values`, but in pieces of at most `size` records, so that other work can be done in between.
+
+    With `lenient`, an UnknownRecord stands in for each record that cannot be decoded.
+    """
     count = batch.count_of(body)
     position = batch.RECORDS_START
     for start in range(0, count, size):
-        records, values, position = _decode_some(body, start, min(start + size, count), count, position)
+        end = min(start + size, count)
+        try:
+            records, values, position = _decode_some(body, start, end, count, position)
+        except CodecError:
+            if not lenient:
+                raise
+            records, values, position = _decode_leniently(body, start, end, count, position)
         yield records, values
+
+
+def _decode_leniently(
+    body: bytes, start: int, end: int, count: int, position: int
+) -> tuple[list[Record], list[bytes], int]:
+    """As `_decode_some`. If the records cannot even be told apart, all that follow are unknown."""
+    try:
+        values, position = batch.some_values(body, start, end, count, position)
+    except CodecError:
+        values, position = [b""] * (end - start), len(body)
+    return [_known_or_not(value) for value in values], values, position
+
+
+def _known_or_not(value: bytes) -> Record:
+    try:
+        return decode(value)
+    except CodecError:
+        key = version = -1
+    with suppress(CodecError):
+        key, position = read_uvarint(value, read_uvarint(value, 0)[1])
+        version, _ = read_uvarint(value, position)
+    # It is not a member of `Record`, so that nobody can decide or encode one.
+    return cast(Record, r.UnknownRecord(key, version, len(value)))
 
 
 def feature_levels_in(body: bytes) -> dict[str, int]:
@@ -392,8 +425,10 @@ def plain_record(record: Record, version: int | None = None) -> dict[str, object
     return plain(found.declared, record, found.version_max if version is None else version)
 
 
-def shown_record(record: Record) -> dict[str, object]:
+def shown_record(record: Record | r.UnknownRecord) -> dict[str, object]:
     """As `plain_record`, with secrets redacted. (The records of delegation tokens hold no secrets.)"""
+    if isinstance(record, r.UnknownRecord):  # whose bytes may be secret
+        return {"type": record.key, "version": record.version, "size": record.size}
     shown = plain_record(record)
     for name in SECRET_FIELDS.get(kind_of(record), ()):
         shown[name] = REDACTED

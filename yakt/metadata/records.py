@@ -330,6 +330,18 @@ class UnregisterControllerRecord(msgspec.Struct, frozen=True, gc=False):
     tags: Tags = ()
 
 
+class UnknownRecord(msgspec.Struct, frozen=True, gc=False):
+    """Stands in for a record that this release cannot decode, where a log is read leniently. It fits no state.
+
+    `key` and `version` are those of its type, -1 if even they cannot be read, and `size` is that of its value in bytes.
+    """
+
+    key: int
+    version: int
+    size: int
+    tags: Tags = ()
+
+
 Record: TypeAlias = (
     RegisterBrokerRecord
     | UnregisterBrokerRecord

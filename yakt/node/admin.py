@@ -9,12 +9,14 @@ from yakt.metadata import queries
 from yakt.metadata.answers import Answer, Pairs, Result, Row
 from yakt.metadata.commands import AddVoter
 from yakt.metadata.entities import Entity, TopicPartition
+from yakt.metadata.properties import CHANGING
 from yakt.metadata.request import Options, Request
-from yakt.node.errors import failed_to_answer
+from yakt.node.errors import failed_to_answer, read_only
 from yakt.node.local_node import LocalNode
 from yakt.node.past import log_queries
 from yakt.node.past.log_rows import rows_of
 from yakt.node.quorum import commands as quorum_commands
+from yakt.node.quorum import from_outside
 from yakt.node.quorum.voter_addition import add_voter
 from yakt.node.quorum.voter_replacement import replace_voter
 from yakt.node.quorum.voter_state import ensure_voter
@@ -42,6 +44,11 @@ def answer_at_once(node: LocalNode, request: Request, viewer: Viewer) -> Result 
 
 async def answer(node: LocalNode, request: Request, viewer: Viewer) -> Result:
     """The answer to a command that may take a while. The caller sets a time limit. Raises RefusedError."""
+    if node.source is not None:
+        if type(request.command) in CHANGING and not isinstance(request.command, queries.CreateSnapshot):
+            raise read_only(node.source.name)
+        if (found := await from_outside.answer(node, node.source, request.command)) is not None:
+            return found
     match request.command:
         case queries.ListSnapshots():
             return await list_snapshots(node)
@@ -91,22 +98,30 @@ def show_status(node: LocalNode) -> Answer:
     """STATUS."""
     driver = node.driver
     core = driver.core
-    return Answer(
-        pairs={
-            "node": node.node_id,
-            "role": core.role_name,
-            "leader": driver.leader_id,
-            "epoch": core.epoch,
-            "log_end": core.log_end_offset,
-            "high_watermark": driver.high_watermark,
-            "applied": driver.loader.end_offset,
-            "cluster": node.cluster_id,
-            "uptime_ms": int((trio.current_time() - node.started_at) * 1000),
-            "voter": core.is_voter,
-            "log_start": node.store.start_offset,
-            "version": node.version,
+    pairs: Pairs = {
+        "node": node.node_id,
+        "role": core.role_name,
+        "leader": driver.leader_id,
+        "epoch": core.epoch,
+        "log_end": core.log_end_offset,
+        "high_watermark": driver.high_watermark,
+        "applied": driver.loader.end_offset,
+        "cluster": node.cluster_id,
+        "uptime_ms": int((trio.current_time() - node.started_at) * 1000),
+        "voter": core.is_voter,
+        "log_start": node.store.start_offset,
+        "version": node.version,
+    }
+    if node.source is not None:
+        pairs |= {
+            "role": node.source.role,
+            "cluster": node.cluster_id or None,
+            "voter": False,
+            "skipped": driver.loader.image.skipped,
+            "read_only": True,
+            "source": node.source.name,
         }
-    )
+    return Answer(pairs)
 
 
 def explain(node: LocalNode, subject: Entity | TopicPartition, viewer: Viewer) -> Answer:

@@ -25,6 +25,7 @@ from yakt.node.quorum.voter_plans import VoterPlanner
 from yakt.node.service import NodeService
 from yakt.node.snapshot_image import load_image
 from yakt.node.snapshots import Snapshots, SnapshotSettings
+from yakt.node.source import Source
 from yakt.node.timer import Timer
 from yakt.raft.core import ElectionState, LogState, RaftConfig, RaftCore
 from yakt.storage.store import Recovered, Store
@@ -45,12 +46,16 @@ def build_driver(
     random: Callable[[], float],
     endpoints: tuple[Endpoint, ...] = (),
     peer_address: str = "",
+    lenient: bool = False,
+    image: MetadataImage | None = None,
 ) -> Driver:
     """A driver that begins with what was found on the disk; it is not started.
 
     `voters` are those of the configuration, and `random` returns numbers in [0, 1). `endpoints` are where Kafka's
-    brokers reach this node, and `peer_address` is where the other nodes do. Raises StorageError if the newest snapshot
-    cannot be loaded, or if this release does not support the log.
+    brokers reach this node, and `peer_address` is where the other nodes do. A node that only reads is `lenient`: see
+    `MetadataImage`. `image` is for a caller who has loaded one already.
+
+    Raises StorageError if the newest snapshot cannot be loaded, or if this release does not support the log.
     """
     core = RaftCore(
         me=ReplicaKey(NodeId(settings.node_id), recovered.directory_id),
@@ -93,12 +98,12 @@ def build_driver(
             quorum=VoterPlanner(core),
         )
 
-    image = MetadataImage()
-    if recovered.snapshots:
+    if image is None and recovered.snapshots:
         newest = recovered.snapshots[-1][0]
-        image = load_image(newest, disk.snapshot_batches(newest))
-    loader = Loader(image, disk, make_active)
-    loader.check_log(recovered.end_offset)
+        image = load_image(newest, disk.snapshot_batches(newest), lenient=lenient)
+    loader = Loader(MetadataImage(lenient=lenient) if image is None else image, disk, make_active)
+    if not lenient:
+        loader.check_log(recovered.end_offset)
     return Driver(core, disk, loader, environment)
 
 
@@ -118,13 +123,14 @@ def build_service(
     disk_bytes: Callable[[], tuple[int, int] | None] = lambda: None,
     in_thread: Callable[[Callable[[], None]], Awaitable[None]] = trio.to_thread.run_sync,
     access: AccessRules | None = None,
+    source: Source | None = None,
 ) -> NodeService:
     """The service of a driver, whose timer runs in `nursery`. The snapshots' and the history's own tasks are not
     started.
 
     `link_trouble` says why there is no connection to a node, and `disk_bytes` the size of the file system and what is
     free. For `certificate_troubles` and `expect_peer`, see `LocalNode`. `in_thread` runs what waits for the disk.
-    Without `access`, everybody may do everything.
+    Without `access`, everybody may do everything. With a `source`, the node only reads.
     """
     node = LocalNode(
         node_id=NodeId(settings.node_id),
@@ -134,10 +140,16 @@ def build_service(
         store=store,
         history=History(store, driver.loader),
         snapshots=Snapshots(store, driver, snapshots, in_thread, random),
-        leadership=Leadership(driver),
+        leadership=Leadership(driver, confirms_reads=source is None or source.confirms_reads),
         explainer=Explainer(
-            driver=driver, store=store, settings=settings, link_trouble=link_trouble, disk_bytes=disk_bytes
+            driver=driver,
+            store=store,
+            settings=settings,
+            link_trouble=link_trouble,
+            disk_bytes=disk_bytes,
+            only_reads=source is not None,
         ),
+        source=source,
         certificate_troubles=certificate_troubles,
         expect_peer=expect_peer,
     )

@@ -20,6 +20,12 @@ def timed_out(maybe: bool, message: str) -> RefusedError:
     return RefusedError("TIMEOUT", message, retry=True, maybe=maybe, hint=hint if maybe else "STATUS")
 
 
+def read_only(source: str) -> RefusedError:
+    """The answer of a node that only reads to a command that would change something."""
+    message = f"this node only reads from {source}, and changes nothing"
+    return RefusedError("READ_ONLY", message, hint="send changes to the cluster itself")
+
+
 def no_leader() -> RefusedError:
     """The answer when `timeout=` is over and nobody leads."""
     return RefusedError("NO_LEADER", "no leader is known to this node", retry=True, hint="EXPLAIN write")

@@ -37,6 +37,7 @@ class Explainer:
     link_trouble: Callable[[NodeId], str | None] = lambda _node: None
     disk_bytes: Callable[[], tuple[int, int] | None] = lambda: None
     """Returns the size of the file system with the data directory, and what is free."""
+    only_reads: bool = False
 
     def explain(self, subject: Entity | TopicPartition, viewer: Viewer = UNRESTRICTED) -> list[str]:
         """EXPLAIN of a partition or a broker. Raises RefusedError if there is none."""
@@ -55,6 +56,7 @@ class Explainer:
             leader="no leader is known here" if leader is None else self._name(leader),
             describe_offset=self._describe_offset,
             viewer=viewer,
+            only_reads=self.only_reads,
         )
 
     def _name(self, node: NodeId) -> str:
@@ -85,7 +87,11 @@ class Explainer:
     def troubles(self) -> list[str]:
         """What an operator has to see to at this node, whether or not the quorum works."""
         quorum, now = self.driver.core.quorum, self.driver.environment.now()
-        found = conflicts.describe(quorum, now)
+        return conflicts.describe(quorum, now) + self.disk_troubles()
+
+    def disk_troubles(self) -> list[str]:
+        """Those of the troubles that concern the disk."""
+        quorum, now, found = self.driver.core.quorum, self.driver.environment.now(), []
         if quorum.disk_hangs(now):
             found.append(f"the disk of this node, {quorum.me.id}, does not finish a sync: see the kernel's log (dmesg)")
         total, free = self.disk_bytes() or (0, 0)

@@ -16,7 +16,7 @@ class NodeFigures:
     """Each property has the present value."""
 
     _driver: Driver
-    _flusher: Flusher
+    _flusher: Flusher | None
     _data: Path
     _certificate_expires_at: Callable[[], float | None] = lambda: None
 
@@ -31,9 +31,9 @@ class NodeFigures:
         return self._driver.proposals.commit_seconds
 
     @property
-    def fsync_seconds(self) -> Histogram:
-        """How long each sync of the log took."""
-        return self._flusher.seconds
+    def fsync_seconds(self) -> Histogram | None:
+        """How long each sync of the log took; None if this node writes no log."""
+        return None if self._flusher is None else self._flusher.seconds
 
     @property
     def certificate_expires_at(self) -> float | None:

@@ -8,6 +8,7 @@ import trio
 from yakt.errors import NotLeaderError, RefusedError
 from yakt.ids import Instant, NodeId
 from yakt.metadata.answers import Result
+from yakt.metadata.errors import bad_argument
 from yakt.metadata.request import Options, Request
 from yakt.node.driver import Driver
 from yakt.node.request_groups import ReadGroup, WriteGroup
@@ -30,9 +31,10 @@ class _Forwarded:
 
 
 class Leadership:
-    """There is one for each driver."""
+    """There is one for each driver. Without `confirms_reads` there is no leader, and the log never grows."""
 
-    def __init__(self, driver: Driver) -> None:
+    def __init__(self, driver: Driver, *, confirms_reads: bool = True) -> None:
+        self._confirms_reads = confirms_reads
         self._driver = driver
         self._forwarded: dict[int, _Forwarded] = {}
         """By correlation id."""
@@ -141,7 +143,13 @@ class Leadership:
         """Have a group served once queries with these options may be answered from the image."""
         if options.min_offset is not None:
             group.wait_end = options.min_offset + 1
-        self._driver.submit_reads(group, confirm=options.read == "fresh" and options.min_offset is None)
+        if self._confirms_reads:
+            self._driver.submit_reads(group, confirm=options.read == "fresh" and options.min_offset is None)
+        elif group.wait_end <= (end := self._driver.loader.end_offset):
+            group.serve(group)
+        else:
+            refusal = bad_argument("min", f"the log ends before offset {end}, and does not grow")
+            group.finish([refusal] * len(group.requests))
 
     async def confirm(self, options: Options) -> None:
         """Wait until a query with these options may be answered from the image. Raises RefusedError."""

@@ -2,7 +2,7 @@
 
 A follower decodes the records that it replays. The active controller has made them itself, so it applies its own
 decisions without decoding them. Readers must not see half of a batch, so a follower replays a large one on a delta, in
-slices, and then applies the delta as the leader does.
+slices, and then applies the delta as the leader does. With a lenient image, nothing in the log ends the node.
 """
 
 from collections import deque
@@ -108,7 +108,9 @@ class Loader:
         """A snapshot was installed in place of the log. `advance` loads it, and the old image stays until that is
         done."""
         assert self.active is None
-        self._loading = SnapshotImage(snapshot_id, self._log.snapshot_batches(snapshot_id))
+        self._loading = SnapshotImage(
+            snapshot_id, self._log.snapshot_batches(snapshot_id), lenient=self.image.is_lenient
+        )
         self._slices = None
         self._unapplied.clear()
 
@@ -162,7 +164,7 @@ class Loader:
         delta = MetadataDelta(image)
         delta.transaction = None if image.transaction is None else list(image.transaction)
         try:
-            for records, values in decode_pieces(batch.body, SLICE_RECORDS):
+            for records, values in decode_pieces(batch.body, SLICE_RECORDS, lenient=image.is_lenient):
                 image.replay_on(delta, offset, records, values)
                 offset += len(records)
                 yield True
@@ -186,7 +188,8 @@ class Loader:
 
     def _check_features(self) -> None:
         """Raise StorageError if the log needs a newer release, which would read its records differently."""
-        _check_levels(feature_levels(self.image))
+        if not self.image.is_lenient:
+            _check_levels(feature_levels(self.image))
         self._checked_features = dict(self.image.feature_table.items)
 
 
@@ -208,7 +211,12 @@ def replay(image: MetadataImage, batch: RecordBatch, end_offset: int | None = No
     if batch.control:
         image.skip(batch.end_offset, batch.leader_epoch, batch.control)
         return
-    records, values = decode_values(batch.body, batch.count)
+    try:
+        records, values = decode_values(batch.body, batch.count)
+    except CodecError:
+        if not image.is_lenient:
+            raise
+        records, values = next(decode_pieces(batch.body, batch.count, lenient=True))
     if end_offset is not None and end_offset < batch.end_offset:
         records = records[: end_offset - batch.base_offset]
     image.replay(batch.base_offset, batch.leader_epoch, timestamp_ms(batch.body), records, values)

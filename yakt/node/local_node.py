@@ -13,6 +13,7 @@ from yakt.node.leadership import Leadership
 from yakt.node.past.history import History
 from yakt.node.past.record_times import RecordTimes
 from yakt.node.snapshots import Snapshots
+from yakt.node.source import Source
 from yakt.storage.store import Store
 
 
@@ -30,6 +31,8 @@ class LocalNode:
     snapshots: Snapshots
     leadership: Leadership
     explainer: Explainer
+    source: Source | None = None
+    """Where the records come from if this node only reads."""
     differences: dict[NodeId, tuple[str, ...]] = attrs.field(factory=dict)
     """By node id, how another node differs from this one where it should not, in words for HEALTH."""
     certificate_troubles: Callable[[], list[str]] = list
@@ -39,6 +42,10 @@ class LocalNode:
     started_at: float = attrs.field(factory=trio.current_time)
     times: RecordTimes = attrs.field(init=False)
     figure_history: FigureHistory = attrs.field(init=False)
+
+    def voter_ids(self) -> tuple[int, ...] | None:
+        """The voters of the quorum; None if this node only reads, and does not know them."""
+        return self.driver.core.voter_ids if self.source is None else self.source.voter_ids()
 
     @times.default
     def _times(self) -> RecordTimes:

@@ -20,7 +20,7 @@ class SnapshotImage:
     """The image of one snapshot, while it is being made.
 
     `batches` are those of the snapshot, and `needs` selects records: without it, all of them are loaded.
-    `old_images` frees the image after its use, even if it was never finished.
+    `old_images` frees the image after its use, even if it was never finished. For `lenient`, see `MetadataImage`.
     """
 
     def __init__(
@@ -29,7 +29,10 @@ class SnapshotImage:
         batches: Iterable[RecordBatch],
         needs: Callable[[Record], bool] | None = None,
         old_images: OldImages | None = None,
+        *,
+        lenient: bool = False,
     ) -> None:
+        self._is_lenient = lenient
         self._old_images = old_images
         self.snapshot_id = snapshot_id
         self.record_count = 0
@@ -70,16 +73,18 @@ class SnapshotImage:
         if self._loader is None:
             header = batch.control[0]
             time_ms = header.last_contained_log_timestamp if isinstance(header, SnapshotHeader) else 0
-            self._loader = SnapshotLoader(self.snapshot_id.offset, self.snapshot_id.epoch, time_ms, batch.control)
+            self._loader = SnapshotLoader(
+                self.snapshot_id.offset, self.snapshot_id.epoch, time_ms, batch.control, lenient=self._is_lenient
+            )
             if self._old_images is not None:
                 self._old_images.add(self._loader.image)
         if not batch.control:
-            self._pieces = decode_pieces(batch.body, SLICE_RECORDS)
+            self._pieces = decode_pieces(batch.body, SLICE_RECORDS, lenient=self._is_lenient)
 
 
-def load_image(snapshot_id: OffsetAndEpoch, batches: Iterable[RecordBatch]) -> MetadataImage:
+def load_image(snapshot_id: OffsetAndEpoch, batches: Iterable[RecordBatch], *, lenient: bool = False) -> MetadataImage:
     """The image of a snapshot, loaded at once. Raises StorageError if the snapshot is damaged."""
-    loading = SnapshotImage(snapshot_id, batches)
+    loading = SnapshotImage(snapshot_id, batches, lenient=lenient)
     while loading.load_slice():
         pass
     return loading.image

@@ -124,7 +124,7 @@ class Snapshots:
     def _is_due(self) -> bool:
         newest = self.store.newest_snapshot
         end_offset = self.driver.loader.end_offset
-        if self.driver.loader.image.transaction is not None:
+        if self.driver.loader.image.transaction is not None or self.driver.loader.image.skipped:
             return False
         if end_offset == 0 or (newest is not None and newest.id.offset >= end_offset):
             return False
@@ -164,6 +164,9 @@ class Snapshots:
         if loader.image.transaction is not None:
             # The snapshot would lack the records of the transaction so far, and its end would fit nothing.
             raise RefusedError("CONFLICT", "the log ends inside a transaction of Kafka's controllers", retry=True)
+        if loader.image.skipped:
+            message = "records were skipped, which a snapshot would lack: use a newer release of YAKt"
+            raise RefusedError("CONFLICT", message, details={"skipped": loader.image.skipped}, hint="HEALTH")
         return OffsetAndEpoch(loader.epoch, loader.end_offset)
 
     async def rows(self) -> list[Row]:
@@ -222,6 +225,8 @@ class Snapshots:
 
     def trim(self) -> None:
         """Delete segments and snapshots past the retention limits, and tell the core where the log begins now."""
+        if self.driver.loader.image.skipped:
+            return  # a newer release can make sense of the records
         oldest = self.store.clean(self.driver.environment.wall_ms())
         if oldest is not None:
             logger.info("log trimmed", start=self.store.start_offset, oldest_snapshot=oldest.offset)

@@ -19,7 +19,7 @@ from yakt.metadata.answers import Result
 from yakt.metadata.properties import Way
 from yakt.metadata.request import Options, Origin, Request
 from yakt.node import admin
-from yakt.node.errors import failed_to_answer
+from yakt.node.errors import failed_to_answer, read_only
 from yakt.node.interface import Submission
 from yakt.node.local_node import LocalNode
 from yakt.node.request_groups import (
@@ -91,6 +91,9 @@ class Submissions:
         on_decided: Callable[[WriteGroup], None] | None = None,
     ) -> None:
         """Hand a group of writes to the driver."""
+        if self.node.source is not None:
+            deliver([read_only(self.node.source.name)] * len(requests))
+            return
         deadline = Instant(self._driver.environment.now() + timeout_ms / 1000)
         check = None if self.access is None else self.admit
         self._driver.submit_writes(WriteGroup(requests, deadline, deliver, on_decided, check))

@@ -68,6 +68,15 @@ class ExplainContext(msgspec.Struct, frozen=True, kw_only=True):
     """When, by whom and why the record at an offset was written."""
     viewer: Viewer = UNRESTRICTED
     """Partitions of hidden topics are only counted. No sentence depends on a config that is hidden."""
+    only_reads: bool = False
+    """The node is no part of the quorum: it knows no sessions or settings of the controllers, and takes no writes."""
+
+    def repair(self, command: str, tool: str | None = None) -> Iterator[str]:
+        """The line that offers a write; at a node that only reads, the one that names Kafka's tool, if there is one."""
+        if not self.only_reads:
+            yield type_(command)
+        elif tool is not None:
+            yield f"With Kafka's tools: {tool}"
 
     @property
     def sees_brokers(self) -> bool:
@@ -133,7 +142,7 @@ def _partition(state: State, context: ExplainContext, row: PartitionRow) -> Iter
     else:
         yield from _led(state, context, row)
         yield from _out_of_sync(state, context, row, out)
-    yield from _reassignment(row)
+    yield from _reassignment(context, row)
     yield from _guarantees(state, context, row)
     yield f"It last changed {context.describe_offset(row.offset)}."
     yield type_(f"HISTORY {row.name} say=true")
@@ -214,7 +223,7 @@ def _leaderless(state: State, context: ExplainContext, row: PartitionRow) -> Ite
             f"{brokers(alive).capitalize()} {is_are} alive, but out of sync. If {it} leads, the records that it has "
             "not copied are lost. To accept that instead of waiting:"
         )
-        yield type_(f"PARTITION LEADER {row.name} to={alive[0]} unclean=true")
+        yield from context.repair(f"PARTITION LEADER {row.name} to={alive[0]} unclean=true", _election(row, "unclean"))
 
 
 def _unflushed(member: int) -> str:
@@ -231,7 +240,7 @@ def _recovery(state: State, context: ExplainContext, row: PartitionRow, member: 
     then = f"then it leads {row.name}"
     if broker is None:
         yield f"Broker {member} must register again and send a heartbeat; {then}."
-        yield type_(_registration(context, member, state.closed.get(member)))
+        yield from context.repair(_registration(context, member, state.closed.get(member)))
     elif broker.fenced:
         yield from _unfencing(context, broker, then)
     elif broker.shutting_down:
@@ -273,12 +282,12 @@ def _led(state: State, context: ExplainContext, row: PartitionRow) -> Iterator[s
     if preferred == row.leader:
         return
     interval_s = context.settings.preferred_election_interval_s
-    if preferred in successors and interval_s < float("inf"):
+    if preferred in successors and interval_s < float("inf") and not context.only_reads:
         yield f"Broker {preferred} is the preferred leader. It leads again within {duration(interval_s)}, or at once:"
         yield type_(f"PARTITION LEADER {row.name}")
     elif preferred in successors:
         yield f"Broker {preferred} is the preferred leader. To let it lead again:"
-        yield type_(f"PARTITION LEADER {row.name}")
+        yield from context.repair(f"PARTITION LEADER {row.name}", _election(row, "preferred"))
     else:
         yield f"Broker {preferred} is the preferred leader. It can lead again once it is alive and in sync."
 
@@ -291,7 +300,7 @@ def _out_of_sync(state: State, context: ExplainContext, row: PartitionRow, out: 
             yield from _unfencing(context, broker, "then it can catch up with the leader")
         elif broker is None:
             yield f"Broker {member} is out of sync because it is not registered."
-            yield type_(_registration(context, member, state.closed.get(member)))
+            yield from context.repair(_registration(context, member, state.closed.get(member)))
         elif trouble is not None:
             yield f"Broker {member} is out of sync because {_clause(trouble)}."
             yield type_(f"EXPLAIN broker/{member}")
@@ -304,7 +313,7 @@ def _out_of_sync(state: State, context: ExplainContext, row: PartitionRow, out: 
         f"{brokers(ready).capitalize()} {is_are} alive. The leader, broker {row.leader}, adds {it} to the ISR again "
         "after it has caught up."
     )
-    if context.sees_brokers and is_simulated(leader, context.settings):
+    if context.sees_brokers and not context.only_reads and is_simulated(leader, context.settings):
         isr = [member for member in row.replicas if member in row.isr or member in ready]
         yield type_(
             f"PARTITION ISR {row.name} broker={row.leader} epoch={leader.epoch} leader-epoch={row.leader_epoch} "
@@ -315,13 +324,23 @@ def _out_of_sync(state: State, context: ExplainContext, row: PartitionRow, out: 
         yield type_(f"EXPLAIN broker/{ready[0]}")
 
 
-def _reassignment(row: PartitionRow) -> Iterator[str]:
+def _reassignment(context: ExplainContext, row: PartitionRow) -> Iterator[str]:
     if not row.adding and not row.removing:
         return
     staying = [member for member in row.replicas if member not in row.removing]
     missing = [member for member in row.adding if member not in row.isr]
     yield f"It is being moved to {brokers(staying)}" + (f", and waits for {brokers(missing)}." if missing else ".")
-    yield type_(f"PARTITION CANCEL {row.name}")
+    yield from context.repair(
+        f"PARTITION CANCEL {row.name}",
+        "kafka-reassign-partitions.sh --bootstrap-server BROKER --cancel --reassignment-json-file FILE",
+    )
+
+
+def _election(row: PartitionRow, kind: str) -> str:
+    return (
+        f"kafka-leader-election.sh --bootstrap-server BROKER --election-type {kind} --topic {row.topic} "
+        f"--partition {row.partition}"
+    )
 
 
 def _guarantees(state: State, context: ExplainContext, row: PartitionRow) -> Iterator[str]:
@@ -365,7 +384,7 @@ def broker(state: State, context: ExplainContext, broker_id: int) -> list[str]:
     return [
         f"Broker {broker_id} is not registered: it was unregistered {context.describe_offset(closed.offset)}.",
         *_replicas(state, context, broker_id),
-        type_(_registration(context, broker_id, closed)),
+        *context.repair(_registration(context, broker_id, closed)),
     ]
 
 
@@ -389,7 +408,8 @@ def _broker(state: State, context: ExplainContext, row: BrokerRow) -> Iterator[s
         yield f"It last changed {changed}."
     if row.is_cordoned:
         yield "It gets no new replicas: all its log directories are cordoned (cordoned.log.dirs)."
-    yield from _session(context, row)
+    if not context.only_reads:
+        yield from _session(context, row)
     yield from _replicas(state, context, row.id)
     if not row.fenced:
         yield type_(f"PARTITION LIST broker={row.id}")
@@ -411,7 +431,7 @@ def _unfencing(context: ExplainContext, row: BrokerRow, then: str | None) -> Ite
         yield type_("STATUS")
     elif is_simulated(row, context.settings):
         yield f"Broker {row.id} is fenced, and was registered with a command. A heartbeat unfences it{after}."
-        yield type_(f"BROKER HEARTBEAT {row.id}")
+        yield from context.repair(f"BROKER HEARTBEAT {row.id}")
     elif (lost := _lost_epoch(context, row)) is not None:
         yield (
             f"Broker {row.id} sends heartbeats with epoch {lost}, but is registered with epoch {row.epoch}: its last "

@@ -6,8 +6,11 @@ What HTTP and Kafka's protocol need is a third of what a node would import other
 from collections.abc import Mapping
 from typing import Protocol
 
+import trio
+
 from yakt.config.settings import Config
-from yakt.server import line_listener
+from yakt.logger import logger
+from yakt.server import line_listener, open_files
 from yakt.server.listeners import OpenListener
 from yakt.server.running_node import RunningNode
 
@@ -34,3 +37,31 @@ def client_listeners(config: Config) -> Mapping[str, ClientListener]:
 
         found["kafka"] = kafka_listener
     return found
+
+
+def start_listeners(
+    node: RunningNode, clients: Mapping[str, ClientListener], opened: Mapping[str, OpenListener], nursery: trio.Nursery
+) -> Mapping[str, trio.Event]:
+    """Serve clients at each listener. Returns, by name, the events that are set when they have returned."""
+    done = {name: trio.Event() for name in clients}
+
+    async def serve_clients(name: str, connections: int) -> None:
+        await clients[name].serve(node, opened[name], connections)
+        done[name].set()
+
+    for name, connections in _share_connections(clients).items():
+        nursery.start_soon(serve_clients, name, connections)
+    return done
+
+
+def _share_connections(clients: Mapping[str, ClientListener]) -> dict[str, int]:
+    """How many connections each listener may have; fewer than usual if this process may open only few files."""
+    wanted = {name: listener.connections_max() for name, listener in clients.items()}
+    files = open_files.raise_limit()
+    shared = open_files.share(files, wanted)
+    if shared != wanted:
+        needed = sum(wanted.values()) + open_files.OWN
+        logger.warning(
+            "open-file limit is low (ulimit -n): accepting fewer clients", limit=files, wanted=needed, **shared
+        )
+    return shared

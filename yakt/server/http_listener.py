@@ -22,10 +22,9 @@ async def serve(node: RunningNode, listener: OpenListener, connections: int) -> 
     """See `ClientListener`."""
     config, credentials = node.config, node.credentials
     assert config.http is not None
-    assert node.environment.flusher is not None
     figures = NodeFigures(
         node.service.node.driver,
-        node.environment.flusher,
+        node.flusher,
         config.node.data,
         lambda: None if credentials is None else credentials.expires_at,
     )

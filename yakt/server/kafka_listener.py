@@ -23,7 +23,7 @@ async def serve(node: RunningNode, listener: OpenListener, connections: int) -> 
     has_acls = is_required or config.super_users or config.access.allow_without_acl
 
     def find_address(other: int) -> Address | None:
-        return listener.address if other == own_id else node.environment.kafka_address(NodeId(other))
+        return listener.address if other == own_id else node.kafka_address(NodeId(other))
 
     settings = DispatcherSettings(
         node_id=own_id,

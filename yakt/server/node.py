@@ -15,9 +15,10 @@ from yakt.node.interface import Traffic
 from yakt.node.leader_log import LeaderLog
 from yakt.node.leadership import Leadership
 from yakt.raft import events
-from yakt.server import memory, open_files, service_manager
+from yakt.server import memory, service_manager
 from yakt.server.certificates import CertificateKeeper, load_credentials
-from yakt.server.client_listeners import ClientListener, client_listeners
+from yakt.server.client_listeners import client_listeners, start_listeners
+from yakt.server.environment import ServerEnvironment
 from yakt.server.first_password import set_first_password
 from yakt.server.http_packages import install_command
 from yakt.server.listeners import OpenListener
@@ -94,11 +95,16 @@ async def _run(config: Config, store: Store, stop: trio.Event) -> None:
             nursery.cancel_scope.cancel()
             return
         service, environment = assemble(config, store, identity_of(config, store, listeners), keeper, nursery)
-        traffic = {name: Traffic() for name in ("line", "http", "kafka")}
         node = RunningNode(
-            config=config, service=service, environment=environment, credentials=credentials, traffic=traffic, stop=stop
+            config=config,
+            service=service,
+            flusher=environment.flusher,
+            credentials=credentials,
+            traffic={name: Traffic() for name in ("line", "http", "kafka")},
+            stop=stop,
+            kafka_address=environment.kafka_address,
         )
-        await _serve(node, listeners, nursery)
+        await _serve(node, environment, listeners, nursery)
         nursery.cancel_scope.cancel()
 
 
@@ -118,9 +124,11 @@ async def _open_unless_stopped(config: Config, stop: trio.Event) -> Listeners | 
     return listeners
 
 
-async def _serve(node: RunningNode, listeners: Listeners, nursery: trio.Nursery) -> None:
+async def _serve(
+    node: RunningNode, environment: ServerEnvironment, listeners: Listeners, nursery: trio.Nursery
+) -> None:
     """Start all tasks, and return when the node has been stopped and has handed over."""
-    local, environment = node.service.node, node.environment
+    local = node.service.node
     driver = local.driver
     assert environment.flusher is not None
     assert environment.links is not None
@@ -137,14 +145,7 @@ async def _serve(node: RunningNode, listeners: Listeners, nursery: trio.Nursery)
             await local.leadership.wait_change()
     nursery.start_soon(LeaderLog(driver, local.explainer).run)
     nursery.start_soon(set_first_password, node.config, node.service)
-    done = {name: trio.Event() for name in clients}
-
-    async def serve_clients(name: str, connections: int) -> None:
-        await clients[name].serve(node, listeners.clients[name], connections)
-        done[name].set()
-
-    for name, connections in _share_connections(clients).items():
-        nursery.start_soon(serve_clients, name, connections)
+    done = start_listeners(node, clients, listeners.clients, nursery)
     memory.begin_serving()
     _announce(node.config, listeners.clients)
     nursery.start_soon(service_manager.report, driver, node.stop)
@@ -154,19 +155,6 @@ async def _serve(node: RunningNode, listeners: Listeners, nursery: trio.Nursery)
     if "http" in done:  # It ends its streams of events in order; the other listeners are cancelled.
         with trio.move_on_after(STOP_S):
             await done["http"].wait()
-
-
-def _share_connections(clients: Mapping[str, ClientListener]) -> dict[str, int]:
-    """How many connections each listener may have; fewer than usual if this process may open only few files."""
-    wanted = {name: listener.connections_max() for name, listener in clients.items()}
-    files = open_files.raise_limit()
-    shared = open_files.share(files, wanted)
-    if shared != wanted:
-        needed = sum(wanted.values()) + open_files.OWN
-        logger.warning(
-            "open-file limit is low (ulimit -n): accepting fewer clients", limit=files, wanted=needed, **shared
-        )
-    return shared
 
 
 def _announce(config: Config, clients: Mapping[str, OpenListener]) -> None:

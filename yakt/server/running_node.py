@@ -1,23 +1,26 @@
 """What the listeners for clients need of their node."""
 
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
 
 import msgspec
 import trio
 
 from yakt.config.settings import Config
+from yakt.ids import NodeId
+from yakt.net.address import Address
 from yakt.net.credentials import Credentials
+from yakt.node.flusher import Flusher
 from yakt.node.interface import Traffic
 from yakt.node.service import NodeService
-from yakt.server.environment import ServerEnvironment
 
 
 class RunningNode(msgspec.Struct, frozen=True, kw_only=True):
-    """`stop` is set when the node is about to end."""
+    """`stop` is set when the node is about to end. `kafka_address` says where Kafka's clients reach another node."""
 
     config: Config
     service: NodeService
-    environment: ServerEnvironment
+    flusher: Flusher | None
     credentials: Credentials | None
     traffic: Mapping[str, Traffic]
     stop: trio.Event
+    kafka_address: Callable[[NodeId], Address | None] = lambda _node: None

@@ -189,7 +189,7 @@ class History:
         else:
             del kept
             if base is None:
-                image = MetadataImage()
+                image = MetadataImage(lenient=self.present.is_lenient)
                 self._loader.old_images.add(image)
             else:
                 image = await self._load(base, about)
@@ -206,7 +206,8 @@ class History:
     async def _load(self, snapshot_id: OffsetAndEpoch, about: HistoryFilter | None) -> MetadataImage:
         """The image of a snapshot. Raises StorageError if the snapshot is damaged."""
         batches = self._store.snapshot_batches(snapshot_id)
-        loading = SnapshotImage(snapshot_id, batches, None if about is None else about.needs, self._loader.old_images)
+        needs = None if about is None else about.needs
+        loading = SnapshotImage(snapshot_id, batches, needs, self._loader.old_images, lenient=self.present.is_lenient)
         while loading.load_slice():
             await self.pause()
         return loading.image
@@ -225,7 +226,7 @@ class History:
                     image.skip(batch.end_offset, batch.leader_epoch)
                     continue
                 origins, at, time_ms = OriginReader(), int(batch.base_offset), timestamp_ms(batch.body)
-                for records, values in decode_pieces(batch.body, PIECE_RECORDS):
+                for records, values in decode_pieces(batch.body, PIECE_RECORDS, lenient=image.is_lenient):
                     if at >= end_offset:
                         return
                     whose = [origins.next(record) for record in records]

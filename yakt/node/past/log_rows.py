@@ -23,7 +23,8 @@ def rows_of(batch: RecordBatch, start: int = 0) -> Iterator[Row]:
     """A row for each record from offset `start` on; records are decoded as the rows are taken.
 
     A row has the offset, the epoch, the kind, the time in milliseconds, who sent the command and why (where that is
-    known), and the record's fields by Kafka's names. A control record is also described in words.
+    known), and the record's fields by Kafka's names. A control record is also described in words. Of a record that
+    cannot be decoded, the row has the type and the size.
     """
     time_ms = timestamp_ms(batch.body)
     first = start - batch.base_offset
@@ -35,7 +36,7 @@ def rows_of(batch: RecordBatch, start: int = 0) -> Iterator[Row]:
     if batch.control:
         return
     origins = OriginReader()
-    pieces = decode_pieces(batch.body, PIECE_RECORDS)
+    pieces = decode_pieces(batch.body, PIECE_RECORDS, lenient=True)
     for i, record in enumerate(chain.from_iterable(records for records, _ in pieces)):
         origin = origins.next(record)
         if i < first:
@@ -49,7 +50,7 @@ def rows_of(batch: RecordBatch, start: int = 0) -> Iterator[Row]:
 def origin_pairs(batch: RecordBatch, offset: int) -> Pairs:
     """The `time` of the record at `offset` in this batch, and who sent its command and why, where that is known."""
     origins, found = OriginReader(), None
-    records = chain.from_iterable(records for records, _ in decode_pieces(batch.body, PIECE_RECORDS))
+    records = chain.from_iterable(records for records, _ in decode_pieces(batch.body, PIECE_RECORDS, lenient=True))
     for record in islice(records, offset - batch.base_offset + 1):
         found = origins.next(record)
     return {"time": timestamp_ms(batch.body), **who(found)}

@@ -1,0 +1,111 @@
+"""Serves the clients of a node that only reads: that of `yakt open` or of `yakt follow`. It has no peers."""
+
+import sys
+from collections.abc import Mapping
+from contextlib import suppress
+from pathlib import Path
+
+import trio
+
+from yakt.config.settings import AccessConfig, ClusterConfig, Config, Listener, LogConfig, NodeConfig, TlsConfig
+from yakt.logger import logger
+from yakt.net.address import Address
+from yakt.net.credentials import Credentials
+from yakt.net.listening import is_loopback
+from yakt.node.flusher import Flusher
+from yakt.node.interface import Traffic
+from yakt.node.service import NodeService
+from yakt.node.source import READER_ID, doubts_about
+from yakt.server import memory
+from yakt.server.client_listeners import client_listeners, start_listeners
+from yakt.server.listeners import OpenListener, open_listener
+from yakt.server.running_node import RunningNode
+
+STOP_S = 3.0
+"""How long HTTP responses may take to end."""
+DOUBTS_S = 1.0
+"""How often the node looks for skipped records and unknown levels, to warn of them."""
+ANY_PORT = Address("127.0.0.1", 0)
+
+
+def reading_config(
+    cluster_id: str,
+    data: Path,
+    line: Address,
+    http: Address | None,
+    *,
+    log: LogConfig | None = None,
+    access: AccessConfig | None = None,
+    tls: TlsConfig | None = None,
+) -> Config:
+    """The configuration of such a node. With `tls`, both listeners use it. The listener for peers is never opened."""
+    return Config(
+        cluster=ClusterConfig(cluster_id, ()),
+        node=NodeConfig(READER_ID, data),
+        peer=Listener(ANY_PORT, ANY_PORT),
+        line=Listener(line, line, tls is not None),
+        http=None if http is None else Listener(http, http, tls is not None),
+        log=log or LogConfig(),
+        access=access or AccessConfig(),
+        tls=tls,
+    )
+
+
+async def open_client_listeners(config: Config) -> Mapping[str, OpenListener]:
+    """The listeners for lines and HTTP. Raises ConfigError if an address cannot be used."""
+    return {name: await open_listener(one, name) for name, one in config.listeners.items() if name != "peer"}
+
+
+async def serve(
+    config: Config,
+    service: NodeService,
+    listeners: Mapping[str, OpenListener],
+    nursery: trio.Nursery,
+    stop: trio.Event,
+    *,
+    flusher: Flusher | None = None,
+    credentials: Credentials | None = None,
+    announce: bool = True,
+) -> None:
+    """Start the tasks that serve clients, say where, and return after `stop`. The caller then cancels the nursery."""
+    local = service.node
+    assert local.source is not None
+    traffic = {name: Traffic() for name in listeners}
+    node = RunningNode(
+        config=config, service=service, flusher=flusher, credentials=credentials, traffic=traffic, stop=stop
+    )
+    nursery.start_soon(local.history.run)
+    nursery.start_soon(memory.free_old_images, local.driver.loader.old_images)
+    done = start_listeners(node, client_listeners(config), listeners, nursery)
+    memory.begin_serving()
+    if announce:
+        nursery.start_soon(_warn_of_doubts, service)
+        _warn_if_exposed(config)
+        where = " ".join(f"{name} {one.address}" for name, one in listeners.items())
+        with suppress(OSError):  # as for log lines, see `yakt.server.log_lines`
+            print(f"yakt {local.source.role} of {local.source.name} serving: {where}", file=sys.stderr, flush=True)
+    await stop.wait()
+    if "http" in done:  # It ends its streams of events in order; the other listener is cancelled.
+        with trio.move_on_after(STOP_S):
+            await done["http"].wait()
+
+
+async def _warn_of_doubts(service: NodeService) -> None:
+    """Log the reasons to doubt the image when there is a new one; until cancelled."""
+    told = 0
+    while True:
+        doubts = doubts_about(service.image)
+        if len(doubts) > told:
+            for doubt in doubts:
+                logger.warning(doubt)
+        told = len(doubts)
+        await trio.sleep(DOUBTS_S)
+
+
+def _warn_if_exposed(config: Config) -> None:
+    exposed = [str(one.listen) for one in config.listeners.values() if not is_loopback(one.listen.host)]
+    if exposed and not config.access.required:
+        logger.warning(
+            f"ports are open to all: whoever reaches {' or '.join(exposed)} can read all metadata, and download it "
+            "with its SCRAM keys and passwords; listen on 127.0.0.1 unless that is wanted"
+        )
