@@ -1,0 +1,233 @@
+"""YAKt beside Kafka's controllers, with brokers that register, send heartbeats and fetch every record.
+
+    python -m tests.bench.brokers --before b8c3910      writes and lateness in each cell, and the idle cell
+    python -m tests.bench.brokers --scenarios           1,000 brokers start, restart, lose a rack and the leader
+
+The quorums take turns in each round, and those that wait are suspended. Only ratios of one run mean anything. It needs
+Linux and Go, and Java for Kafka. The load is the program in fleet/. Not part of the product.
+"""
+
+import argparse
+import json
+import shutil
+import signal
+import statistics
+import subprocess
+import sys
+import tempfile
+import time
+from collections import defaultdict
+from collections.abc import Callable, Mapping, Sequence
+from contextlib import AbstractContextManager, ExitStack
+from functools import partial
+from pathlib import Path
+from typing import NamedTuple, TypeAlias
+
+import pytest
+
+from tests.bench.compare import DISTURBED
+from tests.bench.quorums import LoadError, Quorum, kafka_quorum, new_certificates, yakt_quorum
+from tests.support.releases import SOURCES, check_out
+from yakt.bench.cluster import sync_ms
+from yakt.errors import ConfigError
+
+CELLS = "0x1,30x1,200x1,1000x1,0x64,30x64,200x64,1000x64,200x0"
+IDLE_FACTOR = 2
+"""A cell without writers is measured for so many times as long: its work comes twice a second."""
+RESUME_S = 4.0
+"""A quorum that was suspended may elect a leader, which has so long to settle."""
+
+Figures: TypeAlias = dict[str, float]
+Start: TypeAlias = Callable[[], AbstractContextManager[Quorum]]
+
+
+class Cell(NamedTuple):
+    brokers: int
+    writers: int
+
+
+Rounds: TypeAlias = dict[Cell, dict[str, list[Figures]]]
+"""For each cell and quorum, the figures of each round."""
+
+
+def parse_cells(text: str) -> list[Cell]:
+    try:
+        return [Cell(*map(int, cell.split("x"))) for cell in text.split(",")]
+    except (TypeError, ValueError):
+        raise argparse.ArgumentTypeError(f"{text!r} is not BROKERSxWRITERS, by comma, such as 200x1,200x64") from None
+
+
+def parse_arguments(words: Sequence[str] | None) -> argparse.Namespace:
+    parser = argparse.ArgumentParser(
+        prog="python -m tests.bench.brokers", description=__doc__, formatter_class=argparse.RawTextHelpFormatter
+    )
+    add = parser.add_argument
+    add("--before", metavar="COMMIT", help="measure this earlier release of YAKt too")
+    add("--no-kafka", action="store_true", help="leave Kafka out")
+    add("--tls", action="store_true", help="use TLS on all connections")
+    add("--cells", type=parse_cells, default=CELLS, help=f"BROKERSxWRITERS (default: {CELLS})")
+    add("--seconds", type=float, default=2.0, help="of each measurement (default: 2)")
+    add("--rounds", type=int, default=3, help="(default: 3)")
+    add("--warm", type=float, default=30.0, help="seconds of load before Kafka is measured (default: 30)")
+    add("--scenarios", action="store_true", help="run the scenarios instead of the cells")
+    add("--brokers", type=int, default=1000, help="in the scenarios (default: 1000)")
+    add("--partitions", type=int, default=200_000, help="in the scenarios (default: 200000)")
+    add("--patience", type=float, default=120.0, help="seconds after which a scenario is given up (default: 120)")
+    add("--data", type=Path, default=SOURCES.parent, help="a directory on a real disk (default: beside the sources)")
+    add("--json", type=Path, metavar="FILE", help="write every figure to this file")
+    return parser.parse_args(words)
+
+
+def main(words: Sequence[str] | None = None) -> int:
+    """The command line. Its status is 1 if the working tree could not carry a load."""
+    arguments = parse_arguments(words)
+    if shutil.which("go") is None:
+        sys.exit("The load is a Go program, and there is no go on PATH: install it (Debian: apt-get install golang)")
+    with tempfile.TemporaryDirectory(prefix="yakt-brokers-", dir=arguments.data) as name:
+        scratch = Path(name)
+        program = scratch / "fleet"
+        subprocess.run(["go", "build", "-o", program, "."], cwd=Path(__file__).with_name("fleet"), check=True)
+        print(f"fdatasync of 256 bytes: {sync_ms(scratch):.3f} ms; TLS: {'yes' if arguments.tls else 'no'}")
+        measure = measure_scenarios if arguments.scenarios else measure_cells
+        try:
+            figures, failed = measure(program, quorums_of(arguments, scratch), arguments)
+        except (ConfigError, pytest.skip.Exception) as exc:
+            sys.exit(str(exc))
+    for (quorum, work), why in failed.items():
+        print(f"{quorum} failed with {work}: {why}")
+    if arguments.json:
+        arguments.json.write_text(json.dumps(figures), encoding="utf-8")
+    return int(any(quorum == "yakt" for quorum, _ in failed))
+
+
+def quorums_of(arguments: argparse.Namespace, scratch: Path) -> dict[str, Start]:
+    """How to start each quorum, by its name."""
+
+    def new_directory() -> Path:
+        return Path(tempfile.mkdtemp(dir=scratch))
+
+    certificates = new_certificates(new_directory()) if arguments.tls else None
+    quorums: dict[str, Start] = {"yakt": partial(yakt_quorum, SOURCES, new_directory(), certificates)}
+    if arguments.before:
+        sources = check_out(arguments.before, new_directory())
+        quorums[arguments.before] = partial(yakt_quorum, sources, new_directory(), certificates)
+    if not arguments.no_kafka:
+        quorums["kafka"] = partial(kafka_quorum, new_directory(), certificates)
+    return quorums
+
+
+def say(text: str) -> None:
+    print(f"{time.strftime('%X')} {text} …", file=sys.stderr, flush=True)
+
+
+def measure_cells(
+    program: Path, starts: Mapping[str, Start], arguments: argparse.Namespace
+) -> tuple[object, dict[tuple[str, str], str]]:
+    """Print the table of the cells. Returns all figures, and why a quorum failed in a cell, which it then sits out."""
+    rounds: Rounds = {cell: defaultdict(list) for cell in arguments.cells}
+    failed: dict[tuple[str, str], str] = {}
+    with ExitStack() as stack:
+        quorums = {}
+        for name, start in starts.items():
+            say(f"{name} starts and warms up")
+            quorums[name] = quorum = stack.enter_context(start())
+            quorum.load(program, brokers=30, writers=64, duration=f"{arguments.warm if name == 'kafka' else 0.1}s")
+            quorum.signal(signal.SIGSTOP)
+        for number in range(arguments.rounds):
+            for name, quorum in quorums.items():
+                say(f"round {number + 1}: {name}")
+                quorum.signal(signal.SIGCONT)
+                time.sleep(RESUME_S if len(quorums) > 1 else 0)
+                for cell in arguments.cells:
+                    work = f"{cell.brokers} brokers and {cell.writers} writers"
+                    if (name, work) in failed:
+                        continue
+                    seconds = arguments.seconds * (1 if cell.writers else IDLE_FACTOR)
+                    try:
+                        measured = quorum.load(program, **cell._asdict(), duration=f"{seconds}s")
+                        rounds[cell][name].append(measured["cell"])
+                    except LoadError as exc:
+                        failed[name, work] = str(exc)
+                quorum.signal(signal.SIGSTOP)
+    report_cells(rounds, list(starts))
+    return {f"{cell.brokers}x{cell.writers}": figures for cell, figures in rounds.items()}, failed
+
+
+def report_cells(rounds: Rounds, names: Sequence[str]) -> None:
+    """Medians of the rounds; ratios are taken within each round. CPU time is in cores."""
+    columns = {
+        "writes_per_second": ("writes/s", ",.0f"),
+        "late_ms": ("late ms", ".1f"),
+        "fetches_per_second": ("fetches/s", ",.0f"),
+        "leader_cpu": ("leader CPU", ".3f"),
+        "servers_cpu": ("all 3 CPU", ".2f"),
+        "load_cpu": ("load CPU", ".2f"),
+        "memory_mb": ("node MB", ",.0f"),
+    }
+    titles = "".join(f"{title:>11}" for title, _ in columns.values())
+    print(f"brokers writers {'':8}{titles}   yakt's ratio to it (lowest-highest)")
+    for cell, quorums in rounds.items():
+        for name in names:
+            runs = quorums[name]
+            line = f"{cell.brokers:7} {cell.writers:7} {name:8.8}"
+            if not runs:
+                print(f"{line}{'failed':>11}")
+                continue
+            for key, (_, form) in columns.items():
+                line += f"{statistics.median(run[key] for run in runs):11{form}}"
+            compared = {"writes_per_second": "writes", "late_ms": "late"} if cell.writers else {"leader_cpu": "CPU"}
+            for key, word in compared.items() if name != "yakt" else ():
+                pairs = zip(quorums["yakt"], runs, strict=False)
+                if ratios := [ours[key] / theirs[key] for ours, theirs in pairs if theirs[key]]:
+                    line += f"   {word} {statistics.median(ratios):.2f} ({min(ratios):.2f}-{max(ratios):.2f})"
+            print(line)
+    for name in names:
+        runs = [run for quorums in rounds.values() for run in quorums[name]]
+        print(
+            f"{name}: {sum(run['elections'] for run in runs):.0f} elections, "
+            f"{sum(run['failures'] for run in runs):.0f} failed requests; other programs took more than "
+            f"{DISTURBED:g} cores in {sum(run['others_cpu'] > DISTURBED for run in runs)} of {len(runs)} runs"
+        )
+
+
+def measure_scenarios(
+    program: Path, starts: Mapping[str, Start], arguments: argparse.Namespace
+) -> tuple[object, dict[tuple[str, str], str]]:
+    """Print the table of the scenarios. Returns all figures, and why a quorum failed."""
+    measured: dict[str, dict[str, Figures]] = {}
+    failed: dict[tuple[str, str], str] = {}
+    for name, start in starts.items():
+        say(f"{name}: {arguments.brokers:,} brokers, {arguments.partitions:,} partitions")
+        with start() as quorum:
+            try:
+                measured[name] = quorum.load(
+                    program,
+                    brokers=arguments.brokers,
+                    partitions=arguments.partitions,
+                    patience=f"{arguments.patience}s",
+                )
+            except LoadError as exc:
+                measured[name], failed[name, "the scenarios"] = exc.measured, str(exc)
+    columns = {
+        "seconds": ("seconds", ".1f"),
+        "elections": ("elections", ".0f"),
+        "living_fenced": ("living fenced", ",.0f"),
+        "failures": ("failed requests", ",.0f"),
+        "records": ("records", ",.0f"),
+        "memory_mb": ("peak node MB", ",.0f"),
+        "servers_cpu": ("all 3 CPU", ".2f"),
+        "load_cpu": ("load CPU", ".2f"),
+        "others_cpu": ("others' CPU", ".2f"),
+    }
+    print(f"{'':26}" + "".join(f"  {title}" for title, _ in columns.values()))
+    for scenario in max(measured.values(), key=len):
+        for name, scenarios in measured.items():
+            figures = scenarios.get(scenario)
+            cells = (f"  {figures[key]:{len(title)}{form}}" for key, (title, form) in columns.items() if figures)
+            print(f"{scenario:18}{name:8.8}" + ("".join(cells) or "   failed"))
+    return measured, failed
+
+
+if __name__ == "__main__":
+    signal.signal(signal.SIGTERM, lambda *_: sys.exit(143))  # so that the controllers are ended
+    sys.exit(main())

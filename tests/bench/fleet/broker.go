@@ -1,0 +1,207 @@
+package main
+
+import (
+	"context"
+	"encoding/binary"
+	"fmt"
+	"math/rand"
+	"sync"
+	"sync/atomic"
+	"time"
+)
+
+const firstBroker, racks = 100, 3
+
+// A broker has three connections, as Kafka's have: for the log, for heartbeats, and for AlterPartition.
+type broker struct {
+	id        int
+	quorum    *quorum
+	log       *follower
+	partition *connection
+	epoch     atomic.Int64
+	isServing atomic.Bool // it was told that it is not fenced, and has not begun to stop
+
+	running sync.WaitGroup
+	kill    context.CancelFunc
+	leave   chan farewell
+}
+
+// A farewell is what the last heartbeats of a broker ask for.
+type farewell int
+
+const (
+	stay farewell = iota
+	fence
+	shutDown
+)
+
+func directoryOf(id int) (directory uuid) {
+	directory[0] = 1
+	binary.BigEndian.PutUint32(directory[12:], uint32(id))
+	return directory
+}
+
+// start runs a new incarnation. If it does not fetch, it claims to have every record.
+func (b *broker) start(fetches bool) {
+	ctx, kill := context.WithCancel(context.Background())
+	b.kill, b.leave = kill, make(chan farewell, 1)
+	b.running.Add(1)
+	go func() {
+		defer b.running.Done()
+		defer kill()
+		b.live(ctx, fetches)
+	}()
+	if fetches {
+		b.running.Add(1)
+		go func() {
+			defer b.running.Done()
+			b.log.run(ctx)
+		}()
+	}
+}
+
+// stop begins to end the broker; wait for `running` afterwards.
+func (b *broker) stop(how farewell) {
+	b.isServing.Store(false)
+	b.leave <- how
+}
+
+// crash ends the broker without a word.
+func (b *broker) crash() {
+	b.isServing.Store(false)
+	b.kill()
+}
+
+func (b *broker) live(ctx context.Context, fetches bool) {
+	c := b.quorum.connect(int(b.log.leader.Load()))
+	defer c.close()
+	var incarnation uuid
+	binary.BigEndian.PutUint64(incarnation[:], rand.Uint64()|1)
+	for !b.register(c, incarnation) {
+		if ctx.Err() != nil {
+			return
+		}
+		time.Sleep(retryPause)
+	}
+	wish, hasServed := stay, false
+	for {
+		offset := int64(1 << 62)
+		if fetches {
+			offset = b.log.committed.Load() - 1
+		}
+		isAnswered, isFenced, mayEnd := b.heartbeat(c, offset, wish)
+		pause := heartbeatInterval
+		switch {
+		case !isAnswered:
+			pause = retryPause
+		case mayEnd || wish == fence && isFenced:
+			return
+		case wish == stay && !hasServed && isFenced:
+			pause = startingInterval
+		case wish == stay && !hasServed:
+			hasServed = true
+			b.isServing.Store(true)
+			pause = time.Duration(rand.Int63n(int64(heartbeatInterval))) // real brokers do not start in the same instant
+		}
+		select {
+		case <-ctx.Done():
+			return
+		case wish = <-b.leave:
+		case <-time.After(pause):
+		}
+	}
+}
+
+// ask sends a request to the leader that the broker knows of, and returns the response after its error code.
+func (b *broker) ask(c *connection, request message) (reader, bool) {
+	c.turnTo(int(b.log.leader.Load()))
+	r, err := c.exchange(request, heartbeatTimeout)
+	if err != nil {
+		b.quorum.failures.Add(1)
+		return nil, false
+	}
+	r.i32()
+	code := r.i16()
+	if code == requestTimedOut {
+		b.quorum.failures.Add(1)
+	}
+	return r, code == 0
+}
+
+func (b *broker) register(c *connection, incarnation uuid) bool {
+	request := c.begin(registrationAPI).i32(b.id).text(b.quorum.clusterID).uuid(incarnation).
+		array(1).text("PLAINTEXT").text("127.0.0.1").i16(10_000 + b.id).i16(0).noTags().
+		array(2).text("metadata.version").i16(1).i16(30).noTags().text("kraft.version").i16(0).i16(1).noTags().
+		text(fmt.Sprint("rack-", b.id%racks)).flag(false).array(1).uuid(directoryOf(b.id)).i64(b.epoch.Load()).noTags()
+	r, ok := b.ask(c, request)
+	if ok {
+		b.epoch.Store(r.i64())
+	}
+	return ok
+}
+
+func (b *broker) heartbeat(c *connection, offset int64, wish farewell) (isAnswered, isFenced, mayEnd bool) {
+	request := c.begin(heartbeatAPI).i32(b.id).i64(b.epoch.Load()).i64(offset).flag(wish == fence).flag(wish == shutDown)
+	r, ok := b.ask(c, request.noTags())
+	return ok, ok && r[1] != 0, ok && r[2] != 0
+}
+
+// A fleet is brokers with consecutive ids.
+type fleet []*broker
+
+func newFleet(q *quorum, first, count int, at position) fleet {
+	brokers := make(fleet, count)
+	for i := range brokers {
+		brokers[i] = &broker{id: first + i, quorum: q, log: newFollower(q, first+i, at), partition: q.connect(at.leader)}
+		brokers[i].epoch.Store(-1)
+	}
+	return brokers
+}
+
+// start returns when all brokers serve.
+func (brokers fleet) start(fetch bool, patience time.Duration) {
+	for _, b := range brokers {
+		b.start(fetch)
+	}
+	brokers.await("serve", patience, func(b *broker) bool { return b.isServing.Load() })
+}
+
+// stop returns when all brokers have ended.
+func (brokers fleet) stop(how farewell) {
+	for _, b := range brokers {
+		b.stop(how)
+	}
+	tooLate := time.AfterFunc(*patience, func() { fail("the brokers could not stop within %v", *patience) })
+	defer tooLate.Stop()
+	for _, b := range brokers {
+		b.running.Wait()
+	}
+}
+
+func (brokers fleet) await(what string, patience time.Duration, holds func(*broker) bool) {
+	deadline := time.Now().Add(patience)
+	for done := 0; done < len(brokers); {
+		if holds(brokers[done]) {
+			done++
+		} else if time.Now().After(deadline) {
+			fail("not all of %d brokers %s after %v (%d failed requests)", len(brokers), what, patience, brokers[0].quorum.failures.Load())
+		} else {
+			time.Sleep(10 * time.Millisecond)
+		}
+	}
+}
+
+// leave fences and unregisters the brokers, so that new ones with the same ids need not wait for their sessions to end.
+func (brokers fleet) leave() {
+	brokers.stop(fence)
+	var leaving sync.WaitGroup
+	for _, b := range brokers {
+		leaving.Add(1)
+		go func() {
+			defer leaving.Done()
+			defer b.partition.close()
+			b.ask(b.partition, b.partition.begin(unregisterAPI).i32(b.id).noTags())
+		}()
+	}
+	leaving.Wait()
+}

@@ -1,0 +1,3 @@
+module yakt/tests/bench/fleet
+
+go 1.22

@@ -1,0 +1,60 @@
+// Brokers and writers that speak Kafka's protocol to three controllers, YAKt's or Kafka's. The brokers register, send
+// heartbeats and fetch the metadata log as Kafka's do, but store nothing. tests/bench/brokers.py runs this program, which
+// prints one line of JSON for each measurement. Not part of the product.
+package main
+
+import (
+	"crypto/tls"
+	"crypto/x509"
+	"encoding/json"
+	"flag"
+	"fmt"
+	"os"
+	"strconv"
+	"strings"
+	"time"
+)
+
+var patience = flag.Duration("patience", 2*time.Minute, "how long a step of a scenario may take")
+
+func main() {
+	servers := flag.String("servers", "", "host:port of the controllers 1, 2 and 3, by comma")
+	pids := flag.String("pids", "", "their process ids, by comma")
+	cluster := flag.String("cluster", "", "the cluster id")
+	authority := flag.String("authority", "", "use TLS, and trust the certificate in this file")
+	brokers := flag.Int("brokers", 200, "how many brokers")
+	writers := flag.Int("writers", 1, "how many writers")
+	warm := flag.Duration("warm", time.Second/2, "how long to run before measuring")
+	duration := flag.Duration("duration", 2*time.Second, "how long to measure")
+	partitions := flag.Int("partitions", 0, "run the scenarios with so many partitions, instead of writers")
+	flag.Parse()
+	q := &quorum{addresses: strings.Split(*servers, ","), clusterID: *cluster}
+	for _, word := range strings.Split(*pids, ",") {
+		pid, err := strconv.Atoi(word)
+		if err != nil || pid <= 0 {
+			fail("-pids needs process ids, not %q", *pids)
+		}
+		q.pids = append(q.pids, pid)
+	}
+	if *authority != "" {
+		pem, _ := os.ReadFile(*authority)
+		q.tls = &tls.Config{RootCAs: x509.NewCertPool(), ServerName: "127.0.0.1"}
+		if !q.tls.RootCAs.AppendCertsFromPEM(pem) {
+			fail("%s has no certificate", *authority)
+		}
+	}
+	if *partitions > 0 {
+		scenarios(q, *brokers, *partitions)
+	} else {
+		cell(q, *brokers, *writers, *warm, *duration)
+	}
+}
+
+func report(name string, figures map[string]float64) {
+	json.NewEncoder(os.Stdout).Encode(map[string]any{"name": name, "figures": figures})
+}
+
+func fail(format string, values ...any) {
+	fmt.Fprintf(os.Stderr, format+"\n", values...)
+	os.Exit(1)
+}

@@ -1,0 +1,117 @@
+package main
+
+import (
+	"context"
+	"sync/atomic"
+	"syscall"
+	"time"
+)
+
+const (
+	partitionsOfTopic, topicsAtOnce = 50, 20
+	waves                           = 5
+	session                         = 9 * time.Second
+)
+
+// scenarios lets a large cluster go through four events, one after another, and reports on each.
+func scenarios(q *quorum, brokerCount, partitions int) {
+	empty := q.describe()
+	empty.highWatermark = 0
+	brokers := newFleet(q, firstBroker, brokerCount, empty)
+	w := &watcher{brokers: brokers, fenced: map[int]bool{}, partitions: map[partitionID]*partition{}, shrunk: map[partitionID]*partition{}}
+	log := newFollower(q, -1, q.describe())
+	log.onRecords = w.read
+	go log.run(context.Background())
+
+	brokers.start(false, startPatience)
+	c := q.connect(empty.leader)
+	for first, topics := 0, partitions/partitionsOfTopic; first < topics; first += topicsAtOnce {
+		q.createTopics(c, "topic", first, min(topicsAtOnce, topics-first), partitionsOfTopic, racks)
+	}
+	c.close()
+	for first := 0; first < len(brokers); first += 10 {
+		brokers[first:min(first+10, len(brokers))].stop(fence)
+	}
+	time.Sleep(session) // Kafka lets no broker register again before that
+
+	var rounds, settledRound atomic.Int64
+	go func() {
+		for {
+			round := rounds.Add(1)
+			if !w.widen() {
+				settledRound.Store(round)
+			}
+			time.Sleep(200 * time.Millisecond)
+		}
+	}()
+	// settle waits until every replica on a serving broker is in sync, and those brokers know it.
+	settle := func(serving fleet) {
+		end := q.describe().highWatermark
+		serving[:1].await("are known to the watcher", *patience, func(*broker) bool { return log.committed.Load() >= end })
+		round := rounds.Load()
+		serving[:1].await("are in sync", *patience, func(*broker) bool { return settledRound.Load() > round })
+		end = log.committed.Load()
+		serving.await("have caught up", *patience, func(b *broker) bool { return b.log.committed.Load() >= end })
+	}
+	measure := func(name string, event func()) {
+		at, failures := q.describe(), q.failures.Load()
+		w.Lock()
+		w.livingFenced = 0
+		w.Unlock()
+		meter := startMeter(q)
+		event()
+		after := q.describe()
+		figures := meter.stop(after.leader)
+		if name == "leader is killed" {
+			time.Sleep(session + heartbeatInterval) // a broker whose heartbeats do not arrive is fenced only then
+			after = q.describe()
+		}
+		w.Lock()
+		figures["living_fenced"] = float64(w.livingFenced)
+		w.Unlock()
+		figures["elections"] = float64(after.epoch - at.epoch)
+		figures["records"] = float64(after.highWatermark - at.highWatermark)
+		figures["failures"] = float64(q.failures.Load() - failures)
+		report(name, figures)
+	}
+
+	var rack, others fleet
+	for _, b := range brokers {
+		if b.id%racks == 0 {
+			rack = append(rack, b)
+		} else {
+			others = append(others, b)
+		}
+	}
+	measure("all start at once", func() {
+		brokers.start(true, *patience)
+		settle(brokers)
+	})
+	measure("rolling restart", func() {
+		size := max(len(brokers)/50, 1)
+		for first := 0; first < min(waves*size, len(rack)); first += size {
+			wave := rack[first:min(first+size, len(rack))]
+			wave.stop(shutDown)
+			wave.start(true, *patience)
+			settle(brokers)
+		}
+	})
+	measure("a rack fails", func() {
+		for _, b := range rack {
+			b.crash()
+		}
+		rack.await("are fenced", *patience, func(b *broker) bool {
+			w.Lock()
+			defer w.Unlock()
+			return w.fenced[b.id]
+		})
+		settle(others)
+	})
+	measure("leader is killed", func() {
+		at := q.describe()
+		if err := syscall.Kill(q.pids[at.leader], syscall.SIGKILL); err != nil {
+			fail("kill the leader: %v", err)
+		}
+		others.await("follow a new leader", *patience, func(b *broker) bool { return int(b.log.leaderEpoch.Load()) > at.epoch })
+	})
+}

@@ -1,0 +1,134 @@
+"""Three controllers for `tests.bench.brokers` to load: YAKt's, from any sources, or Kafka's."""
+
+import json
+import signal
+import subprocess
+from collections.abc import Iterator, Sequence
+from contextlib import contextmanager
+from pathlib import Path
+
+import attrs
+
+from tests.bench.compare import free_ports, running
+from tests.kafka.lab.compare import UntunedController
+from tests.kafka.lab.kafka_controller import AT_3_9
+from tests.kafka.lab.tools import running_tools
+from tests.support.releases import run_release
+from yakt.config.certs import make_authority, make_certificates
+from yakt.dev.releases import find_release
+
+CLUSTER_ID = "eWFrdC1kZW1vLWNsdXN0ZQ"
+NODES = (1, 2, 3)
+KAFKA = "4.3.1"
+LINGER_MS = 2
+"""Kafka's default of 25 ms would hold a lone writer to 33 writes a second."""
+
+
+class LoadError(Exception):
+    """The load could not do its work. `measured` is what it had reported until then."""
+
+    def __init__(self, message: str, measured: dict[str, dict[str, float]]) -> None:
+        super().__init__(message)
+        self.measured = measured
+
+
+@attrs.frozen
+class Quorum:
+    """Controllers that have been started. With `certificates`, a directory, they use TLS."""
+
+    ports: Sequence[int]
+    processes: Sequence["subprocess.Popen[bytes]"]
+    certificates: Path | None
+
+    def load(self, program: Path, **options: object) -> dict[str, dict[str, float]]:
+        """Run the Go program; returns its figures by the name of each measurement. Raises LoadError."""
+        options |= {
+            "servers": ",".join(f"127.0.0.1:{port}" for port in self.ports),
+            "pids": ",".join(str(process.pid) for process in self.processes),
+            "cluster": CLUSTER_ID,
+            "authority": "" if self.certificates is None else self.certificates / "ca.pem",
+        }
+        command = [str(program), *(f"-{name}={value}" for name, value in options.items())]
+        done = subprocess.run(command, check=False, capture_output=True, text=True)
+        measured = {line["name"]: line["figures"] for line in map(json.loads, done.stdout.splitlines())}
+        if done.returncode:
+            raise LoadError(done.stderr.strip(), measured)
+        return measured
+
+    def signal(self, number: signal.Signals) -> None:
+        """Send a signal to all controllers at once."""
+        for process in self.processes:
+            process.send_signal(number)
+
+
+def new_certificates(directory: Path) -> Path:
+    """Make an authority and the certificates of the nodes in a new directory."""
+    make_authority(directory)
+    make_certificates(directory, dict.fromkeys(NODES, ("127.0.0.1",)), (), cluster_id=CLUSTER_ID)
+    return directory
+
+
+@contextmanager
+def _started(
+    commands: list[list[str]], ports: Sequence[int], directory: Path, certificates: Path | None
+) -> Iterator[Quorum]:
+    with running(commands, directory) as processes:
+        quorum = Quorum(ports, processes, certificates)
+        try:
+            yield quorum
+        finally:
+            quorum.signal(signal.SIGKILL)
+
+
+@contextmanager
+def yakt_quorum(sources: Path, directory: Path, certificates: Path | None) -> Iterator[Quorum]:
+    """Nodes with the default settings."""
+    ports = free_ports(9)
+    kafka_ports, peer_ports, line_ports = ports[:3], ports[3:6], ports[6:]
+    voters = ", ".join(f'{{ id = {node}, address = "127.0.0.1:{peer_ports[node - 1]}" }}' for node in NODES)
+    commands = []
+    for node in NODES:
+        text = (
+            f'cluster = {{ id = "{CLUSTER_ID}", voters = [{voters}] }}\n'
+            f'node = {{ id = {node}, data = "{directory}/node{node}" }}\n'
+            f'peer.listen = "127.0.0.1:{peer_ports[node - 1]}"\n'
+            f'line.listen = "127.0.0.1:{line_ports[node - 1]}"\n'
+            f'kafka.listen = "127.0.0.1:{kafka_ports[node - 1]}"\n'
+        )
+        if certificates is not None:
+            own = certificates / f"node{node}"
+            text += f'tls = {{ certificate = "{own}.pem", key = "{own}.key", authorities = "{certificates}/ca.pem" }}\n'
+        path = directory / f"node{node}.toml"
+        path.write_text(text, encoding="utf-8")
+        commands.append(run_release(sources, "serve", str(path)))
+    with _started(commands, kafka_ports, directory, certificates) as quorum:
+        yield quorum
+
+
+@contextmanager
+def kafka_quorum(directory: Path, certificates: Path | None) -> Iterator[Quorum]:
+    """Kafka's controllers, with the same features as a new cluster of YAKt. Raises ConfigError without Java."""
+    release, ports = find_release(KAFKA, print), free_ports(3)
+    commands = []
+    with running_tools(release) as tools:
+        for node in NODES:
+            properties = {"controller.quorum.append.linger.ms": str(LINGER_MS), "socket.listen.backlog.size": "4096"}
+            if certificates is not None:
+                own, keystore = certificates / f"node{node}", directory / f"keystore{node}.pem"
+                keystore.write_bytes(own.with_suffix(".key").read_bytes() + own.with_suffix(".pem").read_bytes())
+                properties |= {
+                    "listener.security.protocol.map": "CONTROLLER:SSL",
+                    "ssl.keystore.type": "PEM",
+                    "ssl.keystore.location": str(keystore),
+                    "ssl.truststore.type": "PEM",
+                    "ssl.truststore.location": str(certificates / "ca.pem"),
+                }
+            controller = UntunedController(
+                id=node, port=ports[node - 1], voters=[f"{one}@127.0.0.1:{ports[one - 1]}" for one in NODES],
+                data=directory / f"node{node}", release=release, log_path=directory / f"node{node}.log",
+                report=print, heap="3g", more=properties,
+            )  # fmt: skip
+            controller.format(tools, CLUSTER_ID, *AT_3_9)
+            commands.append(list(controller.command()))
+    with _started(commands, ports, directory, certificates) as quorum:
+        yield quorum

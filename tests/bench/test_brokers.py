@@ -1,0 +1,58 @@
+"""The benchmark with brokers runs, and tells what it has measured. No figure is judged."""
+
+import json
+import shutil
+import sys
+from pathlib import Path
+
+import pytest
+
+from tests.bench import brokers
+from tests.bench.brokers import Cell
+
+
+def run(directory: Path, *words: str) -> dict:
+    if shutil.which("go") is None:
+        pytest.skip("the load needs Go (Debian: apt-get install golang)")
+    output = directory / "figures.json"
+    assert brokers.main(["--no-kafka", "--data", str(directory), "--json", str(output), *words]) == 0
+    return json.loads(output.read_text())
+
+
+@pytest.mark.external
+@pytest.mark.processes
+@pytest.mark.skipif(sys.platform != "linux", reason="the load reads /proc")
+def test_a_cell_is_measured_with_tls(tmp_path: Path) -> None:
+    [figures] = run(tmp_path, "--tls", "--cells", "5x2", "--rounds", "1")["5x2"]["yakt"]
+    assert figures["writes_per_second"] > 0
+    assert figures["late_ms"] > 0
+    assert figures["memory_mb"] > 0
+
+
+@pytest.mark.external
+@pytest.mark.processes
+@pytest.mark.skipif(sys.platform != "linux", reason="the load reads /proc")
+def test_the_scenarios_are_played(tmp_path: Path) -> None:
+    measured = run(tmp_path, "--scenarios", "--brokers", "6", "--partitions", "100")["yakt"]
+    assert list(measured) == ["all start at once", "rolling restart", "a rack fails", "leader is killed"]
+    assert measured["a rack fails"]["records"] >= 100  # each partition loses a replica that was in sync
+    assert measured["leader is killed"]["elections"] >= 1
+
+
+def figures(writes: float) -> dict[str, float]:
+    others = "late_ms fetches_per_second leader_cpu servers_cpu load_cpu memory_mb elections failures others_cpu"
+    return dict.fromkeys(others.split(), 1.0) | {"writes_per_second": writes}
+
+
+def test_ratios_are_taken_within_a_round_and_a_failure_is_shown(capsys: pytest.CaptureFixture[str]) -> None:
+    runs = {"yakt": [figures(100), figures(1000), figures(40)], "kafka": [figures(50), figures(100), figures(40)]}
+    brokers.report_cells({Cell(200, 1): runs | {"before": []}}, ["yakt", "before", "kafka"])
+    _, _, before, kafka, *_ = capsys.readouterr().out.splitlines()
+    assert before.split() == ["200", "1", "before", "failed"]
+    assert "writes 2.00 (1.00-10.00)" in kafka
+
+
+def test_a_cell_that_is_mistyped_is_explained(capsys: pytest.CaptureFixture[str]) -> None:
+    with pytest.raises(SystemExit):
+        brokers.main(["--cells", "200"])
+    assert "'200' is not BROKERSxWRITERS" in capsys.readouterr().err
