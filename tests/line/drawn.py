@@ -11,6 +11,7 @@ from yakt.line.common_options import keys_of, option_of
 from yakt.line.registry import CommandSpec
 from yakt.metadata import acls
 from yakt.metadata.answers import Value
+from yakt.metadata.moments import TIME_MS_MAX, Time
 
 TEXTS = st.text(st.characters(codec="utf-8"), min_size=1, max_size=12) | st.sampled_from(
     ["a=b", "@t", "#x", '"', "[1]", "{}", "a,b", "null", "007", "\x7f", "\n* event", "é", "true", "x y"]
@@ -22,6 +23,7 @@ _BROKER_ENTITIES = st.integers(0, 2**31 - 1).map("broker/{}".format)
 
 VALUES: Mapping[type, Callable[..., st.SearchStrategy[Value]]] = {
     a.Integer: lambda kind: st.integers(kind.low, kind.high).map(str),
+    a.OffsetOrTime: lambda _: (st.integers(0, a.INT64_MAX) | st.integers(0, TIME_MS_MAX).map(Time)).map(str),
     a.Number: lambda _: st.floats(0, 1e18).map(lambda number: f"{number:.9f}"),
     a.Boolean: lambda _: st.sampled_from(("true", "false")),
     a.Text: lambda kind: (TEXTS if kind.low else TEXTS | st.just("")).filter(lambda t: len(t.encode()) <= kind.high),

@@ -98,6 +98,7 @@ class Extremes:
         """A value for an argument of a line. A new type of argument needs its case here."""
         makers: Mapping[type, Callable[[], Any]] = {
             a.Integer: lambda: str(self.number(kind.low, kind.high)),
+            a.OffsetOrTime: lambda: self.one_of(str(self.number(0, a.INT64_MAX)), "1970-01-01", "9999-12-31T23:59Z"),
             a.Number: lambda: self.one_of("0", "1", "1.5", "9" * 19, "0." + "0" * 18 + "1", str(2**63)),
             a.Boolean: lambda: self.one_of(*kind.choices),
             a.Choice: lambda: self.one_of(*kind.choices),

@@ -30,7 +30,7 @@ from yakt.client.requests import (
 from yakt.client.routing import PAUSE_MAX_S, PAUSE_MIN_S, Attempts
 from yakt.client.servers import Routing, choose_servers
 from yakt.client.tls import File, find_tls
-from yakt.client.watching import WatchPosition
+from yakt.client.watching import Since, WatchPosition
 from yakt.errors import RefusedError, RemoteProtocolError
 from yakt.line.requests import Argument
 from yakt.net.address import Address
@@ -117,9 +117,9 @@ class BlockingClient:
         return self._ask(typed_request(line), timeout)
 
     def watch(
-        self, *, since: int | None = None, kind: str | None = None, match: str | None = None, say: bool = False
+        self, *, since: Since = None, kind: str | None = None, match: str | None = None, say: bool = False
     ) -> Generator[Event, None, None]:
-        """Each change from offset `since` on (None: from now on), in the order of the log, none missed, none twice.
+        """Each change from the offset or time `since` on (None: now), in the order of the log, each exactly once.
 
         It waits for changes until the client is closed, which another thread may do. Raises RefusedError
         OFFSET_COMPACTED if the log no longer goes back so far; `details["oldest"]` is where it begins.

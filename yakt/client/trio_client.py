@@ -24,7 +24,7 @@ from yakt.client.servers import Routing, choose_servers
 from yakt.client.tls import File, find_tls
 from yakt.client.trio_connection import TrioConnection
 from yakt.client.trio_pipeline import Pipeline
-from yakt.client.watching import WatchPosition
+from yakt.client.watching import Since, WatchPosition
 from yakt.line.requests import Argument
 from yakt.net.address import Address
 
@@ -118,9 +118,9 @@ class Client:
         return await self._ask(typed_request(line), timeout)
 
     async def watch(
-        self, *, since: int | None = None, kind: str | None = None, match: str | None = None, say: bool = False
+        self, *, since: Since = None, kind: str | None = None, match: str | None = None, say: bool = False
     ) -> AsyncGenerator[Event, None]:
-        """Each change from offset `since` on (None: from now on), in the order of the log, none missed, none twice.
+        """Each change from the offset or time `since` on (None: now), in the order of the log, each exactly once.
 
         Close it with `contextlib.aclosing`. Raises RefusedError OFFSET_COMPACTED if the log no longer goes back so far;
         `details["oldest"]` is where it begins.

@@ -1,14 +1,20 @@
 """The position of a watch, so that it continues at another node without a change missed or repeated. Pure."""
 
+from datetime import datetime
+from typing import TypeAlias
+
 from yakt.client.replies import Event, Reply, Result
 from yakt.client.requests import find_command, format_command
 from yakt.errors import RefusedError
+
+Since: TypeAlias = int | str | datetime | None
+"""Where a watch begins: at an offset, at a time, or now."""
 
 
 class WatchPosition:
     """What to ask a node for, and which of the things that it sends are events for the program."""
 
-    def __init__(self, *, since: int | None, kind: str | None, match: str | None, say: bool) -> None:
+    def __init__(self, *, since: Since, kind: str | None, match: str | None, say: bool) -> None:
         self._since = since
         self._filter = {"kind": kind, "match": match, "say": say or None}
 
@@ -30,7 +36,9 @@ class WatchPosition:
                 return received
             case Reply():  # to WATCH, or to a PING that asks whether the node is still there
                 self._since = received.pairs.get("since", self._since)  # type: ignore[assignment]
-            case RefusedError() if received.details.get("key") == "since" or received.retry:
+            case RefusedError() if received.retry or (
+                received.details.get("key") == "since" and isinstance(self._since, int)
+            ):
                 raise ConnectionError("the node has not come so far yet, or cannot serve a watch now")
             case _:
                 raise received

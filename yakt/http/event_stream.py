@@ -18,9 +18,10 @@ from starlette.types import Receive, Scope, Send
 from yakt.errors import RefusedError
 from yakt.http.api_request import ApiRequest
 from yakt.http.problems import bad_field, bad_value, problem_of, unknown_name
-from yakt.line.arguments import parse_integer
+from yakt.line.arguments import OffsetOrTime, parse_integer
 from yakt.line.declarations import COMMANDS
 from yakt.line.replies import format_json
+from yakt.metadata.moments import Moment
 from yakt.metadata.queries import FindTimes
 from yakt.node.interface import ControllerService, Watcher, WatchEvent
 
@@ -81,12 +82,12 @@ class EventStreams:
         unknown = next((key for key in request.parameters if key != "timeout"), None)
         if unknown is not None:
             raise unknown_name(unknown, PARAMETERS, "parameter")
-        if since is not None and since > self.service.applied_end_offset:
+        if isinstance(since, int) and since > self.service.applied_end_offset:
             await request.wait_until_current()  # the client may come from a node that has applied more
         if self.count >= STREAMS_MAX:  # checked last: others may have come while this one waited
             raise RefusedError("OVERLOADED", f"{STREAMS_MAX} clients watch this node already", retry=True)
         end_offset = self.service.applied_end_offset
-        if since is not None and since > end_offset:
+        if isinstance(since, int) and since > end_offset:
             raise RefusedError(
                 "BAD_ARGUMENT", f"since is past the end, {end_offset}", details={"key": "since", "end": end_offset}
             )
@@ -103,12 +104,19 @@ class EventStreams:
         return Response(text, headers=HEADERS, media_type=MEDIA_TYPE)
 
 
-def _read_since(request: ApiRequest, last_event_id: str | None) -> int | None:
-    """The offset of the first change to send; None: only changes from now on."""
+def _read_since(request: ApiRequest, last_event_id: str | None) -> Moment | None:
+    """The offset or time of the first change to send; None: only changes from now on."""
     since = request.take_parameter("since")
     if last_event_id:
         return _read_offset(last_event_id, "Last-Event-ID") + 1
-    return None if since is None else _read_offset(since, "since")
+    if since is None:
+        return None
+    if parse_integer(since) is not None:
+        return _read_offset(since, "since")
+    try:
+        return OffsetOrTime().read(since)
+    except ValueError:
+        raise bad_value("since", "is an offset, or a time such as 2026-03-01T14:05:00Z", since) from None
 
 
 def _read_offset(text: str, name: str) -> int:

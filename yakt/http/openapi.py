@@ -4,7 +4,7 @@ from collections.abc import Sequence
 
 from yakt.http.crd.routes import RouteSpec
 from yakt.http.crd.schemas import ANSWERS, BODIES, COUNT, TEXT, Json
-from yakt.line.arguments import ArgumentType, Boolean, Choice, Integer, Text
+from yakt.line.arguments import ArgumentType, Boolean, Choice, Integer, OffsetOrTime, Text
 from yakt.line.declarations import COMMANDS
 from yakt.line.registry import Option
 
@@ -68,6 +68,8 @@ def _schema_of(type: ArgumentType) -> Json:
     match type:
         case Integer(low=low, high=high):
             return {"type": "integer", "minimum": low, "maximum": high}
+        case OffsetOrTime():
+            return {"oneOf": [_schema_of(Integer()), {"type": "string", "format": "date-time"}]}
         case Boolean():
             return {"type": "boolean"}
         case Choice(choices=choices):
@@ -134,8 +136,8 @@ def _plain() -> dict[str, Json]:
         {
             "name": "since",
             "in": "query",
-            "description": "the offset of the first change to send; by default, the next one",
-            "schema": COUNT,
+            "description": "the offset or time of the first change to send; by default, the next one",
+            "schema": _schema_of(OffsetOrTime()),
         },
         {"name": "kind", "in": "query", "description": "only changes of this kind, such as `topic`", "schema": TEXT},
         {

@@ -7,6 +7,7 @@ number, not x".
 import json
 import re
 from collections.abc import Mapping, Sequence
+from datetime import UTC, datetime
 from decimal import Decimal
 from typing import Protocol, cast
 
@@ -16,6 +17,7 @@ from yakt.ids import Uuid, format_uuid, parse_uuid
 from yakt.metadata import acls
 from yakt.metadata.answers import Value
 from yakt.metadata.entities import CLIENT_KINDS, Entity, TopicPartition
+from yakt.metadata.moments import EPOCH, MILLISECOND, TIME_MS_MAX, Moment, Time
 from yakt.metadata.printable import printable
 from yakt.net.address import Address
 
@@ -33,6 +35,8 @@ SHOWN_SIZE_MAX = 64
 _INTEGER = re.compile(r"-?[0-9]{1,40}")
 _NUMBER = re.compile(r"[0-9]{1,19}(\.[0-9]{1,19})?")
 _ID = re.compile(r"[0-9]{1,10}")
+_TIME = re.compile(r"([0-9]{4}-[0-9]{2}-[0-9]{2}(?:[T ][0-9:.]{2,18})?)(Z|[-+ ][0-9:]{2,5})?")
+"""The + of a time zone arrives as a space if the query of a URL was not percent-encoded."""
 
 
 def plain_value(value: object) -> Value:
@@ -106,6 +110,33 @@ class Integer(msgspec.Struct, frozen=True):
         if number > self.high:
             raise ValueError(f"must be at most {self.high}, not {value}")
         return number
+
+    def write(self, value: object) -> Value:
+        """See `ArgumentType.write`."""
+        return plain_value(value)
+
+
+class OffsetOrTime(msgspec.Struct, frozen=True):
+    """An offset, or a time in the form of ISO 8601. A time without a zone is in UTC."""
+
+    form: str = "offset|time"
+    choices: tuple[str, ...] = ()
+
+    def read(self, value: Value) -> Moment:
+        """See `ArgumentType.read`."""
+        if parse_integer(value) is not None:
+            return Integer().read(value)
+        parts = _TIME.fullmatch(value.upper()) if isinstance(value, str) else None
+        if parts is None or (parts[2] and len(parts[1]) == len("2026-03-01")):
+            raise ValueError(f"must be an offset, or a time such as 2026-03-01T14:05:00Z, not {shown(value)}")
+        try:
+            time = datetime.fromisoformat(parts[1] + (parts[2] or "").replace(" ", "+"))
+        except ValueError:
+            raise ValueError(f"must be a time that exists, such as 2026-03-01T14:05:00Z, not {shown(value)}") from None
+        time_ms = (time.replace(tzinfo=time.tzinfo or UTC) - EPOCH) // MILLISECOND
+        if not 0 <= time_ms <= TIME_MS_MAX:
+            raise ValueError(f"must be a time between 1970 and 9999, not {shown(value)}")
+        return Time(time_ms)
 
     def write(self, value: object) -> Value:
         """See `ArgumentType.write`."""

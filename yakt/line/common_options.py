@@ -2,7 +2,7 @@
 
 from collections.abc import Mapping
 
-from yakt.line.arguments import Boolean, Choice, Integer, Text
+from yakt.line.arguments import Boolean, Choice, Integer, OffsetOrTime, Text
 from yakt.line.registry import CommandSpec, Kind, Option
 from yakt.metadata.properties import ROWS_MAX
 
@@ -37,7 +37,12 @@ _MIN = Option(
     text="the offset= of a write: wait until this node has applied it",
     fields=("min_offset",),
 )
-_AT = Option(key="at", type=Integer(), text="read the past: the state below this offset", fields=("at_offset",))
+_AT = Option(
+    key="at",
+    type=OffsetOrTime(),
+    text="read the past: the state below this offset, or just before this time (2026-03-01T14:05:00Z)",
+    fields=("at_offset",),
+)
 
 LIMIT = Option(key="limit", type=Integer(1, ROWS_MAX), text="lines of a page (default: 1000)")
 AFTER = Option(key="after", type=Text(1024), text="the next= of the page before")

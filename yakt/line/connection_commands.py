@@ -4,6 +4,8 @@ from typing import TypeAlias
 
 import msgspec
 
+from yakt.metadata.moments import Moment
+
 
 class Hello(msgspec.Struct, frozen=True, gc=False):
     """HELLO. None leaves the client's name, or the format of its replies, as it is."""
@@ -39,7 +41,7 @@ class Quit(msgspec.Struct, frozen=True, gc=False):
 class Watch(msgspec.Struct, frozen=True, gc=False):
     """WATCH. Without `since` it begins now."""
 
-    since: int | None = None
+    since: Moment | None = None
     kind: str | None = None
     match: str | None = None
     say: bool = False

@@ -1,6 +1,6 @@
 """All commands of this release. The parser, HELP, completion and the clients know no other list."""
 
-from yakt.line.arguments import Boolean, Choice, ExplainSubject, HistorySubject, Integer, Text
+from yakt.line.arguments import Boolean, Choice, ExplainSubject, HistorySubject, Integer, OffsetOrTime, Text
 from yakt.line.common_options import LIMIT
 from yakt.line.connection_commands import Auth, Hello, Help, Ping, Quit, Unwatch, Watch, ZooKeeperWord
 from yakt.line.nouns.acls import ACLS
@@ -33,6 +33,8 @@ from yakt.metadata.queries import (
 )
 
 _OFFSET = Integer(form="offset")
+_MOMENT = OffsetOrTime()
+_SINCE = Option(key="since", type=_MOMENT, text="the next= of the reply before, or a time (default: everything)")
 _MILLISECONDS = Integer(0, 3_600_000, form="ms")
 
 _CONNECTION = (
@@ -146,9 +148,10 @@ _NODE = (
                 text="a partition (orders:0), a broker (broker/1) or the word write",
             ),
         ),
+        options=(Option(key="at", type=_MOMENT, text="explain the state below this offset, or just before this time"),),
         rows=("text",),
         reply=("offset",),
-        notes=("The answer is what this node knows now. It needs no leader.",),
+        notes=("The answer is from what this node knows. It needs no leader.",),
         examples=(
             Example(line="EXPLAIN orders:0", text="why it has no leader, and what would give it one"),
             Example(line="EXPLAIN broker/3", text="why it is fenced, and since when"),
@@ -266,7 +269,7 @@ _CHANGES = (
         command=FetchChanges,
         defaults={"since": None},
         options=(
-            Option(key="since", type=_OFFSET, text="the next= of the reply before (default: everything)"),
+            _SINCE,
             LIMIT,
             Option(
                 key="wait",
@@ -293,7 +296,7 @@ _CHANGES = (
         command=FetchChanges,
         defaults={"since": None, "view": True},
         options=(
-            Option(key="since", type=_OFFSET, text="the next= of the reply before (default: everything)"),
+            _SINCE,
             LIMIT,
             Option(
                 key="wait",
@@ -347,16 +350,19 @@ _CHANGES = (
         arguments=(
             Argument(
                 name="from",
-                type=_OFFSET,
-                text="the earlier state, which is everything below this offset",
+                type=_MOMENT,
+                text="the earlier state: everything below this offset, or before this time",
                 fields=("start",),
             ),
-            Argument(name="to", type=_OFFSET, text="the later state", fields=("end",)),
+            Argument(name="to", type=_MOMENT, text="the later state", fields=("end",)),
         ),
         paged=True,
         rows=_CHANGE_ROWS,
         reply=("count", "offset"),
-        examples=(Example(line="DIFF 100 200", text="what the records from 100 to 199 have changed"),),
+        examples=(
+            Example(line="DIFF 100 200", text="what the records from 100 to 199 have changed"),
+            Example(line="DIFF 2026-03-01T14:05:00Z 2026-03-01T15:00:00Z", text="what changed between two times"),
+        ),
     ),
     CommandSpec(
         name="WATCH",
@@ -364,7 +370,7 @@ _CHANGES = (
         text="Send an event for each change, in the order of the log.",
         command=Watch,
         options=(
-            Option(key="since", type=_OFFSET, text="begin at this offset (default: now)"),
+            Option(key="since", type=_MOMENT, text="begin at this offset or time (default: now)"),
             Option(key="kind", type=Choice(_CHANGE_ROWS), text="only entities of this kind"),
             Option(key="match", type=Text(1024), text="only entities whose name matches this pattern"),
             Option(key="say", type=Boolean(), text="true: each event with a sentence that describes the change"),

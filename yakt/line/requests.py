@@ -3,11 +3,12 @@
 import json
 import re
 from collections.abc import Iterable, Mapping, Sequence
+from datetime import UTC, datetime
 from typing import TypeAlias
 
 from yakt.metadata.printable import printable
 
-Argument: TypeAlias = "str | int | float | bool | Sequence[Argument] | Mapping[str, Argument] | None"
+Argument: TypeAlias = "str | int | float | bool | datetime | Sequence[Argument] | Mapping[str, Argument] | None"
 
 _KEYED = re.compile(r"[A-Za-z][A-Za-z0-9._-]*=")
 _BARE = re.compile(r'[^\s\x00-\x20"{}\[\]\x7f-\x9f@#][^\s\x00-\x20"{}\[\]\x7f-\x9f]*')
@@ -42,6 +43,8 @@ def format_argument(value: Argument) -> str:
             return str(value)
         case str():
             return value if _BARE.fullmatch(value) else printable(json.dumps(value, ensure_ascii=False))
+        case datetime():  # one without a zone is local time, as everywhere in Python
+            return value.astimezone(UTC).isoformat(timespec="milliseconds").replace("+00:00", "Z")
         case None:
             return ""
         case _:

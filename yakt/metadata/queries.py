@@ -11,6 +11,7 @@ import msgspec
 
 from yakt.metadata.acls import AclFilter
 from yakt.metadata.entities import Entity, TopicPartition
+from yakt.metadata.moments import Moment
 
 # --- queries ----------------------------------------------------------------------------------------------------------
 
@@ -146,11 +147,11 @@ class ListTokens(msgspec.Struct, frozen=True, gc=False):
 class FetchChanges(msgspec.Struct, frozen=True, gc=False):
     """FETCH, and with `view` VIEW, which only shows brokers, topics and partitions.
 
-    `since` is the offset from which on changes are shown; None asks for the whole state. The node handles `wait_ms`,
+    `since` is the moment from which on changes are shown; None asks for the whole state. The node handles `wait_ms`,
     how long to wait for a change, and `broker` with its `epoch`, for which the query counts as a heartbeat.
     """
 
-    since: int | None
+    since: Moment | None
     limit: int = 1000
     wait_ms: int = 0
     broker: int | None = None
@@ -231,6 +232,7 @@ class Explain(msgspec.Struct, frozen=True, gc=False):
     """EXPLAIN: the reasons for the state of a partition or broker; for None, whether a write would commit."""
 
     subject: Entity | TopicPartition | None
+    at: Moment | None = None
 
 
 class ShowQuorum(msgspec.Struct, frozen=True, gc=False):
@@ -305,10 +307,10 @@ class Blame(msgspec.Struct, frozen=True, gc=False):
 
 
 class Compare(msgspec.Struct, frozen=True, gc=False):
-    """DIFF: what differs between the states below two offsets. The keys of pages are offsets."""
+    """DIFF: what differs between the states at two moments. The keys of pages are offsets."""
 
-    start: int
-    end: int
+    start: Moment
+    end: Moment
     limit: int = 1000
     after: str | None = None
 

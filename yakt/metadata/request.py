@@ -5,6 +5,7 @@ from typing import Literal, TypeAlias
 import msgspec
 
 from yakt.metadata.commands import Command
+from yakt.metadata.moments import Moment
 from yakt.metadata.properties import CHANGING, PROPERTIES, ROWS_MAX
 from yakt.metadata.queries import AdminCommand, Query
 
@@ -49,7 +50,7 @@ class Options(msgspec.Struct, frozen=True, gc=False):
     if_offset: int | None = None
     read: str = "fresh"
     min_offset: int | None = None
-    at_offset: int | None = None
+    at_offset: Moment | None = None
     mutation_quota: MutationQuota = "none"
 
 

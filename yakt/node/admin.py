@@ -5,10 +5,11 @@ import trio
 from yakt.errors import RefusedError
 from yakt.ids import Offset
 from yakt.image.access import Viewer
-from yakt.metadata import queries
+from yakt.metadata import errors, queries
 from yakt.metadata.answers import Answer, Pairs, Result, Row
 from yakt.metadata.commands import AddVoter
 from yakt.metadata.entities import Entity, TopicPartition
+from yakt.metadata.moments import Moment
 from yakt.metadata.properties import CHANGING
 from yakt.metadata.request import Options, Request
 from yakt.node.errors import failed_to_answer, read_only
@@ -33,7 +34,7 @@ def answer_at_once(node: LocalNode, request: Request, viewer: Viewer) -> Result 
         match request.command:
             case queries.ShowStatus():
                 return show_status(node)
-            case queries.Explain(subject=Entity() | TopicPartition() as subject):
+            case queries.Explain(subject=Entity() | TopicPartition() as subject, at=None):
                 return explain(node, subject, viewer)
     except RefusedError as refusal:
         return refusal
@@ -52,6 +53,8 @@ async def answer(node: LocalNode, request: Request, viewer: Viewer) -> Result:
     match request.command:
         case queries.ListSnapshots():
             return await list_snapshots(node)
+        case queries.Explain(subject=subject, at=at) if at is not None:
+            return await explain_past(node, subject, at, viewer)
         case queries.Explain():
             return await quorum_commands.explain_write(node)
         case queries.ShowHealth(voter=as_voter):
@@ -128,6 +131,16 @@ def explain(node: LocalNode, subject: Entity | TopicPartition, viewer: Viewer) -
     """EXPLAIN. Raises RefusedError."""
     lines = node.explainer.explain(subject, viewer)
     return Answer({"offset": node.driver.loader.end_offset}, [Row("text", {"text": line}) for line in lines])
+
+
+async def explain_past(node: LocalNode, subject: Entity | TopicPartition | None, at: Moment, viewer: Viewer) -> Answer:
+    """EXPLAIN with `at=`. Raises RefusedError."""
+    if subject is None:
+        raise errors.bad_argument("at", "EXPLAIN write is about the present; at= is for a partition or a broker")
+    offset = node.history.offset_of(at, "at")
+    async with node.history.state_at(offset) as image:
+        lines = node.explainer.explain(subject, viewer, image)
+    return Answer({"offset": offset}, [Row("text", {"text": line}) for line in lines])
 
 
 async def read_log(node: LocalNode, start: int, limit: int) -> Answer:

@@ -4,11 +4,14 @@ A line is a sentence or two, or `Type: ` and a command.
 """
 
 from collections.abc import Callable, Collection, Iterator
+from functools import partial
 
 import attrs
+from msgspec.structs import replace
 
 from yakt.ids import NodeId, Offset
 from yakt.image.access import UNRESTRICTED, Viewer
+from yakt.image.image import MetadataImage
 from yakt.metadata.entities import Entity, TopicPartition
 from yakt.metadata.settings import ControllerSettings
 from yakt.node.driver import Driver
@@ -39,12 +42,18 @@ class Explainer:
     """Returns the size of the file system with the data directory, and what is free."""
     only_reads: bool = False
 
-    def explain(self, subject: Entity | TopicPartition, viewer: Viewer = UNRESTRICTED) -> list[str]:
-        """EXPLAIN of a partition or a broker. Raises RefusedError if there is none."""
-        image = self.driver.loader.image
+    def explain(
+        self, subject: Entity | TopicPartition, viewer: Viewer = UNRESTRICTED, past: MetadataImage | None = None
+    ) -> list[str]:
+        """EXPLAIN of a partition or a broker, now or in a past state. Raises RefusedError if there is none."""
+        image, context = self.driver.loader.image, self._context(viewer)
+        if past is not None:
+            describe_offset = partial(self._describe_offset, image=past)
+            image = past
+            context = replace(context, sessions=None, at=past.end_offset, describe_offset=describe_offset)
         if isinstance(subject, TopicPartition):
-            return explain.partition(image, self._context(viewer), subject.topic, subject.partition)
-        return explain.broker(image, self._context(viewer), int(subject.name))
+            return explain.partition(image, context, subject.topic, subject.partition)
+        return explain.broker(image, context, int(subject.name))
 
     def _context(self, viewer: Viewer = UNRESTRICTED) -> ExplainContext:
         driver, leader = self.driver, self.driver.leader_id
@@ -62,12 +71,12 @@ class Explainer:
     def _name(self, node: NodeId) -> str:
         return name_of(node, self.driver.environment.line_address(node))
 
-    def _describe_offset(self, offset: int) -> str:
-        """When the record at an offset was written, by whom and why."""
-        image = self.driver.loader.image
-        kept = max(image.exact_from, self.store.start_offset)
+    def _describe_offset(self, offset: int, image: MetadataImage | None = None) -> str:
+        """When the record at an offset was written, by whom and why. The offset is from `image`, or the present one."""
+        kept = max((image or self.driver.loader.image).exact_from, self.store.start_offset)
         if offset < kept:
-            return f"before offset {kept}, the first one that this node still has"
+            is_first = kept == self.store.start_offset
+            return f"before offset {kept}" + (", the first one that this node still has" if is_first else "")
         origin = origin_pairs(self.store.read(Offset(offset), Offset(offset + 1), 1)[0], offset)
         ago = duration((self.driver.environment.wall_ms() - int(str(origin["time"]))) / 1000)
         text = f"at offset {offset}, {ago} ago"

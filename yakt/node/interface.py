@@ -9,6 +9,7 @@ import msgspec
 from yakt.ids import NodeId, Offset
 from yakt.image.image import MetadataImage
 from yakt.metadata.answers import Pairs, Result
+from yakt.metadata.moments import Moment
 from yakt.metadata.records import UserScramCredentialRecord
 from yakt.metadata.request import Origin, Request
 from yakt.raft.messages import FetchRequest, FetchResponse, FetchSnapshotRequest, FetchSnapshotResponse
@@ -79,8 +80,8 @@ class MetadataService(Protocol):
         each pass over the connections that were readable."""
         ...
 
-    def watch(self, since: int | None, kind: str | None, match: str | None, origin: Origin) -> Watcher:
-        """Events in the order of commits from offset `since` on (None: from now on), as far as `origin` may see them.
+    def watch(self, since: Moment | None, kind: str | None, match: str | None, origin: Origin) -> Watcher:
+        """Events in the order of commits from `since` on (None: from now on), as far as `origin` may see them.
 
         Raises RefusedError at once: BAD_ARGUMENT if `since` is past the end, OFFSET_COMPACTED if it is no longer kept.
         Iterating raises RefusedError with the code LOST (details: `since`) if the watcher falls behind what is kept.

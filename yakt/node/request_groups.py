@@ -30,6 +30,7 @@ from yakt.errors import RefusedError
 from yakt.ids import Epoch, Instant
 from yakt.metadata import queries
 from yakt.metadata.answers import Result
+from yakt.metadata.moments import Time
 from yakt.metadata.properties import PROPERTIES, Way, commands_that
 from yakt.metadata.request import Request
 
@@ -154,5 +155,5 @@ def stands_alone(query: Request, oldest: int) -> bool:
     return type(command) is queries.FetchChanges and (
         query.is_asked_to_wait
         or query.options.at_offset is not None
-        or (command.since is not None and command.since < oldest)
+        or (command.since is not None and (isinstance(command.since, Time) or command.since < oldest))
     )

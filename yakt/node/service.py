@@ -15,6 +15,7 @@ from yakt.image.access import AccessRules, Viewer, login_of, login_refusal
 from yakt.image.image import MetadataImage
 from yakt.metadata import commands, queries
 from yakt.metadata.answers import Answer, Result
+from yakt.metadata.moments import Moment
 from yakt.metadata.properties import PROPERTIES
 from yakt.metadata.records import UserScramCredentialRecord
 from yakt.metadata.request import NO_ORIGIN, Options, Origin, Request
@@ -96,7 +97,7 @@ class NodeService:
         assert waiting.results is not None
         return waiting.results
 
-    def watch(self, since: int | None, kind: str | None, match: str | None, origin: Origin = NO_ORIGIN) -> Watcher:
+    def watch(self, since: Moment | None, kind: str | None, match: str | None, origin: Origin = NO_ORIGIN) -> Watcher:
         """See `MetadataService.watch`."""
         if self.requires_login and (refusal := login_refusal(self.image, origin)) is not None:
             raise refusal
@@ -208,27 +209,25 @@ class NodeService:
         command, viewer = first.command, self.submissions.viewer(first.origin)
         if PROPERTIES[type(command)].way != "query":
             return [await admin.answer(self.node, first, viewer)]
-        at = first.options.at_offset
-        if at is not None:
+        if first.options.at_offset is not None:
             await self.node.leadership.confirm(first.options)
-            if isinstance(command, queries.FetchChanges):
-                return [await log_queries.fetch(self.node.history, command, at, viewer)]
-            async with self.node.history.state_at(at) as image:
-                return self.submissions.answers(image, requests)
+            return await log_queries.answers_at(self.node.history, requests, viewer, self.submissions.answers)
         assert isinstance(command, queries.FetchChanges)
         return [await self._fetch(first, command, viewer)]
 
     async def _fetch(self, request: Request, fetch: queries.FetchChanges, viewer: Viewer) -> Result:
         """FETCH that waits for a change, reads the log, or is a broker's heartbeat too."""
         if fetch.broker is not None:
-            seen = None if fetch.since is None else fetch.since - 1
+            seen = None if fetch.since is None else max(self.node.history.locate(fetch.since), 0) - 1
             heartbeat = commands.HeartbeatBroker(id=fetch.broker, epoch=fetch.epoch, at=seen)
             options = Options(timeout_ms=request.options.timeout_ms, forward=request.options.forward)
             result = await self.submit(Request(heartbeat, request.origin, options))
             if not isinstance(result, Answer):
                 return result
         await self.node.leadership.confirm(request.options)
-        if fetch.since is not None and fetch.since < self.submissions.oldest_in_memory:
+        since = None if fetch.since is None else self.node.history.locate(fetch.since)
+        fetch = msgspec.structs.replace(fetch, since=since)
+        if since is not None and since < self.submissions.oldest_in_memory:
             found = await log_queries.fetch(self.node.history, fetch, self.driver.loader.end_offset, viewer)
             if found.rows or fetch.wait_ms == 0:
                 return found

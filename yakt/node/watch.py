@@ -17,6 +17,7 @@ from yakt.errors import RefusedError
 from yakt.image.describe import describe_change
 from yakt.image.tables import Change
 from yakt.metadata.answers import Pairs, Row
+from yakt.metadata.moments import Moment
 from yakt.node.errors import failed_to_answer
 from yakt.node.interface import WatchEvent
 from yakt.node.past.history import History
@@ -49,12 +50,10 @@ class WatchHub:
         await self._applied.wait()
 
     def watch(
-        self, since: int | None, kind: str | None, match: str | None, may_see: MaySee | None = None
+        self, since: Moment | None, kind: str | None, match: str | None, may_see: MaySee | None = None
     ) -> "LogWatcher":
         """See `MetadataService.watch`. Without `may_see`, everything may be seen."""
-        if since is not None:
-            self._history.check(since, "since")
-        start = self._history.end_offset if since is None else since
+        start = self._history.offset_of(since, "since")
         return LogWatcher(self, self._history, start, kind, match, may_see)
 
 

@@ -23,6 +23,7 @@ def fetch(image: MetadataImage, query: FetchChanges, viewer: Viewer = UNRESTRICT
     since = query.since
     if since is None:
         return whole_state(image, query, viewer, None)
+    assert isinstance(since, int), "the node has turned a time into an offset"
     if since > image.end_offset:
         return whole_state(image, query, viewer, "ahead")
     if since < image.recent_changes.start_offset:

@@ -3,7 +3,8 @@
 Each line is a sentence or two, or `Type: ` followed by a command.
 """
 
-from collections.abc import Callable, Iterator, Mapping, Sequence
+import re
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from typing import Protocol
 
 import msgspec
@@ -29,6 +30,9 @@ from yakt.queries.in_words import brokers
 
 NAMES_MAX = 5
 """Partitions that are named; others are only counted."""
+_READS = tuple(f"Type: {command} " for command in ("EXPLAIN", "HISTORY", "BROKER SHOW", "PARTITION LIST"))
+_INVITATION = re.compile(r"(, or at once| To [^.]*):$")
+"""The end of a line that leads up to a command which changes something."""
 
 
 class Session(Protocol):
@@ -68,6 +72,8 @@ class ExplainContext(msgspec.Struct, frozen=True, kw_only=True):
     """When, by whom and why the record at an offset was written."""
     viewer: Viewer = UNRESTRICTED
     """Partitions of hidden topics are only counted. No sentence depends on a config that is hidden."""
+    at: int | None = None
+    """The end offset of the state, if it is a past one."""
     only_reads: bool = False
     """The node is no part of the quorum: it knows no sessions or settings of the controllers, and takes no writes."""
 
@@ -101,6 +107,19 @@ def type_(command: str) -> str:
     return f"Type: {command}"
 
 
+def _in_its_time(context: ExplainContext, lines: Iterable[str]) -> list[str]:
+    """The lines as they are for the present. The past cannot be repaired, so there only reads of it are offered."""
+    if context.at is None:
+        return list(lines)
+    kept = [f"This is how it was below offset {context.at}."]
+    for line in lines:
+        if line.startswith(_READS):
+            kept.append(f"{line} at={context.at}")
+        elif not line.startswith((type_(""), "With Kafka's tools: ")):
+            kept.append(_INVITATION.sub("", line).removesuffix(".") + ".")
+    return kept
+
+
 def duration(seconds: float) -> str:
     """A time for people, rounded down to one unit: `0.4 s`, `12 s`, `3 min`, `5 h`, `4 days`."""
     seconds = max(0.0, seconds)
@@ -121,7 +140,7 @@ def partition(state: State, context: ExplainContext, topic: str, number: int) ->
     Raises RefusedError if it does not exist.
     """
     row = find_partition(state, topic, number)
-    return list(_partition(state, context, row))
+    return _in_its_time(context, _partition(state, context, row))
 
 
 def _partition(state: State, context: ExplainContext, row: PartitionRow) -> Iterator[str]:
@@ -377,15 +396,16 @@ def broker(state: State, context: ExplainContext, broker_id: int) -> list[str]:
     """
     row = state.brokers.get(broker_id)
     if row is not None:
-        return list(_broker(state, context, row))
+        return _in_its_time(context, _broker(state, context, row))
     closed = state.closed.get(broker_id)
     if closed is None:
         raise errors.unknown_broker(broker_id, state.end_offset, state.broker_ids())
-    return [
+    lines = [
         f"Broker {broker_id} is not registered: it was unregistered {context.describe_offset(closed.offset)}.",
         *_replicas(state, context, broker_id),
         *context.repair(_registration(context, broker_id, closed)),
     ]
+    return _in_its_time(context, lines)
 
 
 def _broker(state: State, context: ExplainContext, row: BrokerRow) -> Iterator[str]:
@@ -456,6 +476,8 @@ def _lost_epoch(context: ExplainContext, row: BrokerRow) -> int | None:
 
 
 def _session(context: ExplainContext, row: BrokerRow) -> Iterator[str]:
+    if context.at is not None:
+        return  # sessions are not in the log
     default_ms = context.settings.broker_session_timeout_ms
     length = duration((default_ms if row.session_ms is None else row.session_ms) / 1000)
     if context.sessions is None:

@@ -99,10 +99,11 @@ class Watches:
     async def _begin(self, command: Watch, origin: Origin) -> tuple[int, Watcher]:
         """The offset that the watch begins at, and its events. Raises RefusedError."""
         since = self._service.applied_end_offset if command.since is None else command.since
-        if since > self._service.applied_end_offset:
+        if isinstance(since, int) and since > self._service.applied_end_offset:
             # A client that goes on here after events of another node may have seen more than this one has applied yet.
             await self._service.read_barrier()
-        return since, self._service.watch(since, command.kind, command.match, origin)
+        watcher = self._service.watch(since, command.kind, command.match, origin)
+        return since if isinstance(since, int) else watcher.next_offset, watcher
 
     async def _send_events(self, connection: LineConnection, tag: str, watcher: Watcher, *, say: bool) -> None:
         sent = 0

@@ -12,15 +12,18 @@ from contextlib import aclosing, asynccontextmanager
 import attrs
 import trio
 
+from yakt.batch import SnapshotHeader
 from yakt.errors import RefusedError
 from yakt.ids import Offset, OffsetAndEpoch
 from yakt.image.image import MetadataImage
 from yakt.image.tables import Change
 from yakt.metadata import errors
 from yakt.metadata.codec import decode_pieces
+from yakt.metadata.moments import Moment, Time
 from yakt.metadata.records import NoOpRecord, Record
 from yakt.metadata.tags import OriginReader, OriginTag
 from yakt.node.loader import Loader
+from yakt.node.past.record_times import first_at
 from yakt.node.snapshot_image import SnapshotImage
 from yakt.queries.history_filter import HistoryFilter
 from yakt.storage.store import Store
@@ -90,6 +93,27 @@ class History:
                 await self._used.wait()
                 continue
             self._kept = None
+
+    def offset_of(self, moment: Moment | None, key: str) -> int:
+        """The offset of a moment that can be read; None is now. Raises as `check` does."""
+        offset = self.end_offset if moment is None else self.locate(moment)
+        if isinstance(moment, Time) and offset < self.start_offset:
+            refusal = self.compacted(key)
+            message = f"the log no longer reaches back to {moment}: {refusal.message}"
+            raise RefusedError(refusal.code, message, hint=refusal.hint, details=refusal.details)
+        self.check(offset, key)
+        return offset
+
+    def locate(self, moment: Moment) -> int:
+        """The offset of a moment. For a time whose records are no longer kept, it is -1."""
+        if not isinstance(moment, Time):
+            return moment
+        offset = first_at(self._store, moment.ms, self.end_offset)
+        if offset == self.start_offset > 0 and (base := self._base(offset)) is not None:
+            header = next(self._store.snapshot_batches(base)).control[0]
+            if isinstance(header, SnapshotHeader) and header.last_contained_log_timestamp >= moment.ms:
+                return -1
+        return offset
 
     def check(self, offset: int, key: str) -> None:
         """Raise RefusedError for an offset that cannot be read: BAD_ARGUMENT past the end, OFFSET_COMPACTED if it is no

@@ -3,7 +3,7 @@ memory."""
 
 import re
 from collections import deque
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextlib import aclosing
 
 from yakt.image.access import UNRESTRICTED, Viewer
@@ -12,10 +12,10 @@ from yakt.image.image import MetadataImage
 from yakt.image.lookups import find_broker, find_partition, find_topic
 from yakt.image.tables import Change
 from yakt.metadata import errors
-from yakt.metadata.answers import Answer, Pairs, Row
+from yakt.metadata.answers import Answer, Pairs, Result, Row
 from yakt.metadata.entities import Entity, TopicPartition
 from yakt.metadata.queries import Blame, Compare, FetchChanges, ReadHistory
-from yakt.metadata.request import Options
+from yakt.metadata.request import Options, Request
 from yakt.node.past.history import History, Step
 from yakt.node.past.log_rows import who
 from yakt.queries import changes
@@ -35,9 +35,23 @@ async def answer(history: History, command: ReadHistory | Blame | Compare, optio
         if options.at_offset is not None:
             raise errors.bad_argument("at", "DIFF takes both offsets as arguments")
         return await compare(history, command, viewer)
-    end = history.end_offset if options.at_offset is None else options.at_offset
-    history.check(end, "at")
+    end = history.offset_of(options.at_offset, "at")
     return await (blame if isinstance(command, Blame) else tell)(history, command, end, viewer)  # type: ignore[arg-type]
+
+
+async def answers_at(
+    history: History,
+    requests: Sequence[Request],
+    viewer: Viewer,
+    answers: Callable[[MetadataImage, Sequence[Request]], list[Result]],
+) -> list[Result]:
+    """The results of queries with the same `at=`. `answers` makes them from an image. Raises RefusedError."""
+    first = requests[0]
+    at = history.offset_of(first.options.at_offset, "at")
+    if isinstance(first.command, FetchChanges):
+        return [await fetch(history, first.command, at, viewer)]
+    async with history.state_at(at) as image:
+        return answers(image, requests)
 
 
 # --- one entity -------------------------------------------------------------------------------------------------------
@@ -130,20 +144,21 @@ def _offset(text: str | None) -> int | None:
 
 async def compare(history: History, command: Compare, viewer: Viewer) -> Answer:
     """DIFF: one page."""
-    if command.start > command.end:
-        refusal = errors.bad_argument("to", f"{command.end} is before {command.start}; give the earlier offset first")
+    start, end = history.locate(command.start), history.locate(command.end)
+    if start > end:
+        refusal = errors.bad_argument("to", f"{command.end} is before {command.start}; give the earlier one first")
         refusal.hint = f"DIFF {command.end} {command.start}"
         raise refusal
     after = _offset(command.after)
-    history.check(command.end, "to")
-    history.check(command.start, "from")
-    net = await _net(history, command.start, command.end)
+    history.check(end, "to")
+    history.check(start, "from")
+    net = await _net(history, start, end)
     if net is None:
         raise errors.bad_argument(
             "from", f"more than {NET_MAX} entities changed in between; compare offsets that are closer together"
         )
     shown, following = await _page(history, net.differing(), -1 if after is None else after, command.limit, viewer)
-    pairs: Pairs = {"count": len(shown), "offset": command.end}
+    pairs: Pairs = {"count": len(shown), "offset": end}
     if following is not None:
         pairs["next"] = str(following - 1)
     return Answer(pairs, shown)
@@ -152,7 +167,7 @@ async def compare(history: History, command: Compare, viewer: Viewer) -> Answer:
 async def fetch(history: History, query: FetchChanges, end_offset: int, viewer: Viewer) -> Answer:
     """FETCH and VIEW of changes that are no longer in the image, or of the state at an offset."""
     history.check(end_offset, "at")
-    since, net = query.since, None
+    since, net = None if query.since is None else history.locate(query.since), None
     if since is not None and history.start_offset <= since <= end_offset:
         net = await _net(history, since, end_offset)
     if since is None or net is None:

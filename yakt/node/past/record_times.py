@@ -69,20 +69,23 @@ class RecordTimes:
         return time_ms
 
     async def first_at(self, time_ms: int, end_offset: int) -> int:
-        """The first offset below `end_offset` that was appended at or after `time_ms`, or `end_offset` if there is
-        none.
+        """See `first_at` of this module."""
+        await trio.lowlevel.checkpoint()
+        return first_at(self._store, time_ms, end_offset)
 
-        It is found by bisection. If a new leader's clock was behind its predecessor's, several offsets may fit, and one
-        of them is returned.
-        """
-        low, high = int(self._store.start_offset), end_offset
-        while low < high:
-            middle = (low + high) // 2
-            batch = self._store.read(Offset(middle), Offset(middle + 1), 1)[0]
-            if timestamp_ms(batch.body) >= time_ms:
-                high = max(low, int(batch.base_offset))
-            else:
-                low = int(batch.end_offset)
-            await trio.lowlevel.checkpoint()
-            low = max(low, min(high, int(self._store.start_offset)))
-        return min(low, end_offset)
+
+def first_at(log: LogPart, time_ms: int, end_offset: int) -> int:
+    """The first kept offset below `end_offset` that was appended at or after `time_ms`, or else `end_offset`.
+
+    It is found by bisection. If a new leader's clock was behind its predecessor's, several offsets may fit, and one of
+    them is returned.
+    """
+    low, high = int(log.start_offset), end_offset
+    while low < high:
+        middle = (low + high) // 2
+        batch = log.read(Offset(middle), Offset(middle + 1), 1)[0]
+        if timestamp_ms(batch.body) >= time_ms:
+            high = max(low, int(batch.base_offset))
+        else:
+            low = int(batch.end_offset)
+    return min(low, end_offset)
