@@ -120,6 +120,8 @@ COMMAND_ROWS: Mapping[str, tuple[str, str]] = {
     "HISTORY": ("topic/t", "DESCRIBE topic/t"),
     "BLAME": ("broker/1", "DESCRIBE cluster/"),
     "DIFF": ("0 1", KNOWN),
+    "WHATIF DOWN": ("brokers=[1,2,3]", "DESCRIBE cluster/"),
+    "WHATIF EACH": ("broker", "DESCRIBE cluster/"),
 }
 ZOOKEEPER_WORDS = {"RUOK", "ISRO", "SRVR", "STAT", "MNTR"}
 """They have a format of their own, in which a refusal says that the node does not serve."""

@@ -105,6 +105,9 @@ def _values(spec: CommandSpec, key: str, value: str, ask: Ask) -> Iterator[str]:
         yield from _topics(value, ask)
     elif key == "broker":
         yield from _brokers(ask)
+    elif spec.name == "WHATIF DOWN" and key == "rack":
+        rows = [row for row in ask(f"BROKER LIST limit={NAMES_MAX}") if row.pairs.get("rack")]
+        yield from sorted(set(_plain(rows, "rack")))
 
 
 def _plain(rows: Sequence[Row], key: str) -> Iterator[str]:

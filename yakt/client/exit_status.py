@@ -15,11 +15,13 @@ MEANINGS = {
     TROUBLE: "It was carried out, but a check found trouble, or the output could not be written.",
 }
 
+VERDICTS = ("ready", "safe")
+"""The keys with which the OK of a check, HEALTH or WHATIF, says whether all is well."""
 _STATUSES = {"UNKNOWN_COMMAND": USAGE, "BAD_SYNTAX": USAGE, "NO_LEADER": NOT_REACHED}
 
 
 def status_of_end(end: "ReplyLine") -> int:
     """The exit status for the last line of a reply."""
     if end.kind == "ok":
-        return DONE if end.pairs.get("ready") is not False else TROUBLE
+        return TROUBLE if any(end.pairs.get(key) is False for key in VERDICTS) else DONE
     return UNKNOWN if end.pairs.get("applied") == "maybe" else _STATUSES.get(end.name, REFUSED)

@@ -12,7 +12,7 @@ from collections.abc import Sequence
 from typing import TYPE_CHECKING, NamedTuple
 
 from yakt.client.blocking_connection import BlockingConnection
-from yakt.client.exit_status import DONE, NOT_REACHED, TROUBLE, UNKNOWN, USAGE, status_of_end
+from yakt.client.exit_status import DONE, NOT_REACHED, TROUBLE, UNKNOWN, USAGE, VERDICTS, status_of_end
 from yakt.client.lines import end_word
 from yakt.client.login import Login, ask_login
 from yakt.client.output import Output, complain, printable_line
@@ -240,7 +240,7 @@ def _finish(command: _Command, end: bytes, output: Output) -> int:
         output.write(f"{text}\n")
     else:
         complain(text)
-    if end_word(end) == "ok" and b"ready" not in end:
+    if end_word(end) == "ok" and not any(key in text for key in VERDICTS):
         return DONE  # as most do, and without the time that it takes to import the parser
     from yakt.client.replies import parse_line
 

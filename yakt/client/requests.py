@@ -64,7 +64,8 @@ def _answer_s(spec: CommandSpec, keys: Mapping[str, Argument]) -> float:
 
     if (timeout_ms := given_ms("timeout")) is not None:
         return timeout_ms / 1000 + ANSWER_MARGIN_S
-    return ANSWER_S + sum(given_ms(option.key) or 0 for option in spec.options if option.waits) / 1000
+    waits_ms = sum(given_ms(option.key) or 0 for option in spec.options if option.waits)
+    return ANSWER_S + (waits_ms + spec.works_ms) / 1000
 
 
 def typed_request(line: str) -> ClientRequest:

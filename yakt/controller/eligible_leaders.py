@@ -28,12 +28,18 @@ def min_insync_replicas(state: State, topic: str, replicas: int) -> int:
 
     While the feature is on, all brokers have the same default, so the configs of a single broker do not matter.
     """
+    configured = configured_min_insync_replicas(state, topic)
+    return min(int(_KEY.default) if configured is None else configured, replicas)
+
+
+def configured_min_insync_replicas(state: State, topic: str) -> int | None:
+    """The topic's min.insync.replicas, or else the cluster's; None if the log has no valid one."""
     value = state.config(TOPIC_CONFIG, topic, MIN_INSYNC_REPLICAS)
     if value is None:
         value = state.config(BROKER_CONFIG, "", MIN_INSYNC_REPLICAS)
     if value is None or _KEY.check(value) is not None:  # Kafka's controllers do not check the configs of brokers
-        value = _KEY.default
-    return min(int(value.strip(JAVA_BLANKS)), replicas)
+        return None
+    return int(value.strip(JAVA_BLANKS))
 
 
 # --- one partition ----------------------------------------------------------------------------------------------------

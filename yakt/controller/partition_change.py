@@ -1,6 +1,6 @@
 """Builds records that change a partition: its leader, ISR, replicas and directories (PartitionChangeBuilder)."""
 
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Container, Iterable
 from enum import Enum
 from functools import cache
 from operator import attrgetter
@@ -63,7 +63,7 @@ class PartitionChangeBuilder:
 
     The same operation may change brokers: `also_active` is one that becomes active, `not_active` one that no longer is,
     and `new_registration` replaces the registration of a broker. After an unclean shutdown, the broker that is no
-    longer active may lack records.
+    longer active may lack records. The brokers `fenced_before` count as fenced, whatever the state says.
     """
 
     def __init__(
@@ -74,10 +74,12 @@ class PartitionChangeBuilder:
         not_active: int | None = None,
         new_registration: BrokerRow | None = None,
         is_unclean_shutdown: bool = False,
+        fenced_before: Container[int] = (),
     ) -> None:
         self._state = state
         self._also_active = also_active
         self._not_active = not_active
+        self._fenced_before = fenced_before
         self._new_registration = new_registration
         self._failed = not_active if is_unclean_shutdown else None
         self._has_elr = eligible_leaders.is_enabled(state)
@@ -177,7 +179,7 @@ class PartitionChangeBuilder:
         return NO_LEADER, False
 
     def _is_available(self, broker_id: int, directory: Uuid) -> bool:
-        if broker_id == self._not_active:
+        if broker_id == self._not_active or broker_id in self._fenced_before:
             return False
         broker = self._state.brokers.get(broker_id)
         if self._new_registration is not None and broker_id == self._new_registration.id:
@@ -262,15 +264,29 @@ def remove_broker(
 
     After an unclean shutdown it is not eligible to lead them either.
     """
-    changes = []
+    remove = broker_removal(state, settings, broker_id, is_unclean_shutdown=is_unclean_shutdown)
+    return [change for change in map(remove, rows) if change is not None]
+
+
+def broker_removal(
+    state: State,
+    settings: ControllerSettings,
+    broker_id: int,
+    *,
+    is_unclean_shutdown: bool = False,
+    fenced_before: Container[int] = (),
+) -> Callable[[PartitionRow], PartitionChangeRecord | None]:
+    """`remove_broker` as a function of one partition; for the other arguments see PartitionChangeBuilder."""
     election_for = _election_types(state, settings)
-    build = PartitionChangeBuilder(state, not_active=broker_id, is_unclean_shutdown=is_unclean_shutdown).build
-    for row in rows:
+    build = PartitionChangeBuilder(
+        state, not_active=broker_id, is_unclean_shutdown=is_unclean_shutdown, fenced_before=fenced_before
+    ).build
+
+    def remove(row: PartitionRow) -> PartitionChangeRecord | None:
         isr = tuple([member for member in row.isr if member != broker_id])
-        change = build(row, PartitionTarget(isr), election_for(row.topic))
-        if change is not None:
-            changes.append(change)
-    return changes
+        return build(row, PartitionTarget(isr), election_for(row.topic))
+
+    return remove
 
 
 def lead_leaderless(

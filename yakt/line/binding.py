@@ -112,7 +112,7 @@ def read_options(
     known of the client otherwise. Raises RefusedError (BAD_ARGUMENT) for an unknown key and for a wrong value.
     """
     fields: dict[str, object] = {}
-    options: dict[str, object] = {}
+    options: dict[str, object] = {"timeout_ms": DEFAULT_OPTIONS.timeout_ms + spec.works_ms} if spec.works_ms else {}
     told: dict[str, object] = {}
     free: list[tuple[str, object]] = []
     for key, value in pairs.items():

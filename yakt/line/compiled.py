@@ -246,17 +246,22 @@ class _ReaderSource:
         for option in self.options:
             if option.waits:
                 self._line(1, f"if of_{option.fields[0]} is not None:")
-                self._line(2, "if not is_common:")
-                self._line(3, "is_common = True")
-                self._set_to_none(3, [f"common_{option.fields[0]}" for option in self.shared.values()])
-                timeout = f"{DEFAULT_OPTIONS.timeout_ms} + of_{option.fields[0]}"
-                self._line(2, f"if common_timeout_ms is None: common_timeout_ms = {timeout}")
+                self._add_to_default_timeout(2, f"of_{option.fields[0]}")
+        if self.spec.works_ms:
+            self._add_to_default_timeout(1, str(self.spec.works_ms))
         self._line(1, f"options = {self._name('options', DEFAULT_OPTIONS)}")
         self._line(1, "if is_common:")
         self._replace(
             "options", Options, {field.name: repr(field.default) for field in msgspec.structs.fields(Options)}
         )
         self._replace("origin", Origin, {field: f"origin.{field}" for field in Origin.__struct_fields__})
+
+    def _add_to_default_timeout(self, indent: int, more_ms: str) -> None:
+        self._line(indent, "if not is_common:")
+        self._line(indent + 1, "is_common = True")
+        self._set_to_none(indent + 1, [f"common_{option.fields[0]}" for option in self.shared.values()])
+        timeout = f"{DEFAULT_OPTIONS.timeout_ms} + {more_ms}"
+        self._line(indent, f"if common_timeout_ms is None: common_timeout_ms = {timeout}")
 
     def _replace(self, target: str, kind: type[msgspec.Struct], defaults: Mapping[str, str]) -> None:
         """Make a struct of the common options that were given, and of defaults for the others."""

@@ -15,6 +15,7 @@ from yakt.line.nouns.quotas import QUOTAS
 from yakt.line.nouns.scram import SCRAM
 from yakt.line.nouns.tokens import TOKENS
 from yakt.line.nouns.topics import TOPICS
+from yakt.line.nouns.what_if import WHAT_IF
 from yakt.line.registry import Argument, CommandSpec, Example, Option, Registry
 from yakt.metadata.queries import (
     Blame,
@@ -398,5 +399,15 @@ _CHANGES = (
 _SECURITY = QUOTAS + SCRAM + ACLS + TOKENS
 
 COMMANDS = Registry(
-    _CONNECTION + _NODE + BROKERS + TOPICS + PARTITIONS + CONFIGS + FEATURES + PRODUCERS + _SECURITY + _CHANGES
+    _CONNECTION
+    + _NODE
+    + BROKERS
+    + TOPICS
+    + PARTITIONS
+    + CONFIGS
+    + FEATURES
+    + PRODUCERS
+    + _SECURITY
+    + _CHANGES
+    + WHAT_IF
 )

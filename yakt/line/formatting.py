@@ -39,7 +39,8 @@ def _common_options(spec: CommandSpec, request: Request) -> list[str]:
     for option, is_origin, default in _shared_options(spec.kind):
         value = getattr(request.origin if is_origin else request.options, option.fields[0])
         if option.key == "timeout":  # a time to wait for something is added where timeout= is left out
-            if value != default + sum(getattr(request.command, own.fields[0]) for own in spec.options if own.waits):
+            waits_ms = sum(getattr(request.command, own.fields[0]) for own in spec.options if own.waits)
+            if value != default + waits_ms + spec.works_ms:
                 words.append(f"timeout={min(value, TIMEOUT_MS_MAX)}")
         elif value != default:
             words.append(f"{option.key}={_format_value(option.type.write(value))}")

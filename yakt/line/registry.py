@@ -103,7 +103,7 @@ class CommandSpec:
     `defaults` are values of fields that no argument fills, or whose argument may be left out although the class has no
     default. `paged`: it takes `limit=` and `after=`. `refuse` raises ValueError for fields that cannot be used
     together; the message begins with the key that is wrong. `reply` has the keys of its `OK`, `rows` the kinds of its
-    data lines.
+    data lines. `works_ms` is added to the default of `timeout=`, for a command that may compute for so long.
     """
 
     name: str
@@ -116,6 +116,7 @@ class CommandSpec:
     joint: tuple[JointField, ...] = ()
     defaults: Mapping[str, object] = attrs.field(factory=dict)
     paged: bool = False
+    works_ms: int = 0
     refuse: Callable[[Mapping[str, object]], None] | None = None
     reply: tuple[str, ...] = ()
     rows: tuple[str, ...] = ()

@@ -5,6 +5,9 @@ from yakt.wire.schema import STRING_SIZE_MAX
 PARTITIONS_OF_COMMAND_MAX = 10_000
 """How many partitions one command, or one CreateTopics request, may create."""
 
+WHAT_IF_MS = 120_000
+"""How long WHATIF may work, unless it has a `timeout=`. It takes some 20 µs for each replica that is away."""
+
 SHORT_TEXT_MAX = STRING_SIZE_MAX // 4
 """A text of so many characters is never too long: none takes more than four bytes in UTF-8."""
 

@@ -186,6 +186,10 @@ PERMISSIONS: Mapping[type, Permission] = {
     q.ReadHistory: Permission(_SUBJECT, _of_subject, has_own_rows=True),
     q.Blame: Permission(_SUBJECT, _of_subject, has_own_rows=True),
     q.Compare: _ROWS,
+    q.WhatIfDown: Permission(
+        f"{_DESCRIBE.text}; only partitions of topics that you may DESCRIBE are listed", _DESCRIBE.needs, True
+    ),
+    q.WhatIfEach: _DESCRIBE,
     q.FindTimes: _KNOWN,
     q.FindOffset: _KNOWN,
     q.FindChange: _KNOWN,

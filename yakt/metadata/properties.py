@@ -124,6 +124,8 @@ PROPERTIES: Mapping[type, Properties] = {
     q.ReadLog: _SLOW_LIST,
     q.ReadHistory: _SLOW_LIST,
     q.Compare: _SLOW_LIST,
+    q.WhatIfDown: _SLOW_LIST,
+    q.WhatIfEach: _SLOW_LIST,
     q.ShowQuorum: _LEADER_QUESTION,
     q.ShowFigures: _LEADER_QUESTION,
     q.TransferLeadership: msgspec.structs.replace(_ACTION, is_forwarded=True),

@@ -315,6 +315,28 @@ class Compare(msgspec.Struct, frozen=True, gc=False):
     after: str | None = None
 
 
+class WhatIfDown(msgspec.Struct, frozen=True, gc=False):
+    """WHATIF DOWN: the partitions that would suffer if these brokers, and those of the rack, were all away.
+
+    `min_isr` stands in for min.insync.replicas where the log has none. The keys of pages are `topic:partition`.
+    """
+
+    brokers: tuple[int, ...] = ()
+    rack: str | None = None
+    min_isr: int = 1
+    limit: int = 1000
+    after: str | None = None
+
+
+class WhatIfEach(msgspec.Struct, frozen=True, gc=False):
+    """WHATIF EACH: the counts of WHATIF DOWN for each `unit`, "broker" or "rack", alone."""
+
+    unit: str
+    min_isr: int = 1
+    limit: int = 1000
+    after: str | None = None
+
+
 class CreateSnapshot(msgspec.Struct, frozen=True, gc=False):
     """SNAPSHOT CREATE. `wait` delays the answer until the snapshot is complete.
 
@@ -357,6 +379,8 @@ AdminCommand: TypeAlias = (
     | ReadHistory
     | Blame
     | Compare
+    | WhatIfDown
+    | WhatIfEach
     | CreateSnapshot
     | ListSnapshots
     | VerifySnapshot

@@ -84,6 +84,8 @@ async def answer(node: LocalNode, request: Request, viewer: Viewer) -> Result:
         case queries.ReadHistory() | queries.Blame() | queries.Compare():
             await node.leadership.confirm(request.options)
             return await log_queries.answer(node.history, request.command, request.options, viewer)
+        case queries.WhatIfDown() | queries.WhatIfEach():
+            return await node.forecasts.answer(request.command, request.options, viewer)
         case queries.CreateSnapshot():
             return await create_snapshot(node, request.command, request.options)
         case queries.ReadSnapshot(id=name, start=start):

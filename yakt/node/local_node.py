@@ -9,6 +9,7 @@ from yakt.ids import NodeId
 from yakt.node.driver import Driver
 from yakt.node.explain import Explainer
 from yakt.node.figure_history import FigureHistory
+from yakt.node.forecasts import Forecasts
 from yakt.node.leadership import Leadership
 from yakt.node.past.history import History
 from yakt.node.past.record_times import RecordTimes
@@ -42,6 +43,7 @@ class LocalNode:
     started_at: float = attrs.field(factory=trio.current_time)
     times: RecordTimes = attrs.field(init=False)
     figure_history: FigureHistory = attrs.field(init=False)
+    forecasts: Forecasts = attrs.field(init=False)
 
     def voter_ids(self) -> tuple[int, ...] | None:
         """The voters of the quorum; None if this node only reads, and does not know them."""
@@ -54,3 +56,7 @@ class LocalNode:
     @figure_history.default
     def _figure_history(self) -> FigureHistory:
         return FigureHistory(self.driver)
+
+    @forecasts.default
+    def _forecasts(self) -> Forecasts:
+        return Forecasts(self.history, self.leadership, self.explainer.settings, self.voter_ids)

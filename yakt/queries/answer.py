@@ -21,7 +21,7 @@ from yakt.metadata.records import NO_LEADER
 from yakt.metadata.rows import BROKER_CONFIG, TOPIC_CONFIG, BrokerRow, PartitionRow, TopicRow
 from yakt.queries import changes, lookups, security
 from yakt.queries.newer_features import newer_levels
-from yakt.queries.pages import keys_after, one_row, page, with_offset
+from yakt.queries.pages import keys_after, number_key, one_row, page, partition_key, with_offset
 
 
 def answer(image: MetadataImage, query: Query, viewer: Viewer = UNRESTRICTED) -> Answer:
@@ -34,15 +34,6 @@ def answer(image: MetadataImage, query: Query, viewer: Viewer = UNRESTRICTED) ->
     if find is not None:
         return find(image, query)
     return _FILTERED[type(query)](image, query, viewer)
-
-
-def _number(text: str | None) -> int | None:
-    """The `after` of a list whose keys are numbers. Raises RefusedError (BAD_ARGUMENT)."""
-    if text is None:
-        return None
-    if not re.fullmatch(r"-?[0-9]{1,19}", text):
-        raise errors.bad_argument("after", f"after={text[:64]} is not a key of this list: its keys are numbers")
-    return int(text)
 
 
 def _summary(image: MetadataImage, _query: q.ShowSummary) -> Answer:
@@ -90,7 +81,7 @@ def _configs(image: MetadataImage, query: q.GetConfigs) -> Answer:
 
 def _topic(image: MetadataImage, query: q.ShowTopic) -> Answer:
     topic = find_topic(image, query.name)
-    after = _number(query.after)
+    after = number_key(query.after)
     start = 0 if after is None else max(0, after + 1)
     rows = (image.partitions.get((topic.id, number)) for number in range(start, topic.partitions))
     existing = (row for row in rows if row is not None and not row.is_deleted)
@@ -137,7 +128,7 @@ def _topics_of(image: MetadataImage, ids: Collection[Uuid]) -> list[str] | None:
 def _partitions(image: MetadataImage, query: q.ListPartitions, viewer: Viewer) -> Answer:
     if query.topic is not None:
         find_topic(image, query.topic)
-    after = _partition_key(query.after)
+    after = partition_key(query.after)
 
     def is_wanted(row: PartitionRow) -> bool:
         return (
@@ -159,18 +150,6 @@ def _partitions(image: MetadataImage, query: q.ListPartitions, viewer: Viewer) -
         lambda row: row.name,
         full=query.full,
     )
-
-
-def _partition_key(text: str | None) -> tuple[str, int] | None:
-    """The `after` of a list of partitions. Raises RefusedError (BAD_ARGUMENT)."""
-    if text is None:
-        return None
-    topic, colon, number = text.rpartition(":")
-    if not colon or not re.fullmatch(r"[0-9]{1,10}", number):
-        raise errors.bad_argument(
-            "after", f"after={text[:300]} is not a key of this list: its keys are TOPIC:PARTITION"
-        )
-    return topic, int(number)
 
 
 def _partitions_after(
@@ -217,7 +196,7 @@ def _partitions_after(
 
 
 def _brokers(image: MetadataImage, query: q.ListBrokers) -> Answer:
-    rows = map(image.brokers.get, keys_after(image.brokers.sorted_keys(), _number(query.after)))
+    rows = map(image.brokers.get, keys_after(image.brokers.sorted_keys(), number_key(query.after)))
     matches = _matcher(query.match)
 
     def is_wanted(row: BrokerRow) -> bool:
@@ -272,7 +251,7 @@ def _controllers(image: MetadataImage, _query: q.ListControllers) -> Answer:
 
 
 def _producers(image: MetadataImage, query: q.ListProducers) -> Answer:
-    rows = map(image.producers.get, keys_after(image.producers.sorted_keys(), _number(query.after)))
+    rows = map(image.producers.get, keys_after(image.producers.sorted_keys(), number_key(query.after)))
     existing = (row for row in rows if row is not None)
     return page(image, "producer", existing, query.limit, describe.producer, lambda row: str(row.id), full=query.full)
 

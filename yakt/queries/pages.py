@@ -1,11 +1,13 @@
 """Answers with a page of a list: a limited number of rows, and the key after which the next page begins."""
 
+import re
 from bisect import bisect_right
 from collections.abc import Callable, Iterable, Iterator
 from typing import Any, TypeVar
 
 from yakt.ids import format_uuid
 from yakt.image.image import MetadataImage
+from yakt.metadata import errors
 from yakt.metadata.answers import Answer, Pairs, Row
 from yakt.metadata.rows import PartitionRow
 
@@ -55,3 +57,24 @@ def keys_after(keys: list[T], after: T | None) -> Iterator[T]:
     """The sorted keys that come after `after`, or all of them."""
     start = 0 if after is None else bisect_right(keys, after)  # type: ignore[call-overload]
     return (keys[position] for position in range(start, len(keys)))
+
+
+def number_key(text: str | None) -> int | None:
+    """The `after` of a list whose keys are numbers. Raises RefusedError (BAD_ARGUMENT)."""
+    if text is None:
+        return None
+    if not re.fullmatch(r"-?[0-9]{1,19}", text):
+        raise errors.bad_argument("after", f"after={text[:64]} is not a key of this list: its keys are numbers")
+    return int(text)
+
+
+def partition_key(text: str | None) -> tuple[str, int] | None:
+    """The `after` of a list of partitions. Raises RefusedError (BAD_ARGUMENT)."""
+    if text is None:
+        return None
+    topic, colon, number = text.rpartition(":")
+    if not colon or not re.fullmatch(r"[0-9]{1,10}", number):
+        raise errors.bad_argument(
+            "after", f"after={text[:300]} is not a key of this list: its keys are TOPIC:PARTITION"
+        )
+    return topic, int(number)

@@ -125,7 +125,7 @@ def _changed_partitions(state: State, run: Run) -> Iterator[Change]:
             name = state.topic_names.get(record.topic_id)
             which = f"topic {name}" if name is not None else "an unknown topic"
             raise ReplayError(f"partition {record.partition_id} of {which} is changed, but does not exist")
-        row = _changed_partition(state.shared, old, record, offset)
+        row = changed_partition(state.shared, old, record, offset)
         yield table.change(key, old, row, offset)
         if row.partition == 0 and len(row.replicas) != len(old.replicas):
             topic = state.topics.get(row.topic)
@@ -134,9 +134,10 @@ def _changed_partitions(state: State, run: Run) -> Iterator[Change]:
             _resize(state, topic, topic.partitions, len(row.replicas), offset, changed=changed)
 
 
-def _changed_partition(
+def changed_partition(
     shared: SharedValues, old: PartitionRow, record: r.PartitionChangeRecord, offset: int
 ) -> PartitionRow:
+    """The row after the record at `offset`."""
     replicas, directories, isr = old.replicas, old.directories, record.isr
     if record.replicas is not None or record.directories is not None:
         replicas, directories = (shared[ids] for ids in _moved(old, record))

@@ -1,0 +1,112 @@
+"""WHATIF at a node: at every role, about the past, in slices, and only once for all its pages."""
+
+from collections.abc import Iterator
+from typing import Any
+
+import pytest
+import trio
+import trio.testing
+
+from tests.node.client import Client, make_client
+from tests.node.cluster import Cluster
+from yakt.node import forecasts
+from yakt.queries.what_if import Forecast
+
+
+async def fill(client: Client) -> None:
+    replies = await client.say(
+        "BROKER REGISTER 11 host=b port=1 rack=a session=600000 alive=true",
+        "BROKER REGISTER 12 host=b port=2 rack=b session=600000 alive=true",
+        "TOPIC CREATE alone assignment=[[11]]",
+        f"TOPIC CREATE both assignment={[[11, 12]] * 200}".replace(", ", ","),
+    )
+    assert all(reply.startswith("OK") for reply in replies), replies
+
+
+@pytest.fixture
+async def client(nursery: trio.Nursery, autojump_clock: trio.testing.MockClock) -> Client:
+    [node] = Cluster(size=1, trio_clock=True).up()
+    client = make_client(node, nursery)
+    await fill(client)
+    return client
+
+
+@pytest.fixture
+def runs(monkeypatch: pytest.MonkeyPatch) -> list[Forecast]:
+    """The forecasts that were begun. Each lets other tasks run whenever it can."""
+    begun, work_out = list[Forecast](), Forecast.work_out
+
+    def noted(forecast: Forecast, *arguments: Any) -> Iterator[None]:
+        begun.append(forecast)
+        return work_out(forecast, *arguments)
+
+    monkeypatch.setattr(Forecast, "work_out", noted)
+    monkeypatch.setattr(forecasts, "SLICE_S", 0)
+    return begun
+
+
+async def test_the_present_and_the_past(client: Client) -> None:
+    offset = client.service.applied_end_offset
+    before = (
+        "- partition topic=alone partition=0 effect=offline leader=-1 isr=[11] min_isr=1\n"
+        "OK safe=false brokers=[11] offline=1 unclean=0 below_min_isr=0 moved=200 quorum=kept assumed_min_isr=1 "
+        f"count=1 offset={offset}\n"
+    )
+    assert await client.text("WHATIF DOWN rack=a") == before
+    await client.text("TOPIC DELETE alone")
+    assert (await client.text("WHATIF DOWN rack=a")).startswith("OK safe=true")
+    assert await client.text(f"WHATIF DOWN brokers=[11] at={offset}") == before
+    assert "below_min_isr=200" in await client.text("WHATIF EACH rack min-isr=2 at=2999-01-01T00:00:00Z")
+
+
+@pytest.mark.parametrize(
+    ("line", "refusal"),
+    [
+        ("DOWN brokers=[11,99]", "UNKNOWN_BROKER"),
+        ("DOWN brokers=[11] at=1", "UNKNOWN_BROKER"),
+        ("DOWN rack=c", 'BAD_ARGUMENT key=rack racks=["a","b"]'),
+        ("DOWN brokers=[11] after=x", "BAD_ARGUMENT key=after"),
+        ("EACH broker after=x", "BAD_ARGUMENT key=after"),
+        ("EACH broker at=99999", "BAD_ARGUMENT key=at"),
+    ],
+)
+async def test_refusals(client: Client, line: str, refusal: str) -> None:
+    assert (await client.text(f"WHATIF {line}")).startswith(f"ERR {refusal}")
+
+
+async def test_further_pages_are_not_worked_out_again(client: Client, runs: list[Forecast]) -> None:
+    assert "next=both:8" in await client.text("WHATIF DOWN rack=a min-isr=2 limit=10")
+    assert "count=191" in await client.text("WHATIF DOWN rack=a min-isr=2 after=both:8")
+    assert len(runs) == 1
+    await client.text("CONFIG SET topic/both min.insync.replicas=1")
+    assert "count=0" in await client.text("WHATIF DOWN rack=a min-isr=2 after=both:8")
+
+
+async def test_writes_go_on_meanwhile_and_do_not_change_the_answer(client: Client, runs: list[Forecast]) -> None:
+    for number in range(10):
+        await client.text(f"TOPIC CREATE more{number} partitions=200 replication=2")
+    await client.text("TOPIC CREATE z assignment=[[11]]")
+    replies = []
+
+    async def ask() -> None:
+        replies.append(await client.text("WHATIF DOWN rack=a"))
+
+    async with trio.open_nursery() as nursery:
+        nursery.start_soon(ask)
+        while not runs:
+            await trio.lowlevel.checkpoint()
+        replies.append(await client.text("TOPIC DELETE z"))
+    assert replies[0].startswith("OK offset=")
+    assert "topic=z partition=0 effect=offline" in replies[1]
+    assert client.service.image.partition_table.pins == []
+
+
+async def test_without_a_leader_it_waits_no_longer_than_other_reads(
+    nursery: trio.Nursery, autojump_clock: trio.testing.MockClock
+) -> None:
+    cluster = Cluster(size=3, trio_clock=True)
+    client = make_client(cluster.up()[0], nursery)
+    began = trio.current_time()
+    assert (await client.text("WHATIF EACH broker")).startswith("ERR NO_LEADER")
+    assert trio.current_time() - began < 6
+    assert (await client.text("WHATIF EACH broker read=local")).startswith("OK safe=true")
