@@ -6,7 +6,6 @@ A stream gets its first byte only then, too, since a download may have to begin 
 import contextlib
 import os
 import shutil
-import sys
 import tempfile
 from collections.abc import Callable, Iterator, Sequence
 from pathlib import Path
@@ -14,6 +13,7 @@ from typing import BinaryIO, NamedTuple
 
 from yakt.backup.download import Downloaded, download
 from yakt.client.login import Login
+from yakt.client.output import Progress
 from yakt.errors import RefusedError, YaktError
 from yakt.ids import OffsetAndEpoch
 from yakt.net.address import Address
@@ -31,28 +31,6 @@ class Saved(NamedTuple):
     snapshot_id: OffsetAndEpoch
     size: int
     node: int
-
-
-class Progress:
-    """One line on the terminal, which is replaced again and again. Nothing is shown if standard error is no
-    terminal."""
-
-    def __init__(self) -> None:
-        self._is_shown = sys.stderr is not None and sys.stderr.isatty()
-
-    def show(self, text: str) -> None:
-        """Replace the line."""
-        self._write(f"\r\x1b[K{text}")
-
-    def clear(self) -> None:
-        """Remove the line."""
-        self._write("\r\x1b[K")
-
-    def _write(self, text: str) -> None:
-        if self._is_shown:
-            with contextlib.suppress(OSError):  # the terminal was closed
-                sys.stderr.write(text)
-                sys.stderr.flush()
 
 
 def save(

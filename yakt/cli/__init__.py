@@ -51,6 +51,9 @@ SUBCOMMANDS: Mapping[str, Subcommand] = {
         "yakt.backup.command", "save a running cluster's metadata in a file, check it, or restore it"
     ),
     "recover": Subcommand("yakt.backup.recover", "go on with one node when most of the voters are lost for good"),
+    "open": Subcommand(
+        "yakt.reader.command", "ask questions of a Kafka or YAKt directory, snapshot or backup, which stays unchanged"
+    ),
     "log": Subcommand("yakt.offline.command", "show or verify the metadata log of a YAKt or Kafka node, offline"),
     "check-config": Subcommand("yakt.offline.check_config", "check configuration files"),
     "probe": Subcommand("yakt.client.probe", "ask the node on this machine whether it answers, without a login"),

@@ -40,6 +40,28 @@ class Output:
             drop_output()
 
 
+class Progress:
+    """One line on the terminal, which is replaced again and again. Nothing is shown if standard error is no
+    terminal."""
+
+    def __init__(self) -> None:
+        self._is_shown = sys.stderr is not None and sys.stderr.isatty()
+
+    def show(self, text: str) -> None:
+        """Replace the line."""
+        self._write(f"\r\x1b[K{text}")
+
+    def clear(self) -> None:
+        """Remove the line."""
+        self._write("\r\x1b[K")
+
+    def _write(self, text: str) -> None:
+        if self._is_shown:
+            with contextlib.suppress(OSError):  # the terminal was closed
+                sys.stderr.write(text)
+                sys.stderr.flush()
+
+
 def printable_line(line: bytes) -> str:
     """A line that a node sent, so that it cannot control a terminal. Tabs stay: MNTR has them between its columns."""
     return "\t".join(map(printable, line.decode("utf-8", "replace").split("\t")))

@@ -100,7 +100,12 @@ def walk(file: Readable, position: int = 0) -> Iterator[tuple[int, RecordBatch]]
 
 
 def finds_valid_batch(file: Readable, position: int, above: Offset) -> bool:
-    """Whether a valid batch with a base offset above `above` starts after `position`.
+    """Whether a valid batch with a base offset above `above` starts after `position`."""
+    return next_valid_batch(file, position, above) is not None
+
+
+def next_valid_batch(file: Readable, position: int, above: Offset) -> int | None:
+    """The position of the first such batch; None if there is none.
 
     It searches for the fourteen bytes that all batch headers have in common, so it reads the file once.
     """
@@ -111,10 +116,10 @@ def finds_valid_batch(file: Readable, position: int, above: Offset) -> bool:
         while found >= 0:
             start = at + found - _NO_PRODUCER_AT
             if start > position and _is_valid_at(file, start, above):
-                return True
+                return start
             found = window.find(_NO_PRODUCER, found + 1)
         at += _SEARCH_WINDOW
-    return False
+    return None
 
 
 def _is_valid_at(file: Readable, position: int, above: Offset) -> bool:
