@@ -48,7 +48,7 @@ FISH = """\
 # Completion of yakt in fish. Save it as ~/.config/fish/completions/yakt.fish, or run
 #   yakt completion fish | source
 complete -c yakt -f -a '(yakt completion fish --line (commandline -cp | string collect) 2>/dev/null)'
-complete -c yakt -F -n '__fish_seen_subcommand_from serve check-config snapshot recover'
+complete -c yakt -F -n '__fish_seen_subcommand_from serve check-config snapshot recover open'
 """
 SCRIPTS = {"bash": BASH, "zsh": ZSH, "fish": FISH}
 
@@ -83,6 +83,13 @@ def complete_arguments(text: str) -> list[Suggestion]:
     if not words:
         first = [*SUBCOMMANDS, "help", *(one.text.lower() for one in complete_line(last.upper(), _no_names))]
         return [Suggestion(f"{word.strip()} ", len(last)) for word in dict.fromkeys(first) if word.startswith(last)]
+    if words[0] == "open" and len(words) > 1 and not last.startswith("-") and words[-1] not in ("--line", "--http"):
+        command = [word for word in words[2:] if not word.startswith("-")]
+        if not command:
+            return [
+                one for one in complete_arguments(last) if one.text.strip() not in {*SUBCOMMANDS} - {"log", "snapshot"}
+            ]
+        return complete_line(" ".join([*command, last]), _no_names)  # to load the files would take too long
     if words[0] in SUBCOMMANDS and not is_for_server([*words, last]):
         found = list(_options_of(words[0], words))
         if words == ["snapshot"]:  # some of its commands ask a server

@@ -45,7 +45,8 @@ class Monitoring:
             is_ready, reasons = False, [*reasons, "this node stops"]
         text = "ok\n" if is_ready else "not ready\n"
         if verbose:
-            lines = ["[+] a write would commit\n"] if is_ready else []
+            promise = "reads are answered" if health.pairs.get("read_only") else "a write would commit"
+            lines = [f"[+] {promise}\n"] if is_ready else []
             mark = "!" if is_ready else "-"
             lines += [f"[{mark}] {printable(str(reason))}\n" for reason in reasons]
             text = "".join(lines) + text

@@ -124,13 +124,14 @@ def build_service(
     in_thread: Callable[[Callable[[], None]], Awaitable[None]] = trio.to_thread.run_sync,
     access: AccessRules | None = None,
     source: Source | None = None,
+    history: History | None = None,
 ) -> NodeService:
     """The service of a driver, whose timer runs in `nursery`. The snapshots' and the history's own tasks are not
     started.
 
     `link_trouble` says why there is no connection to a node, and `disk_bytes` the size of the file system and what is
     free. For `certificate_troubles` and `expect_peer`, see `LocalNode`. `in_thread` runs what waits for the disk.
-    Without `access`, everybody may do everything. With a `source`, the node only reads.
+    Without `access`, everybody may do everything. With a `source`, the node only reads; it may bring its own `history`.
     """
     node = LocalNode(
         node_id=NodeId(settings.node_id),
@@ -138,7 +139,7 @@ def build_service(
         version=version,
         driver=driver,
         store=store,
-        history=History(store, driver.loader),
+        history=history or History(store, driver.loader),
         snapshots=Snapshots(store, driver, snapshots, in_thread, random),
         leadership=Leadership(driver, confirms_reads=source is None or source.confirms_reads),
         explainer=Explainer(

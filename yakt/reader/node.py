@@ -29,6 +29,7 @@ from yakt.node.snapshot_image import load_image
 from yakt.node.source import READER_ID
 from yakt.raft.core import RaftConfig
 from yakt.reader.held_files import hold_files
+from yakt.reader.past import HeldHistory
 from yakt.reader.store import HeldStore
 from yakt.server import reading
 from yakt.server.listeners import OpenListener
@@ -179,6 +180,7 @@ def build_reader(opened: OpenedPath, nursery: trio.Nursery) -> NodeService:
         link_trouble=lambda _node: None,
         random=lambda: 0.0,
         source=opened,
+        history=HeldHistory(cast(Store, store), driver.loader),
     )
     nursery.start_soon(service.node.snapshots.run)
     return service

@@ -177,13 +177,16 @@ async def _run_prompt(servers: Sequence[Address], as_json: bool, login: Login | 
         async with trio.open_nursery() as nursery:
             try:
                 await cluster.connect(nursery)
-                console.print(f"Connected to node {cluster.node} at {cluster.server}. HELP lists the commands.")
+                name = "a node that only reads" if cluster.node == -1 else f"node {cluster.node}"
+                console.print(f"Connected to {name} at {cluster.server}. HELP lists the commands.")
             except NotReachedError as exc:
                 _complain(exc)
             signal.signal(signal.SIGINT, signal.SIG_IGN)  # the prompt reads Ctrl-C as a key
             typed: list[str] = []  # several, if they were pasted
             while True:
-                node = f" node {cluster.node}" if cluster.is_connected else ""
+                node = (
+                    "" if not cluster.is_connected else " read-only" if cluster.node == -1 else f" node {cluster.node}"
+                )
                 try:
                     if not typed:
                         text = await trio.to_thread.run_sync(prompt, f"yakt{node}> ", abandon_on_cancel=True)

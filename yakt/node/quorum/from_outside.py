@@ -33,7 +33,9 @@ async def _show_health(node: LocalNode, source: Source, *, as_voter: bool) -> An
         reasons.append(f"no leader at {source.name} confirms reads; read=local shows what this node has")
     if as_voter:
         reasons.append("this node only reads, and never votes")
-    return Answer({"ready": not reasons, "reasons": reasons + _troubles(node, source), "tolerates": None})
+    return Answer(
+        {"ready": not reasons, "reasons": reasons + _troubles(node, source), "tolerates": None, "read_only": True}
+    )
 
 
 def _explain_write(node: LocalNode, source: Source) -> Answer:

@@ -1,0 +1,82 @@
+"""`yakt open` as a process: one command, a script, a backup and a server, none of which changes the files."""
+
+import json
+import shutil
+import signal
+import subprocess
+import sys
+import urllib.error
+import urllib.request
+from collections.abc import Iterator
+from pathlib import Path
+
+import pytest
+
+from yakt.cli.completion import complete_arguments
+
+pytestmark = [pytest.mark.processes, pytest.mark.slow]
+
+OPEN = (sys.executable, "-m", "yakt", "open")
+
+
+@pytest.fixture
+def rich(kafka_logs: Path, tmp_path: Path) -> Iterator[Path]:
+    """A directory of Kafka's. The test fails if a name, a byte, a mode or a time of modification in it changes."""
+    path = shutil.copytree(kafka_logs / "3.9.1-rich", tmp_path / "a copy")
+
+    def contents() -> dict[Path, object]:
+        return {
+            one: (
+                one.stat().st_mode,
+                one.stat().st_mtime_ns,
+                one.stat().st_ctime_ns,
+                one.is_file() and one.read_bytes(),
+            )
+            for one in (path, *path.rglob("*"))
+        }
+
+    before = contents()
+    yield path
+    assert contents() == before
+
+
+def yakt_open(*words: object, script: str = "") -> "subprocess.CompletedProcess[str]":
+    return subprocess.run([*OPEN, *map(str, words)], input=script, capture_output=True, text=True, check=False)
+
+
+def test_a_command_a_script_and_a_backup(rich: Path, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setenv("YAKT_USER", "somebody-of-another-cluster")
+    listed = yakt_open(rich, "--json", "partition", "list")
+    assert (listed.returncode, json.loads(listed.stdout.splitlines()[-1])["offset"]) == (0, 555)
+    script = yakt_open(rich, script="TOPIC DELETE orders\nTOPIC SHOW orders\n")
+    assert script.returncode == 1
+    assert script.stdout.startswith("ERR READ_ONLY ")
+    assert script.stdout.splitlines()[-1].startswith("OK ")
+    assert yakt_open(rich, "snapshot", "save", tmp_path / "backup").returncode == 0
+    assert yakt_open(tmp_path / "backup", "partition", "list", "--json").stdout == listed.stdout
+
+
+def test_it_serves_until_sigterm(rich: Path) -> None:
+    with subprocess.Popen([*OPEN, rich, "--http", "127.0.0.1:0"], stderr=subprocess.PIPE, text=True) as server:
+        try:
+            assert server.stderr is not None
+            address = next(line for line in server.stderr if " serving: " in line).split()[-1]
+            for route, text in (("readyz?verbose", b"reads are answered"), ("metrics", b"yakt_topics 7.0")):
+                with urllib.request.urlopen(f"http://{address}/{route}") as response:
+                    assert text in response.read()
+            with pytest.raises(urllib.error.HTTPError) as refused:
+                urllib.request.urlopen(urllib.request.Request(f"http://{address}/v1/topics/orders", method="DELETE"))
+            with refused.value as response:
+                assert (response.code, json.load(response)["code"]) == (405, "READ_ONLY")
+            taken = yakt_open(rich, "--line", address)
+            assert (taken.returncode, taken.stderr.count("\n")) == (1, 1)
+            assert taken.stderr.startswith("yakt: --line: ")
+        finally:
+            server.send_signal(signal.SIGTERM)
+    assert server.returncode == 0
+
+
+def test_commands_are_completed_after_the_path() -> None:
+    assert [one.text for one in complete_arguments("open data top")] == ["topic "]
+    assert [one.text.lower() for one in complete_arguments("open data topic li")] == ["list "]
+    assert "--http " in [one.text for one in complete_arguments("open data --")]

@@ -1,0 +1,218 @@
+"""A node on held files: what it answers and refuses, also where files are missing, torn, damaged or from the future."""
+
+import json
+import shutil
+import tarfile
+from collections.abc import AsyncIterator, Awaitable, Callable
+from contextlib import ExitStack, asynccontextmanager
+from pathlib import Path
+from typing import Any
+
+import pytest
+import trio
+
+from tests.node.cluster import parse
+from yakt.batch import RecordBatch
+from yakt.errors import RefusedError
+from yakt.ids import Epoch, Offset, Uuid
+from yakt.metadata import records as r
+from yakt.metadata.codec import encode
+from yakt.offline.files import UnreadableError
+from yakt.reader.node import OpenedPath, build_reader, open_path
+from yakt.wire import batch as wire
+
+LOG = "__cluster_metadata-0"
+LAST_SEGMENT = f"{LOG}/{505:020}.log"
+Ask = Callable[[str], Awaitable[Any]]
+
+
+@pytest.fixture
+def rich(kafka_logs: Path, tmp_path: Path) -> Path:
+    """A copy of a directory with the offsets 0 to 554, and snapshots at 84, 166, 265, 382 and 503."""
+    return shutil.copytree(kafka_logs / "3.9.1-rich", tmp_path / "rich")
+
+
+@asynccontextmanager
+async def reading(path: Path) -> AsyncIterator[Ask]:
+    with ExitStack() as closing:
+        async with trio.open_nursery() as nursery:
+            service = build_reader(open_path(path, closing), nursery)
+            yield lambda line: service.submit(parse(line))
+            nursery.cancel_scope.cancel()
+
+
+def opened(path: Path) -> OpenedPath:
+    with ExitStack() as closing:
+        return open_path(path, closing)
+
+
+def append(rich: Path, *values: bytes) -> None:
+    with (rich / LAST_SEGMENT).open("ab") as file:
+        file.write(wire.encode(RecordBatch(Offset(555), Epoch(2), len(values), *wire.seal(values, 1_800_000_000_000))))
+
+
+def flip(path: Path, position: int) -> None:
+    data = bytearray(path.read_bytes())
+    data[position] ^= 0x55
+    path.chmod(0o600)
+    path.write_bytes(data)
+
+
+def remove(rich: Path, pattern: str) -> None:
+    for file in rich.glob(pattern):
+        file.unlink()
+
+
+async def test_time_stands_still(rich: Path, autojump_clock: trio.testing.MockClock) -> None:
+    async with reading(rich) as ask:
+        brokers = await ask("BROKER LIST")
+        await trio.sleep(200)
+        status = (await ask("STATUS")).pairs
+        assert await ask("BROKER LIST") == brokers
+        assert (await ask("HEALTH")).pairs["ready"] is True
+        assert [row.pairs["id"] for row in (await ask("QUORUM SHOW")).rows] == [3000]
+    keys = ("node", "role", "voter", "skipped", "log_start", "applied", "source")
+    assert [status[key] for key in keys] == [-1, "reader", False, 0, 0, 555, str(rich)]
+
+
+async def test_whatever_would_change_something_is_refused(rich: Path) -> None:
+    async with reading(rich) as ask:
+        for line in (
+            "TOPIC CREATE a",
+            "QUORUM TRANSFER",
+            "QUORUM ADD id=4",
+            "QUORUM REPLACE id=3000",
+            "FETCH broker=1",
+        ):
+            refusal = await ask(line)
+            assert (refusal.code, refusal.retry, refusal.maybe) == ("READ_ONLY", False, False), line
+
+
+async def test_explain_offers_only_reads_and_knows_no_sessions(rich: Path) -> None:
+    async with reading(rich) as ask:
+        subjects = [f"{row.pairs['topic']}:{row.pairs['partition']}" for row in (await ask("PARTITION LIST")).rows]
+        answers = [await ask(f"EXPLAIN {one}") for one in (*subjects, "broker/1", "broker/3", "write")]
+        lines = {row.pairs["text"] for answer in answers for row in answer.rows}
+        for line in lines:
+            assert "session" not in line
+            assert not line.startswith("Type: ") or not isinstance(await ask(line[6:]), RefusedError), line
+    assert any("kafka-reassign-partitions.sh" in line for line in lines)
+
+
+async def test_unknown_and_unfitting_records_are_skipped_and_stop_snapshots(rich: Path) -> None:
+    append(
+        rich,
+        encode(r.FeatureLevelRecord("metadata.version", 999)),
+        b"\x01\x63\x00secret",
+        encode(r.RemoveTopicRecord(Uuid(b"x" * 16))),
+        encode(r.TopicRecord("later", Uuid(b"y" * 16))),
+    )
+    async with reading(rich) as ask:
+        assert (await ask("STATUS")).pairs["skipped"] == 2
+        assert (await ask("HISTORY topic/later")).rows[0].pairs["offset"] == 558
+        assert (await ask("TOPIC LIST at=558")).pairs["count"] == 7
+        assert (await ask("LOG from=556")).rows[0].pairs["fields"] == {"type": 99, "version": 0, "size": 9}
+        assert (await ask("SNAPSHOT CREATE")).code == "CONFLICT"
+        level, skipped = (await ask("HEALTH")).pairs["reasons"]
+    assert "level 999" in level
+    assert skipped.startswith("2 records were skipped")
+
+
+async def test_an_open_transaction_has_no_effect_and_no_snapshot_and_secrets_are_hidden(rich: Path) -> None:
+    secret = r.ConfigRecord(4, "1", "rsm.config.s3.secret.access.key", "hunter2")
+    append(rich, *map(encode, (secret, r.BeginTransactionRecord(), r.TopicRecord("later", Uuid(b"y" * 16)))))
+    async with reading(rich) as ask:
+        assert (await ask("TOPIC SHOW later")).code == "UNKNOWN_TOPIC"
+        assert (await ask("SNAPSHOT CREATE")).code == "CONFLICT"
+        assert "transaction" in (await ask("HEALTH")).pairs["reasons"][0]
+        for line in ("CONFIG GET broker/1", "HISTORY broker/1 say=true", "LOG from=555", "DIFF 555 556"):
+            shown = repr(await ask(line))
+            assert secret.name in shown, line
+            assert "hunter2" not in shown, line
+
+
+async def test_snapshots_alone_give_the_states_and_differences_that_the_log_gives(rich: Path) -> None:
+    lines = ("PARTITION LIST at=166", "TOPIC LIST at=84", "DIFF 84 166", "DIFF 166 503", "DIFF 84 84")
+
+    async def answers() -> list[list[str]]:
+        async with reading(rich) as ask:
+            found = [(await ask(line)).rows for line in lines]
+        return [sorted(json.dumps({**row.pairs, "offset": 0, "changes": 0}) for row in rows) for rows in found]
+
+    with_log = await answers()
+    remove(rich, f"{LOG}/*.log")
+    remove(rich, "meta.properties")
+    assert await answers() == with_log
+    async with reading(rich) as ask:
+        assert (await ask("TOPIC LIST at=100")).code == "OFFSET_COMPACTED"
+        assert (await ask("STATUS")).pairs["cluster"] is None
+
+
+async def test_the_files_are_read_as_they_were_when_they_were_opened(rich: Path) -> None:
+    async with reading(rich) as ask:
+        before = await ask("LOG from=0")
+        (rich / LAST_SEGMENT).write_bytes(b"")
+        shutil.rmtree(rich)
+        assert await ask("LOG from=0") == before
+
+
+def test_a_torn_end_is_ignored(rich: Path) -> None:
+    (rich / LAST_SEGMENT).write_bytes((rich / LAST_SEGMENT).read_bytes()[:-3])
+    found = opened(rich)
+    assert 505 < found.image.end_offset < 555
+    assert found.troubles() == []
+
+
+@pytest.mark.parametrize("position", [7, 15, 30], ids=["offset", "epoch", "records"])
+def test_what_lies_before_damage_is_served_with_a_warning(rich: Path, position: int) -> None:
+    first, second, *_ = wire.split((rich / LAST_SEGMENT).read_bytes())
+    flip(rich / LAST_SEGMENT, first.size + position)
+    found = opened(rich)
+    assert found.image.end_offset == second.base_offset
+    assert f"before offset {second.base_offset}" in found.troubles()[0]
+
+
+def test_a_snapshot_makes_up_for_damage_and_the_log_for_a_snapshot(rich: Path) -> None:
+    whole = opened(rich).image.hash
+    flip(rich / LOG / f"{140:020}.log", 30)
+    flip(rich / LOG / f"{503:020}-{2:010}.checkpoint", 2000)
+    found = opened(rich)
+    assert (found.image.hash, found.store.start_offset, len(found.troubles())) == (whole, 166, 2)
+    assert opened(rich / LOG / f"{140:020}.log").image.end_offset == 140
+
+
+def test_a_snapshot_opens_under_any_name(rich: Path, tmp_path: Path) -> None:
+    snapshot = rich / LOG / f"{503:020}-{2:010}.checkpoint"
+    own = opened(snapshot)
+    assert (own.image.end_offset, own.voter_ids(), len(own.cluster_id)) == (503, None, 22)
+    assert opened(shutil.copy(snapshot, tmp_path / f"old {snapshot.name}.deleted")).image.end_offset == 503
+    odd = opened(shutil.copy(snapshot, tmp_path / "caf\udce9"))
+    assert odd.image.hash == own.image.hash
+    assert "caf\\xe9: only the name" in odd.troubles()[0]
+
+
+@pytest.mark.parametrize("name", ["3.9.1-trimmed", "3.9.1-kraft1", "4.3.1-kraft1", "4.3.1-level21"])
+def test_nothing_of_kafka_is_skipped(kafka_logs: Path, name: str) -> None:
+    found = opened(kafka_logs / name)
+    assert (found.image.skipped, found.troubles()) == (0, [])
+    assert found.voter_ids()
+
+
+def test_the_directory_and_the_backup_of_an_earlier_release_open(tmp_path: Path) -> None:
+    with tarfile.open(Path(__file__).parents[1] / "testdata" / "releases" / "b8c3910.tar.xz") as archive:
+        archive.extractall(tmp_path, **({"filter": "data"} if hasattr(tarfile, "data_filter") else {}))
+    node, backup = opened(tmp_path / "node1"), opened(tmp_path / "backup")
+    assert (node.image.skipped, node.voter_ids(), backup.image.end_offset) == (0, (1, 2, 3), 31)
+
+
+def test_what_cannot_be_opened_gets_a_sentence_that_says_what_to_do(rich: Path) -> None:
+    remove(rich, f"{LOG}/*.checkpoint")
+    remove(rich, f"{LOG}/{0:020}.log")
+    for path, words in (
+        (rich, "copy the .checkpoint files too"),
+        (rich / "none", "no such file or directory: name a directory"),
+        (rich / "dump", "no metadata log here: name a directory"),
+        (rich / "meta.properties", "no snapshot.*name a directory"),
+    ):
+        with pytest.raises(UnreadableError, match=words):
+            opened(path)
