@@ -13,6 +13,7 @@ from yakt.batch import ControlRecord, KRaftVersion, Tags, Voters
 from yakt.errors import CodecError, ReplayError
 from yakt.image.acl_table import AclTable
 from yakt.image.bounded_tables import ClosedBrokerTable, RequestTable
+from yakt.image.circumstances import ZK_MIGRATION, Circumstances
 from yakt.image.partition_table import PartitionTable, PinnedPartitions
 from yakt.image.recent_changes import RecentChanges
 from yakt.image.replay import REPLAY
@@ -60,6 +61,8 @@ class MetadataImage(State):
         self.end_offset = 0
         self.epoch = 0
         """The leader epoch of the last record; 0 before the first."""
+        self.batch_offset: int | None = None
+        """Where the current batch begins. Only whoever replays a batch in several calls must set it."""
         self.exact_from = 0
         """Rows that changed at or after this offset have exact offsets; older ones come from a snapshot."""
         self.timestamp_ms = 0
@@ -88,12 +91,14 @@ class MetadataImage(State):
         self.features = self.feature_table = table("feature", hash_feature, watched=True)
         brokers = table("broker", hash_broker, watched=True)
         self.brokers = brokers
+        journal.circumstances = Circumstances()
+        journal.circumstances.brokers = brokers.items
         self.controllers = table("controller", hash_controller)
         self.topics = table("topic", hash_topic, watched=True)
         self.topic_names = table("topic id")
         self.topics_by_metric_name = table("metric name")
         self.directories = table("directory")
-        self.partitions = self.partition_table = PartitionTable(journal, brokers)
+        self.partitions = self.partition_table = PartitionTable(journal)
         self.configs = table("config", hash_config, watched=True)
         self.quotas = table("quota", hash_record_row, watched=True)
         self.next_producer_id = table("producer ids", hash_next_producer_id)
@@ -181,8 +186,13 @@ class MetadataImage(State):
 
     def end_batch(self, end_offset: int, leader_epoch: int) -> Sequence[Change]:
         """Everything below `end_offset` is applied. Return the changes of watched tables since the last batch."""
+        changed, brokers = self._journal.take_watched(), self.brokers
+        for change in changed:
+            if change.table is brokers:
+                base = self.end_offset if self.batch_offset is None else self.batch_offset
+                oldest = self.recent_changes.start_offset
+                self._journal.circumstances.note_broker(change.key, change.offset, base, change.old, oldest)
         self.end_offset, self.epoch = end_offset, leader_epoch
-        changed = self._journal.take_watched()
         self.recent_changes.extend(changed)
         return changed
 
@@ -209,6 +219,7 @@ class MetadataImage(State):
                     elif kind is r.BeginTransactionRecord:
                         self._take_tags(state, offset, record)
                         state.transaction = []
+                        self._journal.circumstances.transaction_name = record.name
                     else:
                         raise ReplayError("no transaction is open")
             except (ReplayError, CodecError) as exc:
@@ -241,6 +252,8 @@ class MetadataImage(State):
                 state.transaction = None
             case r.EndTransactionRecord():
                 state.transaction = None
+                if self._journal.circumstances.transaction_name == ZK_MIGRATION:
+                    self._journal.circumstances.migration_offset = offset
                 # All records of the transaction count as changes at this offset: whoever has read the state at an
                 # earlier offset has not seen their effects yet.
                 for _, one in held:

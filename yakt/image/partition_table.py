@@ -15,7 +15,7 @@ from yakt.image.partition_counts import PartitionCounts
 from yakt.image.row_records import hash_partition
 from yakt.image.tables import Change, Journal, Overlay, PinnedRows, Rows, Table
 from yakt.metadata.records import NO_LEADER
-from yakt.metadata.rows import BrokerRow, PartitionKey, PartitionRow
+from yakt.metadata.rows import PartitionKey, PartitionRow
 
 LEADERLESS = 1
 NOT_PREFERRED = 2
@@ -60,17 +60,15 @@ class Partitions(Rows[PartitionKey, PartitionRow]):
 
 
 class PartitionTable(Table[PartitionKey, PartitionRow], Partitions):
-    __slots__ = ("_by_broker", "_by_condition", "_stale", "brokers", "counts")
+    __slots__ = ("_by_broker", "_by_condition", "_stale", "counts")
 
-    def __init__(self, journal: Journal, brokers: Table[int, BrokerRow]) -> None:
+    def __init__(self, journal: Journal) -> None:
         super().__init__("partition", journal, hash_of=hash_partition, watched=True)
         self._by_broker: defaultdict[int, list[PartitionKey]] = defaultdict(list)
         self._stale: dict[int, int] = {}
         """By broker, how many of its keys are stale or occur twice."""
         self._by_condition: dict[int, dict[PartitionKey, None]] = {condition: {} for condition in CONDITIONS}
         self.counts = PartitionCounts()
-        self.brokers = brokers
-        """The image's brokers, which explain why a leader or an ISR changed."""
 
     def apply(self, changes: Iterable[Change]) -> None:
         super().apply(self._indexed(changes))

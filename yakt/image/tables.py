@@ -13,6 +13,7 @@ from typing import Any, Generic, TypeVar
 
 import msgspec
 
+from yakt.image.circumstances import Circumstances
 from yakt.image.row_records import hash_value
 from yakt.metadata.acls import resource_text
 from yakt.metadata.rows import entity_name, quota_name
@@ -73,11 +74,13 @@ class Change(msgspec.Struct, gc=False):
 class Journal:
     """The changes of a state that were not taken yet, in order, and the hash of the state with all of them."""
 
-    __slots__ = ("_hash", "_hashed_count", "changes")
+    __slots__ = ("_hash", "_hashed_count", "changes", "circumstances")
 
     def __init__(self, first_hash: int = 0) -> None:
         self.changes: list[Change] = []
         """Tables append to this list."""
+        self.circumstances: Circumstances
+        """Only the journal of an image has them."""
         self._hash = first_hash
         self._hashed_count = 0
 

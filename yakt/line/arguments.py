@@ -16,7 +16,7 @@ import msgspec
 from yakt.ids import Uuid, format_uuid, parse_uuid
 from yakt.metadata import acls
 from yakt.metadata.answers import Value
-from yakt.metadata.entities import CLIENT_KINDS, Entity, TopicPartition
+from yakt.metadata.entities import CLIENT_KINDS, CLUSTER, Entity, TopicPartition
 from yakt.metadata.moments import EPOCH, MILLISECOND, TIME_MS_MAX, Moment, Time
 from yakt.metadata.printable import printable
 from yakt.net.address import Address
@@ -420,13 +420,15 @@ class AclHost(msgspec.Struct, frozen=True):
 
 
 class HistorySubject(msgspec.Struct, frozen=True):
-    """Whatever has a history: a partition, what configs belong to, or a client."""
+    """Whatever has a history: a partition, what configs belong to, a client, or the cluster."""
 
     form: str = "kind/name|topic:partition"
     choices: tuple[str, ...] = tuple(f"{kind}/" for kind in (*ENTITY_KINDS, *CLIENT_KINDS))
 
     def read(self, value: Value) -> Entity | TopicPartition:
         """See `ArgumentType.read`."""
+        if value in ("cluster", "cluster/"):
+            return CLUSTER
         if isinstance(value, str) and value.startswith(tuple(f"{kind}/" for kind in CLIENT_KINDS)):
             kind, _, name = value.partition("/")
             return Entity(kind, name)
@@ -436,7 +438,7 @@ class HistorySubject(msgspec.Struct, frozen=True):
             return TopicPartition(*PartitionName().read(value))
         raise ValueError(
             "must be topic/NAME, broker/ID, a partition (orders:0), broker/ (the default of all brokers), group/NAME, "
-            f"client-metrics/NAME, user/NAME, client-id/NAME or ip/ADDRESS, not {shown(value)}"
+            f"client-metrics/NAME, user/NAME, client-id/NAME, ip/ADDRESS or cluster, not {shown(value)}"
         )
 
     def write(self, value: object) -> Value:

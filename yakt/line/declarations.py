@@ -238,7 +238,7 @@ _CHANGE_ROWS = (
 _SUBJECT = Argument(
     name="entity",
     type=HistorySubject(),
-    text="topic/NAME, broker/ID, a partition (orders:0), user/NAME or another entity",
+    text="topic/NAME, broker/ID, a partition (orders:0), user/NAME, another entity, or cluster",
     fields=("subject",),
 )
 _SAY = Option(key="say", type=Boolean(), text="true: each line with a sentence that describes the change")
@@ -316,20 +316,22 @@ _CHANGES = (
         text="List all changes of one entity, the oldest first: when, by whom and why.",
         command=ReadHistory,
         arguments=(_SUBJECT,),
-        options=(_SAY,),
+        options=(_SAY, Option(key="newest", type=Boolean(), text="true: the newest change first")),
         paged=True,
-        rows=("broker", "topic", "partition", "config", "quota", "scram", "acl", "token"),
+        rows=_CHANGE_ROWS,
         reply=("count", "offset", "since"),
         notes=(
             "The history of a topic includes its partitions and configs, and that of a broker its configs.",
             "That of a user consists of quotas, credentials, ACLs and tokens, that of a client-id or an ip of quotas.",
             "Deleted entities have a history too.",
+            "That of the cluster has all changes, and always begins with the newest.",
             "since= in the OK is the offset that the log still reaches back to.",
         ),
         examples=(
             Example(line="HISTORY topic/orders say=true", text="with a sentence for each change"),
             Example(line="HISTORY orders:0", text="one partition, for instance to see its leaders"),
             Example(line="HISTORY user/alice", text="all permissions and limits of a user"),
+            Example(line="HISTORY cluster say=true limit=20", text="the last 20 changes of anything"),
         ),
     ),
     CommandSpec(
@@ -339,7 +341,7 @@ _CHANGES = (
         command=Blame,
         arguments=(_SUBJECT,),
         options=(_SAY,),
-        rows=("broker", "topic", "partition", "config", "quota", "scram", "acl", "token"),
+        rows=_CHANGE_ROWS,
         reply=("count", "offset"),
         examples=(Example(line="BLAME topic/orders", text="the last line of its history"),),
     ),

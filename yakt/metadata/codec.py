@@ -340,14 +340,21 @@ def decode_pieces(body: bytes, size: int, *, lenient: bool = False) -> Iterator[
     count = batch.count_of(body)
     position = batch.RECORDS_START
     for start in range(0, count, size):
-        end = min(start + size, count)
-        try:
-            records, values, position = _decode_some(body, start, end, count, position)
-        except CodecError:
-            if not lenient:
-                raise
-            records, values, position = _decode_leniently(body, start, end, count, position)
+        records, values, position = decode_piece(body, start, min(start + size, count), position, lenient=lenient)
         yield records, values
+
+
+def decode_piece(
+    body: bytes, start: int, end: int, position: int, *, lenient: bool = False
+) -> tuple[list[Record], list[bytes], int]:
+    """The records `[start, end)` of a body, the first of which is at `position`; their values; the next position."""
+    count = batch.count_of(body)
+    try:
+        return _decode_some(body, start, end, count, position)
+    except CodecError:
+        if not lenient:
+            raise
+        return _decode_leniently(body, start, end, count, position)
 
 
 def _decode_leniently(

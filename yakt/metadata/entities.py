@@ -13,6 +13,10 @@ class Entity(msgspec.Struct, frozen=True, gc=False):
     name: str
 
 
+CLUSTER = Entity("cluster", "")
+"""The subject of the history that has all changes."""
+
+
 class TopicPartition(msgspec.Struct, frozen=True, gc=False):
     """One partition, by the name of its topic."""
 

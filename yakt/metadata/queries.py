@@ -297,6 +297,8 @@ class ReadHistory(msgspec.Struct, frozen=True, gc=False):
     say: bool = False
     limit: int = 1000
     after: str | None = None
+    newest: bool = False
+    """The newest change comes first. For the cluster it always does."""
 
 
 class Blame(msgspec.Struct, frozen=True, gc=False):

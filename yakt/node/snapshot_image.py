@@ -1,7 +1,7 @@
 """Makes the metadata image of a snapshot, a slice at a time: a large one takes seconds, and other events go on
 meanwhile."""
 
-from collections.abc import Callable, Iterable, Iterator
+from collections.abc import Iterable, Iterator
 
 from yakt.batch import RecordBatch, SnapshotHeader
 from yakt.errors import CodecError, ReplayError, StorageError
@@ -19,15 +19,14 @@ SLICE_RECORDS = 250
 class SnapshotImage:
     """The image of one snapshot, while it is being made.
 
-    `batches` are those of the snapshot, and `needs` selects records: without it, all of them are loaded.
-    `old_images` frees the image after its use, even if it was never finished. For `lenient`, see `MetadataImage`.
+    `batches` are those of the snapshot. `old_images` frees the image after its use, even if it was never finished.
+    For `lenient`, see `MetadataImage`.
     """
 
     def __init__(
         self,
         snapshot_id: OffsetAndEpoch,
         batches: Iterable[RecordBatch],
-        needs: Callable[[Record], bool] | None = None,
         old_images: OldImages | None = None,
         *,
         lenient: bool = False,
@@ -38,7 +37,7 @@ class SnapshotImage:
         self.record_count = 0
         """Of the batches that were read so far, control records included."""
         self._image: MetadataImage | None = None
-        self._batches, self._needs = iter(batches), needs
+        self._batches = iter(batches)
         self._loader: SnapshotLoader | None = None
         self._pieces: Iterator[tuple[list[Record], list[bytes]]] = iter(())
         """The rest of the batch that was read last."""
@@ -62,10 +61,8 @@ class SnapshotImage:
         assert self._loader is not None, "every snapshot has a header"
         if piece is None:
             self._image = self._loader.finish()
-        elif self._needs is None:
-            self._loader.add(*piece)
         else:
-            self._loader.add([record for record in piece[0] if self._needs(record)])
+            self._loader.add(*piece)
         return piece is not None
 
     def _begin(self, batch: RecordBatch) -> None:

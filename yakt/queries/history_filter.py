@@ -1,20 +1,15 @@
-"""Selects the records and changes that belong to the history of one thing, so that the rest need not be replayed."""
+"""Selects the records and changes that belong to the history of one thing."""
 
-from yakt.ids import Uuid
 from yakt.image.lookups import config_resource
 from yakt.image.tables import Change
-from yakt.metadata import records as r
 from yakt.metadata.entities import CLIENT_KINDS, Entity, TopicPartition
-from yakt.metadata.records import Record
-from yakt.metadata.rows import DEFAULT_ENTITY
-
-_TRANSACTION = (r.BeginTransactionRecord, r.EndTransactionRecord, r.AbortTransactionRecord)
+from yakt.metadata.rows import DEFAULT_ENTITY, TOPIC_CONFIG
+from yakt.queries.selection import Key, Selection
 
 
 class HistoryFilter:
     """The history of a topic, partition, broker, client or config.
 
-    It must see every record of the log, or of a snapshot, in order, because it learns the ids that a topic has had.
     Of the attributes `topic`, `partition`, `broker` and `client` (the kind and name of an entity that quotas apply to),
     those that the history is not about are None.
     """
@@ -35,44 +30,13 @@ class HistoryFilter:
                 self.topic = subject.name
             elif subject.kind == "broker" and subject.name:
                 self.broker = int(subject.name)
-        self._ids: set[Uuid] = set()
-        self._tokens: set[str] = set()
 
-    def needs(self, record: Record) -> bool:
-        """Whether the record must be replayed. A topic's history needs all brokers, to explain changes of leaders."""
-        match record:
-            case r.PartitionChangeRecord() | r.RemoveTopicRecord() | r.PartitionRecord():
-                return record.topic_id in self._ids
-            case r.ConfigRecord():
-                return (record.resource_type, record.resource_name) == self._config
-            case r.TopicRecord():
-                if record.name != self.topic:
-                    return False
-                self._ids.add(record.topic_id)
-                return True
-            case r.RegisterBrokerRecord() | r.UnregisterBrokerRecord() | r.BrokerRegistrationChangeRecord():
-                return self.topic is not None or record.broker_id == self.broker
-            case r.FenceBrokerRecord() | r.UnfenceBrokerRecord():
-                return self.topic is not None or record.id == self.broker
-            case r.ClientQuotaRecord():
-                return any((one.entity_type, one.entity_name or DEFAULT_ENTITY) == self.client for one in record.entity)
-            case r.UserScramCredentialRecord() | r.RemoveUserScramCredentialRecord():
-                return self.client == ("user", record.name)
-            case r.AccessControlEntryRecord():
-                if not self._is_principal(record.principal):
-                    return False
-                self._ids.add(record.id)
-                return True
-            case r.RemoveAccessControlEntryRecord():
-                return record.id in self._ids
-            case r.DelegationTokenRecord():
-                if not self._is_principal(record.owner):
-                    return False
-                self._tokens.add(record.token_id)
-                return True
-            case r.RemoveDelegationTokenRecord():
-                return record.token_id in self._tokens
-        return isinstance(record, _TRANSACTION)
+    def selection(self) -> Selection:
+        """A new selection of the records that must be replayed."""
+        keys: list[Key] = [self._config if self.topic is None else (TOPIC_CONFIG, self.topic), self.client]
+        if self.client is not None and self.client[0] == "user":
+            keys += [("scram", self.client[1]), ("principal", f"User:{self.client[1]}")]
+        return Selection(keys, self.partition)
 
     def _is_principal(self, principal: str) -> bool:
         return self.client is not None and self.client[0] == "user" and principal == f"User:{self.client[1]}"

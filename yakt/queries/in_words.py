@@ -4,7 +4,6 @@ from collections.abc import Iterable
 from typing import Any
 
 from yakt.image.describe import config_value, quota_value
-from yakt.image.partition_table import PartitionTable
 from yakt.image.tables import Change
 from yakt.metadata import acls
 from yakt.metadata.records import (
@@ -15,7 +14,7 @@ from yakt.metadata.records import (
     UserScramCredentialRecord,
 )
 from yakt.metadata.redaction import shown_value
-from yakt.metadata.rows import BROKER_CONFIG, BrokerRow, PartitionRow, entity_name
+from yakt.metadata.rows import BROKER_CONFIG, RECOVERING, BrokerRow, PartitionRow, entity_name
 from yakt.metadata.scram import SCRAM_MECHANISMS
 
 
@@ -25,6 +24,8 @@ def in_words(change: Change) -> str:
     match change.kind:
         case "broker":
             return _broker(key, old, row)
+        case "topic" if old is None and _is_from_zookeeper(change):
+            return f"topic {key} came from ZooKeeper"
         case "topic":
             return f"topic {key} was {'deleted' if row is None else 'created' if old is None else 'changed'}"
         case "partition":
@@ -102,6 +103,8 @@ def _partition(change: Change) -> str:
         return f"{name} was deleted"
     if old is None or old.is_deleted:
         led = f"led by broker {row.leader}" if row.leader != NO_LEADER else "without a leader"
+        if _is_from_zookeeper(change):
+            return f"{name} came from ZooKeeper, on {brokers(row.replicas)}, {led}"
         return f"{name} was created on {brokers(row.replicas)}, {led}"
     said = []
     if old.leader != row.leader:
@@ -112,7 +115,7 @@ def _partition(change: Change) -> str:
             was = ""
             if row.leader in old.elr:
                 was = ", which was among the last in sync"
-            elif row.leader not in old.isr:
+            elif row.leader not in old.isr and not _has_caught_up(old, row):
                 was = ", which was out of sync"
             said.append(f"{name} is now led by broker {row.leader}{was}{why}")
     elif old.isr != row.isr:
@@ -133,6 +136,15 @@ def _partition(change: Change) -> str:
     if not said and row.leader_epoch != old.leader_epoch:
         said.append(f"{name} is now at leader epoch {row.leader_epoch}")
     return "; ".join(said) or f"{name} was changed"
+
+
+def _is_from_zookeeper(change: Change) -> bool:
+    return change.offset == change.table.journal.circumstances.migration_offset
+
+
+def _has_caught_up(old: PartitionRow, row: PartitionRow) -> bool:
+    """Whether the new leader joined the ISR with this change, which ends a reassignment."""
+    return bool(old.adding or old.removing) and not (row.adding or row.removing) and row.recovery != RECOVERING
 
 
 def _isr(change: Change, old: PartitionRow, row: PartitionRow) -> list[str]:
@@ -163,17 +175,19 @@ def _why_not_leader(change: Change, old: PartitionRow) -> str:
 
 
 def _trouble(change: Change, row: PartitionRow, broker_id: int) -> str:
-    """Why the broker cannot lead the partition or be in sync; "" if it could, or if nothing is known of brokers."""
-    if not isinstance(change.table, PartitionTable):
-        return ""
-    broker = change.table.brokers.get(broker_id)
+    """Why the broker could not lead the partition or be in sync at the time of the change; "" if it could."""
+    then = change.table.journal.circumstances.broker_at(broker_id, change.offset)
+    return next(filter(None, (_trouble_of(broker, row) for broker in then)), "")
+
+
+def _trouble_of(broker: BrokerRow | None, row: PartitionRow) -> str:
     if broker is None:
         return "is unregistered"
     if broker.fenced:
         return "is fenced"
     if broker.shutting_down:
         return "is shutting down"
-    if broker_id in row.replicas and not broker.is_online(row.directory_on(broker_id)):
+    if broker.id in row.replicas and not broker.is_online(row.directory_on(broker.id)):
         return "has its log directory offline"
     return ""
 

@@ -17,7 +17,7 @@ from yakt.line import grammar
 from yakt.metadata.answers import Answer, Row
 from yakt.metadata.request import Origin
 from yakt.node import admin, watch
-from yakt.node.past import history, log_queries
+from yakt.node.past import history, index, log_queries
 from yakt.storage.store import LogLimits
 
 SMALL = LogLimits(segment_bytes=4096, retention_bytes=4096)
@@ -369,7 +369,7 @@ async def test_a_query_during_which_the_log_is_trimmed_is_refused_as_compacted(
     nursery: trio.Nursery, autojump_clock: object, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(history, "SLICE_S", 0.0)
-    monkeypatch.setattr(history, "READ_BYTES", 1)
+    monkeypatch.setattr(index, "READ_BYTES", 1)
     client = await live(Cluster(size=1, trio_clock=True, limits=SMALL), nursery)
     node = client.node
     for _ in range(2):
@@ -506,8 +506,8 @@ async def test_queries_of_past_states_run_one_after_the_other(client: Client, mo
     monkeypatch.setattr(history.History, "_replay", counted)
     async with trio.open_nursery() as reading:
         for number in range(4):
-            reading.start_soon(client.ask, f"CONFIG GET client-metrics/m at={100 + number}")
-            reading.start_soon(client.ask, "HISTORY client-metrics/m")
+            reading.start_soon(client.ask, f"SUMMARY at={100 + number}")
+            reading.start_soon(client.ask, f"TOPIC LIST at={200 + number}")
     assert most == 1
 
 
@@ -518,7 +518,7 @@ async def test_an_unused_scratch_image_is_dropped(
     past = client.service.node.history
     nursery.start_soon(past.run)
     await answer(client, "CONFIG SET client-metrics/m metrics=1")
-    await answer(client, f"CONFIG GET client-metrics/m at={client.service.applied_end_offset - 1}")
+    await answer(client, f"SUMMARY at={client.service.applied_end_offset - 1}")
     assert past._kept is not None
     await trio.sleep(0.2)
     assert past._kept is None

@@ -1,13 +1,15 @@
 """Past states: the metadata as it was at an offset, and all changes since an offset, from the kept snapshots and log.
 
-Both are made by replaying the log on a scratch image. There is one reader at a time, and it lets other tasks run every
-few milliseconds, so that commits are not delayed. The scratch image is kept for a while, because the next query is
-often about a later offset and can go on from there.
+Both are made by replaying the log on a scratch image: only the records that the index finds for a question about a few
+things, and all of them otherwise. There is one reader at a time, and it lets other tasks run every few milliseconds, so
+that commits are not delayed. A whole scratch image is kept for a while, because the next query is often about a later
+offset and can go on from there.
 """
 
 import time
 from collections.abc import AsyncGenerator, AsyncIterator, Sequence
 from contextlib import aclosing, asynccontextmanager
+from weakref import ref
 
 import attrs
 import trio
@@ -17,15 +19,17 @@ from yakt.errors import RefusedError
 from yakt.ids import Offset, OffsetAndEpoch
 from yakt.image.image import MetadataImage
 from yakt.image.tables import Change
+from yakt.logger import logger
 from yakt.metadata import errors
 from yakt.metadata.codec import decode_pieces
 from yakt.metadata.moments import Moment, Time
-from yakt.metadata.records import NoOpRecord, Record
-from yakt.metadata.tags import OriginReader, OriginTag
+from yakt.metadata.tags import OriginReader
 from yakt.node.loader import Loader
+from yakt.node.past.index import PastIndex
 from yakt.node.past.record_times import first_at
+from yakt.node.past.selected import SelectedReader, Step
 from yakt.node.snapshot_image import SnapshotImage
-from yakt.queries.history_filter import HistoryFilter
+from yakt.queries.selection import Selection
 from yakt.storage.store import Store
 from yakt.wire.batch import timestamp_ms
 
@@ -38,23 +42,13 @@ CHUNK_CHANGES = 20_000
 """How many changes are read for a watcher before another reader may go on."""
 IDLE_S = 30.0
 """How long the scratch image is kept for the next query."""
-_NOTHING = NoOpRecord()
-
-
-@attrs.frozen
-class Step:
-    """What some records of one batch changed, when the batch was appended, and who sent the commands."""
-
-    base_offset: int
-    time_ms: int
-    changes: Sequence[Change]
-    origins: Sequence[OriginTag | None]
-    ends_batch: bool
-
-    def origin(self, offset: int) -> OriginTag | None:
-        """Who sent the command of the record at `offset`; None if it is not known."""
-        place = offset - self.base_offset
-        return self.origins[place] if 0 <= place < len(self.origins) else None
+QUIET_S = 2.0
+QUIET_RECORDS = 1000
+"""The index grows by itself only while fewer than so many records are applied in QUIET_S, so it slows no busy node."""
+INDEX_PACE = 2.0
+"""It then pauses for this many times as long as it has worked."""
+RETRY_S = 600.0
+"""How long it waits after an error."""
 
 
 class History:
@@ -66,6 +60,7 @@ class History:
         self._turn = trio.CapacityLimiter(1)
         self._kept: MetadataImage | None = None
         """The scratch image that the last reader left. It ends with a whole operation; see `_keep`."""
+        self._index: tuple[ref[MetadataImage], PastIndex] | None = None
         self._used = trio.Event()
         self._slice_began = 0.0
 
@@ -85,7 +80,47 @@ class History:
         return self._loader.image
 
     async def run(self) -> None:
-        """Drop the scratch image when it has not been used for a while; until cancelled."""
+        """Keep the index up to date, and drop a scratch image that is not used; until cancelled."""
+        async with trio.open_nursery() as nursery:
+            nursery.start_soon(self._index_while_quiet)
+            await self._drop_unused()
+
+    async def _index_while_quiet(self) -> None:
+        while True:
+            before = self.end_offset
+            await trio.sleep(QUIET_S)
+            try:
+                async with self._turn:
+                    self._reader().index.trim()
+                began = trio.current_time()
+                while self.end_offset - before < QUIET_RECORDS * max(1, (trio.current_time() - began) / QUIET_S):
+                    started = trio.current_time()
+                    if not await self.grow_index():
+                        break
+                    await trio.sleep(min((trio.current_time() - started) * INDEX_PACE, QUIET_S))
+            except (RefusedError, LookupError):
+                pass  # what was being indexed has been deleted
+            except Exception as exc:
+                logger.warning("the history cannot be indexed, so questions about it may be slow", reason=str(exc))
+                await trio.sleep(RETRY_S)
+
+    async def grow_index(self) -> bool:
+        """Index for some milliseconds. Returns whether more is left."""
+        async with self._turn:
+            index, until = self._reader().index, time.perf_counter() + 5 * SLICE_S
+            while await index.grow(self.end_offset):
+                if time.perf_counter() >= until:
+                    return True
+            return False
+
+    def _reader(self) -> SelectedReader:
+        """For whoever has the turn. If a snapshot has replaced the log and the image, the index begins anew."""
+        is_lenient = self.present.is_lenient
+        if self._index is None or self._index[0]() is not self.present:
+            self._index = ref(self.present), PastIndex(self._store, self.pause, lenient=is_lenient)
+        return SelectedReader(self._store, self._index[1], self.pause, is_lenient)
+
+    async def _drop_unused(self) -> None:
         while True:
             await self._used.wait()
             self._used = trio.Event()
@@ -133,48 +168,77 @@ class History:
         hint = f"FETCH since={self.start_offset}" if key == "since" else f"{key}={self.start_offset}"
         return errors.offset_compacted(self.start_offset, hint)
 
-    def spans(self) -> list[tuple[int, int]]:
-        """The kept log as ranges of offsets that begin at snapshots, oldest first. Each can be replayed on its own."""
-        starts = sorted({int(self.start_offset), *(int(one.offset) for one, _ in self._store.snapshots)})
-        starts = [start for start in starts if self.start_offset <= start < self.end_offset]
-        ends = [*starts, int(self.end_offset)][1:]
-        return list(zip(starts, ends, strict=True))
+    def start_of_span(self, end_offset: int) -> int:
+        """The offset of the last snapshot below `end_offset`, or else the first that is kept: replay can begin there."""
+        base = self._base(end_offset - 1)
+        return max(self.start_offset, 0 if base is None else base.offset)
 
     @asynccontextmanager
-    async def state_at(self, end_offset: int) -> AsyncIterator[MetadataImage]:
-        """The state after everything below `end_offset`. It must not be used across an await. Raises as `check`
-        does."""
+    async def state_at(self, end_offset: int, selection: Selection | None = None) -> AsyncIterator[MetadataImage]:
+        """The state after everything below `end_offset`. It must not be used across an await. With a `selection`, it
+        may lack all else. Raises as `check` does."""
         self.check(end_offset, "at")
         if end_offset == self.end_offset:
             yield self.present
             return
         async with self._turn:
             self.check(end_offset, "at")  # the log may have been trimmed while another reader was at work
-            image = await self._scratch(end_offset, None)
+            if selection is not None:
+                reader = self._reader()
+                image = await reader.load(self._base(end_offset), selection)
+                async for _ in reader.replay(image, end_offset, selection):
+                    pass
+                yield image
+                return
+            image = await self._scratch(end_offset)
             is_whole = image.end_offset == end_offset
-            async for _ in self._replay(image, end_offset, None):
+            async for _ in self._replay(image, end_offset):
                 pass
             if is_whole:
                 self._keep(image)
             yield image
 
     async def steps(
-        self, since: int, end_offset: int, about: HistoryFilter | None = None
+        self, since: int, end_offset: int, selection: Selection | None = None
     ) -> AsyncGenerator[Step, None]:
-        """What the records in `[since, end_offset)` changed: everything, or what concerns one entity. To be closed.
+        """What the records in `[since, end_offset)` changed: everything, or at least what is selected. To be closed.
 
         Other readers wait meanwhile, so the caller must not wait for anything while it iterates. Raises RefusedError
         (OFFSET_COMPACTED).
         """
+        if since >= end_offset:
+            return
         async with self._turn:
-            image = await self._scratch(since, about)
-            is_whole = True
-            async with aclosing(self._replay(image, end_offset, about)) as replayed:
+            reader = self._reader()
+            whole_end = reader.batch_at(end_offset - 1).end_offset  # the rest of a batch may explain its beginning
+            if selection is None and (keys := await reader.keys_between(since, end_offset)) is not None:
+                selection = Selection(keys)
+            if selection is None:
+                image = await self._scratch(since)
+                replayed = self._replay(image, whole_end)
+            else:
+                self.check(since, "since")
+                image = await reader.load(self._base(since), selection)
+                replayed = reader.replay(image, whole_end, selection)
+            async with aclosing(replayed):
                 async for step in replayed:
-                    is_whole = step.ends_batch
-                    yield _since(step, since)
-            if about is None and is_whole:
+                    yield _between(step, since, end_offset)
+            if selection is None:
                 self._keep(image)
+
+    async def start_of_last(self, count: int, end_offset: int) -> int:
+        """An offset after which about `count` records below `end_offset` changed something; or the first that is
+        kept."""
+        async with self._turn:
+            index = self._reader().index
+            while end_offset > self.start_offset:
+                start = self.start_of_span(end_offset)
+                for piece in reversed([piece async for piece in index.log_pieces(start, end_offset)]):
+                    count -= min(piece.count, end_offset - piece.start)
+                    if count <= 0:
+                        return max(piece.start, start)
+                end_offset = start
+        return self.start_offset
 
     async def chunks(self, since: int, end_offset: int) -> AsyncGenerator[tuple[Sequence[Change], int], None]:
         """What the records in `[since, end_offset)` changed, in parts, each with the offset at which the next begins.
@@ -186,10 +250,10 @@ class History:
         while at < end_offset:
             found: list[Change] = []
             async with self._turn:
-                image = await self._scratch(at, None)
-                async with aclosing(self._replay(image, end_offset, None)) as replayed:
+                image = await self._scratch(at)
+                async with aclosing(self._replay(image, end_offset)) as replayed:
                     async for step in replayed:
-                        found += _since(step, since).changes
+                        found += _between(step, since, end_offset).changes
                         if step.ends_batch and len(found) >= CHUNK_CHANGES:
                             break
                 at = image.end_offset
@@ -202,13 +266,13 @@ class History:
         self._kept = image
         self._used.set()
 
-    async def _scratch(self, at: int, about: HistoryFilter | None) -> MetadataImage:
+    async def _scratch(self, at: int) -> MetadataImage:
         """An image that ends at `at`, or with the last batch before it; the caller may change it."""
         self._slice_began = time.perf_counter()
         base = self._base(at)
         kept, self._kept = self._kept, None
         lowest = max(self.start_offset, 0 if base is None else base.offset)
-        if about is None and kept is not None and lowest <= kept.end_offset <= at:
+        if kept is not None and lowest <= kept.end_offset <= at:
             image = kept
         else:
             del kept
@@ -216,9 +280,9 @@ class History:
                 image = MetadataImage(lenient=self.present.is_lenient)
                 self._loader.old_images.add(image)
             else:
-                image = await self._load(base, about)
+                image = await self._load(base)
             image.recent_changes.recording = False
-        async for _ in self._replay(image, at, about, whole=True):
+        async for _ in self._replay(image, at, whole=True):
             pass
         return image
 
@@ -227,19 +291,21 @@ class History:
         ids = [snapshot_id for snapshot_id, _ in self._store.snapshots if snapshot_id.offset <= at]
         return max(ids, default=None, key=lambda snapshot_id: snapshot_id.offset)
 
-    async def _load(self, snapshot_id: OffsetAndEpoch, about: HistoryFilter | None) -> MetadataImage:
+    async def _load(self, snapshot_id: OffsetAndEpoch) -> MetadataImage:
         """The image of a snapshot. Raises StorageError if the snapshot is damaged."""
         batches = self._store.snapshot_batches(snapshot_id)
-        needs = None if about is None else about.needs
-        loading = SnapshotImage(snapshot_id, batches, needs, self._loader.old_images, lenient=self.present.is_lenient)
+        loading = SnapshotImage(snapshot_id, batches, self._loader.old_images, lenient=self.present.is_lenient)
         while loading.load_slice():
             await self.pause()
         return loading.image
 
     async def _replay(
-        self, image: MetadataImage, end_offset: int, about: HistoryFilter | None, *, whole: bool = False
+        self, image: MetadataImage, end_offset: int, *, whole: bool = False
     ) -> AsyncGenerator[Step, None]:
-        """Replay up to `end_offset`. A batch that goes beyond is replayed in part, or with `whole` not at all."""
+        """Replay up to `end_offset`. A batch that goes beyond is replayed in part, or with `whole` not at all.
+
+        The steps of a batch come when all of it is replayed, because its later records may explain the earlier ones.
+        """
         while image.end_offset < end_offset:
             if image.end_offset < self.start_offset:  # trimmed meanwhile, or before this reader had its turn
                 raise self.compacted("since")
@@ -247,22 +313,23 @@ class History:
                 if batch.base_offset >= end_offset or (whole and batch.end_offset > end_offset):
                     return
                 if batch.control:
-                    image.skip(batch.end_offset, batch.leader_epoch)
+                    image.skip(batch.end_offset, batch.leader_epoch, batch.control)
                     continue
                 origins, at, time_ms = OriginReader(), int(batch.base_offset), timestamp_ms(batch.body)
+                image.batch_offset, steps = at, []
                 for records, values in decode_pieces(batch.body, PIECE_RECORDS, lenient=image.is_lenient):
                     if at >= end_offset:
-                        return
+                        break
                     whose = [origins.next(record) for record in records]
                     del records[max(0, end_offset - at) :]
-                    wanted: Sequence[Record] = records
-                    if about is not None:
-                        wanted, values = [one if about.needs(one) else _NOTHING for one in records], []
                     changes = image.replay(
-                        at, batch.leader_epoch, time_ms, wanted, values, goes_on=at != batch.base_offset
+                        at, batch.leader_epoch, time_ms, records, values, goes_on=at != batch.base_offset
                     )
-                    yield Step(at, time_ms, changes, whose, image.end_offset == batch.end_offset)
+                    steps.append(Step(at, time_ms, changes, whose, image.end_offset == batch.end_offset))
                     at += len(records)
+                    await self.pause()
+                for step in steps:
+                    yield step
                     await self.pause()
 
     async def pause(self) -> None:
@@ -272,8 +339,8 @@ class History:
             self._slice_began = time.perf_counter()
 
 
-def _since(step: Step, since: int) -> Step:
-    """The step without the changes below `since`."""
-    if step.base_offset >= since:
+def _between(step: Step, since: int, end_offset: int) -> Step:
+    """The step with only the changes in `[since, end_offset)`."""
+    if since <= step.base_offset and step.base_offset + len(step.origins) <= end_offset:
         return step
-    return attrs.evolve(step, changes=[change for change in step.changes if change.offset >= since])
+    return attrs.evolve(step, changes=[change for change in step.changes if since <= change.offset < end_offset])

@@ -9,19 +9,22 @@ from contextlib import aclosing
 from yakt.image.access import UNRESTRICTED, Viewer
 from yakt.image.describe import describe
 from yakt.image.image import MetadataImage
-from yakt.image.lookups import find_broker, find_partition, find_topic
+from yakt.image.lookups import config_resource, find_broker, find_partition, find_topic
 from yakt.image.tables import Change
 from yakt.metadata import errors
 from yakt.metadata.answers import Answer, Pairs, Result, Row
-from yakt.metadata.entities import Entity, TopicPartition
-from yakt.metadata.queries import Blame, Compare, FetchChanges, ReadHistory
+from yakt.metadata.entities import CLUSTER, Entity, TopicPartition
+from yakt.metadata.queries import Blame, Compare, FetchChanges, GetConfigs, ListPartitions, ReadHistory, ShowTopic
 from yakt.metadata.request import Options, Request
-from yakt.node.past.history import History, Step
+from yakt.metadata.rows import TOPIC_CONFIG
+from yakt.node.past.history import History
 from yakt.node.past.log_rows import who
+from yakt.node.past.selected import Step
 from yakt.queries import changes
 from yakt.queries.difference import LastChange, NetChanges
 from yakt.queries.history_filter import HistoryFilter
 from yakt.queries.in_words import in_words
+from yakt.queries.selection import Key, Selection
 
 PIECE = 250
 """How many rows are handled between two looks at the clock."""
@@ -36,7 +39,11 @@ async def answer(history: History, command: ReadHistory | Blame | Compare, optio
             raise errors.bad_argument("at", "DIFF takes both offsets as arguments")
         return await compare(history, command, viewer)
     end = history.offset_of(options.at_offset, "at")
-    return await (blame if isinstance(command, Blame) else tell)(history, command, end, viewer)  # type: ignore[arg-type]
+    if isinstance(command, Blame):
+        return await blame(history, command, end, viewer)
+    return await (tell_backwards if command.newest or command.subject == CLUSTER else tell)(
+        history, command, end, viewer
+    )
 
 
 async def answers_at(
@@ -50,8 +57,22 @@ async def answers_at(
     at = history.offset_of(first.options.at_offset, "at")
     if isinstance(first.command, FetchChanges):
         return [await fetch(history, first.command, at, viewer)]
-    async with history.state_at(at) as image:
+    async with history.state_at(at, _selection_for(requests)) as image:
         return answers(image, requests)
+
+
+def _selection_for(requests: Sequence[Request]) -> Selection | None:
+    """The records that these queries need; None if they need all."""
+    keys: list[Key] = []
+    for request in requests:
+        match request.command:
+            case ShowTopic(name=name) | ListPartitions(topic=str(name)):
+                keys.append((TOPIC_CONFIG, name))
+            case GetConfigs(entity=entity) if entity.kind in ("topic", "group", "client-metrics"):
+                keys.append(config_resource(entity))
+            case _:
+                return None
+    return Selection(keys)
 
 
 # --- one entity -------------------------------------------------------------------------------------------------------
@@ -63,7 +84,7 @@ async def tell(history: History, command: ReadHistory, end_offset: int, viewer: 
     since = history.start_offset if after is None else after + 1
     history.check(since, "after")
     about, rows, more = HistoryFilter(command.subject), list[Row](), False
-    async with aclosing(history.steps(since, end_offset, about)) as steps:
+    async with aclosing(history.steps(since, end_offset, about.selection())) as steps:
         async for step in steps:
             rows += [_row(step, change, say=command.say) for change in _shown(step, about, viewer)]
             end = _end_of_page(rows, command.limit)
@@ -87,22 +108,56 @@ def _end_of_page(rows: Sequence[Row], limit: int) -> int:
     return end
 
 
+async def tell_backwards(history: History, command: ReadHistory, end_offset: int, viewer: Viewer) -> Answer:
+    """HISTORY with the newest change first: one page."""
+    after = _offset(command.after)
+    end = end_offset if after is None else min(after, end_offset)
+    history.check(end, "after")
+    rows = await _last_rows(history, command, command.limit + 1, end, viewer)
+    if not rows and after is None:
+        _check_known(history.present, command.subject)
+    count = _end_of_page(rows, command.limit)
+    pairs: Pairs = {"count": count, "offset": end_offset, "since": history.start_offset}
+    if len(rows) > command.limit:
+        pairs["next"] = str(rows[count - 1].pairs["offset"])
+    return Answer(pairs, rows[:count])
+
+
 async def blame(history: History, command: Blame, end_offset: int, viewer: Viewer) -> Answer:
-    """BLAME: the last change. The log is searched from its end, one range between two snapshots at a time."""
-    for start, end in reversed(history.spans()):
-        about, last = HistoryFilter(command.subject), deque[tuple[Step, Change]](maxlen=1)
-        async with aclosing(history.steps(start, min(end, end_offset), about)) as steps:
-            async for step in steps:
-                last.extend((step, change) for change in _shown(step, about, viewer))
-        if last:
-            rows = [_row(*last[0], say=command.say)]
-            return Answer({"count": 1, "offset": end_offset}, rows)
+    """BLAME: the last change."""
+    if rows := await _last_rows(history, command, 1, end_offset, viewer):
+        return Answer({"count": 1, "offset": end_offset}, rows[:1])
     _check_known(history.present, command.subject)
     raise history.compacted("since")
 
 
-def _shown(step: Step, about: HistoryFilter, viewer: Viewer) -> Iterator[Change]:
-    return (change for change in step.changes if about.shows(change) and _is_seen(change, viewer))
+async def _last_rows(history: History, command: ReadHistory | Blame, count: int, end: int, viewer: Viewer) -> list[Row]:
+    """The last `count` changes below `end`, and the others of the earliest one's offset; the newest first.
+
+    The log is searched from its end, a range at a time: for one entity, the range between two snapshots.
+    """
+    about = None if command.subject == CLUSTER else HistoryFilter(command.subject)
+    rows: list[Row] = []
+    while len(rows) < count and end > history.start_offset:
+        start = await history.start_of_last(count, end) if about is None else history.start_of_span(end)
+        found: deque[tuple[Step, Change]] = deque()
+        async with aclosing(history.steps(start, end, None if about is None else about.selection())) as steps:
+            async for step in steps:
+                found.extend((step, change) for change in _shown(step, about, viewer))
+                if len(found) > count:
+                    lowest = found[-count][1].offset
+                    while found[0][1].offset < lowest:
+                        found.popleft()
+        for step, change in reversed(found):
+            rows.append(_row(step, change, say=command.say))
+            await history.pause()
+        end = start
+    return rows
+
+
+def _shown(step: Step, about: HistoryFilter | None, viewer: Viewer) -> Iterator[Change]:
+    shown = (one for one in step.changes if (not one.implied if about is None else about.shows(one)))
+    return (change for change in shown if _is_seen(change, viewer))
 
 
 def _is_seen(change: Change, viewer: Viewer) -> bool:

@@ -1,0 +1,42 @@
+"""What a sentence about a change needs beside the change: how things stood at its offset, however long ago that is."""
+
+from bisect import bisect_right
+from collections import defaultdict
+
+from yakt.metadata.rows import BrokerRow
+
+ZK_MIGRATION = "ZK Migration"
+"""The name of the transaction in which Kafka's controllers copy the metadata from ZooKeeper."""
+
+
+class Circumstances:
+    """Those of the changes that one image has made."""
+
+    def __init__(self) -> None:
+        self.brokers: dict[int, BrokerRow] = {}
+        """As they are now."""
+        self.transaction_name: str | None = None
+        self.migration_offset: int | None = None
+        """Where the metadata from ZooKeeper took effect."""
+        self._before: defaultdict[int, list[tuple[int, int, BrokerRow | None]]] = defaultdict(list)
+        """By broker, for each of its changes: the offset, that of its batch, and the row before."""
+
+    def note_broker(self, broker_id: int, offset: int, batch_offset: int, old: BrokerRow | None, oldest: int) -> None:
+        """A broker has changed. Nobody asks about offsets below `oldest` any more."""
+        changes = self._before[broker_id]
+        del changes[: bisect_right(changes, oldest - 1, key=lambda change: change[0])]
+        changes.append((offset, batch_offset, old))
+
+    def broker_at(self, broker_id: int, offset: int) -> list[BrokerRow | None]:
+        """The broker as it was at an offset, and after each of its later changes in the same batch.
+
+        Kafka writes the fencing of a broker after the changes of partitions that it causes.
+        """
+        changes = self._before.get(broker_id, [])
+        rows: list[BrokerRow | None] = []
+        for place in range(bisect_right(changes, offset, key=lambda change: change[0]), len(changes)):
+            _, batch_offset, old = changes[place]
+            rows.append(old)
+            if batch_offset > offset:
+                return rows
+        return [*rows, self.brokers.get(broker_id)]
