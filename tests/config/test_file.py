@@ -49,7 +49,7 @@ def test_conf_has_the_defaults() -> None:
         snapshot_bytes=20971520,
         snapshot_interval_ms=3600000,
         segment_bytes=1073741824,
-        retention_bytes=104857600,
+        retention_bytes=None,
         retention_ms=604800000,
     )
 

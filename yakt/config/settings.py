@@ -168,6 +168,9 @@ class AccessConfig:
     """Kafka's allow.everyone.if.no.acl.found."""
 
 
+RETENTION_BYTES = 100 << 20
+
+
 @attrs.frozen
 class LogConfig:
     """When segments are rolled, snapshots taken and old files deleted. The defaults are Kafka's."""
@@ -175,7 +178,8 @@ class LogConfig:
     snapshot_bytes: _Bytes = 20 << 20
     snapshot_interval_ms: _Milliseconds = 3_600_000
     segment_bytes: _SegmentBytes = 1 << 30
-    retention_bytes: _Bytes = 100 << 20
+    retention_bytes: _Bytes | None = None
+    """None: RETENTION_BYTES, or more for a large cluster."""
     retention_ms: _Milliseconds = 604_800_000
 
 

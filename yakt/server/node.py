@@ -25,9 +25,9 @@ from yakt.server.listeners import OpenListener
 from yakt.server.moving_in import check_movable
 from yakt.server.parts import Listeners, assemble, identity_of, new_uuid, open_listeners
 from yakt.server.running_node import RunningNode
-from yakt.server.settings import FOUNDING_WAIT_S, log_settings
+from yakt.server.settings import FOUNDING_WAIT_S, log_limits
 from yakt.server.signals import handle_signals
-from yakt.storage.store import LogLimits, Store, open_store
+from yakt.storage.store import Store, open_store
 
 STOP_S = 3.0
 """The limit for each part of an orderly stop: handing over the leadership, and ending HTTP responses."""
@@ -45,11 +45,7 @@ async def run(config: Config, *, stop: trio.Event | None = None) -> None:
         config.node.id,
         new_uuid,
         voters={voter.id: str(voter.address) for voter in config.cluster.voters},
-        limits=LogLimits(
-            segment_bytes=log_settings(config).segment_bytes,
-            retention_bytes=config.log.retention_bytes,
-            retention_ms=config.log.retention_ms,
-        ),
+        limits=log_limits(config),
     )
     try:
         await _run(config, store, trio.Event() if stop is None else stop)

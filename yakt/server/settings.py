@@ -5,14 +5,16 @@ from collections.abc import Mapping
 
 import attrs
 
-from yakt.config.settings import Config, LogConfig
+from yakt.config.settings import RETENTION_BYTES, Config, LogConfig
 from yakt.ids import NodeId
 from yakt.image.access import AccessRules
 from yakt.metadata.settings import ControllerSettings
 from yakt.net.address import Address
 from yakt.net.credentials import Credentials
+from yakt.node.figures import disk_bytes
 from yakt.peer.security import PeerSecurity
 from yakt.raft.core import RaftConfig
+from yakt.storage.store import LogLimits
 
 FOUNDING_WAIT_S = 0.3
 """See `RaftConfig.founding_wait`."""
@@ -41,11 +43,25 @@ def log_settings(config: Config) -> LogConfig:
 
     Only whole segments before a snapshot can be deleted, so larger ones would fill a small disk.
     """
-    log = config.log
+    log, kept = config.log, config.log.retention_bytes or RETENTION_BYTES
     return attrs.evolve(
         log,
-        segment_bytes=min(log.segment_bytes, max(log.retention_bytes // 4, PIECE_BYTES_MIN)),
-        snapshot_bytes=min(log.snapshot_bytes, max(log.retention_bytes // 2, PIECE_BYTES_MIN)),
+        segment_bytes=min(log.segment_bytes, max(kept // 4, PIECE_BYTES_MIN)),
+        snapshot_bytes=min(log.snapshot_bytes, max(kept // 2, PIECE_BYTES_MIN)),
+    )
+
+
+def log_limits(config: Config) -> LogLimits:
+    """How much the store keeps. Without `retention_bytes`, that grows with the cluster."""
+
+    def free_bytes() -> int:
+        return (disk_bytes(config.node.data) or (0, 0))[1]
+
+    return LogLimits(
+        segment_bytes=log_settings(config).segment_bytes,
+        retention_bytes=config.log.retention_bytes or RETENTION_BYTES,
+        free_bytes=free_bytes if config.log.retention_bytes is None else None,
+        retention_ms=config.log.retention_ms,
     )
 
 

@@ -29,6 +29,9 @@ from yakt.storage.recovery import RecoveredLog, recover_log
 from yakt.storage.segments import PendingFlush, SegmentedLog
 from yakt.storage.snapshots import SnapshotFile, SnapshotFiles, SnapshotWriter
 
+RETAINED_SNAPSHOTS = 16
+"""A restart of all brokers writes as much log as four snapshots take, and so causes further snapshots."""
+
 
 class LogLimits(msgspec.Struct, frozen=True, kw_only=True):
     """The limits of the configuration's table `[log]`. The defaults are Kafka's."""
@@ -36,6 +39,9 @@ class LogLimits(msgspec.Struct, frozen=True, kw_only=True):
     segment_bytes: int = 1 << 30
     retention_bytes: int = 100 << 20
     """Of log and snapshots together. The newest snapshot, and the log after it, are always kept."""
+    free_bytes: Callable[[], int] | None = None
+    """Returns what is free on the disk. With it, more than `retention_bytes` is kept of a large cluster: as much as
+    RETAINED_SNAPSHOTS of its snapshots take, but at most a third of the room that the node has."""
     retention_ms: int = 7 * 24 * 3600 * 1000
     tail_bytes: int = 16 << 20
     """How much of the end of the log is kept in memory."""
@@ -447,7 +453,10 @@ class Store:
         return oldest
 
     def _is_too_large(self) -> bool:
-        return self._log.size + sum(size for _, size in self._snapshots.sizes) > self._limits.retention_bytes
+        used, limits = self._log.size + sum(size for _, size in self._snapshots.sizes), self._limits
+        if used <= limits.retention_bytes or limits.free_bytes is None or self._newest is None:
+            return used > limits.retention_bytes
+        return used > min(RETAINED_SNAPSHOTS * self._newest.size, (used + limits.free_bytes()) // 3)
 
     def _is_too_old(self, oldest: OffsetAndEpoch, now_ms: int) -> bool:
         return now_ms - self._snapshots.find(oldest).timestamp_ms > self._limits.retention_ms

@@ -41,7 +41,7 @@ def some_write(random: Random) -> str:
             f"BROKER FENCE {broker} reason=r{number}",
             f"BROKER UNREGISTER {broker}",
             *[f"BROKER REGISTER {broker} host=b port=9092 session=600000", f"BROKER HEARTBEAT {broker}"] * 2,
-            f"QUOTA SET user/ann producer_byte_rate={number}",
+            f"QUOTA SET user=ann producer_byte_rate={number}",
             f"ACL ADD topic/{topic} principal=User:ann operation=READ",
             f"ACL DELETE topic/{topic} principal=User:ann",
         )
@@ -108,7 +108,12 @@ async def check_states(client: Client, random: Random) -> None:
         patch.setattr(selected, "KEYS_MAX", -1)
         patch.setattr(log_queries, "_selection_for", lambda _requests: None)
         client.service.node.history._kept = None
-        assert with_index == await ask(), lines
+        for line, found, expected in zip(lines, with_index, await ask(), strict=True):
+            if isinstance(found, Answer) and isinstance(expected, Answer):
+                assert [row for row in found.rows if row not in expected.rows] == [
+                    row for row in expected.rows if row not in found.rows
+                ], line
+            assert found == expected, line
 
 
 @pytest.mark.parametrize("seed", range(6))

@@ -169,7 +169,7 @@ class History:
         return errors.offset_compacted(self.start_offset, hint)
 
     def start_of_span(self, end_offset: int) -> int:
-        """The offset of the last snapshot below `end_offset`, or else the first that is kept: replay can begin there."""
+        """The offset of the last snapshot below `end_offset`, or else the first that is kept."""
         base = self._base(end_offset - 1)
         return max(self.start_offset, 0 if base is None else base.offset)
 
@@ -199,31 +199,33 @@ class History:
             yield image
 
     async def steps(
-        self, since: int, end_offset: int, selection: Selection | None = None
+        self, since: int, end_offset: int, selection: Selection | None = None, *, for_words: bool = False
     ) -> AsyncGenerator[Step, None]:
         """What the records in `[since, end_offset)` changed: everything, or at least what is selected. To be closed.
 
-        Other readers wait meanwhile, so the caller must not wait for anything while it iterates. Raises RefusedError
-        (OFFSET_COMPACTED).
+        `for_words` replays the rest of the last batch too, which may explain its beginning; implied changes may be
+        missing then. Other readers wait meanwhile, so the caller must not wait for anything while it iterates. Raises
+        RefusedError (OFFSET_COMPACTED).
         """
         if since >= end_offset:
             return
         async with self._turn:
             reader = self._reader()
-            whole_end = reader.batch_at(end_offset - 1).end_offset  # the rest of a batch may explain its beginning
+            batch_end = reader.batch_at(end_offset - 1).end_offset
+            stop = batch_end if for_words else end_offset
             if selection is None and (keys := await reader.keys_between(since, end_offset)) is not None:
                 selection = Selection(keys)
             if selection is None:
                 image = await self._scratch(since)
-                replayed = self._replay(image, whole_end)
+                replayed = self._replay(image, stop)
             else:
                 self.check(since, "since")
                 image = await reader.load(self._base(since), selection)
-                replayed = reader.replay(image, whole_end, selection)
+                replayed = reader.replay(image, stop, selection)
             async with aclosing(replayed):
                 async for step in replayed:
                     yield _between(step, since, end_offset)
-            if selection is None:
+            if selection is None and stop == batch_end:
                 self._keep(image)
 
     async def start_of_last(self, count: int, end_offset: int) -> int:

@@ -84,7 +84,7 @@ async def tell(history: History, command: ReadHistory, end_offset: int, viewer: 
     since = history.start_offset if after is None else after + 1
     history.check(since, "after")
     about, rows, more = HistoryFilter(command.subject), list[Row](), False
-    async with aclosing(history.steps(since, end_offset, about.selection())) as steps:
+    async with aclosing(history.steps(since, end_offset, about.selection(), for_words=True)) as steps:
         async for step in steps:
             rows += [_row(step, change, say=command.say) for change in _shown(step, about, viewer)]
             end = _end_of_page(rows, command.limit)
@@ -141,7 +141,8 @@ async def _last_rows(history: History, command: ReadHistory | Blame, count: int,
     while len(rows) < count and end > history.start_offset:
         start = await history.start_of_last(count, end) if about is None else history.start_of_span(end)
         found: deque[tuple[Step, Change]] = deque()
-        async with aclosing(history.steps(start, end, None if about is None else about.selection())) as steps:
+        selection = None if about is None else about.selection()
+        async with aclosing(history.steps(start, end, selection, for_words=True)) as steps:
             async for step in steps:
                 found.extend((step, change) for change in _shown(step, about, viewer))
                 if len(found) > count:

@@ -1,0 +1,196 @@
+"""What questions about the past cost: python -m tests.bench.past [--beside RELEASE] [CLUSTER ...]
+
+A cluster's log and snapshots are written directly. A process of its own then loads them as a node does, and asks each
+question once. That part also runs on the sources of an earlier release, so it imports only what they have too.
+"""
+
+import argparse
+import gc
+import subprocess
+import sys
+import tempfile
+import time
+from collections.abc import Iterator, Sequence
+from importlib import import_module
+from importlib.util import find_spec
+from pathlib import Path
+from typing import Any
+
+import trio
+
+from yakt.batch import LeaderChange, RecordBatch
+from yakt.ids import OffsetAndEpoch
+from yakt.image import access
+from yakt.metadata import queries as q
+from yakt.metadata import records as r
+from yakt.metadata.codec import encode
+from yakt.metadata.entities import Entity, TopicPartition
+from yakt.metadata.request import Options, Request
+from yakt.node.loader import Loader
+from yakt.node.snapshot_image import load_image
+from yakt.queries.answer import answer
+from yakt.storage.store import Store, open_store
+from yakt.wire.batch import seal, seal_control
+from yakt.wire.snapshot import SnapshotEncoder
+
+CLUSTERS = {"20000": 20_000, "200000": 200_000, "week": 100, "1000000": 1_000_000}
+"""The number of partitions of each."""
+BROKERS = 12
+TOPIC_PARTITIONS = 100
+BATCH_RECORDS = 10_000
+NO_OPS_PER_HOUR = 7200
+START_MS = 1_772_373_900_000
+
+
+def _open(directory: Path) -> Store:
+    return open_store(directory, "bench", 1, lambda: b"d" * 16, voters=[1])
+
+
+def _partitions(count: int) -> Iterator[tuple[bytes, int, tuple[int, ...]]]:
+    """The topic id, the number and the replicas of each partition."""
+    for place in range(count):
+        topic, number = divmod(place, TOPIC_PARTITIONS)
+        yield (topic + 2).to_bytes(16), number, tuple((place + step) % BROKERS for step in range(3))
+
+
+def _creation(count: int) -> Iterator[r.Record]:
+    yield r.FeatureLevelRecord("metadata.version", 21)
+    for broker in range(BROKERS):
+        yield r.RegisterBrokerRecord(broker, bytes(16), 0, (), (), None, fenced=False)
+    for topic_id, number, replicas in _partitions(count):
+        if number == 0:
+            yield r.TopicRecord(f"t{int.from_bytes(topic_id) - 2}", topic_id)
+        yield r.PartitionRecord(number, topic_id, replicas, replicas, (), (), replicas[0], 0, 0, (b"d" * 16,) * 3)
+
+
+def _restart(count: int, broker: int) -> Iterator[r.Record]:
+    own = [one for one in _partitions(count) if broker in one[2]]
+    yield r.BrokerRegistrationChangeRecord(broker_id=broker, broker_epoch=0, fenced=1)
+    for topic_id, number, replicas in own:
+        isr = tuple(one for one in replicas if one != broker)
+        yield r.PartitionChangeRecord(partition_id=number, topic_id=topic_id, isr=isr, leader=isr[0])
+    yield r.BrokerRegistrationChangeRecord(broker_id=broker, broker_epoch=0, fenced=-1)
+    for topic_id, number, replicas in own:
+        yield r.PartitionChangeRecord(partition_id=number, topic_id=topic_id, isr=replicas)
+
+
+def build(directory: Path, name: str) -> None:
+    """The topics, a snapshot, and then a restart of half of the brokers, or a week of NoOps with hourly snapshots."""
+    store = _open(directory)
+    store.save_election(1, None, None)
+    opening = (LeaderChange(1, (1,), (1,)),)
+    store.append([RecordBatch(0, 1, 1, *seal_control(opening, START_MS), opening)])
+
+    def append(values: Sequence[bytes], batch_records: int = BATCH_RECORDS) -> None:
+        end, batches = store.end_offset, []
+        for start in range(0, len(values), batch_records):
+            some = values[start : start + batch_records]
+            batches.append(RecordBatch(end + start, 1, len(some), *seal(some, START_MS + end + start), ()))
+        store.append(batches)
+
+    def snapshot() -> None:
+        writer = store.begin_snapshot(OffsetAndEpoch(1, store.end_offset))
+        encoder = SnapshotEncoder(1, START_MS + store.end_offset - 1)
+        writer.write(encoder.header())
+        for start in range(0, len(created), 250):
+            writer.write(encoder.data(created[start : start + 250]))
+        writer.write(encoder.footer())
+        writer.sync()
+        writer.finish()
+
+    created = list(map(encode, _creation(CLUSTERS[name])))
+    append(created)
+    snapshot()
+    if name == "week":
+        for _ in range(7 * 24):
+            append([encode(r.NoOpRecord())] * NO_OPS_PER_HOUR, 1)
+            snapshot()
+    else:
+        for broker in range(BROKERS // 2):
+            append(list(map(encode, _restart(CLUSTERS[name], broker))))
+    sizes = store.statistics()
+    log_mib, snapshot_mib = sizes.log_bytes >> 20, sizes.snapshot_bytes >> 20
+    print(f"{name}: {sizes.end_offset} records, log {log_mib} MiB, snapshots {snapshot_mib} MiB")
+    store.close()
+
+
+def _peak_mib() -> int:
+    lines = Path("/proc/self/status").read_text().splitlines()
+    return next(int(line.split()[1]) for line in lines if line.startswith("VmHWM:")) >> 10
+
+
+async def measure(directory: Path) -> None:
+    """Print the CPU time of each question, and the most memory that the process has had until then."""
+    gc.disable()  # a node's collector does not look through the image either
+    package = "yakt.node" if find_spec("yakt.node.history") else "yakt.node.past"
+    log_queries = import_module(f"{package}.log_queries")
+    viewer = [access.UNRESTRICTED] if hasattr(access, "UNRESTRICTED") else []
+    store = _open(directory)
+    newest = store.snapshots[-1][0]
+    loader = Loader(load_image(newest, store.snapshot_batches(newest)), store, None)
+    while loader.advance(store.end_offset):
+        pass
+    history = import_module(f"{package}.history").History(store, loader)
+    middle = (store.snapshots[0][0].offset + store.end_offset) // 2
+
+    async def index() -> None:
+        while await history.grow_index():
+            pass
+
+    async def topic_at() -> None:
+        request = Request(q.ShowTopic("t0"), options=Options(at_offset=middle))
+        if hasattr(log_queries, "answers_at"):
+            await log_queries.answers_at(history, [request], *viewer, lambda at, _: [answer(at, request.command)])
+        else:
+            async with history.state_at(middle) as image:
+                answer(image, request.command)
+
+    def ask(command: Any) -> Any:
+        return lambda: log_queries.answer(history, command, Options(), *viewer)
+
+    questions = {
+        "BLAME t0:3": ask(q.Blame(TopicPartition("t0", 3), say=True)),
+        "HISTORY topic/t0": ask(q.ReadHistory(Entity("topic", "t0"), say=True)),
+        "TOPIC SHOW t0 at=": topic_at,
+        "DIFF of 5 records": ask(q.Compare(middle - 5, middle)),
+    }
+    if hasattr(history, "grow_index"):
+        time_line = ask(q.ReadHistory(Entity("cluster", ""), say=True, limit=100))
+        questions = {"building the index": index, **questions, "HISTORY cluster limit=100": time_line}
+    print(f"    {'the loaded node':<28}{'':>11}{_peak_mib():>6} MiB")
+    for name, question in questions.items():
+        began = time.process_time()
+        await question()
+        print(f"    {name:<28}{(time.process_time() - began) * 1000:>8.0f} ms{_peak_mib():>6} MiB", flush=True)
+    store.close()
+
+
+def main() -> None:
+    parser = argparse.ArgumentParser(description="CPU time and memory of questions about the past.")
+    parser.add_argument("clusters", nargs="*", metavar="CLUSTER", help=f"{', '.join(CLUSTERS)} (default: all)")
+    parser.add_argument("--beside", metavar="RELEASE", help="measure this commit too")
+    parser.add_argument("--measure", type=Path, help=argparse.SUPPRESS)
+    arguments = parser.parse_args()
+    if arguments.measure:
+        trio.run(measure, arguments.measure)
+        return
+    if unknown := set(arguments.clusters) - set(CLUSTERS):
+        parser.error(f"there is no cluster {min(unknown)}; choose among {', '.join(CLUSTERS)}")
+    from tests.support.releases import check_out
+
+    with tempfile.TemporaryDirectory() as release:
+        trees = {"this tree": Path(__file__).parents[2]}
+        if arguments.beside:
+            trees[arguments.beside] = check_out(arguments.beside, Path(release))
+        for name in arguments.clusters or CLUSTERS:
+            with tempfile.TemporaryDirectory() as data:
+                build(Path(data), name)
+                for label, tree in trees.items():
+                    print(f"  {label}", flush=True)
+                    program = f"import runpy, sys; sys.path.insert(0, {str(tree)!r}); "
+                    program += f"runpy.run_path({__file__!r}, run_name='__main__')"
+                    subprocess.run([sys.executable, "-c", program, "--measure", data], check=True)
+
+
+if __name__ == "__main__":
+    main()
