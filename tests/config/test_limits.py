@@ -1,7 +1,7 @@
 """A cluster runs with the smallest and the largest value that a setting may have."""
 
 from pathlib import Path
-from typing import Any, get_type_hints
+from typing import Any, get_args, get_type_hints
 
 import pytest
 
@@ -14,6 +14,7 @@ pytestmark = [pytest.mark.processes, pytest.mark.slow]
 def limits_of(table: type, end: str) -> dict[str, Any]:
     """The `least` or `most` of each number in a table."""
     hints = get_type_hints(table, include_extras=True)
+    hints |= {name: get_args(hint)[0] for name, hint in hints.items() if type(None) in get_args(hint)}
     ranges = {name: getattr(hint, "__metadata__", [None])[0] for name, hint in hints.items()}
     return {name: getattr(between, end) for name, between in ranges.items() if isinstance(between, Between)}
 

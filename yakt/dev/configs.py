@@ -102,7 +102,7 @@ def _format_table(name: str, table: Any, *, has_tls: bool) -> str:
     items: dict[str, object] = attrs.asdict(table, recurse=False)
     if items.pop("has_sasl", False):
         items["protocol"] = table.security_protocol
-    for key in ("listener_name", "names", "first_user", "first_password_file", "allow_without_acl"):
+    for key in ("listener_name", "names", "first_user", "first_password_file", "allow_without_acl", "retention_bytes"):
         if not items.get(key, True):
             del items[key]
     if items.get("topic_deletion"):  # nodes of earlier releases know none of these keys
