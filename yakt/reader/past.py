@@ -6,8 +6,9 @@ from typing import Any
 
 from yakt.image.image import MetadataImage
 from yakt.image.tables import Change, Table
-from yakt.node.past.history import History, Step
-from yakt.queries.history_filter import HistoryFilter
+from yakt.node.past.history import History
+from yakt.node.past.selected import Step
+from yakt.queries.selection import Selection
 
 
 class HeldHistory(History):
@@ -20,7 +21,7 @@ class HeldHistory(History):
             super().check(offset, key)
 
     async def steps(
-        self, since: int, end_offset: int, about: HistoryFilter | None = None
+        self, since: int, end_offset: int, selection: Selection | None = None, *, for_words: bool = False
     ) -> AsyncGenerator[Step, None]:
         """See `History.steps`. What changed before the log's start is one step, made by comparing two snapshots."""
         if since < min(self.start_offset, end_offset):
@@ -32,7 +33,7 @@ class HeldHistory(History):
             yield Step(reached - 1, after.timestamp_ms, changes, (), ends_batch=True)
             since = reached
         if since < end_offset:
-            async with aclosing(super().steps(since, end_offset, about)) as steps:
+            async with aclosing(super().steps(since, end_offset, selection, for_words=for_words)) as steps:
                 async for step in steps:
                     yield step
 
