@@ -16,7 +16,7 @@ from yakt.batch import RecordBatch
 from yakt.errors import RefusedError
 from yakt.ids import Epoch, Offset, Uuid
 from yakt.metadata import records as r
-from yakt.metadata.codec import encode
+from yakt.metadata.codec import encode, encode_version
 from yakt.offline.files import UnreadableError
 from yakt.reader.node import OpenedPath, build_reader, open_path
 from yakt.wire import batch as wire
@@ -156,6 +156,25 @@ async def test_the_files_are_read_as_they_were_when_they_were_opened(rich: Path)
         assert await ask("LOG from=0") == before
 
 
+def test_a_migration_from_zookeeper_is_read(rich: Path) -> None:
+    migrated = (
+        r.BeginTransactionRecord("ZK Migration"),
+        r.TopicRecord("old", Uuid(b"y" * 16)),
+        r.EndTransactionRecord(),
+    )
+    append(rich, encode_version(r.ZkMigrationStateRecord(1), 0), *map(encode, migrated))
+    found = opened(rich)
+    assert (found.image.skipped, found.troubles()) == (0, [])
+    assert found.image.topics.get("old") is not None
+
+
+def test_progress_is_reported_for_each_step(rich: Path) -> None:
+    shares: dict[str, float] = {}
+    with ExitStack() as closing:
+        open_path(rich, closing, shares.__setitem__)
+    assert shares == {"checking the files": 1.0, "loading the snapshot": 1.0, "replaying the log": 1.0}
+
+
 def test_a_torn_end_is_ignored(rich: Path) -> None:
     (rich / LAST_SEGMENT).write_bytes((rich / LAST_SEGMENT).read_bytes()[:-3])
     found = opened(rich)
@@ -208,7 +227,10 @@ def test_the_directory_and_the_backup_of_an_earlier_release_open(tmp_path: Path)
 def test_what_cannot_be_opened_gets_a_sentence_that_says_what_to_do(rich: Path) -> None:
     remove(rich, f"{LOG}/*.checkpoint")
     remove(rich, f"{LOG}/{0:020}.log")
+    (rich / "orders-0").mkdir()
+    (rich / "orders-0" / f"{0:020}.log").touch()
     for path, words in (
+        (rich / "orders-0", "no metadata log here"),
         (rich, "copy the .checkpoint files too"),
         (rich / "none", "no such file or directory: name a directory"),
         (rich / "dump", "no metadata log here: name a directory"),

@@ -84,7 +84,9 @@ def _hold_listed(directory: Path, closing: ExitStack, last_base_offset: Offset |
                 held.segments.append(_open(directory / name, closing))
         elif (snapshot_id := fmt.parse_snapshot_name(name)) is not None:
             held.snapshots.append((snapshot_id, _open(directory / name, closing)))
-    if not held.segments and not held.snapshots:
+    # The partitions of topics have such segments too, and nothing tells an empty one from that of a new controller.
+    is_named = directory.resolve().name == fmt.LOG_DIRECTORY
+    if not held.snapshots and not any(is_named or file.size for file in held.segments):
         raise UnreadableError(f"{directory}: there is no metadata log here: {WHAT_TO_NAME}")
     for _, file in held.snapshots:  # a directory may be one of backups
         if (tag := _backup_tag(file)) is not None:

@@ -16,7 +16,7 @@ from yakt.batch import RecordBatch, SnapshotHeader
 from yakt.errors import StorageError
 from yakt.ids import Offset, OffsetAndEpoch
 from yakt.offline.files import OpenFile, UnreadableError
-from yakt.reader.held_files import WHAT_TO_NAME, HeldFiles
+from yakt.reader.held_files import HeldFiles
 from yakt.reader.stretches import Break, Stretch, find_stretches
 from yakt.storage.snapshots import SnapshotFile, checked_batches
 
@@ -82,8 +82,8 @@ class HeldStore:
             return stretches[0]
         if faults:
             raise UnreadableError(
-                f"{faults[0]}, and nothing before it can be read: open another copy of the cluster's metadata, such "
-                f"as that of a broker; if this is none, {WHAT_TO_NAME}"
+                f"{faults[0]}, so no metadata can be read: open another backup, or the data directory of another "
+                "controller or broker"
             )
         if stretches:
             raise UnreadableError(
