@@ -17,7 +17,10 @@ from yakt.line.arguments import HistorySubject
 from yakt.metadata import records as r
 from yakt.metadata.answers import Answer, Pairs
 from yakt.metadata.codec import decode_batch
-from yakt.node.past import index, log_queries, selected
+from yakt.metadata.entities import CLUSTER
+from yakt.metadata.queries import ReadHistory
+from yakt.metadata.request import Options
+from yakt.node.past import history, index, log_queries, selected
 from yakt.node.snapshot_image import load_image
 from yakt.queries.history_filter import HistoryFilter
 from yakt.queries.in_words import in_words
@@ -139,7 +142,7 @@ async def test_answers_are_those_of_plain_replay(
                 if random.random() < 0.5:
                     await client.ask("SNAPSHOT CREATE wait=true")
                     client.snapshots.trim()
-                await trio.sleep(random.choice((0, 3)))
+                await trio.sleep(random.choice((0, 5)))
                 await check_states(client, random)
                 compared += await check_histories(client, random)
             nursery.cancel_scope.cancel()
@@ -156,13 +159,14 @@ async def test_a_question_reads_only_the_pieces_that_it_needs(
     await client.ask("CONFIG SET client-metrics/rare metrics=1")
     for _ in range(30):
         await client.say(*(f"CONFIG SET client-metrics/m{number} metrics={Random().random()}" for number in range(100)))
-    while await client.service.node.history.grow_index():
-        pass
+    nursery.start_soon(client.service.node.history.run)
+    await trio.sleep(3 * history.QUIET_S)
+    monkeypatch.setattr(index, "PIECE_RECORDS", 10_000)  # what is indexed only now would be looked at as a whole
     looked_at: list[r.Record] = []
     needs = Selection.needs
     monkeypatch.setattr(Selection, "needs", lambda self, record: looked_at.append(record) or needs(self, record))
     assert len(await all_pages(client, "BLAME client-metrics/rare")) == 1
-    assert 0 < len(looked_at) <= 2 * index.PIECE_RECORDS
+    assert 0 < len(looked_at) <= 500
 
 
 async def test_an_old_fencing_was_told_as_that_of_an_unregistered_broker(
@@ -229,3 +233,18 @@ def test_the_leader_of_a_finished_reassignment_was_said_to_be_out_of_sync() -> N
 def test_topics_from_zookeeper_were_said_to_be_created() -> None:
     said = kafkas_log([r.BeginTransactionRecord(name="ZK Migration")], topic((1, 2)), [r.EndTransactionRecord()])
     assert said == ["topic t came from ZooKeeper", "t:0 came from ZooKeeper, on brokers 1 and 2, led by broker 1"]
+
+
+async def test_the_history_of_the_cluster_has_only_what_the_viewer_may_see(
+    nursery: trio.Nursery, autojump_clock: trio.testing.MockClock
+) -> None:
+    class SeesOneTopic:
+        def sees(self, kind: str, pairs: Pairs) -> bool:
+            return kind == "topic" and pairs["name"] == "shown"
+
+    client = make_client(Cluster(size=1, trio_clock=True).up()[0], nursery)
+    await client.say("BROKER REGISTER 1 host=b port=9092 session=600000", "BROKER HEARTBEAT 1")
+    await client.say("TOPIC CREATE shown", "TOPIC CREATE hidden partitions=600")
+    query = ReadHistory(CLUSTER, limit=1)
+    found = await log_queries.answer(client.service.node.history, query, Options(), SeesOneTopic())
+    assert ([row.pairs["name"] for row in found.rows], "next" in found.pairs) == (["shown"], False)

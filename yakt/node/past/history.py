@@ -86,15 +86,13 @@ class History:
             await self._drop_unused()
 
     async def _index_while_quiet(self) -> None:
+        is_quiet = False
         while True:
-            before = self.end_offset
-            await trio.sleep(QUIET_S)
+            before, until = self.end_offset, trio.current_time() + QUIET_S
             try:
                 async with self._turn:
                     self._reader().index.trim()
-                began = trio.current_time()
-                while self.end_offset - before < QUIET_RECORDS * max(1, (trio.current_time() - began) / QUIET_S):
-                    started = trio.current_time()
+                while is_quiet and (started := trio.current_time()) < until:
                     if not await self.grow_index():
                         break
                     await trio.sleep(min((trio.current_time() - started) * INDEX_PACE, QUIET_S))
@@ -102,7 +100,9 @@ class History:
                 pass  # what was being indexed has been deleted
             except Exception as exc:
                 logger.warning("the history cannot be indexed, so questions about it may be slow", reason=str(exc))
-                await trio.sleep(RETRY_S)
+                until += RETRY_S
+            await trio.sleep_until(until)
+            is_quiet = self.end_offset - before < QUIET_RECORDS
 
     async def grow_index(self) -> bool:
         """Index for some milliseconds. Returns whether more is left."""
