@@ -119,6 +119,7 @@ async def check_states(client: Client, random: Random) -> None:
             assert found == expected, line
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("seed", range(6))
 async def test_answers_are_those_of_plain_replay(
     seed: int, autojump_clock: trio.testing.MockClock, monkeypatch: pytest.MonkeyPatch
