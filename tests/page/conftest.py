@@ -1,7 +1,8 @@
 """A browser, where there is one; in a plain thread of the test, for none of these tests is a Trio task."""
 
 import shutil
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
+from typing import Any
 
 import pytest
 
@@ -23,3 +24,29 @@ def browser() -> "Iterator[api.Browser]":
         browser = playwright.chromium.launch(executable_path=CHROMIUM, args=ARGUMENTS, timeout=120_000)
         yield browser
         browser.close()
+
+
+@pytest.fixture
+def show(browser: Any) -> "Iterator[Callable[..., Any]]":
+    """Open the page of a node; whatever the browser complains of fails the test."""
+    complaints: list[str] = []
+    contexts = []
+
+    def open_page(node: Any, path: str = "/", **more: Any) -> Any:
+        context = browser.new_context(**{"viewport": {"width": 1400, "height": 900}, **more})
+        contexts.append(context)
+        page = context.new_page()
+        page.set_default_timeout(60_000)
+        api.expect.set_options(timeout=20_000)
+        page.on("pageerror", lambda error: complaints.append(str(error)))
+        page.on(
+            "console",
+            lambda said: complaints.append(said.text) if "Content Security Policy" in said.text else None,
+        )
+        page.goto(f"http://127.0.0.1:{node.port}{path}")
+        return page
+
+    yield open_page
+    for context in contexts:
+        context.close()
+    assert complaints == []

@@ -2,12 +2,12 @@
 
 import re
 import time
-from collections.abc import Callable, Iterator
+from collections.abc import Iterator
 from typing import Any
 
 import pytest
 
-from tests.http.nodes import Node, Nodes, open_nodes, until
+from tests.http.nodes import Nodes, open_nodes, until
 
 pytestmark = pytest.mark.processes
 
@@ -32,32 +32,6 @@ def cluster(nodes: Nodes) -> Nodes:
     )
     assert [line["_"] for line in said] == ["ok"] * 3, said
     return nodes
-
-
-@pytest.fixture
-def show(browser: Any) -> "Iterator[Callable[..., Any]]":
-    """Open the page of a node; whatever the browser complains of fails the test."""
-    complaints: list[str] = []
-    contexts = []
-
-    def open_page(node: Node, path: str = "/", **more: Any) -> Any:
-        context = browser.new_context(**{"viewport": {"width": 1400, "height": 900}, **more})
-        contexts.append(context)
-        page = context.new_page()
-        page.set_default_timeout(60_000)
-        expect.set_options(timeout=20_000)
-        page.on("pageerror", lambda error: complaints.append(str(error)))
-        page.on(
-            "console",
-            lambda said: complaints.append(said.text) if "Content Security Policy" in said.text else None,
-        )
-        page.goto(f"http://127.0.0.1:{node.port}{path}")
-        return page
-
-    yield open_page
-    for context in contexts:
-        context.close()
-    assert complaints == []
 
 
 def title(page: Any) -> Any:

@@ -63,6 +63,11 @@ def test_a_hundred_thousand_partitions(nodes: Nodes, browser: Any) -> None:
     page.locator("#topics tbody a").first.click()
     expect(page.get_by_role("dialog").locator("tbody tr")).to_have_count(25)
     page.keyboard.press("Escape")
+    page.get_by_role("link", name="r1", exact=True).click()
+    expect(page.get_by_role("dialog").locator(".headline")).to_have_text("Safe to take rack r1 down")
+    page.keyboard.press("Escape")
+    page.get_by_role("button", name="Earlier").click()
+    expect(page.locator("#past")).to_contain_text("You are looking at the past")
     elements = page.evaluate("() => document.querySelectorAll('*').length")
     session = context.new_cdp_session(page)
     session.send("HeapProfiler.collectGarbage")  # what is garbage is the browser's affair, and when it is collected

@@ -30,6 +30,7 @@ from yakt.metadata.queries import (
     ShowHealth,
     ShowStatus,
     ShowSummary,
+    ShowTimeline,
     VerifySnapshot,
 )
 
@@ -366,6 +367,24 @@ _CHANGES = (
             Example(line="DIFF 100 200", text="what the records from 100 to 199 have changed"),
             Example(line="DIFF 2026-03-01T14:05:00Z 2026-03-01T15:00:00Z", text="what changed between two times"),
         ),
+    ),
+    CommandSpec(
+        name="TIMELINE",
+        kind="read",
+        text="Count the changes in equal spans of time, to find out when something happened.",
+        command=ShowTimeline,
+        options=(
+            Option(key="since", type=_MOMENT, text="where the first span begins (default: with the kept log)"),
+            Option(key="parts", type=Integer(1, 1000), text="the number of spans (default: 24)"),
+        ),
+        rows=("span",),
+        reply=("count", "offset", "since", "time", "after_first", "before_last"),
+        notes=(
+            "A span ends at its time=, with the state below its offset=. brokers= of its changes= are of brokers.",
+            "The first span begins at time= of the OK, and the last ends with at=, or with the log.",
+            "after_first= and before_last= are the offsets after the first batch of changes, and before the last.",
+        ),
+        examples=(Example(line="TIMELINE parts=10", text="the whole log in ten spans"),),
     ),
     CommandSpec(
         name="WATCH",

@@ -186,6 +186,7 @@ PERMISSIONS: Mapping[type, Permission] = {
     q.ReadHistory: Permission(_SUBJECT, _of_subject, has_own_rows=True),
     q.Blame: Permission(_SUBJECT, _of_subject, has_own_rows=True),
     q.Compare: _ROWS,
+    q.ShowTimeline: _DESCRIBE,
     q.WhatIfDown: Permission(
         f"{_DESCRIBE.text}; only partitions of topics that you may DESCRIBE are listed", _DESCRIBE.needs, True
     ),

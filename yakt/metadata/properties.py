@@ -124,6 +124,7 @@ PROPERTIES: Mapping[type, Properties] = {
     q.ReadLog: _SLOW_LIST,
     q.ReadHistory: _SLOW_LIST,
     q.Compare: _SLOW_LIST,
+    q.ShowTimeline: Properties("admin", is_slow=True, rows=lambda query: query.parts),
     q.WhatIfDown: _SLOW_LIST,
     q.WhatIfEach: _SLOW_LIST,
     q.ShowQuorum: _LEADER_QUESTION,

@@ -317,6 +317,13 @@ class Compare(msgspec.Struct, frozen=True, gc=False):
     after: str | None = None
 
 
+class ShowTimeline(msgspec.Struct, frozen=True, gc=False):
+    """TIMELINE: the number of changes in each of `parts` equal spans of time, from `since` on or in the kept log."""
+
+    since: Moment | None = None
+    parts: int = 24
+
+
 class WhatIfDown(msgspec.Struct, frozen=True, gc=False):
     """WHATIF DOWN: the partitions that would suffer if these brokers, and those of the rack, were all away.
 
@@ -381,6 +388,7 @@ AdminCommand: TypeAlias = (
     | ReadHistory
     | Blame
     | Compare
+    | ShowTimeline
     | WhatIfDown
     | WhatIfEach
     | CreateSnapshot

@@ -84,6 +84,9 @@ async def answer(node: LocalNode, request: Request, viewer: Viewer) -> Result:
         case queries.ReadHistory() | queries.Blame() | queries.Compare():
             await node.leadership.confirm(request.options)
             return await log_queries.answer(node.history, request.command, request.options, viewer)
+        case queries.ShowTimeline():
+            await node.leadership.confirm(request.options)
+            return await node.timeline.answer(request.command, request.options.at_offset)
         case queries.WhatIfDown() | queries.WhatIfEach():
             return await node.forecasts.answer(request.command, request.options, viewer)
         case queries.CreateSnapshot():

@@ -15,6 +15,7 @@ from yakt.node.past.history import History
 from yakt.node.past.record_times import RecordTimes
 from yakt.node.snapshots import Snapshots
 from yakt.node.source import Source
+from yakt.node.timeline import Timeline
 from yakt.storage.store import Store
 
 
@@ -44,6 +45,7 @@ class LocalNode:
     times: RecordTimes = attrs.field(init=False)
     figure_history: FigureHistory = attrs.field(init=False)
     forecasts: Forecasts = attrs.field(init=False)
+    timeline: Timeline = attrs.field(init=False)
 
     def voter_ids(self) -> tuple[int, ...] | None:
         """The voters of the quorum; None if this node only reads, and does not know them."""
@@ -60,3 +62,7 @@ class LocalNode:
     @forecasts.default
     def _forecasts(self) -> Forecasts:
         return Forecasts(self.history, self.leadership, self.explainer.settings, self.voter_ids)
+
+    @timeline.default
+    def _timeline(self) -> Timeline:
+        return Timeline(self.store, self.history)

@@ -1,10 +1,11 @@
-// The feed: the node's stream of events. All changes of one operation make one group.
+// The feed: the last changes in the log, then the node's stream of events. All changes of one operation make one group.
 
-import { EVENTS_MAX, withEvent } from "./groups.js";
+import { EVENTS_MAX, eventOf, groupsOf, withEvent } from "./groups.js";
+import { askOne } from "./lines.js";
 import { changed, state } from "./state.js";
 
 const GROUPS_MAX = 150;
-const PAST_EVENTS = 200; // shown when the page is opened
+export const PAST_EVENTS = 200; // shown when the page is opened, and before a moment in the past
 const RETRY_MS = [1000, 2000, 4000, 8000];
 const KINDS = ["broker", "topic", "partition", "config", "feature", "producer", "pid", "quota", "scram", "acl", "token"];
 
@@ -16,11 +17,11 @@ let waiting = []; // events that came while the feed is paused or the page is hi
 
 /** Open the stream, unless it is open. It continues after the last event, or begins with the last changes in the log. */
 export function openStream() {
-  if (stream && stream.readyState !== EventSource.CLOSED) return;
-  clearTimeout(timer);
   const { status } = state;
-  const since = newest !== null ? newest + 1 : Math.max(status.log_start, status.applied - PAST_EVENTS);
-  const opened = new EventSource(`${location.origin}/v1/watch?since=${since}`);
+  if (newest === null) void readEarlier(status.applied);
+  if (status.role === "reader" || (stream && stream.readyState !== EventSource.CLOSED)) return; // files do not change
+  clearTimeout(timer);
+  const opened = new EventSource(`${location.origin}/v1/watch?since=${newest + 1}`);
   stream = opened;
   for (const kind of KINDS) opened.addEventListener(kind, (message) => hear(JSON.parse(message.data)));
   opened.addEventListener("open", () => {
@@ -37,6 +38,13 @@ export function openStream() {
   });
 }
 
+async function readEarlier(end) {
+  newest = end - 1;
+  const earlier = groupsOf(await askOne(`HISTORY cluster say=true limit=${PAST_EVENTS} at=${end} read=local timeout=60000`));
+  state.feed = { ...earlier, groups: [...state.feed.groups, ...earlier.groups].slice(0, GROUPS_MAX) };
+  changed();
+}
+
 function reopen(closed) {
   closed.close();
   if (stream !== closed) return;
@@ -45,19 +53,9 @@ function reopen(closed) {
   failures += 1;
 }
 
-function hear(event) {
-  newest = Math.max(newest ?? 0, event.offset);
-  const about = subject(event);
-  add({ kind: event._, name: `${event._} ${about?.name ?? event.offset}`, offset: event.offset, time: event.time, say: event.say, about, isFenced: event.fenced === true });
-}
-
-/** What the dialog shows for this event, if anything. */
-function subject(event) {
-  if (event._ === "broker") return { kind: "broker", name: String(event.id) };
-  if (event._ === "partition") return { kind: "partition", name: `${event.topic}:${event.partition}` };
-  if (event._ === "topic") return { kind: "topic", name: event.name };
-  if (event._ === "config" && event.entity?.startsWith("topic/")) return { kind: "topic", name: event.entity.slice(6) };
-  return null;
+function hear(row) {
+  newest = Math.max(newest, row.offset);
+  add(eventOf(row));
 }
 
 /** Add an event of the stream, or one that the page has noticed itself, such as a change of the leader. */
@@ -70,7 +68,8 @@ export function add(event) {
 /** Show what came while the feed was paused. */
 export function showWaiting() {
   if (!waiting.length) return;
-  state.feed = waiting.reduce(withEvent, state.feed).slice(0, GROUPS_MAX);
+  const groups = waiting.reduce(withEvent, state.feed.groups);
+  state.feed = { ...state.feed, groups: groups.slice(0, GROUPS_MAX), isCut: state.feed.isCut && groups.length <= GROUPS_MAX };
   waiting = [];
   changed();
 }

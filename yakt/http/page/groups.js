@@ -12,6 +12,10 @@ export function withEvent(groups, event) {
   if (!group || event.offset !== group.last + 1 || event.time !== group.head.time) return [groupOf(event), ...groups];
   const isAgain = [group.head, ...group.changed].some((one) => one.name === event.name);
   if (event.kind === "partition") return isAgain ? [groupOf(event), ...groups] : [grown(group, event), ...older];
+  if (event.kind === "config" && group.head.kind === "topic" && event.about?.name === group.head.about.name) {
+    // The configs of a new topic lie between it and its partitions, which belong to the topic.
+    return [{ ...group, changed: [...group.changed, event], last: event.offset }, ...older];
+  }
   if (event.kind !== "broker" || !event.isFenced) return [groupOf(event), ...groups];
   if (group.head.kind === "partition") return [{ ...group, head: event, changed: [group.head, ...group.changed], count: group.count + 1, earlier: group.count + 1, last: event.offset }, ...older];
   if (group.head.kind !== "broker") return [groupOf(event), ...groups];
@@ -28,4 +32,28 @@ const grown = (group, event) => ({
   changed: group.changed.length < EVENTS_MAX ? [...group.changed, event] : group.changed,
   count: group.count + 1,
   last: event.offset,
+});
+
+/** The event for a message of the stream, or for a row of HISTORY. */
+export function eventOf(row) {
+  const about = subject(row);
+  const user = row._ === "acl" ? row.by_principal : row.principal;
+  const who = [row.by && `by ${row.by}`, user, row.client && `client ${row.client}`, row.reason && `“${row.reason}”`].filter(Boolean).join(", ");
+  return { kind: row._, name: `${row._} ${about?.name ?? row.offset}`, offset: row.offset, time: row.time, say: row.say, about, who, isFenced: row.fenced === true };
+}
+
+/** What the dialog shows for this change, if anything. */
+function subject(row) {
+  if (row._ === "broker") return { kind: "broker", name: String(row.id) };
+  if (row._ === "partition") return { kind: "partition", name: `${row.topic}:${row.partition}` };
+  if (row._ === "topic") return { kind: "topic", name: row.name };
+  if (row._ === "config" && row.entity?.startsWith("topic/")) return { kind: "topic", name: row.entity.slice(6) };
+  return null;
+}
+
+/** The groups of a reply to HISTORY that has the newest change first, whether the oldest is incomplete, and why there are none. */
+export const groupsOf = ({ ok, rows, pairs }) => ({
+  groups: rows.map(eventOf).reduceRight(withEvent, []),
+  isCut: pairs.next !== undefined,
+  error: ok ? null : `The changes could not be read: ${pairs.msg}.`,
 });

@@ -1,5 +1,7 @@
 // Sends lines of the line protocol over HTTP, and returns their replies. This page sends no writes.
 
+export const PAGE = 25; // rows of a list
+
 /** A reply: `ok` false for a refusal; `pairs` of its last line, `rows` of those before it, each with its kind in `_`. */
 export async function ask(lines, signal) {
   // A relative URL would inherit user:password@ from the page's own, and browsers refuse to fetch that.
@@ -22,6 +24,17 @@ export async function ask(lines, signal) {
     } else rows.push(pairs);
   }
   return replies;
+}
+
+const PATIENCE_MS = 130_000; // longer than the node works on any line of this page
+
+/** The reply to one line, or a refusal that says why there is none. */
+export async function askOne(line, signal) {
+  try {
+    return (await ask([line], AbortSignal.any([AbortSignal.timeout(PATIENCE_MS), ...(signal ? [signal] : [])])))[0];
+  } catch (error) {
+    return { ok: false, pairs: { msg: error.message }, rows: [] };
+  }
 }
 
 /** A value, quoted for a line. */

@@ -1,9 +1,11 @@
 // Loads the lists on the page, as they are now or were at an offset in the past. Only what is shown is loaded.
 
-import { ask, containing, quoted } from "./lines.js";
+import { PAST_EVENTS } from "./feed.js";
+import { groupsOf } from "./groups.js";
+import { ask, containing, PAGE, quoted } from "./lines.js";
+import { onTravel, settle } from "./moment.js";
 import { changed, state } from "./state.js";
 
-export const PAGE = 25;
 export const PROBLEMS = 8;
 export const TILES = 1000;
 
@@ -72,7 +74,8 @@ function fill(list, reply) {
 
 /** Load the lists again if something has changed, or if the page shall show something else. */
 export async function refreshLists() {
-  if (state.past !== null || state.isLost || !state.summary || isBusy) return;
+  const isTravelling = state.pastWanted !== null && !state.pastError;
+  if (state.past !== null || isTravelling || state.isLost || !state.summary || isBusy) return;
   if (!isWanted && state.summary.offset === shownOffset) return;
   isWanted = false;
   isBusy = true;
@@ -94,12 +97,17 @@ export async function refreshLists() {
 
 /** Load the lists at once, because the page shall show something else. */
 export function showLists() {
-  if (state.pastWanted !== null) {
-    travel(state.pastWanted);
-    return;
-  }
   isWanted = true;
-  void refreshLists().catch(() => {}); // the next call of `refreshLists` tries again
+  clearTimeout(timer);
+  if (state.pastWanted !== null) timer = setTimeout(() => void look(), 200); // the slider may still be moving
+  else void refreshLists().catch(() => {}); // the next call of `refreshLists` tries again
+}
+onTravel(showLists);
+
+/** Show the page of a list that begins after the key `next`, or the page before if it is null. */
+export function turn(list, next) {
+  list.after = next === null ? list.after.slice(0, -1) : [...list.after, next];
+  showLists();
 }
 
 // --- the past
@@ -107,41 +115,28 @@ export function showLists() {
 let timer = 0;
 let isReading = false;
 
-export const isTravelling = () => state.pastWanted !== null && state.pastWanted !== state.past && !state.pastError;
-
-/** Show the state below `offset`, or the present if it is null. During a request, only the last call counts. */
-export function travel(offset) {
-  state.pastWanted = offset;
-  clearTimeout(timer);
-  if (offset === null) {
-    state.past = null;
-    state.pastError = "";
-    showLists();
-  } else timer = setTimeout(() => void look(), 200);
-  changed();
-}
-
+/** Load what the page shows of the past. Of all that is asked for during a request, only the last counts. */
 async function look() {
   if (isReading || state.pastWanted === null) return;
-  const offset = state.pastWanted;
+  const at = state.pastWanted;
+  const when = `at=${quoted(at)} read=local timeout=60000`;
+  const feed = at === state.past ? [] : [[`HISTORY cluster say=true limit=${PAST_EVENTS} ${when}`, (reply) => (state.pastFeed = groupsOf(reply))]];
+  const asked = [...feed, [`SUMMARY ${when}`, (reply) => (state.summary = reply.pairs)], ...wanted(when)];
   isReading = true;
-  changed();
+  isWanted = false;
   try {
-    const when = `at=${offset} read=local timeout=60000`;
-    const asked = wanted(when);
-    const replies = await ask([`SUMMARY ${when}`, ...asked.map(([line]) => line)], AbortSignal.timeout(90_000));
-    if (state.pastWanted === null) return;
-    if (replies[0].ok) {
-      state.past = offset;
-      state.pastError = "";
-      state.summary = replies[0].pairs;
-      asked.forEach(([, take], place) => take(replies[place + 1]));
-    } else state.pastError = replies[0].pairs.msg;
+    const replies = await ask(asked.map(([line]) => line), AbortSignal.timeout(130_000));
+    if (state.pastWanted !== at) return;
+    const { ok, pairs } = replies[feed.length];
+    if (!ok) throw new Error(pairs.msg);
+    shownOffset = -1;
+    settle(pairs.offset);
+    asked.forEach(([, take], place) => take(replies[place]));
   } catch (error) {
-    state.pastError = `The past could not be read: ${error.message}`;
+    if (state.pastWanted === at) state.pastError = `That moment cannot be shown: ${error.message}.`;
   } finally {
     isReading = false;
-    if (state.pastWanted !== null && state.pastWanted !== offset) timer = setTimeout(() => void look(), 50);
+    if (isWanted) showLists();
     changed();
   }
 }

@@ -5,10 +5,12 @@ import { addHistory, addSecond } from "./figures.js";
 import { ask } from "./lines.js";
 import { refreshLists, showLists } from "./lists.js";
 import { changed, state } from "./state.js";
+import { refreshTimeline } from "./timeline.js";
 
 const STATUS_MS = 500;
 const QUORUM_MS = 1000;
 const LISTS_MS = 1000;
+const TIMELINE_MS = 2000;
 const HIDDEN_MS = 10_000;
 const RETRY_MS = [500, 1000, 2000, 4000];
 
@@ -19,6 +21,7 @@ export function start() {
   repeat(STATUS_MS, readStatus);
   repeat(QUORUM_MS, readQuorum);
   repeat(LISTS_MS, refreshLists);
+  repeat(TIMELINE_MS, refreshTimeline);
   document.addEventListener("visibilitychange", () => {
     if (!document.hidden) for (const now of wake) now();
   });
@@ -48,7 +51,9 @@ async function readStatus() {
     state.refusal = status.ok ? "" : status.pairs.msg;
     if (!status.ok) throw new Error(state.refusal);
     noticeLeader(state.status, status.pairs);
+    const isFirst = !state.status;
     state.status = status.pairs;
+    if (summary.ok) state.latestMs = summary.pairs.time;
     state.answeredAt = Date.now();
     if (state.past === null && summary.ok) state.summary = summary.pairs;
     if (state.isLost) {
@@ -57,6 +62,7 @@ async function readStatus() {
     }
     failures = 0;
     openStream();
+    if (isFirst) for (const now of wake.slice(1)) now(); // the other loops have waited for this
   } catch (error) {
     failures += 1;
     if (failures >= 2 || !state.status) state.isLost = true;
@@ -75,16 +81,18 @@ function noticeLeader(before, now) {
 let hasHistory = false;
 
 async function readQuorum() {
-  if (state.isLost) return;
+  if (state.isLost || !state.status) return;
   const one = async (line) => (await ask([line], AbortSignal.timeout(4000)))[0];
+  const { role, read_only: isReadOnly } = state.status;
   const figures = hasHistory ? "QUORUM FIGURES timeout=900" : "QUORUM FIGURES history=true timeout=900";
-  const [shown, counted, health] = await Promise.all([one("QUORUM SHOW timeout=900"), one(figures), one("HEALTH")]);
+  const [shown, counted, health] = await Promise.all([role !== "reader" && one("QUORUM SHOW timeout=900"), !isReadOnly && one(figures), one("HEALTH")]);
   if (shown.ok) state.quorum = { pairs: shown.pairs, rows: shown.rows };
   state.health = health.ok ? health.pairs : null;
+  changed();
+  if (isReadOnly) return; // it commits nothing, so there are no charts
   if (hasHistory) addSecond(shown, counted);
   else if (counted.ok || counted.pairs.code === "BAD_ARGUMENT") {
     addHistory(counted); // does nothing if the leader is of a release without a history
     hasHistory = true;
   }
-  changed();
 }

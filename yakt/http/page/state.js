@@ -9,16 +9,19 @@ export const state = {
   refusal: "", // why it does not answer this user
   answeredAt: null, // when it last did, in ms since 1970
   past: null, // while the past is shown: its offset
-  pastWanted: null, // the offset that was asked for
+  pastWanted: null, // the offset or time that was asked for
   pastError: "",
-  feed: [], // groups of events, newest first
+  latestMs: null, // the time of the newest record
+  feed: { groups: [], isLoading: true }, // groups of events, newest first
+  pastFeed: { groups: [] }, // the same, up to the moment that is shown
   isFeedPaused: false,
   problems: { leaderless: null, under: null, fenced: null },
   tiles: null, // every broker, for the tiles
   brokers: { rows: null, search: "", after: [], next: null, fenced: false },
   topics: { rows: null, search: "", after: [], next: null, problems: false },
-  open: null, // what the dialog is about: {kind, name, after}
+  open: null, // what the dialog is about: {kind, name, after}, the question that is asked, and its answer
   opened: {}, // and the replies about it
+  minIsr: 1, // for forecasts about topics that have no min.insync.replicas in the log
   points: { time: [], median: [], slowest: [], lag: new Map() }, // of the charts
   commitsPerSecond: null,
 };

@@ -13,8 +13,15 @@ export function duration(ms) {
 
 const clockForm = new Intl.DateTimeFormat("en-GB", { hour: "2-digit", minute: "2-digit", second: "2-digit" });
 const dayForm = new Intl.DateTimeFormat("en-GB", { day: "numeric", month: "short", hour: "2-digit", minute: "2-digit", second: "2-digit" });
+const dateForm = new Intl.DateTimeFormat("en-GB", { weekday: "long", day: "numeric", month: "long", year: "numeric" });
+export const day = (ms) => dateForm.format(ms);
 export const clock = (ms) => (ms ? clockForm.format(ms) : "");
 export const moment = (ms) => (ms ? dayForm.format(ms) : "before the first record");
+/** As the value of an input of the type datetime-local. */
+export const localTime = (ms) => new Date(ms - new Date(ms).getTimezoneOffset() * 60_000).toISOString().slice(0, 19);
+
+/** What the newest state is called. Files have no "now". */
+export const present = ({ status }) => (status?.role === "reader" ? "the end of the log" : "now");
 
 /** The state as a title and a sentence with details. `level` is ok, warn, bad or wait. */
 export function verdict(state) {
@@ -25,7 +32,8 @@ export function verdict(state) {
     : { level: "wait", title: "Loading…", more: "" };
   if (past !== null) return verdictOf(summary, `This was the state below offset ${number(past)}, in epoch ${summary.epoch}.`, "was");
   if (state.isLost)
-    return { level: "bad", title: "Connection lost", more: `Node ${status.node} has not answered since ${clock(state.answeredAt)}, and this page shows what it said then. Open the page of another node to see the cluster as it is now.` };
+    return { level: "bad", title: "Connection lost", more: `${status.read_only ? "YAKt" : `Node ${status.node}`} has not answered since ${clock(state.answeredAt)}, and this page shows what it said then.${status.read_only ? "" : " Open the page of another node to see the cluster as it is now."}` };
+  if (status.read_only) return readerVerdict(state);
   if (status.leader === null) return { level: "bad", title: "No node leads", more: leaderlessness(state) };
   if (state.health && !state.health.ready)
     return { level: "bad", title: "A write would not commit now", more: state.health.reasons.map(sentence).join(" ") };
@@ -40,24 +48,36 @@ export function verdict(state) {
   return { level: "warn", title: silentTitle(state), more: `${silent} ${leads}` };
 }
 
+/** The verdict of a node that only reads: from files, or from Kafka's controllers. */
+function readerVerdict(state) {
+  const { status, summary, health } = state;
+  const until = `the last record is of ${moment(summary.time)}`;
+  if (status.role !== "reader" && health && !health.ready)
+    return { level: "bad", title: "No leader of Kafka's answers", more: `The cluster may have changed since: ${until}. The past can still be shown.` };
+  const found = status.role === "reader" ? verdictOf(summary, `This is the end of the log: ${until}.`, "was") : verdictOf(summary, status.leader === null ? "" : `Controller ${status.leader} leads in epoch ${status.epoch}.`, "is");
+  if (found.level === "ok" && status.skipped) return { level: "warn", title: `${many(status.skipped, "record")} could not be read`, more: `This page may be wrong. ${found.more}` };
+  return found.level === "ok" && silence(state) ? { level: "warn", title: silentTitle(state), more: `${silence(state)} ${found.more}` } : found;
+}
+
 /** What it means that no node leads, and which voters are missing if the node has said so. */
 function leaderlessness({ health }) {
   if (!health || health.ready) return "Nothing can be written until a majority of the voters elects a leader.";
   return `Nothing can be written. ${health.reasons.map(sentence).join(" ")}`;
 }
 
-const sentence = (text) => `${text[0].toUpperCase()}${text.slice(1)}.`;
+export const sentence = (text) => `${text[0].toUpperCase()}${text.slice(1)}.`;
 
 function verdictOf(summary, context, is) {
+  const [can, are, has] = is === "is" ? ["can", "are", "has"] : ["could", "were", "had"];
   const them = summary.leaderless === 1 ? "it" : "them";
   if (summary.leaderless > 0)
-    return { level: "bad", title: `${many(summary.leaderless, "partition")} without a leader`, more: `Clients can neither write to ${them} nor read from ${them}. ${context}` };
+    return { level: "bad", title: `${many(summary.leaderless, "partition")} without a leader`, more: `Clients ${can} neither write to ${them} nor read from ${them}. ${context}` };
   if (summary.under_replicated > 0)
-    return { level: "warn", title: `${many(summary.under_replicated, "partition")} short of replicas`, more: `Clients can use ${summary.under_replicated === 1 ? "it" : "them all"}, but fewer replicas than wanted are in sync. ${context}` };
+    return { level: "warn", title: `${many(summary.under_replicated, "partition")} short of replicas`, more: `Clients ${can} use ${summary.under_replicated === 1 ? "it" : "them all"}, but fewer replicas than wanted ${are} in sync. ${context}` };
   if (summary.fenced > 0)
-    return { level: "warn", title: `${many(summary.fenced, "broker")} fenced`, more: `Every partition has a leader and all its replicas in sync. ${context}` };
+    return { level: "warn", title: `${many(summary.fenced, "broker")} fenced`, more: `Every partition ${has} a leader and all its replicas in sync. ${context}` };
   const title = `All ${is} well`;
-  if (summary.brokers === 0) return { level: "ok", title, more: `No broker has registered yet. ${context}` };
+  if (summary.brokers === 0) return { level: "ok", title, more: `No broker ${has} registered yet. ${context}` };
   return { level: "ok", title, more: `${many(summary.brokers, "broker")} alive, ${many(summary.partitions, "partition")} with a leader and all replicas in sync. ${context}` };
 }
 

@@ -1,0 +1,106 @@
+"""The time line, histories and forecasts on the page."""
+
+import re
+import subprocess
+import sys
+import tarfile
+from collections.abc import Iterator
+from pathlib import Path
+from types import SimpleNamespace
+from typing import Any
+
+import pytest
+
+from tests.http.nodes import Node, open_nodes
+
+pytestmark = pytest.mark.processes
+
+expect = pytest.importorskip("playwright.sync_api").expect
+RACK = "<b>east</b> 1"
+
+
+@pytest.fixture(scope="module")
+def node(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Node]:
+    """Broker 12 was fenced for a while."""
+    with open_nodes(tmp_path_factory.mktemp("page-past"), count=1) as nodes:
+        for line in (
+            f'BROKER REGISTER 11 host=b11 port=9092 rack="{RACK}" session=3600000 alive=true',
+            "BROKER REGISTER 12 host=b12 port=9092 rack=west session=3600000 alive=true",
+            "TOPIC CREATE orders assignment=[[11,12]]",
+            "TOPIC CREATE single assignment=[[12]]",
+            'BROKER FENCE 12 by=ann reason="<i>new</i> disk"',
+            "BROKER HEARTBEAT 12",
+        ):
+            assert nodes[0].lines(line)[-1]["_"] == "ok"
+        yield nodes[0]
+
+
+def test_a_change_leads_to_its_moment_and_the_address_keeps_it(node: Node, show: Any) -> None:
+    page = show(node)
+    expect(page.locator("#bars .of-brokers")).to_have_attribute("d", re.compile("^M"))
+    page.locator("#feed li").filter(has_text="broker 12 was fenced").locator("a.when").click()
+    for _ in range(2):
+        expect(page.locator("#verdict h1")).to_have_text("1 partition without a leader")
+        expect(page.locator("#past")).to_contain_text("You are looking at the past")
+        expect(page.locator("#feed li").first).to_contain_text("broker 12 was fenced")
+        page.reload()
+    page.get_by_role("link", name="Back to now").click()
+    expect(page.locator("#verdict h1")).to_have_text("1 partition short of replicas")
+    expect(page.locator("#past")).to_be_hidden()
+    page.get_by_role("button", name="Earlier").press("Enter")
+    expect(page.locator("#verdict h1")).to_have_text("1 partition without a leader")
+    page.get_by_role("button", name="Later").press("Enter")
+    expect(page.locator("#verdict h1")).to_have_text("1 partition short of replicas")
+
+
+def test_a_moment_that_cannot_be_shown_is_not_taken_for_the_past(node: Node, show: Any) -> None:
+    page = show(node, "/?at=999999999")
+    expect(page.locator("#time-text")).to_contain_text("That moment cannot be shown: offset 999999999 is past the end")
+    expect(page.locator("#topics tbody tr")).to_contain_text(["orders", "single"])
+
+
+def test_the_history_of_a_broker_has_the_newest_change_first(node: Node, show: Any) -> None:
+    dialog = show(node, "/#broker/12").get_by_role("dialog")
+    dialog.get_by_role("button", name="History").click()
+    expect(dialog.locator(".changes li").first).to_contain_text("broker 12 is alive")
+    fenced = dialog.locator(".changes li").nth(1)
+    expect(fenced).to_contain_text("“<i>new</i> disk”")
+    fenced.locator("a.when").click()
+    expect(dialog.locator(".facts")).to_contain_text("fenced")
+    expect(dialog.locator(".past-note")).to_contain_text("You are looking at the past")
+
+
+def test_what_the_loss_of_a_rack_or_a_broker_would_do(node: Node, show: Any) -> None:
+    page = show(node)
+    dialog = page.get_by_role("dialog")
+    page.get_by_role("link", name=RACK).click()
+    expect(dialog.locator(".headline")).to_have_text(f"Not safe to take rack {RACK} down")
+    expect(dialog.locator(".explanation tbody tr")).to_contain_text(["orders:0"])
+    page.keyboard.press("Escape")
+    page.get_by_role("link", name="broker by broker").click()
+    expect(dialog.locator("tbody tr")).to_contain_text(["not safe", "not safe"])
+    dialog.get_by_role("link", name="Broker 12").click()
+    dialog.get_by_role("button", name="What if it goes down?").click()
+    expect(dialog.locator(".explanation")).to_contain_text("1 partition would have no leader")
+
+
+def test_a_directory_of_kafka_is_read_only_and_has_a_past(show: Any, tmp_path: Path) -> None:
+    with tarfile.open(Path(__file__).parents[1] / "testdata" / "kafka-logs.tar.xz") as archive:
+        for member in archive:
+            if member.isfile() and member.name.startswith("./3.9.1-rich/") and (file := archive.extractfile(member)):
+                (tmp_path / member.name).parent.mkdir(parents=True, exist_ok=True)
+                (tmp_path / member.name).write_bytes(file.read())
+    command = [sys.executable, "-m", "yakt", "open", str(tmp_path / "3.9.1-rich"), "--http", "127.0.0.1:0"]
+    with subprocess.Popen(command, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True) as process:
+        try:
+            serving = next(line for line in process.stdout or () if "serving: " in line)
+            page = show(SimpleNamespace(port=int(serving.rpartition(":")[2])))
+            expect(page.locator("#served")).to_have_text(re.compile("^Read-only.*3.9.1-rich$"))
+            expect(page.locator("#verdict .more")).to_contain_text("This is the end of the log")
+            expect(page.locator("#quorum")).to_be_hidden()
+            page.locator("#feed li").filter(has_text="broker 3 was fenced").first.locator("a.when").click()
+            expect(page.get_by_role("link", name="Back to the end of the log")).to_be_visible()
+            page.get_by_role("link", name="broker by broker").click()
+            expect(page.locator(".headline")).to_have_text("Not every broker is safe to restart")
+        finally:
+            process.terminate()

@@ -1,0 +1,35 @@
+// Describes lists of changes: the feed, and the history of one thing. Pure.
+
+import { h } from "./dom.js";
+import { momentLink } from "./parts.js";
+import { clock, day, many, moment, number } from "./words.js";
+
+/**
+ * A line for each operation, under its day; it can be opened to show the other changes that the operation made. Its time leads
+ * to the state just after it. `isCut` says that the oldest operation may have more changes, and `past` is the offset shown.
+ */
+export function changeList(groups, { isCut, past }) {
+  return h("ol", { class: "feed-list", reversed: true, key: "changes" }, groups.map(({ head, changed, count, last }, place) => {
+    const time = h("time", { datetime: new Date(head.time).toISOString() }, clock(head.time));
+    const isNewDay = day(head.time) !== day(groups[place - 1]?.head.time ?? Date.now());
+    const listed = changed.filter((event) => event.kind === "partition").length;
+    const least = isCut && place === groups.length - 1 ? "at least " : "";
+    return h("li", { key: `${head.kind} ${head.name} ${head.offset}`, class: past !== null && last >= past ? "later" : null },
+      isNewDay && h("p", { class: "day" }, day(head.time)),
+      head.kind === "quorum" ? h("span", { class: "when" }, time) : momentLink(last + 1, time, { class: "when", title: `Show the cluster just after this: ${moment(head.time)}, offset ${number(last + 1)}` }),
+      h("div", { class: head.kind }, sentence(head),
+        head.who && h("small", {}, ` (${head.who})`),
+        changed.length > 0 && h("details", {}, h("summary", {}, `${least}${many(count, "partition")}${changed.length > listed ? ` and ${many(changed.length - listed, "config")}` : ""} changed with it`),
+          h("ul", {}, changed.map((event) => h("li", { key: `${event.name} ${event.offset}` }, sentence(event)))),
+          count > listed && h("p", {}, `and ${number(count - listed)} more`))));
+  }));
+}
+
+const sentence = ({ about, say }) => (about ? h("a", { href: `#${about.kind}${about.name === undefined ? "" : `/${encodeURIComponent(about.name)}`}` }, say) : say);
+
+export function feedView({ feed, pastFeed, past }) {
+  const shown = past === null ? feed : pastFeed;
+  if (shown.groups.length) return changeList(shown.groups, { isCut: shown.isCut, past: null });
+  const nothing = past === null ? "The log has no changes. Each change of the metadata appears here." : "The log has no changes before this moment.";
+  return h("p", { class: "empty" }, shown.isLoading ? "Loading…" : (shown.error ?? nothing));
+}

@@ -1,0 +1,53 @@
+// Descriptions of elements that the page and its dialog both use. Pure.
+
+import { h, icon } from "./dom.js";
+import { PAGE } from "./lines.js";
+import { brokerStatus, condition, number } from "./words.js";
+
+/** A link to a part of this page's address that opens the dialog: `#topic/orders`. */
+export const link = (kind, name, text = name) => h("a", { href: `#${kind}/${encodeURIComponent(name)}`, class: "name" }, text);
+
+/** A link to the state below an offset, or to the present if that is null. */
+export const momentLink = (offset, text, more = {}) => h("a", { href: offset === null ? "/" : `/?at=${offset}`, "data-moment": true, ...more }, text);
+
+export const sign = (level, text) => h("span", { class: `state ${level}` }, icon(level), text);
+
+/** `columns` are titles, or pairs of a title and a class. `rows` are pairs of a key and cells. */
+export function table(key, caption, columns, rows) {
+  const kinds = columns.map((column) => (Array.isArray(column) ? column : [column, null]));
+  return h("div", { class: "scroll", key }, h("table", {},
+    h("caption", {}, caption),
+    h("thead", {}, h("tr", {}, kinds.map(([title, kind]) => h("th", { scope: "col", class: kind }, title)))),
+    h("tbody", {}, rows.map(([name, [first, ...others]]) => h("tr", { key: name }, h("th", { scope: "row" }, first), others.map((cell, place) => h("td", { class: kinds[place + 1][1] }, cell)))))));
+}
+
+export const partitionTable = (rows, key, caption) =>
+  table(key, caption, ["Partition", ["Leader", "n"], ["Replicas", "less"], "Condition"], rows.map((row) => {
+    const { level, text } = condition(row);
+    const name = `${row.topic}:${row.partition}`;
+    return [name, [link("partition", name), row.leader === -1 ? "none" : row.leader, row.replicas.join(", "), sign(level, text)]];
+  }));
+
+/** `turn` is called with the key after which the next page begins, or with null for the page before. */
+export function pager(list, what, total, turn) {
+  const first = list.after.length * PAGE;
+  return h("nav", { class: "pages", key: "pages", "aria-label": `Pages of ${what}` },
+    h("span", {}, list.rows.length ? `${number(first + 1)} to ${number(first + list.rows.length)}${total === null ? "" : ` of ${number(total)}`}` : ""),
+    h("button", { type: "button", disabled: !list.after.length, onclick: () => turn(null) }, "Back"),
+    h("button", { type: "button", disabled: list.next === null, onclick: () => turn(list.next) }, "Next"));
+}
+
+/** The pager of a reply, if it has more than one page. */
+export const pagerOf = ({ rows, pairs }, after, what, turn) =>
+  (pairs.next !== undefined || after.length > 0) && pager({ rows, after, next: pairs.next ?? null }, what, null, turn);
+
+export function topicCondition(row) {
+  if (row.leaderless) return sign("bad", `${number(row.leaderless)} without a leader`);
+  if (row.under_replicated) return sign("warn", `${number(row.under_replicated)} short of replicas`);
+  return row.partitions ? sign("ok", "in sync") : sign("off", "no partitions");
+}
+
+export function tile(row) {
+  const [level, word] = brokerStatus(row);
+  return h("a", { key: row.id, href: `#broker/${row.id}`, class: `tile ${level}`, title: `Broker ${row.id}, ${word}`, "aria-label": `Broker ${row.id}, ${word}` }, level !== "ok" && icon(level), row.id);
+}

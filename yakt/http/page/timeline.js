@@ -1,0 +1,172 @@
+// The time line: a bar for the changes in each span of time, a slider over the bars, and other ways to pick a moment.
+
+import { h, patch } from "./dom.js";
+import { ask } from "./lines.js";
+import { isTravelling, onTravel, travel } from "./moment.js";
+import { momentLink } from "./parts.js";
+import { changed, state } from "./state.js";
+import { clock, localTime, many, moment, number, present } from "./words.js";
+
+const PARTS = 120;
+const HEIGHT = 100;
+
+const byId = (id) => document.getElementById(id);
+const slider = byId("at");
+
+let widthMs = null; // of the period that is shown; null for the whole log
+let centreMs = null; // null while the period ends with the log
+let line = null; // the last reply to TIMELINE
+let loadedFor = ""; // the period and the end of the log that it was asked for
+let isBusy = false;
+let pointedAt = null; // the span under the pointer
+let snapshots = []; // of a directory without a log
+
+const iso = (ms) => new Date(Math.max(0, Math.round(ms))).toISOString();
+const hasLog = ({ status }) => status.applied > status.log_start;
+
+// --- loading
+
+/** Load the bars if they are out of date. While the past is shown, they stand still. */
+export async function refreshTimeline() {
+  const { status, summary, past, latestMs } = state;
+  if (!status || state.isLost || isBusy) return;
+  if (past === null) centreMs = null;
+  else if (widthMs !== null && (centreMs === null || Math.abs(summary.time - centreMs) > widthMs / 2)) centreMs = summary.time;
+  const wanted = `${widthMs} ${centreMs} ${status.log_start} ${status.applied}`;
+  const isStill = state.pastWanted !== null && loadedFor.startsWith(`${widthMs} ${centreMs} ${status.log_start} `) && (widthMs !== null || past <= line?.pairs.offset);
+  if (wanted === loadedFor || isStill) return;
+  const end = Math.min((centreMs ?? Infinity) + widthMs / 2, latestMs + 1);
+  const period = widthMs === null ? "" : `since=${iso(end - widthMs)} at=${iso(end)} `;
+  isBusy = true;
+  try {
+    const asked = hasLog(state) ? `TIMELINE parts=${PARTS} ${period}read=local timeout=60000` : "SNAPSHOT LIST";
+    const [reply] = await ask([asked], AbortSignal.timeout(65_000));
+    if (reply.ok) loadedFor = wanted;
+    if (!hasLog(state)) snapshots = reply.rows;
+    else if (reply.ok || !line) line = reply;
+  } finally {
+    isBusy = false;
+    changed();
+  }
+}
+
+const reload = () => void refreshTimeline().catch(() => {}); // the next round of `live.js` tries again
+
+// --- drawing
+
+/** The slider has a stop before the first span, and one after each. */
+const stops = () => (line?.ok && line.rows.length ? [{ offset: line.pairs.since, time: line.pairs.time }, ...line.rows] : []);
+
+function stopOf(offset) {
+  const all = stops();
+  if (all[slider.value]?.offset === offset) return Number(slider.value); // quiet spans all end at the same offset
+  const place = all.findIndex((stop) => stop.offset >= offset);
+  return place < 0 ? all.length - 1 : place;
+}
+
+export function drawTimeline() {
+  const { status, summary, past, pastWanted } = state;
+  if (!status) return;
+  const all = stops();
+  byId("time").classList.toggle("no-log", !hasLog(state));
+  slider.max = Math.max(0, all.length - 1);
+  slider.disabled = !all.length;
+  if (pastWanted === null) slider.value = slider.max;
+  else if (past === pastWanted) slider.value = stopOf(past);
+  slider.setAttribute("aria-valuetext", pastWanted === null ? present(state) : past === pastWanted ? `${moment(summary.time)}, offset ${past}` : "loading");
+  fill("at-number", past ?? status.applied);
+  fill("at-time", summary?.time ? localTime(summary.time) : "");
+  byId("now").textContent = status.role === "reader" ? "End of the log" : "Now";
+  byId("now").disabled = pastWanted === null;
+  byId("later").setAttribute("aria-disabled", String(pastWanted === null));
+  patch(byId("bars"), barsView(all.slice(1)));
+  patch(byId("axis"), axisView(all));
+  patch(byId("time-text"), caption(all));
+}
+
+function fill(id, value) {
+  if (document.activeElement !== byId(id) && !isTravelling()) byId(id).value = value;
+}
+
+/** Heights are logarithmic, so that one change can be seen beside ten thousand. */
+function barsView(spans) {
+  const most = Math.log(2 + Math.max(3, ...spans.map((span) => span.changes)));
+  const bar = ({ changes }, place) => {
+    const height = Math.round((HEIGHT * Math.log(2 + changes)) / most);
+    return `M${place + 0.12} ${HEIGHT}v${-height}h.76v${height}z`;
+  };
+  const path = (kind, isWanted) => h("path", { class: kind, d: spans.map((span, place) => (span.changes && isWanted(span) ? bar(span, place) : "")).join("") });
+  return h("svg", { viewBox: `0 0 ${spans.length || 1} ${HEIGHT}`, preserveAspectRatio: "none" }, path("changes", (span) => !span.brokers), path("of-brokers", (span) => span.brokers));
+}
+
+function axisView(all) {
+  if (!all.length) return [];
+  const [start, end] = [all[0].time, all.at(-1).time];
+  const isOneDay = new Date(start).toDateString() === new Date(end).toDateString();
+  return [0, 1, 2, 3, 4].map((part) => h("span", { class: part % 2 ? "less" : "" }, (isOneDay && part ? clock : moment)(start + ((end - start) * part) / 4)));
+}
+
+function caption(all) {
+  const { status, summary, past, pastError } = state;
+  const span = all[pointedAt + 1];
+  if (pastError) return pastError;
+  if (isTravelling()) return "Reading the log…";
+  if (pointedAt !== null && span) return `${moment(all[pointedAt].time)} to ${clock(span.time)}: ${span.changes ? many(span.changes, "change") : "no changes"}${span.brokers ? `, ${number(span.brokers)} of them of brokers` : ""}.`;
+  if (!hasLog(state))
+    return snapshots.length > 1
+      ? ["There is no log, only snapshots. Show the one at offset ", snapshots.map(({ offset }, place) => [place ? ", " : "", momentLink(offset, number(offset))]), "."]
+      : "The log has no records, so there is no past to show.";
+  if (past !== null) return `This is the past: the state below offset ${number(past)}, ${moment(summary.time)}.`;
+  if (line && !line.ok) return `There is no time line: ${line.pairs.msg}.`;
+  return `Each bar counts changes; amber ones include brokers. Pick a moment to see the cluster as it was.${status.log_start ? ` The log is kept from offset ${number(status.log_start)} on.` : ""}`;
+}
+
+// --- picking a moment
+
+const goTo = (offset, options) => travel(offset >= state.status.applied ? null : offset, options);
+
+slider.addEventListener("input", () => {
+  const isEnd = slider.value === slider.max && line.pairs.offset >= Number(loadedFor.split(" ")[3]);
+  if (isEnd) travel(null, { isNewEntry: false });
+  else goTo(stops()[slider.value].offset, { isNewEntry: state.pastWanted === null });
+});
+slider.addEventListener("pointermove", (event) => {
+  const box = byId("bars").getBoundingClientRect();
+  pointedAt = event.pointerType === "mouse" && !event.buttons ? Math.floor(((event.clientX - box.left) / box.width) * slider.max) : null;
+  if (pointedAt < 0) pointedAt = null;
+  changed();
+});
+for (const type of ["pointerleave", "pointerdown", "keydown"])
+  slider.addEventListener(type, () => {
+    pointedAt = null;
+    changed();
+  });
+
+byId("at-number").addEventListener("change", ({ target }) => {
+  if (state.status && /^\d{1,15}$/.test(target.value)) goTo(Number(target.value));
+});
+byId("at-time").addEventListener("change", ({ target }) => {
+  const ms = new Date(target.value).getTime(); // the whole second that was typed is included
+  if (ms > 0) travel(ms > state.latestMs ? null : iso(ms + 1000), { isNewEntry: state.pastWanted === null });
+});
+byId("period").addEventListener("change", ({ target }) => {
+  widthMs = Number(target.value) || null;
+  centreMs = null;
+  reload();
+});
+byId("now").addEventListener("click", () => {
+  travel(null);
+  slider.focus();
+});
+
+/** Go to the other side of the nearest batch of changes. */
+async function step(isBack) {
+  const from = state.pastWanted ?? state.status?.applied;
+  if (typeof from !== "number" || (!isBack && state.pastWanted === null)) return;
+  const [{ ok, pairs }] = await ask([`TIMELINE parts=1 ${isBack ? "at" : "since"}=${from} read=local timeout=60000`], AbortSignal.timeout(65_000));
+  if (ok) goTo(isBack ? (pairs.before_last ?? pairs.since) : (pairs.after_first ?? Infinity));
+}
+byId("earlier").addEventListener("click", () => step(true).catch(() => {}));
+byId("later").addEventListener("click", () => step(false).catch(() => {}));
+
+onTravel(reload);
