@@ -5,11 +5,14 @@ from collections.abc import Sequence
 import pytest
 
 from tests.node.cluster import Cluster, Node, PendingReply
-from yakt.controller import active, record_writer
+from yakt.controller import active, partition_change, record_writer
 from yakt.controller.delta import MetadataDelta
+from yakt.controller.partition_change import PartitionChangeBuilder
 from yakt.ids import Offset
+from yakt.image.replay import deletions
+from yakt.image.tables import Table
 from yakt.metadata.records import Record
-from yakt.node import driver
+from yakt.node import driver, loader
 
 PARTITIONS = 3000
 LARGE = f"TOPIC CREATE large partitions={PARTITIONS}"
@@ -68,8 +71,7 @@ def test_a_leader_keeps_its_leadership_while_it_decides_a_large_command(cluster:
 
 
 def test_a_broker_that_sends_heartbeats_is_not_fenced_after_a_large_command(cluster: Cluster) -> None:
-    """Heartbeats wait until the large command is decided. The check of the sessions waits too, and takes them into
-    account."""
+    """The check of the sessions waits until the large command is decided."""
     leader, asking = begin(cluster, LARGE)
     while is_deciding(leader):
         leader.write("BROKER HEARTBEAT 1")
@@ -78,6 +80,71 @@ def test_a_broker_that_sends_heartbeats_is_not_fenced_after_a_large_command(clus
     cluster.run(0.5)
     assert asking.text.startswith("OK")
     row = leader.driver.loader.image.brokers.get(1)
+    assert row is not None
+    assert not row.fenced
+
+
+def test_a_routine_heartbeat_does_not_wait_for_a_large_command(cluster: Cluster) -> None:
+    leader, asking = begin(cluster, LARGE)
+    committed = leader.driver.loader.end_offset
+    routine, last = leader.write("BROKER HEARTBEAT 1"), leader.write("BROKER HEARTBEAT 1 shutdown=true", timeout=60)
+    leader.driver.on_time()
+    assert routine.results is None, "no follower has confirmed that this node still leads"
+    cluster.settle()
+    assert routine.text.strip() == f"OK offset={committed - 1} fenced=false caught_up=true shutdown=false"
+    assert asking.results is None
+    assert last.results is None
+
+
+@pytest.mark.parametrize(
+    "line", ["BROKER FENCE 1", "BROKER HEARTBEAT 1 fence=true", "BROKER UNREGISTER 1", "TOPIC DELETE large"]
+)
+def test_no_node_works_out_all_partitions_of_a_broker_or_topic_in_one_turn(
+    monkeypatch: pytest.MonkeyPatch, line: str
+) -> None:
+    cluster = Cluster()
+    leader = cluster.elect()
+    created = leader.write("BROKER REGISTER 1 host=h port=9092 session=60000", "BROKER HEARTBEAT 1", LARGE)
+    cluster.run(5, until=lambda: created.results is not None)
+    cluster.run(1)
+    monkeypatch.setattr(active, "SLICE_RECORDS", 50)
+    monkeypatch.setattr(record_writer, "SLICE_CHANGES", 100)
+    monkeypatch.setattr(partition_change, "SLICE", 100)
+    monkeypatch.setattr(deletions, "PIECE_PARTITIONS", 100)
+    monkeypatch.setattr(loader, "SLICE_RECORDS", 100)
+    work = [0]  # in each turn of any node
+
+    def counted(function):
+        def count(*arguments, **more):
+            work[-1] += 1
+            return function(*arguments, **more)
+
+        return count
+
+    monkeypatch.setattr(Table, "change", counted(Table.change))
+    monkeypatch.setattr(PartitionChangeBuilder, "build", counted(PartitionChangeBuilder.build))
+    for node in cluster.up():
+        node.driver.on_turn = lambda: work.append(0)
+    asking = leader.write(line, timeout=60)
+    cluster.run(20, until=lambda: asking.results is not None)
+    cluster.run(1)
+    assert asking.text.startswith("OK")
+    assert sum(work) >= 3 * PARTITIONS
+    assert max(work) <= 400
+    images = [node.driver.loader.image for node in cluster.up()]
+    assert len({image.hash for image in images}) == 1
+    assert not any(row.leader == 1 for image in images for row in image.partitions.rows())
+
+
+def test_a_heartbeat_does_not_pass_the_fencing_of_its_broker_once_that_is_decided(cluster: Cluster) -> None:
+    leader = cluster.elect()
+    leader.write(*[f"BROKER {one}" for n in (1, 2) for one in (f"REGISTER {n} host=h port={n}", f"HEARTBEAT {n}")])
+    cluster.settle()
+    leader.write("BROKER FENCE 2", f"{LARGE} replication=1", timeout=60)
+    heartbeat = leader.write("BROKER HEARTBEAT 2", timeout=60)
+    leader.driver.on_time()
+    cluster.run(10, until=lambda: heartbeat.results is not None)
+    row = leader.driver.loader.image.brokers.get(2)
     assert row is not None
     assert not row.fenced
 

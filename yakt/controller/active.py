@@ -7,6 +7,7 @@ order of their offsets, and reported back with `commit` when a majority has them
 
 import math
 from collections.abc import Callable, Generator, Iterable, Iterator, Sequence
+from itertools import chain
 from typing import TypeAlias, cast
 
 import msgspec
@@ -16,7 +17,7 @@ from yakt.controller.background import BackgroundWork
 from yakt.controller.decide import DECIDE
 from yakt.controller.decision import Decision, DecisionContext, QuorumRecords, QuorumView
 from yakt.controller.delta import MetadataDelta
-from yakt.controller.heartbeats import open_sessions
+from yakt.controller.heartbeats import is_routine, keep_alive, open_sessions
 from yakt.controller.idempotency import command_crc, find_first, remember, without_request
 from yakt.controller.image_hashes import ImageHashes
 from yakt.controller.origin_tags import NO_TAG, OriginTags, encode_tag
@@ -162,10 +163,8 @@ class ActiveController:
             if options.if_offset is not None:
                 check_unchanged(self.delta, context.quorum, command, options.if_offset)  # type: ignore[arg-type]
             decision = DECIDE[type(command)](self.delta, command, context)
-            if options.check:
-                return self._check(decision)
-            if len(decision.records) > SLICE_RECORDS:
-                return self._continue(self._write_in_slices(decision, origin, crc))
+            if options.check or decision.earlier or len(decision.records) + decision.implied > SLICE_RECORDS:
+                return self._continue(self._finish_in_slices(decision, request, crc))
             return self._write(decision, origin, crc)
         except RefusedError as refusal:
             return CommandOutcome(refusal.with_traceback(None), self.end_offset, False)
@@ -176,6 +175,23 @@ class ActiveController:
             command = request.command
             if isinstance(command, HeartbeatBroker):
                 self.sessions.note_arrival(command.id, command.epoch, now)
+
+    def may_pass(self, request: Request, now: Instant) -> bool:
+        """Whether a request need not wait for the commands before it: a routine heartbeat of a broker that has a
+        session, and that no record under way changes. It counts as decided before all of those."""
+        command, options = request.command, request.options
+        if type(command) is not HeartbeatBroker or request.origin.request or options.check:
+            return False
+        row = self.image.brokers.get(command.id)
+        if row is None or self.delta.brokers.get(command.id) is not row or options.if_offset is not None:
+            return False
+        return self.sessions.left_s(row.id, row.epoch, now) > 0 and is_routine(self.image, command, row)
+
+    def let_pass(self, request: Request, now: Instant) -> Answer:
+        """Answer a request that `may_pass`, from the committed state. This node must still be confirmed as leader."""
+        assert isinstance(request.command, HeartbeatBroker)
+        pairs = keep_alive(self.image, request.command, self._context, now)
+        return Answer({"offset": self.image.end_offset - 1, **pairs})
 
     def _find_end(self, last_offset: int, command: object) -> int | None:
         """The end of an operation that was written before. None if it is incomplete: a change of voters follows the
@@ -246,7 +262,18 @@ class ActiveController:
         self._sliced = sliced
         return None
 
-    def _write_in_slices(self, decision: Decision, origin: Origin, crc: int) -> SlicedCommand:
+    def _finish_in_slices(self, decision: Decision, request: Request, crc: int) -> SlicedCommand:
+        """Decide the rest of a decision that may be large, and write it. A small one takes a single slice."""
+        earlier: list[Record] = []
+        for number, part in enumerate(decision.earlier or ()):
+            earlier += part
+            if number:
+                yield
+        decision, origin = replace(decision, records=earlier + decision.records), request.origin
+        if request.options.check:
+            return self._check(decision)
+        if len(decision.records) + decision.implied <= SLICE_RECORDS:
+            return self._write(decision, origin, crc)
         if len(decision.records) > RECORDS_MAX and not decision.may_split:
             raise too_many_records(len(decision.records))
         yield  # deciding it has already taken as long as a slice
@@ -290,11 +317,12 @@ class ActiveController:
                 yield ()
                 continue
             assert decision.quorum is None  # control records are never part of a larger operation
-            count += len(decision.records)
+            records = [*chain(*decision.earlier or ()), *decision.records]
+            count += len(records)
             if count > RECORDS_MAX:
                 raise too_many_records(count)
             items.append(decision)
-            yield from _slices(decision.records)
+            yield from _slices(records)
 
     # --- the log ------------------------------------------------------------------------------------------------------
 

@@ -12,7 +12,7 @@ from yakt.controller import periodic_elections
 from yakt.controller.decision import DecisionContext
 from yakt.controller.heartbeats import fence_record
 from yakt.controller.partition_change import in_sync_on, lead_leaderless, remove_broker
-from yakt.controller.partition_jobs import SLICE, JobKind, PartitionJob
+from yakt.controller.partition_jobs import LOOKUP_MAX, SLICE, JobKind, PartitionJob
 from yakt.controller.tokens import TokenExpiry
 from yakt.ids import Instant
 from yakt.image.image import MetadataImage
@@ -21,8 +21,6 @@ from yakt.image.state import State
 from yakt.metadata.records import NO_LEADER, Record
 from yakt.metadata.rows import BrokerRow, PartitionKey, PartitionRow
 
-LOOKUP_MAX = 5000
-"""If a broker has more partitions, even the search for those in which it is in sync is done in slices."""
 JOB_COST = 20
 """The work that a job takes beside its partitions, expressed in partitions."""
 

@@ -1,7 +1,7 @@
 """What decisions are made from beside the state, and what they result in."""
 
 import math
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Iterable, Sequence
 from typing import Protocol
 
 import msgspec
@@ -126,6 +126,9 @@ class Decision(msgspec.Struct, gc=False):
     `then` is called once the records are part of the leader's state, with the offset of the last one. `may_split` says
     that more records than one operation may have can be written as several, each of which leaves a valid state.
     `quorum` are records that the core is to write right after the others.
+
+    `earlier` are records that come before `records` and may be very many. They are decided a slice at a time, as they
+    are asked for, and the state must stay as it is until then. `implied` counts the partitions that the records delete.
     """
 
     records: list[Record]
@@ -134,6 +137,8 @@ class Decision(msgspec.Struct, gc=False):
     may_split: bool = False
     rows: Sequence[Row] = ()
     quorum: QuorumRecords | None = None
+    earlier: Iterable[Sequence[Record]] | None = None
+    implied: int = 0
 
 
 def make_uuid(new_uuid: Callable[[], Uuid]) -> Uuid:

@@ -5,10 +5,16 @@ from enum import Enum
 from msgspec import UNSET
 
 from yakt.controller.decision import Decision, DecisionContext
-from yakt.controller.partition_change import in_sync_on, lead_leaderless, leaderless_on, remove_broker
+from yakt.controller.partition_change import (
+    in_sync_on,
+    lead_leaderless,
+    leaderless_on,
+    remove_broker,
+    remove_broker_everywhere,
+)
 from yakt.controller.partition_jobs import SLICE, UNKNOWN_OFFSET, JobKind
 from yakt.controller.sessions import BrokerSession
-from yakt.ids import Uuid
+from yakt.ids import Instant, Uuid
 from yakt.image.lookups import find_broker
 from yakt.image.state import State
 from yakt.metadata.answers import Pairs
@@ -46,24 +52,20 @@ def open_sessions(state: State, context: DecisionContext) -> None:
 
 
 def fence(state: State, command: FenceBroker, context: DecisionContext) -> Decision:
-    """BROKER FENCE. It also ends the broker's session, and lasts until the next heartbeat."""
-    row = find_broker(state, command.id)
-    return Decision(
-        _fence_records(state, row, context),
-        {},
-        lambda _last_offset: context.sessions.end(row.id),
-        may_split=True,
-    )
-
-
-def _fence_records(state: State, row: BrokerRow, context: DecisionContext) -> list[Record]:
-    """Remove the broker from every ISR, move its leaderships, and fence it last.
+    """BROKER FENCE: remove the broker from every ISR, move its leaderships, and fence it last. It also ends the
+    broker's session, and lasts until the next heartbeat.
 
     An ISR can name a broker that is fenced already. Without eligible leader replicas, its last member stays in it. And
     if a reassignment is cancelled while no old replica is in sync, the first one becomes the ISR, whatever its state.
     """
-    removed = remove_broker(state, context.settings, row.id, in_sync_on(state, row.id))
-    return [*removed] if row.fenced else [*removed, fence_record(row)]
+    row = find_broker(state, command.id)
+    return Decision(
+        [] if row.fenced else [fence_record(row)],
+        {},
+        lambda _last_offset: context.sessions.end(row.id),
+        may_split=True,
+        earlier=remove_broker_everywhere(state, context.settings, row.id),
+    )
 
 
 def fence_record(row: BrokerRow) -> BrokerRegistrationChangeRecord:
@@ -114,10 +116,12 @@ def heartbeat(state: State, command: HeartbeatBroker, context: DecisionContext) 
     rest: list[PartitionRow] = []
     """Partitions beyond the first slice."""
     rest_kind = JobKind.LEAD
+    earlier = None
     is_removed = begins_shutdown = False
     failed = [directory for directory in row.directories if directory in command.offline]
     if is_shut_down or (is_fenced and not row.fenced):
-        records, is_removed = _fence_records(state, row, context), True
+        earlier, is_removed = remove_broker_everywhere(state, context.settings, row.id), True
+        records = [] if row.fenced else [fence_record(row)]
     elif after is BrokerControlState.UNFENCED and row.fenced:
         records = [BrokerRegistrationChangeRecord(row.id, row.epoch, fenced=-1)]
         rows = [one for one in leaderless_on(state, row.id) if one.directory_on(row.id) not in failed]
@@ -153,7 +157,22 @@ def heartbeat(state: State, command: HeartbeatBroker, context: DecisionContext) 
         if begins_shutdown:
             renewed.shutdown_offset = UNKNOWN_OFFSET if rest else last_offset
 
-    return Decision(records, answer, update_session, may_split=True)
+    return Decision(records, answer, update_session, may_split=True, earlier=earlier)
+
+
+def is_routine(state: State, command: HeartbeatBroker, row: BrokerRow) -> bool:
+    """Whether a heartbeat says no more than that an active broker is alive, so that `keep_alive` can answer it."""
+    if not row.active or command.epoch not in (None, row.epoch):
+        return False
+    return not (command.fence or command.shutdown or command.offline) and _newly_cordoned(state, command, row) is None
+
+
+def keep_alive(state: State, command: HeartbeatBroker, context: DecisionContext, now: Instant) -> Pairs:
+    """Renew the session for a heartbeat that `is_routine`, and return the answer that `heartbeat` would give."""
+    row = find_broker(state, command.id)
+    session = context.sessions.renew(row.id, row.epoch, now, session_ms(row, context))
+    session.applied_offset = CAUGHT_UP if command.at is None else command.at
+    return {"fenced": False, "caught_up": session.applied_offset >= row.registered_offset, "shutdown": False}
 
 
 def _newly_cordoned(state: State, command: HeartbeatBroker, row: BrokerRow) -> tuple[Uuid, ...] | None:

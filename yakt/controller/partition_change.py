@@ -1,6 +1,6 @@
 """Builds records that change a partition: its leader, ISR, replicas and directories (PartitionChangeBuilder)."""
 
-from collections.abc import Callable, Container, Iterable
+from collections.abc import Callable, Container, Iterable, Iterator
 from enum import Enum
 from functools import cache
 from operator import attrgetter
@@ -8,6 +8,7 @@ from operator import attrgetter
 import msgspec
 
 from yakt.controller import eligible_leaders
+from yakt.controller.partition_jobs import LOOKUP_MAX, SLICE
 from yakt.ids import Uuid
 from yakt.image.effective_configs import is_unclean_election_allowed
 from yakt.image.state import State
@@ -236,12 +237,6 @@ def in_sync_on(state: State, broker_id: int) -> list[PartitionRow]:
     return _sorted(row for row in state.partitions.of_broker(broker_id) if broker_id in row.isr)
 
 
-def in_sync_or_eligible_on(state: State, broker_id: int) -> list[PartitionRow]:
-    """The partitions that have the broker in their ISR or among their eligible leader replicas."""
-    rows = state.partitions.of_broker(broker_id)
-    return _sorted(row for row in rows if broker_id in row.isr or broker_id in row.elr)
-
-
 def leaderless_on(state: State, broker_id: int) -> list[PartitionRow]:
     """The partitions without a leader that have a replica on the broker, by topic and number."""
     return _sorted(row for row in state.partitions.of_broker(broker_id) if row.leader == NO_LEADER)
@@ -266,6 +261,32 @@ def remove_broker(
     """
     remove = broker_removal(state, settings, broker_id, is_unclean_shutdown=is_unclean_shutdown)
     return [change for change in map(remove, rows) if change is not None]
+
+
+def remove_broker_everywhere(
+    state: State,
+    settings: ControllerSettings,
+    broker_id: int,
+    *,
+    also_where_eligible: bool = False,
+    is_unclean_shutdown: bool = False,
+) -> Iterator[list[PartitionChangeRecord]]:
+    """`remove_broker` for all partitions that have the broker in their ISR, by topic and number, a slice at a time.
+
+    The first slices are empty if even the search for these partitions takes several.
+    """
+    keys = list(state.partitions.keys_of(broker_id))
+    rows: list[PartitionRow] = []
+    for start in range(0, len(keys), LOOKUP_MAX):
+        if start:
+            yield []
+        for row in map(state.partitions.get, keys[start : start + LOOKUP_MAX]):
+            if row is not None and (broker_id in row.isr or (also_where_eligible and broker_id in row.elr)):
+                rows.append(row)
+    rows = _sorted(row for row in rows if broker_id in row.replicas)
+    for start in range(0, len(rows), SLICE):
+        some = rows[start : start + SLICE]
+        yield remove_broker(state, settings, broker_id, some, is_unclean_shutdown=is_unclean_shutdown)
 
 
 def broker_removal(

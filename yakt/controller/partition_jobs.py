@@ -16,6 +16,8 @@ from yakt.metadata.rows import PartitionKey
 
 SLICE = 1000
 """Partitions changed in one piece, which takes some 10 ms."""
+LOOKUP_MAX = 5000
+"""If a broker has more partitions, even the search for those in which it is in sync is done in slices."""
 UNKNOWN_OFFSET = 2**63
 """A shutdown offset that no broker has applied: the broker's leaderships are still being moved."""
 

@@ -11,6 +11,7 @@ from yakt.controller.decision import NO_OPERATION, DecisionContext, QuorumRecord
 from yakt.controller.delta import MetadataDelta
 from yakt.controller.origin_tags import EncodedOrigin, encode_tag
 from yakt.errors import CodecError, RefusedError, ReplayError
+from yakt.image.replay.deletions import divide_deletions
 from yakt.metadata import codec, errors
 from yakt.metadata.records import Record
 from yakt.metadata.request import Origin
@@ -126,20 +127,21 @@ class RecordWriter:
         base_offset = context.operation_offset = context.next_offset
         records: list[Record] = []
         values: list[bytes] = []
-        changes = 0
+        pieces, changes_before = 0, len(delta)
         try:
             for part in parts:
-                before = len(delta)
-                encoded = [codec.encode(record, level) for record in part]
-                # Where the operation will be split, followers see a new operation begin.
-                delta.replay(context.next_offset, part, encoded, is_continued=len(records) % RECORDS_MAX > 0)
-                context.next_offset += len(part)
-                records += part
-                values += encoded
-                changes += 1 + len(delta) - before
-                if changes >= SLICE_CHANGES:
-                    changes = 0
-                    yield
+                for piece in divide_deletions(delta, context.next_offset, part):
+                    encoded = [codec.encode(record, level) for record in part[piece]]
+                    # Where the operation will be split, followers see a new operation begin.
+                    is_continued = len(records) % RECORDS_MAX > 0
+                    delta.replay(context.next_offset, part[piece], encoded, is_continued=is_continued)
+                    context.next_offset += len(encoded)
+                    records += part[piece]
+                    values += encoded
+                    pieces += 1
+                    if pieces + len(delta) - changes_before >= SLICE_CHANGES:
+                        yield
+                        pieces, changes_before = 0, len(delta)
         except (ReplayError, CodecError) as exc:
             raise invalid_decision(exc) from exc
         finally:

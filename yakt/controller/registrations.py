@@ -1,6 +1,6 @@
 """Decides about the registrations of brokers: made, changed and removed (KIP-631, ClusterControlManager)."""
 
-from collections.abc import Sequence
+from collections.abc import Iterable, Sequence
 
 import msgspec
 from msgspec import UnsetType
@@ -8,13 +8,7 @@ from msgspec import UnsetType
 from yakt.controller import eligible_leaders
 from yakt.controller.decision import Decision, DecisionContext, make_uuid
 from yakt.controller.heartbeats import CAUGHT_UP
-from yakt.controller.partition_change import (
-    in_sync_on,
-    in_sync_or_eligible_on,
-    lead_leaderless,
-    leaderless_on,
-    remove_broker,
-)
+from yakt.controller.partition_change import lead_leaderless, leaderless_on, remove_broker_everywhere
 from yakt.controller.partition_jobs import SLICE, JobKind
 from yakt.ids import Uuid, format_uuid
 from yakt.image.lookups import find_broker
@@ -182,11 +176,13 @@ def unregister(state: State, command: UnregisterBroker, context: DecisionContext
     It stays eligible to lead. But as in Kafka, such partitions are looked at again, which can complete a reassignment.
     """
     row = find_broker(state, command.id)
-    records: list[Record] = [
-        *remove_broker(state, context.settings, row.id, in_sync_or_eligible_on(state, row.id)),
-        UnregisterBrokerRecord(row.id, row.epoch),
-    ]
-    return Decision(records, {}, lambda _last_offset: context.sessions.end(row.id), may_split=True)
+    return Decision(
+        [UnregisterBrokerRecord(row.id, row.epoch)],
+        {},
+        lambda _last_offset: context.sessions.end(row.id),
+        may_split=True,
+        earlier=remove_broker_everywhere(state, context.settings, row.id, also_where_eligible=True),
+    )
 
 
 # --- registered by the broker itself ----------------------------------------------------------------------------------
@@ -273,7 +269,7 @@ def _check_features(state: State, features: tuple[BrokerFeature, ...]) -> None:
 
 def _end_incarnation(
     state: State, broker_id: int, before: BrokerRow | None, previous_epoch: int | UnsetType, context: DecisionContext
-) -> Sequence[Record]:
+) -> Iterable[Sequence[Record]] | None:
     """Remove what ran with this id before from the ISRs.
 
     If the broker has not shut down in an orderly way since `before`, its machine may have lost records that were not on
@@ -281,10 +277,13 @@ def _end_incarnation(
     """
     is_unclean_shutdown = eligible_leaders.is_enabled(state) and (before is None or before.epoch != previous_epoch)
     if before is None and not is_unclean_shutdown:
-        return ()
-    find = in_sync_or_eligible_on if is_unclean_shutdown else in_sync_on
-    return remove_broker(
-        state, context.settings, broker_id, find(state, broker_id), is_unclean_shutdown=is_unclean_shutdown
+        return None
+    return remove_broker_everywhere(
+        state,
+        context.settings,
+        broker_id,
+        also_where_eligible=is_unclean_shutdown,
+        is_unclean_shutdown=is_unclean_shutdown,
     )
 
 
@@ -301,10 +300,10 @@ def _register(
     closed = state.closed.get(broker_id)
     known_changes = before.changes if before is not None else closed.changes if closed is not None else -1
     tag = RegistrationTag(known_changes + 1, tag.session_ms, tag.protocol)
-    records: list[Record] = []
+    earlier = None
     is_new_incarnation = before is None or before.incarnation != record.incarnation_id
     if before is None or is_new_incarnation:
-        records += _end_incarnation(state, broker_id, before, previous_epoch, context)
+        earlier = _end_incarnation(state, broker_id, before, previous_epoch, context)
         record = msgspec.structs.replace(record, broker_epoch=context.next_offset)
     else:
         record = msgspec.structs.replace(
@@ -314,15 +313,15 @@ def _register(
             in_controlled_shutdown=before.shutting_down,
             cordoned_log_dirs=before.cordoned or None,
         )
-    records.append(with_registration(record, tag))
 
     def end_old_session(_last_offset: int) -> None:
         if is_new_incarnation:
             context.sessions.end(broker_id)
 
     return Decision(
-        records,
+        [with_registration(record, tag)],
         {"epoch": record.broker_epoch, "uuid": format_uuid(record.incarnation_id), "fenced": record.fenced},
         end_old_session,
         may_split=True,
+        earlier=earlier,
     )

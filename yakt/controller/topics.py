@@ -161,7 +161,7 @@ def delete(state: State, command: DeleteTopic, context: DecisionContext) -> Deci
         raise errors.topic_deletion_disabled()
     row = find_topic(state, command.name)
     throttled = context.charge_partitions(state, row.partitions)
-    return Decision([RemoveTopicRecord(row.id)], {"id": format_uuid(row.id), **throttled})
+    return Decision([RemoveTopicRecord(row.id)], {"id": format_uuid(row.id), **throttled}, implied=row.partitions)
 
 
 def delete_by_id(state: State, command: DeleteTopicById, context: DecisionContext) -> Decision:

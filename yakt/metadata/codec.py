@@ -44,6 +44,7 @@ from yakt.wire.varint import encode_uvarint, read_uvarint
 _FRAME_VERSION: Final = 1
 _FEATURE_LEVEL: Final = bytes((_FRAME_VERSION, 12, 0))
 """How each FeatureLevelRecord begins: with its key and version."""
+_REMOVE_TOPIC: Final = bytes((_FRAME_VERSION, 9, 0))
 
 
 class RecordType(msgspec.Struct, frozen=True):
@@ -386,6 +387,16 @@ def feature_levels_in(body: bytes) -> dict[str, int]:
         return {}
     records = [decode(value) for value in batch.values(body) if value.startswith(_FEATURE_LEVEL)]
     return {record.name: record.feature_level for record in records if isinstance(record, r.FeatureLevelRecord)}
+
+
+def deletions_in(body: bytes) -> list[Record]:
+    """The RemoveTopicRecords of a data batch's body; none if they cannot be decoded. Other records are not decoded."""
+    if _REMOVE_TOPIC not in body:
+        return []
+    try:
+        return [decode(value) for value in batch.values(body) if value.startswith(_REMOVE_TOPIC)]
+    except CodecError:
+        return []
 
 
 def _decode_some(body: bytes, start: int, end: int, count: int, position: int) -> tuple[list[Record], list[bytes], int]:

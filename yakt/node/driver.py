@@ -422,11 +422,27 @@ class Driver:
                     break
                 decided.append(group)
             queue.pop()
+        if active.is_deciding:
+            decided += self._let_heartbeats_pass(active, now)
         if was_deciding and not active.is_deciding:
             active.register_controllers(self._controllers.values(), now, now_ms)  # what came meanwhile
         self.proposals.append_turn(active, now_ms)
         for group in decided:
             self._await_commit(group)
+
+    def _let_heartbeats_pass(self, active: ActiveController, now: Instant) -> list[WriteGroup]:
+        """Answer the routine heartbeats that wait behind a large command. A connection has one group at a time in the
+        queue, so none passes a command of its own."""
+        passing = self._queue.take_waiting(
+            lambda group: group.state is not ANSWERED and all(active.may_pass(one, now) for one in group.requests)
+        )
+        for group in passing:
+            for request in group.requests:
+                refusal = None if group.check is None else group.check(request)
+                group.results.append(refusal or active.let_pass(request, now))
+                group.ends.append(0)
+            group.epoch, group.state, group.ticket = self.core.epoch, UNCONFIRMED, self._pending.next_ticket()
+        return passing
 
     def _decide_group(
         self, active: ActiveController, group: WriteGroup, stop_at: int, now: Instant, now_ms: int

@@ -16,8 +16,9 @@ from yakt.errors import CodecError, ReplayError, StorageError
 from yakt.ids import Epoch, Instant, Offset, OffsetAndEpoch
 from yakt.image.image import MetadataImage
 from yakt.image.old_images import OldImages
+from yakt.image.replay.deletions import count_deleted, divide_deletions
 from yakt.image.unsupported_features import feature_levels, unsupported_features
-from yakt.metadata.codec import decode_pieces, decode_values, feature_levels_in
+from yakt.metadata.codec import decode_pieces, decode_values, deletions_in, feature_levels_in
 from yakt.metadata.features import KRAFT_VERSION
 from yakt.metadata.rows import FeatureRow
 from yakt.node.snapshot_image import SnapshotImage
@@ -144,7 +145,7 @@ class Loader:
             if self.active is not None and not batch.control:
                 self.active.commit(batch.end_offset, batch.leader_epoch, timestamp_ms(batch.body))
                 self.on_applied()
-            elif batch.count > WHOLE_RECORDS_MAX and not batch.control and batch.base_offset == image.end_offset:
+            elif not batch.control and batch.base_offset == image.end_offset and _is_large(image, batch):
                 self._slices = self._replay_in_slices(batch)
                 break
             else:
@@ -165,9 +166,10 @@ class Loader:
         delta.transaction = None if image.transaction is None else list(image.transaction)
         try:
             for records, values in decode_pieces(batch.body, SLICE_RECORDS, lenient=image.is_lenient):
-                image.replay_on(delta, offset, records, values)
+                for piece in divide_deletions(delta, offset, records):
+                    image.replay_on(delta, offset + piece.start, records[piece], values[piece])
+                    yield True
                 offset += len(records)
-                yield True
         except (CodecError, ReplayError):
             _check_levels(feature_levels(delta))  # as in `_replay`
             raise
@@ -191,6 +193,11 @@ class Loader:
         if not self.image.is_lenient:
             _check_levels(feature_levels(self.image))
         self._checked_features = dict(self.image.feature_table.items)
+
+
+def _is_large(image: MetadataImage, batch: RecordBatch) -> bool:
+    room = WHOLE_RECORDS_MAX - batch.count
+    return room < 0 or (len(image.partitions) > room and count_deleted(image, deletions_in(batch.body)) > room)
 
 
 def _levels_set_by(batch: RecordBatch) -> dict[str, int]:

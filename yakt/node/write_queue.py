@@ -1,7 +1,7 @@
 """The groups of writes that nobody has decided yet, in the order in which they came."""
 
 from collections import deque
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 
 from yakt.node.request_groups import WriteGroup
 
@@ -27,6 +27,17 @@ class WriteQueue:
         group = self.groups.popleft()
         self.command_count -= len(group.requests)
         return group
+
+    def take_waiting(self, is_taken: Callable[[WriteGroup], bool]) -> list[WriteGroup]:
+        """Take out those that wait behind the first group and meet a condition."""
+        first, *others = self.groups
+        self.groups.clear()
+        self.groups.append(first)
+        taken: list[WriteGroup] = []
+        for group in others:
+            (taken if is_taken(group) else self.groups).append(group)
+        self.command_count -= sum(len(group.requests) for group in taken)
+        return taken
 
     def put_back(self, groups: Sequence[WriteGroup]) -> None:
         """Return groups, taken out in this order, with which nothing could be done."""

@@ -61,6 +61,7 @@ class LeaderClient:
                     self.client = self.client or Client(await trio.open_tcp_stream("127.0.0.1", self.ports[0]))
                     response = await self.client.ask(api, version, body)
                     first = response.topics[0] if api is apis.CREATE_TOPICS else response
+                    first = response.responses[0] if api is apis.DELETE_TOPICS else first
                     if first.error_code not in (REQUEST_TIMED_OUT, NOT_CONTROLLER):
                         assert first.error_code in (0, TOPIC_ALREADY_EXISTS), first
                         return first
@@ -112,6 +113,13 @@ class GrowingCluster:
         broker_id = max(self.epochs)
         await self.beat(self.worker, broker_id, want_fence=True)
         del self.epochs[broker_id]
+
+    async def delete(self) -> None:
+        """Delete the newest topic, which is a large one."""
+        self.topics -= 1
+        self.partitions -= LARGE
+        request = wire.DeleteTopicsRequest(topic_names=(f"t{self.topics}",), timeout_ms=60_000)
+        await self.worker.ask(apis.DELETE_TOPICS, 5, request)
 
     async def restart(self) -> None:
         """Kill and start all voters, and wait for a commit."""
@@ -175,7 +183,7 @@ async def kafka_voters(configs: Sequence[Config], directory: Path) -> AsyncItera
 QUORUMS = {"yakt": yakt_voters, "kafka": kafka_voters}
 
 
-async def measure(name: str, sizes: Sequence[int], directory: Path) -> None:
+async def measure(name: str, sizes: Sequence[int], directory: Path, restarts: bool) -> None:
     """Let a new cluster grow from size to size, and print the figures of each."""
     configs = dev_configs(directory, nodes=3, base_port=0)
     ports = list(map(_port, configs))
@@ -193,7 +201,9 @@ async def measure(name: str, sizes: Sequence[int], directory: Path) -> None:
                 affected = size * REPLICATION // len(BROKERS)
                 say(f"fence a broker with {affected:,} of them:", await cluster.time(cluster.fence, ROUNDS))
                 say(f"create a topic with {LARGE:,}:", await cluster.time(partial(cluster.create, 1, LARGE), ROUNDS))
-                say("restart all voters:", await cluster.time(cluster.restart))
+                say("delete it:", await cluster.time(cluster.delete, ROUNDS))
+                if restarts:
+                    say("restart all voters:", await cluster.time(cluster.restart))
         finally:
             processes.kill_all(voters)
 
@@ -205,11 +215,12 @@ def main() -> None:
     )
     parser.add_argument("--partitions", default="10000,100000,1000000", help="the sizes, ascending")
     parser.add_argument("--only", choices=QUORUMS)
+    parser.add_argument("--no-restart", action="store_true", help="leave out the restart, which takes longest")
     arguments = parser.parse_args()
     sizes = [int(size) for size in arguments.partitions.split(",")]
     for name in [arguments.only] if arguments.only else QUORUMS:
         with tempfile.TemporaryDirectory(prefix="yakt-scale-") as directory:
-            trio.run(measure, name, sizes, Path(directory))
+            trio.run(measure, name, sizes, Path(directory), not arguments.no_restart)
 
 
 if __name__ == "__main__":
