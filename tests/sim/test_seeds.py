@@ -30,3 +30,7 @@ def test_two_runs_of_a_seed_are_equal(mode: str) -> None:
 
 def test_different_seeds_give_different_runs() -> None:
     assert simulate(1).fingerprint != simulate(2).fingerprint
+
+
+def test_a_disk_that_is_rolled_back_to_empty_may_lead_alone_if_its_file_says_so() -> None:
+    check(1504448, 1, "fast")

@@ -203,7 +203,11 @@ class Checker:
         self._leader_known(node)
 
     def _is_alone(self, node: CheckedNode) -> bool:
-        return self.voters_of(node.disk) == {node.key}
+        """A disk that was rolled back to before its first record knows only the voters of its configuration."""
+        disk = node.disk
+        if node.key in self.rolled_back and disk.voters_below(disk.end_offset) is None and disk.voters == (node.id,):
+            return True
+        return self.voters_of(disk) == {node.key}
 
     def _is_own_election(self, node: CheckedNode, before: tuple[str, Epoch], now: tuple[str, Epoch]) -> bool:
         if self._is_alone(node):
