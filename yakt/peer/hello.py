@@ -10,7 +10,10 @@ from yakt.ids import NodeId, ReplicaKey
 from yakt.peer.messages import Identity, Refusal, Welcome
 from yakt.raft.trust import are_strangers
 
-_OTHER_HISTORY = "the two nodes have different histories, after a restore or a recovery; HEALTH says what to do"
+_OTHER_HISTORY = (
+    "the two nodes have different histories, after a restore or a recovery, or because the cluster was started anew "
+    "with empty directories; HEALTH says what to do"
+)
 
 
 @attrs.frozen
