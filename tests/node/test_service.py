@@ -351,6 +351,29 @@ async def test_a_transfer_to_a_voter_that_is_too_slow_at_first_is_tried_again(
         await nodes.run_until(lambda: len(results) == 2)
         assert isinstance(results[1], Answer), results
         assert results[1].pairs["leader"] == 3
+        assert "warning" not in results[1].pairs
+
+
+async def test_a_transfer_says_so_if_another_node_is_elected(autojump_clock: trio.testing.MockClock) -> None:
+    async with running_quorum(1, 2, 3) as nodes:
+        leader, results = nodes.servers[1].service, list[Result]()
+        await nodes.run_until(lambda: leader.leader_id == 1)
+
+        async def ask(line: str) -> None:
+            results.append(await leader.submit(parse(line)))
+
+        nodes.nursery.start_soon(ask, "CONFIG SET client-metrics/a metrics=1")
+        await nodes.run_until(lambda: len(results) == 1)
+        core = leader.node.driver.core
+        await nodes.run_until(
+            lambda: all(one.end_offset == core.log_end_offset for one in core.quorum.role.followers.values())
+        )
+        nodes.kill(3)
+        nodes.nursery.start_soon(ask, "QUORUM TRANSFER to=3 timeout=60000")
+        await nodes.run_until(lambda: len(results) == 2)
+        assert isinstance(results[1], Answer), results
+        assert results[1].pairs["leader"] == 2
+        assert str(results[1].pairs["warning"]).startswith("node 2 was elected instead of node 3")
 
 
 async def test_snapshots_are_created_listed_and_verified(client: Client) -> None:

@@ -40,7 +40,7 @@ QUORUM = (
         text="Transfer the leadership to another voter.",
         command=TransferLeadership,
         options=(Option(key="to", type=ID, text="the new leader (default: the voter with the most records)"),),
-        reply=("leader", "epoch"),
+        reply=("leader", "epoch", "warning"),
         examples=(Example(line="QUORUM TRANSFER to=2", text="make node 2 the leader"),),
     ),
     CommandSpec(

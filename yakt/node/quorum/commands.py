@@ -7,7 +7,7 @@ import trio
 
 from yakt.errors import RefusedError
 from yakt.ids import NodeId
-from yakt.metadata.answers import Answer, Result, Row
+from yakt.metadata.answers import Answer, Pairs, Result, Row
 from yakt.metadata.queries import ShowQuorum
 from yakt.metadata.request import THIS_NODE, Options, Request
 from yakt.node.local_node import LocalNode
@@ -149,6 +149,7 @@ async def transfer(node: LocalNode, to: int | None) -> Answer:
     """QUORUM TRANSFER at the leader. Returns when another node leads.
 
     On a busy machine, the successor may be too slow for its election, and this node leads again: then it tries again.
+    Or a third node wins, and the answer has a warning.
     """
     driver = node.driver
     if to is not None and to not in driver.core.voter_ids:
@@ -162,4 +163,7 @@ async def transfer(node: LocalNode, to: int | None) -> Answer:
         driver.end_turn()
         with trio.move_on_after(2 * driver.core.quorum.config.fetch_timeout):
             leader = await node.leadership.wait_for_another()
-            return Answer(pairs={"leader": leader, "epoch": driver.core.epoch})
+            pairs: Pairs = {"leader": leader, "epoch": driver.core.epoch}
+            if to not in (None, leader):
+                pairs["warning"] = f"node {leader} was elected instead of node {to}: see QUORUM SHOW, and try again"
+            return Answer(pairs)
