@@ -86,7 +86,15 @@ class SnapshotFooter(msgspec.Struct, frozen=True):
     tags: Tags = ()
 
 
-ControlRecord: TypeAlias = LeaderChange | KRaftVersion | Voters | SnapshotHeader | SnapshotFooter
+class UnknownControl(msgspec.Struct, frozen=True):
+    """A control record of a type that is newer than this release. Only a node that only reads goes on after one."""
+
+    type: int
+    key: bytes
+    value: bytes
+
+
+ControlRecord: TypeAlias = LeaderChange | KRaftVersion | Voters | SnapshotHeader | SnapshotFooter | UnknownControl
 
 
 class RecordBatch(msgspec.Struct, frozen=True, gc=False):

@@ -12,17 +12,24 @@ import pytest
 import trio
 
 from tests.node.cluster import parse
-from yakt.batch import RecordBatch
+from yakt.batch import RecordBatch, UnknownControl
 from yakt.errors import RefusedError
-from yakt.ids import Epoch, Offset, Uuid
+from yakt.ids import Epoch, Offset, OffsetAndEpoch, Uuid
 from yakt.metadata import records as r
 from yakt.metadata.codec import encode, encode_version
-from yakt.offline.files import UnreadableError
+from yakt.node.snapshots import CLEAN_S
+from yakt.offline.files import UnreadableError, find_logs
+from yakt.offline.log_reader import LogFileError
+from yakt.offline.replay import load_image
+from yakt.offline.snapshot_file import load_snapshot
 from yakt.reader.node import OpenedPath, build_reader, open_path
+from yakt.reader.store import HeldStore
 from yakt.wire import batch as wire
 
 LOG = "__cluster_metadata-0"
 LAST_SEGMENT = f"{LOG}/{505:020}.log"
+NOW_MS = 1_800_000_000_000
+UNKNOWN_CONTROL = UnknownControl(99, b"\0\0\0\x63", b"new")
 Ask = Callable[[str], Awaitable[Any]]
 
 
@@ -48,7 +55,7 @@ def opened(path: Path) -> OpenedPath:
 
 def append(rich: Path, *values: bytes) -> None:
     with (rich / LAST_SEGMENT).open("ab") as file:
-        file.write(wire.encode(RecordBatch(Offset(555), Epoch(2), len(values), *wire.seal(values, 1_800_000_000_000))))
+        file.write(wire.encode(RecordBatch(Offset(555), Epoch(2), len(values), *wire.seal(values, NOW_MS))))
 
 
 def flip(path: Path, position: int) -> None:
@@ -116,6 +123,51 @@ async def test_unknown_and_unfitting_records_are_skipped_and_stop_snapshots(rich
         level, skipped = (await ask("HEALTH")).pairs["reasons"]
     assert "level 999" in level
     assert skipped.startswith("2 records were skipped")
+
+
+async def test_an_unknown_control_record_is_skipped_and_no_damage(rich: Path) -> None:
+    later = [encode(r.TopicRecord("later", Uuid(b"y" * 16)))]
+    with (rich / LAST_SEGMENT).open("ab") as file:
+        file.write(wire.encode(RecordBatch(Offset(555), Epoch(2), 1, *wire.seal_control([UNKNOWN_CONTROL], NOW_MS))))
+        file.write(wire.encode(RecordBatch(Offset(556), Epoch(2), 1, *wire.seal(later, NOW_MS))))
+    async with reading(rich) as ask:
+        assert (await ask("STATUS")).pairs["skipped"] == 1
+        assert (await ask("HISTORY topic/later")).rows[0].pairs["offset"] == 556
+        assert (await ask("TOPIC LIST at=556")).pairs["count"] == 7
+        assert (await ask("LOG from=555")).rows[0].pairs["fields"] == {"type": 99, "size": 3}
+        assert (await ask("SNAPSHOT CREATE")).code == "CONFLICT"
+        assert len((await ask("HEALTH")).pairs["reasons"]) == 1
+    with pytest.raises(LogFileError, match="control records of type 99 are unknown"):  # as for a restore
+        load_image(find_logs([rich])[0])
+
+
+@pytest.mark.parametrize("place", [0, 1], ids=["with the header", "in a batch of its own"])
+def test_an_unknown_control_record_in_a_snapshot_is_skipped(rich: Path, tmp_path: Path, place: int) -> None:
+    whole = rich / LOG / f"{503:020}-{2:010}.checkpoint"
+    first, *rest = wire.split(whole.read_bytes())
+    controls = [first.control, (UNKNOWN_CONTROL,)] if place else [(*first.control, UNKNOWN_CONTROL)]
+    parts = [(len(one), *wire.seal_control(one, NOW_MS)) for one in controls]
+    data, offset = b"", 0
+    for count, crc, body in parts + [(one.count, one.crc, one.body) for one in rest]:
+        data += wire.encode(RecordBatch(Offset(offset), first.leader_epoch, count, crc, body))
+        offset += count
+    (tmp_path / whole.name).write_bytes(data)
+    image = opened(tmp_path / whole.name).image
+    assert (image.skipped, image.hash) == (1, opened(whole).image.hash)
+    with pytest.raises(LogFileError, match="control records of type 99 are unknown"):
+        load_snapshot(tmp_path / whole.name, OffsetAndEpoch(Epoch(2), Offset(503)))
+
+
+@pytest.mark.parametrize(("value", "is_trimmed"), [(encode(r.NoOpRecord()), True), (b"\x01\x63\x00", False)])
+async def test_nothing_is_trimmed_after_a_skip(
+    rich: Path, autojump_clock: trio.testing.MockClock, monkeypatch: pytest.MonkeyPatch, value: bytes, is_trimmed: bool
+) -> None:
+    cleaned_at: list[int] = []
+    monkeypatch.setattr(HeldStore, "clean", lambda _store, now_ms: cleaned_at.append(now_ms))
+    append(rich, value)
+    async with reading(rich):
+        await trio.sleep(2 * CLEAN_S)
+    assert bool(cleaned_at) is is_trimmed
 
 
 async def test_an_open_transaction_has_no_effect_and_no_snapshot_and_secrets_are_hidden(rich: Path) -> None:

@@ -199,7 +199,7 @@ START = b"\0\0\0"  # Attributes, timestamp delta, offset delta.
         (b"\0" * 8 + struct.pack(">i", -1) + bytes(60), "a batch of 11 bytes"),
         (b"\0" * 8 + struct.pack(">i", (1 << 31) - 1) + bytes(60), "a batch of 2147483659 bytes"),
         (golden("06-batch-data").replace(b"\0\0\0\x01\x02", b"\0\0\0\x01\x01", 1), "magic 1"),
-        (with_records(record(START, encode_varint(4), b"\0\0\0\x09", VALUE, b"\0"), attributes=0x20), "type 9"),
+        (with_records(record(START, encode_varint(4), b"\0\0\0\x01", VALUE, b"\0"), attributes=0x20), "type 1"),
         (
             with_records(record(START, encode_varint(4), b"\xff\xff\0\x02", VALUE, b"\0"), attributes=0x20),
             "key of a control record has version -1",

@@ -9,7 +9,7 @@ from itertools import count
 from types import TracebackType
 from typing import Any, Self
 
-from yakt.batch import ControlRecord, KRaftVersion, Tags, Voters
+from yakt.batch import ControlRecord, KRaftVersion, Tags, UnknownControl, Voters
 from yakt.errors import CodecError, ReplayError
 from yakt.image.acl_table import AclTable
 from yakt.image.bounded_tables import ClosedBrokerTable, RequestTable
@@ -150,17 +150,24 @@ class MetadataImage(State):
 
     def skip(self, end_offset: int, leader_epoch: int, control: Iterable[ControlRecord] = ()) -> None:
         """Pass over the offsets of a control batch, and note what its records say of the quorum."""
-        self.end_offset, self.epoch = end_offset, leader_epoch
         self.take_control(control)
+        self.end_offset, self.epoch = end_offset, leader_epoch
 
     def take_control(self, control: Iterable[ControlRecord]) -> None:
-        """Note the voters and the kraft.version that control records of the log or a snapshot set."""
+        """Note the voters and the kraft.version that control records of the log or a snapshot set.
+
+        Raises ReplayError for an unknown one, unless the image is lenient.
+        """
         for record in control:
             match record:
                 case KRaftVersion():
                     self.kraft_version = record.level
                 case Voters():
                     self.voters = record
+                case UnknownControl() if self.is_lenient:
+                    self.skipped += 1
+                case UnknownControl():
+                    raise ReplayError(f"control records of type {record.type} are unknown: use a newer release of YAKt")
 
     def begin_batch(self, timestamp_ms: int) -> None:
         """Advance the image's clock to the next batch, and forget the requests that expire by it."""

@@ -75,6 +75,8 @@ class SnapshotImage:
             )
             if self._old_images is not None:
                 self._old_images.add(self._loader.image)
+        else:
+            self._loader.image.take_control(batch.control)
         if not batch.control:
             self._pieces = decode_pieces(batch.body, SLICE_RECORDS, lenient=self._is_lenient)
 

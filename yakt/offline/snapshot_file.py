@@ -82,7 +82,9 @@ def read_snapshot(file: OpenFile, snapshot_id: OffsetAndEpoch) -> LoadedSnapshot
                 assert isinstance(header, SnapshotHeader)  # checked_batches has checked that
                 time_ms = header.last_contained_log_timestamp
                 loader = snapshot.SnapshotLoader(snapshot_id.offset, snapshot_id.epoch, time_ms, batch.control)
-            if not batch.control:
+            elif batch.control:
+                loader.image.take_control(batch.control)
+            else:
                 records, _ = decode_values(batch.body)
                 has_tags = has_tags or any(tag >= YAKT_TAGS for record in records for tag, _ in record.tags)
                 loader.add(records)

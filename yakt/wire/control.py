@@ -242,6 +242,8 @@ _BY_CLASS = {kind.cls: kind for kind in _KINDS}
 
 def encode_control(record: batch.ControlRecord) -> tuple[bytes, bytes]:
     """Encode the key and the value of a control record. Raises CodecError if a field is out of range."""
+    if isinstance(record, batch.UnknownControl):
+        return record.key, record.value
     kind = _BY_CLASS[type(record)]
     return _KEY.pack(0, kind.number), codec_of(kind.declared).encode(kind.to_wire(record))
 
@@ -249,13 +251,16 @@ def encode_control(record: batch.ControlRecord) -> tuple[bytes, bytes]:
 def decode_control(key: bytes, value: bytes) -> batch.ControlRecord:
     """Decode a control record. A version above the known ones is decoded as the highest known one, as Kafka does.
 
-    Raises CodecError, also for types of control records that are not used in the metadata log.
+    A type above the known ones gives an `UnknownControl`. Raises CodecError, also for the types below them, which end
+    the transactions of producers and are not used in the metadata log.
     """
     if len(key) < _KEY.size:
         raise CodecError(f"the key of a control record has {len(key)} bytes, fewer than {_KEY.size}")
     version, number = _KEY.unpack_from(key)
     if version < 0:
         raise CodecError(f"the key of a control record has version {version}")
+    if number > _KINDS[-1].number:
+        return batch.UnknownControl(number, key, value)
     kind = _BY_NUMBER.get(number)
     if kind is None:
         raise CodecError(f"control records of type {number} are not used in the metadata log")
@@ -269,11 +274,15 @@ def decode_control(key: bytes, value: bytes) -> batch.ControlRecord:
 
 def kind_of_control(record: batch.ControlRecord) -> str:
     """Kafka's name of the record type, such as `LeaderChangeMessage`."""
+    if isinstance(record, batch.UnknownControl):
+        return "UnknownControlRecord"
     return _BY_CLASS[type(record)].declared.cls.__name__
 
 
 def plain_control(record: batch.ControlRecord) -> dict[str, object]:
-    """The record's fields as JSON values with Kafka's names."""
+    """The record's fields as JSON values with Kafka's names; of an unknown record, the type and the size."""
+    if isinstance(record, batch.UnknownControl):
+        return {"type": record.type, "size": len(record.value)}
     kind = _BY_CLASS[type(record)]
     return plain(kind.declared, kind.to_wire(record))
 
@@ -291,6 +300,8 @@ def describe_control(record: batch.ControlRecord) -> str:
             return "start of a snapshot"
         case batch.SnapshotFooter():
             return "end of the snapshot"
+        case batch.UnknownControl():
+            return f"a control record of type {record.type}, which this release of YAKt does not know"
 
 
 def _describe_voter(voter: batch.Voter) -> str:

@@ -2,7 +2,7 @@
 
 from collections.abc import Iterable, Iterator, Sequence
 
-from yakt.batch import ControlRecord, KRaftVersion, RecordBatch, SnapshotFooter, SnapshotHeader, Voters
+from yakt.batch import ControlRecord, KRaftVersion, RecordBatch, SnapshotFooter, SnapshotHeader, UnknownControl, Voters
 from yakt.errors import CodecError
 from yakt.ids import Epoch, Offset
 from yakt.wire.batch import encode, seal, seal_control
@@ -64,12 +64,12 @@ def check_snapshot(batches: Iterable[tuple[int, RecordBatch]], epoch: Epoch | No
             raise CodecError(f"{at}: leader epoch {batch.leader_epoch} in a snapshot of epoch {epoch}", position)
         match batch.control:
             case (SnapshotHeader(), *quorum) if not expected and all(
-                isinstance(one, (KRaftVersion, Voters)) for one in quorum
+                isinstance(one, (KRaftVersion, Voters, UnknownControl)) for one in quorum
             ):
                 pass
             case (SnapshotFooter(),) if expected:
                 ended = True
-            case () if expected:
+            case others if expected and all(isinstance(one, UnknownControl) for one in others):  # none in a data batch
                 pass
             case () | (SnapshotFooter(),):
                 raise CodecError(f"{at}: a snapshot must start with a header", position)
