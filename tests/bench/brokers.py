@@ -91,7 +91,7 @@ def main(words: Sequence[str] | None = None) -> int:
         measure = measure_scenarios if arguments.scenarios else measure_cells
         try:
             figures, failed = measure(program, quorums_of(arguments, scratch), arguments)
-        except (ConfigError, pytest.skip.Exception) as exc:
+        except (ConfigError, LoadError, pytest.skip.Exception) as exc:
             sys.exit(str(exc))
     for (quorum, work), why in failed.items():
         print(f"{quorum} failed with {work}: {why}")

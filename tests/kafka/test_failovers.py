@@ -222,12 +222,13 @@ class TranscriptPlayer:
         [[known]] = [topic.partitions for topic in theirs.responses]
         if error == 0:
             # The number of records and the high watermark depend on the timing.
-            assert (found.high_watermark < 0) == (known.high_watermark < 0), where
+            # A new leader of Kafka sends its first record before it is committed. YAKt sends it with its commit.
+            assert found.high_watermark >= 0, where
             assert found.records is not None, where
             assert found.records or found.high_watermark > before or trio.current_time() >= asked.at + WAIT_S, where
             ours = _with(ours, records=known.records, high_watermark=known.high_watermark)
             if known.high_watermark < 0:
-                [batch] = split(found.records)
+                batch = split(found.records)[0]
                 assert (bool(batch.control), batch.leader_epoch) == (True, epoch), where
         assert ours == expected, where
 

@@ -1,8 +1,7 @@
 """Invalid requests, timeouts and limits. A client that exceeds them must not affect others."""
 
 import contextlib
-from collections import Counter
-from collections.abc import Callable, Sequence
+from collections.abc import Callable
 
 import msgspec
 import pytest
@@ -13,8 +12,7 @@ from tests.kafka.harness import Client, KafkaServer, find_address, running_serve
 from tests.kafka.probes import PRINCIPAL, VERSIONS, is_alive, is_closed
 from tests.logs import capture_logs
 from tests.node.cluster import CLUSTER_ID, parse
-from yakt.batch import RecordBatch
-from yakt.ids import NodeId, Offset
+from yakt.ids import NodeId
 from yakt.kafka import apis, codec
 from yakt.kafka.dispatch import DispatcherSettings
 from yakt.kafka.fetch import METADATA_TOPIC_ID
@@ -23,7 +21,6 @@ from yakt.kafka.listener import KafkaLimits, serve
 from yakt.kafka.messages import configs, connections, fetch, topics
 from yakt.metadata.answers import Answer
 from yakt.node.interface import Traffic
-from yakt.node.observers import OBSERVERS_MAX
 
 OVER_MEMORY = "the requests and responses of all clients exceed {} bytes, and this client has the largest part"
 
@@ -61,15 +58,15 @@ async def test_a_parked_fetch_is_forgotten_with_its_connection(
         codec.encode_request(apis.FETCH, 17, 1, "c", fetch.FetchRequest(max_wait_ms=400, topics=(topic,)))
     )
     await trio.testing.wait_all_tasks_blocked()
-    assert server.node.driver.core.statistics(server.node.now()).parked_fetches == 1
+    assert len(server.node.observers.parked) == 1
     await client.stream.aclose()
     await trio.sleep(1)
-    assert server.node.driver.core.statistics(server.node.now()).parked_fetches == 0
-    assert not server.node.observers._deliver
+    assert not server.node.observers.parked
+    assert server.node.observers.count == 0
 
 
 async def test_the_number_of_observers_is_limited(server: KafkaServer) -> None:
-    opened = [server.service.open_observer() for _ in range(OBSERVERS_MAX - 1)]
+    opened = [server.service.open_observer() for _ in range(server.node.driver.core.quorum.config.observers_max - 1)]
     client = await server.connect()
     partition = fetch.FetchPartition(current_leader_epoch=0, last_fetched_epoch=0)
     topic = fetch.FetchTopic(topic_id=METADATA_TOPIC_ID, partitions=(partition,))
@@ -78,6 +75,8 @@ async def test_the_number_of_observers_is_limited(server: KafkaServer) -> None:
     client = await server.connect()
     await client.send(codec.encode_request(apis.FETCH, 17, 1, "c", fetch.FetchRequest(topics=(topic,))))
     assert await is_closed(client)
+    assert server.connections is not None
+    assert server.connections.limits_reached == {"observers": 1}
     for observer in opened:
         observer.close()
     assert await is_alive(server)
@@ -94,6 +93,7 @@ async def test_the_number_of_connections_is_limited() -> None:
             assert (await client.ask(apis.API_VERSIONS, 4, VERSIONS)).error_code == 0
         third = Client(await trio.testing.open_stream_to_socket_listener(listeners[0]))
         assert await is_closed(third)
+        assert traffic.limits_reached == {"kafka_connections": 1}
         assert (traffic.connections, dict(traffic.requests)) == (2, {("ApiVersions", "OK"): 2})
         await clients[0].stream.aclose()
         await wait_until(lambda: traffic.connections == 1)
@@ -147,6 +147,7 @@ async def test_incomplete_requests_of_many_clients_use_limited_memory(server: Ka
     assert log["reason"] == OVER_MEMORY.format(100_000)
     assert server.connections is not None
     assert server.connections.memory == 2 * len(half)
+    assert server.connections.limits_reached == {"kafka_memory_bytes": 1}
     assert await is_alive(server)
     await clients[0].stream.aclose()
     await clients[1].stream.aclose()
@@ -225,43 +226,9 @@ async def fill(server: KafkaServer, records: int) -> None:
             assert isinstance(result, Answer)
 
 
-async def test_brokers_that_read_the_whole_log_made_the_leader_lose_its_leadership(
-    server: KafkaServer, monkeypatch: pytest.MonkeyPatch
+async def test_heartbeats_are_answered_while_other_clients_use_all_memory(
+    server: KafkaServer, autojump_clock: trio.testing.MockClock
 ) -> None:
-    """A response with 8 MiB of small batches takes 0.3 s, and twenty brokers asked for them at once."""
-    await fill(server, 1500)
-    passes = 0
-
-    async def count() -> None:
-        nonlocal passes
-        while True:
-            await trio.lowlevel.checkpoint()
-            passes += 1
-
-    reads: list[int] = []
-    disk = server.node.driver.disk
-    read = disk.read
-
-    def noted(start_offset: Offset, end_offset: Offset, max_bytes: int) -> Sequence[RecordBatch]:
-        if max_bytes == 77_777:  # a read for the clients below
-            reads.append(passes)
-        return read(start_offset, end_offset, max_bytes)
-
-    monkeypatch.setattr(disk, "read", noted)
-    clients = [await server.connect() for _ in range(20)]
-    async with trio.open_nursery() as nursery:
-        nursery.start_soon(count)
-        async with trio.open_nursery() as fetching:
-            for client in clients:
-                fetching.start_soon(client.ask, apis.FETCH, 17, metadata_fetch(server, 77_777))
-        nursery.cancel_scope.cancel()
-    assert len(reads) == 20
-    assert max(Counter(reads).values()) <= 2, (
-        "at most one read per pass of the event loop, which may be counted before or after it"
-    )
-
-
-async def test_heartbeats_are_answered_while_other_clients_use_all_memory(server: KafkaServer) -> None:
     """The connection that uses most memory is closed."""
     await fill(server, 700)
     server.limits = KafkaLimits(memory=200_000)
@@ -270,7 +237,7 @@ async def test_heartbeats_are_answered_while_other_clients_use_all_memory(server
     with capture_logs() as logs:
         for observer in observers:
             await observer.send(frame)
-            await trio.testing.wait_all_tasks_blocked()
+            await trio.sleep(0.1)  # longer than the pause between two slices
             assert await is_alive(server)
     assert server.connections is not None
     assert 100_000 < server.connections.memory <= 200_000

@@ -8,7 +8,7 @@ from yakt.batch import KRaftVersion, LeaderChange, RecordBatch, Voter, Voters
 from yakt.ids import Epoch, NodeId, Offset, OffsetAndEpoch
 from yakt.raft.core import ElectionState, LogState
 from yakt.raft.effects import Append, Commit, Send, Truncate
-from yakt.raft.events import Flushed, LinkLost, ObserverId, Proposed, ReadRequested
+from yakt.raft.events import Flushed, ObserverId, Proposed, ReadRequested
 from yakt.raft.messages import (
     BeginQuorumEpochRequest,
     Error,
@@ -268,15 +268,14 @@ def test_a_proposal_must_start_at_the_end_of_the_log_of_a_leader() -> None:
         following().step(Proposed(Offset(5), 1, 0, b""))
 
 
-def test_the_parked_fetch_of_an_observer_that_disconnects_is_removed() -> None:
+def test_an_outside_observer_is_answered_at_once_with_committed_records_only() -> None:
     replica = leading()
-    request = FetchRequest(
-        replica=None, epoch=Epoch(1), fetch_offset=Offset(1), last_fetched_epoch=Epoch(1), max_wait_ms=500, max_bytes=0
-    )
-    replica.receive(ObserverId(7), request)
-    assert replica.core.statistics(replica.now).parked_fetches == 3
-    replica.step(LinkLost(ObserverId(7)))
-    assert replica.core.statistics(replica.now).parked_fetches == 2
+    replica.step(Proposed(Offset(1), 1, 0, b""))
+    for offset, end_offset in ((0, 1), (1, None)):
+        request = FetchRequest(None, Epoch(1), Offset(offset), Epoch(offset), max_wait_ms=500, max_bytes=0)
+        replica.receive(ObserverId(7), request)
+        response = replica.sent(FetchResponse)
+        assert (response.high_watermark, getattr(response.records, "end_offset", None)) == (1, end_offset)
 
 
 def test_fetches_of_observers_do_not_count_for_check_quorum() -> None:

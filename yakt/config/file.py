@@ -30,6 +30,7 @@ from yakt.config.settings import (
     FilePath,
     Form,
     HostName,
+    LimitsConfig,
     Listener,
     ListenerName,
     LogConfig,
@@ -112,6 +113,7 @@ _TABLES: Mapping[str, type] = {
     "quorum": QuorumConfig,
     "controller": ControllerConfig,
     "log": LogConfig,
+    "limits": LimitsConfig,
     "access": AccessConfig,
     "tls": TlsConfig,
 }

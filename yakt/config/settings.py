@@ -34,6 +34,7 @@ _ClusterId: TypeAlias = Annotated[str, Form(r"[A-Za-z0-9_-]{1,22}", "1 to 22 cha
 _Milliseconds: TypeAlias = Annotated[int, Between(100, 2**63 - 1, "ms")]
 _Bytes: TypeAlias = Annotated[int, Between(4096, 2**63 - 1, "bytes")]
 _SegmentBytes: TypeAlias = Annotated[int, Between(4096, 2**31 - 1, "bytes")]  # Kafka counts within a segment in 32 bits
+_Count: TypeAlias = Annotated[int, Between(1, 1_000_000)]
 _AnyNodeId: TypeAlias = Annotated[NodeId, Between(0, 2**31 - 1)]
 _KRaftVersion: TypeAlias = Annotated[int, Between(0, 1)]
 _Partitions: TypeAlias = Annotated[int, Between(1, 10_000)]  # as many as Kafka creates in one operation
@@ -183,6 +184,18 @@ class LogConfig:
     retention_ms: _Milliseconds = 604_800_000
 
 
+@attrs.frozen
+class LimitsConfig:
+    """What the clients of this node may use together."""
+
+    kafka_connections: _Count = 6000
+    observers: _Count = 5000
+    kafka_request_bytes: _SegmentBytes = 4 << 20
+    kafka_memory_bytes: _Bytes = 256 << 20
+    line_connections: _Count = 12_000
+    http_connections: _Count = 1000
+
+
 @attrs.frozen(kw_only=True)
 class Config:
     """The configuration of a node. `http`, `kafka` and `tls` are None if the file has no such table."""
@@ -196,6 +209,7 @@ class Config:
     quorum: QuorumConfig = QuorumConfig()
     controller: ControllerConfig = ControllerConfig()
     log: LogConfig = LogConfig()
+    limits: LimitsConfig = LimitsConfig()
     access: AccessConfig = AccessConfig()
     tls: TlsConfig | None = None
 

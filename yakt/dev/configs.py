@@ -11,7 +11,7 @@ from typing import Any
 import attrs
 
 from yakt.config.file import load_config
-from yakt.config.settings import AccessConfig, ClusterConfig, Config, Listener, NodeConfig, VoterAddress
+from yakt.config.settings import AccessConfig, ClusterConfig, Config, LimitsConfig, Listener, NodeConfig, VoterAddress
 from yakt.errors import ConfigError
 from yakt.ids import NodeId
 from yakt.net.address import Address
@@ -95,6 +95,8 @@ def format_config(config: Config) -> str:
     tables = {name: table for name, table in attrs.asdict(config, recurse=False).items() if table is not None}
     if config.access == AccessConfig():
         del tables["access"]  # nodes of earlier releases would refuse it
+    if config.limits == LimitsConfig():
+        del tables["limits"]
     return "\n".join(_format_table(name, table, has_tls=config.tls is not None) for name, table in tables.items())
 
 

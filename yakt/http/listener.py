@@ -121,6 +121,10 @@ class _Server:
 
     async def _serve(self, stream: trio.SocketStream) -> None:
         if self._traffic.connections >= self._limits.connections:
+            self._traffic.limits_reached["http_connections"] += 1
+            event = "HTTP client rejected: too many connections; see http_connections in [limits]"
+            now = Instant(trio.current_time())
+            self._log_limiter.log(logger.warning, "", now, event, limit=self._limits.connections)
             await trio.aclose_forcefully(stream)
             return
         self._traffic.connections += 1

@@ -196,6 +196,11 @@ class MetricsPage:
             for (asked, result), count in answered.items():
                 requests.add_metric([listener, _name_of(asked), result], count)
         yield requests
+        reached = CounterMetricFamily("yakt_limits_reached", "Clients disconnected by a limit.", labels=["limit"])
+        for traffic in self._traffic.values():
+            for limit, count in traffic.limits_reached.items():
+                reached.add_metric([limit], count)
+        yield reached
         refused = CounterMetricFamily("yakt_logins_refused", "Logins refused, at all listeners.", labels=["reason"])
         for reason, count in self._service.refused_logins.items():
             refused.add_metric([reason], count)

@@ -101,13 +101,24 @@ def at_version(kind: Type, value: Any, version: int) -> Any:
 
 
 def encode_response(header: Header, body: Any) -> bytes:
-    """The response in the version of the request. Fields that this version does not have are left out."""
+    """The response in the version of the request. Fields that this version does not have are left out.
+
+    `body` is a message, or what `encode_body` has made of one.
+    """
+    api = header.api
+    # The header of an ApiVersions response never has tagged fields, so that an old client can read the error (KIP-511).
+    tags = _NO_TAGS if api.is_flexible(header.version) and api.key != API_VERSIONS.key else b""
+    return (
+        _CORRELATION.pack(header.correlation) + tags + (body if isinstance(body, bytes) else encode_body(header, body))
+    )
+
+
+def encode_body(header: Header, body: Any) -> bytes:
+    """The same without the header, so that it can answer several requests of this version."""
     api = header.api
     if header.version < api.max_version:
         body = at_version(api.response, body, header.version)
-    # The header of an ApiVersions response never has tagged fields, so that an old client can read the error (KIP-511).
-    tags = _NO_TAGS if api.is_flexible(header.version) and api.key != API_VERSIONS.key else b""
-    return _CORRELATION.pack(header.correlation) + tags + api.response_codec(header.version).encode(body)
+    return api.response_codec(header.version).encode(body)
 
 
 def encode_unsupported(header: Header, body: Any) -> bytes:

@@ -1,4 +1,4 @@
-"""Answers the requests of one connection through the node's service. It knows messages, but no bytes and no socket."""
+"""Answers the requests of one connection through the node's service. It knows messages, but no frame and no socket."""
 
 import time
 from collections.abc import Callable
@@ -12,7 +12,7 @@ from yakt.ids import NodeId, Offset
 from yakt.image.access import NOBODY, UNRESTRICTED, Viewer
 from yakt.kafka import api_versions, apis, envelope, fetch
 from yakt.kafka.authorization import Authorizer, authorize
-from yakt.kafka.codec import Header, encode_response
+from yakt.kafka.codec import Header, encode_body, encode_response
 from yakt.kafka.error_codes import ErrorCode
 from yakt.kafka.handlers import HANDLERS
 from yakt.kafka.login import SaslLogin, illegal_authenticate
@@ -20,7 +20,7 @@ from yakt.kafka.messages import connections as wire
 from yakt.kafka.plan import Plan, attempt, error_of, error_response
 from yakt.kafka.request_context import Caller, FindAddress, RequestContext
 from yakt.metadata.answers import Result
-from yakt.node.interface import ControllerService, Observer
+from yakt.node.interface import ControllerService, Observer, Shared
 from yakt.raft.messages import Error, FetchResponse
 
 OPERATIONS_AT_ONCE = 1000
@@ -30,6 +30,10 @@ FETCH_LEADER_TIMEOUT_S = 0.3
 DESCRIBE_LEADER_TIMEOUT_S = 5.0
 """How long DescribeCluster waits for a leader. A tool that is told of none gives up after a minute without asking
 again."""
+HELD_HEARTBEAT_S = 0.001
+HELD_HEARTBEAT_MAX_S = 1.0
+"""A broker that is told that it has not caught up asks again after 10 ms. While many catch up, that would take most of
+the time that they need for it. So this response is held back, for each observer in line and at most."""
 _READS_THAT_WAIT = (apis.FETCH, apis.FETCH_SNAPSHOT, apis.DESCRIBE_CLUSTER)
 
 
@@ -83,7 +87,7 @@ class Dispatcher:
             self.login.close()
 
     async def answer(self, header: Header, body: Any) -> Any:
-        """The response to a request whose version is supported.
+        """The response to a request whose version is supported: a message, or its bytes if others get the same.
 
         Raises RefusedError where the API has no way to report an error, or if this node cannot tell what the caller may
         do. The connection is then closed, and the client asks again.
@@ -114,11 +118,18 @@ class Dispatcher:
 
     def _denial(self, header: Header) -> RefusedError | None:
         """Why the client may not send this request now."""
+        authorizer = self._settings.authorizer
+        if authorizer is None or not authorizer.is_required:
+            return None
         caller = self._caller(header)
         return attempt(authorize, header.api, caller, self._viewer(caller))
 
     async def _answer(self, header: Header, body: Any) -> Any:
         match header.api:
+            case apis.FETCH:
+                return await self._fetch(header, body)
+            case apis.FETCH_SNAPSHOT:
+                return await self._fetch_snapshot(header, body)
             case apis.SASL_HANDSHAKE:
                 if self.login is None:
                     return wire.SaslHandshakeResponse(ErrorCode.ILLEGAL_SASL_STATE)
@@ -127,10 +138,6 @@ class Dispatcher:
                 if self.login is None:
                     return illegal_authenticate("Clients do not log in with SASL at this listener")
                 return await self.login.authenticate(body)
-            case apis.FETCH:
-                return await self._fetch(body)
-            case apis.FETCH_SNAPSHOT:
-                return await self._fetch_snapshot(body)
             case apis.API_VERSIONS:
                 settings = self._settings
                 return api_versions.api_versions(
@@ -147,9 +154,12 @@ class Dispatcher:
         if not isinstance(response, Plan):
             return response
         try:
-            return await self._carry_out(response, context)
+            response = await self._carry_out(response, context)
         except NotLeaderError as exc:
             return error_response(header.api, response, exc)
+        if header.api is apis.BROKER_HEARTBEAT and not response.error_code and not response.is_caught_up:
+            await trio.sleep(min(self._service.observers_in_line * HELD_HEARTBEAT_S, HELD_HEARTBEAT_MAX_S))
+        return response
 
     def _refuse(self, header: Header, body: Any, caller: Caller, denied: RefusedError) -> Any:
         """The response to a request that the caller may not send."""
@@ -228,17 +238,18 @@ class Dispatcher:
 
     # --- The metadata log
 
-    async def _fetch(self, body: Any) -> Any:
+    async def _fetch(self, header: Header, body: Any) -> Any:
         request = fetch.read_fetch(body, self._last_high_watermark)
         if request is None:
             return fetch.refuse_fetch(ErrorCode.INVALID_REQUEST)
         observer = self._open_observer()
-        response = await observer.fetch(request)
-        if self._has_no_leader(response):
+        shared = await observer.fetch(request)
+        if self._has_no_leader(shared.message):
             with trio.move_on_after(FETCH_LEADER_TIMEOUT_S):
-                while self._has_no_leader(response):
+                while self._has_no_leader(shared.message):
                     await self._service.wait_leader_change()
-                    response = await observer.fetch(request)
+                    shared = await observer.fetch(request)
+        response = shared.message
         if response.error is Error.INCONSISTENT_CLUSTER_ID:
             self._warn(
                 "Kafka client belongs to another cluster: check cluster.id in its meta.properties",
@@ -247,7 +258,7 @@ class Dispatcher:
             )
         if response.high_watermark is not None:
             self._last_high_watermark = response.high_watermark
-        return fetch.answer_fetch(response, self._settings.find_address)
+        return _encode_once(header, shared, lambda: fetch.answer_fetch(response, self._settings.find_address))
 
     def _has_no_leader(self, response: FetchResponse) -> bool:
         """Whether the response names no leader, or one whose address is unknown."""
@@ -256,14 +267,22 @@ class Dispatcher:
             leader_id is None or self._settings.find_address(leader_id) is None
         )
 
-    async def _fetch_snapshot(self, body: Any) -> Any:
+    async def _fetch_snapshot(self, header: Header, body: Any) -> Any:
         request = fetch.read_fetch_snapshot(body)
         if request is None:
             return fetch.refuse_fetch_snapshot(body)
-        response = await self._open_observer().fetch_snapshot(request)
-        return fetch.answer_fetch_snapshot(request, response, self._settings.find_address)
+        shared, find_address = await self._open_observer().fetch_snapshot(request), self._settings.find_address
+        return _encode_once(header, shared, lambda: fetch.answer_fetch_snapshot(request, shared.message, find_address))
 
     def _open_observer(self) -> Observer:
         if self._observer is None:
             self._observer = self._service.open_observer()
         return self._observer
+
+
+def _encode_once(header: Header, shared: Shared[Any], translate: Callable[[], Any]) -> bytes:
+    """The body of a response. It is translated and encoded for the first client of each version that gets it."""
+    encoded = shared.encodings.get(header.version)
+    if encoded is None:
+        encoded = shared.encodings[header.version] = encode_body(header, translate())
+    return encoded

@@ -1,5 +1,6 @@
 """The Kafka listener: one task for each connection, which answers a request before it reads the next, as Kafka does."""
 
+from collections import Counter
 from collections.abc import Sequence
 from contextlib import suppress
 from functools import partial
@@ -15,6 +16,7 @@ from yakt.kafka.connection_rates import ConnectionRates
 from yakt.kafka.dispatch import Dispatcher, DispatcherSettings
 from yakt.kafka.error_codes import ErrorCode
 from yakt.kafka.plan import error_response, refusal
+from yakt.kafka.sockets import DirectStream, EagerListener
 from yakt.logger import logger
 from yakt.metadata.acls import host_of
 from yakt.net.address import Address
@@ -33,7 +35,7 @@ FAREWELL_S = 1.0
 class KafkaLimits:
     """What all clients, and each of them, may use. Sizes are in bytes, times in seconds."""
 
-    connections: int = 1000
+    connections: int = 6000
     frame_size: int = 4 * 1024 * 1024
     """Of a request. One that creates a thousand topics with configs takes a tenth of it."""
     login_frame_size: int = 512 * 1024
@@ -62,13 +64,15 @@ async def serve(
 
     With `tls`, they need TLS, and a certificate says who they are unless they log in with SASL.
     """
-    connections = Connections(limits)
+    connections = Connections(limits, traffic.limits_reached)
     rates = ConnectionRates()
 
     async def serve_stream(stream: trio.SocketStream) -> None:
         address = _address_of(stream)
         if not connections.make_room():
-            connections.warn(address, "Kafka client rejected: too many connections", limit=limits.connections)
+            traffic.limits_reached["kafka_connections"] += 1
+            event = "Kafka client rejected: too many connections; see kafka_connections in [limits]"
+            connections.warn(address, event, limit=limits.connections)
             await trio.aclose_forcefully(stream)
             return
         traffic.connections += 1
@@ -81,7 +85,7 @@ async def serve(
                     await trio.sleep(held_s)
                     await trio.aclose_forcefully(stream)
                     return
-                secured: trio.abc.Stream = stream
+                secured: trio.SocketStream | TlsStream = stream
                 principal = ""
                 if tls is not None:
                     context = tls.for_passwords if settings.has_sasl else tls.for_clients
@@ -92,7 +96,7 @@ async def serve(
                         return
                     principal = tls.principal_of(secured.socket)
                 await serve_client(
-                    secured,
+                    DirectStream(secured),
                     service,
                     settings,
                     connections,
@@ -105,7 +109,7 @@ async def serve(
             connections.remove(scope)
             traffic.connections -= 1
 
-    await trio.serve_listeners(serve_stream, list(listeners))
+    await trio.serve_listeners(serve_stream, list(map(EagerListener, listeners)))
 
 
 def _address_of(stream: trio.SocketStream) -> str:
@@ -122,6 +126,8 @@ class Connections:
     """All connections of a listener, and the memory that they use. A connection is known by its cancel scope."""
 
     limits: KafkaLimits
+    limits_reached: Counter[str] = attrs.Factory(Counter)
+    """See `Traffic.limits_reached`."""
     memory: int = 0
     """Bytes that all connections use together."""
     _log_limiter: LogLimiter = attrs.Factory(LogLimiter)
@@ -171,6 +177,7 @@ class Connections:
             _, address = self._memory_of[largest]
             self.free_memory(largest)
             largest.cancel()
+            self.limits_reached["kafka_memory_bytes"] += 1
             reason = (
                 f"the requests and responses of all clients exceed {self.limits.memory} bytes, "
                 f"and this client has the largest part"
@@ -205,6 +212,8 @@ async def serve_client(
     except (trio.BrokenResourceError, trio.TooSlowError):
         pass
     except (CodecError, RemoteProtocolError, RefusedError) as exc:
+        if isinstance(exc, RefusedError) and "limit" in exc.details:
+            connections.limits_reached[str(exc.details["limit"])] += 1
         connections.warn(address, "Kafka client disconnected", reason=str(exc))
     finally:
         connections.free_memory(scope)
@@ -252,13 +261,12 @@ class _Connection:
                 return
             had_begun = frames.pending > 0
             requests = self._decode(bytes(data))
-            for request in requests:
+            for place, request in enumerate(requests):
+                if place:  # a request may be answered without any wait
+                    await trio.lowlevel.checkpoint()
                 self._connections.touch(self._scope)
                 self._use_memory(frames.pending + len(request))
-                response = await self._answer(request)
-                self._use_memory(frames.pending + len(response))
-                with trio.fail_after(limits.stall_timeout):
-                    await self._stream.send_all(b"".join(encode_frame((response,))))
+                await self._send(b"".join(encode_frame((await self._answer(request),))))
                 if self._login is not None and self._login.failure is not None:
                     # kafka-python drops a response that comes with the end.
                     with trio.move_on_after(FAREWELL_S), suppress(trio.BrokenResourceError):
@@ -271,6 +279,14 @@ class _Connection:
             elif requests or not had_begun:
                 # A new request has begun. More bytes of the same request do not extend the deadline.
                 deadline = trio.current_time() + limits.stall_timeout
+
+    async def _send(self, frame: bytes) -> None:
+        """Raises TooSlowError if the client does not read."""
+        sent = self._stream.send_nowait(frame) if type(self._stream) is DirectStream else 0
+        if sent < len(frame):
+            self._use_memory(self._frames.pending + len(frame))
+            with trio.fail_after(self._limits.stall_timeout):
+                await self._stream.send_all(memoryview(frame)[sent:])
 
     def _apply_login(self) -> float:
         """Allow larger requests once the client may send them. Returns how long it may be idle."""
@@ -288,6 +304,7 @@ class _Connection:
             if data.isascii() and min(data[:4]) >= ord(" "):
                 why = "the client sends text; commands are accepted at the address in [line], HTTP at that in [http]"
                 raise RemoteProtocolError(why) from None
+            self._connections.limits_reached["kafka_request_bytes"] += 1
             raise
 
     def _use_memory(self, size: int) -> None:

@@ -157,6 +157,7 @@ def build_service(
     timer = Timer(driver)
     driver.on_turn = timer.adjust
     nursery.start_soon(timer.run)
+    nursery.start_soon(observers.run, driver, node.leadership)
     failed = trio.Event()
     driver.on_failure = failed.set
     nursery.start_soon(_end_after_failure, driver, failed)

@@ -77,6 +77,8 @@ class Driver:
         self._leader_epoch = Epoch(0)
         self.on_leader_change: Callable[[], None] = lambda: None
         """Called when another node leads, or none."""
+        self.on_commit: Callable[[], None] = lambda: None
+        """Called when the high watermark has risen, before the records are applied."""
         self.on_turn: Callable[[], None] = lambda: None
         """Called after every turn: `deadline` may be earlier than before."""
         self.failure: BaseException | None = None
@@ -278,6 +280,7 @@ class Driver:
                 self.high_watermark = effect.high_watermark
                 self.disk.note_committed(effect.high_watermark)
                 self.proposals.committed(effect.high_watermark)
+                self.on_commit()
             elif type(effect) is do.CheckSnapshot:
                 downloaded = effect.snapshot_id
             else:

@@ -1,8 +1,8 @@
 """The interfaces between a node and its adapters. An adapter knows nothing else of a node."""
 
 from collections import Counter
-from collections.abc import AsyncIterator, Callable, Mapping, Sequence
-from typing import Protocol
+from collections.abc import AsyncIterator, Callable, Hashable, Mapping, Sequence
+from typing import Generic, Protocol, TypeVar
 
 import msgspec
 
@@ -14,6 +14,8 @@ from yakt.metadata.records import UserScramCredentialRecord
 from yakt.metadata.request import Origin, Request
 from yakt.raft.messages import FetchRequest, FetchResponse, FetchSnapshotRequest, FetchSnapshotResponse
 from yakt.raft.statistics import Statistics
+
+T = TypeVar("T")
 
 
 class Traffic:
@@ -27,6 +29,8 @@ class Traffic:
         self.done: dict[object, int] = {}
         """Requests with the outcome OK that are not in `requests`, by command. Counting here makes no tuple, which is
         faster."""
+        self.limits_reached: Counter[str] = Counter()
+        """How often a client was refused or disconnected, by the name of the setting in `[limits]`."""
 
 
 class Submission(Protocol):
@@ -130,15 +134,23 @@ class ScramChallenge(msgspec.Struct, frozen=True, gc=False):
     nonce: str
 
 
+class Shared(Generic[T]):
+    """A response that many observers may get. The adapter keeps its bytes in `encodings`, under keys of its own."""
+
+    def __init__(self, message: T) -> None:
+        self.message = message
+        self.encodings: dict[Hashable, bytes] = {}
+
+
 class Observer(Protocol):
     """An observer that follows the log without being a peer. It sends one request at a time."""
 
-    async def fetch(self, request: FetchRequest) -> FetchResponse:
-        """Fetch record batches. While there is nothing new, the response comes after the time that the request
-        allows."""
+    async def fetch(self, request: FetchRequest) -> Shared[FetchResponse]:
+        """Fetch committed record batches. While there is nothing new, the response comes after the time that the
+        request allows."""
         ...
 
-    async def fetch_snapshot(self, request: FetchSnapshotRequest) -> FetchSnapshotResponse:
+    async def fetch_snapshot(self, request: FetchSnapshotRequest) -> Shared[FetchSnapshotResponse]:
         """Fetch a piece of a snapshot file."""
         ...
 
@@ -181,6 +193,11 @@ class ControllerService(MetadataService, Protocol):
 
     def open_observer(self) -> Observer:
         """A new observer. Raises RefusedError (OVERLOADED) if there are too many."""
+        ...
+
+    @property
+    def observers_in_line(self) -> int:
+        """How many observers have something to fetch, and wait for their turn."""
         ...
 
     async def wait_leader_change(self) -> None:

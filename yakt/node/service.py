@@ -54,6 +54,7 @@ class NodeService:
         self._hub = WatchHub(node.history)
         self._nursery = nursery
         self._slow_count = 0
+        self._is_turn_ending = False
         self._observers = observers if observers is not None else Observers()
         self.submissions = Submissions(node, access, self._start_slow)
         self._passwords = Passwords(self)
@@ -80,7 +81,7 @@ class NodeService:
         """See `ControllerService.submit_all`."""
         submission = _AwaitedSubmission(requests)
         self.submit_nowait(submission)
-        self.end_turn()
+        await self._share_turn()
         await submission.done.wait()
         assert submission.results is not None
         return submission.results
@@ -92,10 +93,19 @@ class NodeService:
         self.submissions.submit_writes(
             requests, timeout_ms, waiting.answer, lambda group: waiting.answer(group.results)
         )
-        self.end_turn()
+        await self._share_turn()
         await waiting.done.wait()
         assert waiting.results is not None
         return waiting.results
+
+    async def _share_turn(self) -> None:
+        """The first task that submits in a pass of the event loop ends the turn for all of them, in the next pass. So
+        their writes share a batch and a sync, and their reads a confirmation."""
+        if not self._is_turn_ending:
+            self._is_turn_ending = True
+            await trio.lowlevel.cancel_shielded_checkpoint()
+            self._is_turn_ending = False
+            self.end_turn()
 
     def watch(self, since: Moment | None, kind: str | None, match: str | None, origin: Origin = NO_ORIGIN) -> Watcher:
         """See `MetadataService.watch`."""
@@ -147,6 +157,11 @@ class NodeService:
     def open_observer(self) -> LogObserver:
         """See `ControllerService.open_observer`."""
         return self._observers.open(self.driver)
+
+    @property
+    def observers_in_line(self) -> int:
+        """See `ControllerService.observers_in_line`."""
+        return len(self._observers.behind.queue) + len(self._observers.current.queue)
 
     async def wait_leader_change(self) -> None:
         """See `ControllerService.wait_leader_change`."""

@@ -476,8 +476,6 @@ class RaftCore:
         quorum = self.quorum
         role = quorum.role
         if not isinstance(source, int):
-            if isinstance(role, Leader):
-                role.parked.pop(source, None)
             return
         quorum.unreachable.add(source)
         quorum.linked.discard(source)
@@ -513,6 +511,13 @@ class RaftCore:
         if isinstance(role, Follower):
             return min(role.deadline, role.request_at, role.read_index_at)
         return min(role.deadline, role.request_at)
+
+    def admit_observer(self, now: Instant, request: FetchRequest) -> bool:
+        """Note a fetch of an observer outside the cluster for the statistics, without answering it.
+
+        Returns whether it may wait for records. Otherwise the response to it as `Received` says what is wrong.
+        """
+        return fetch.admit_observer(self.quorum, now, request)
 
     # --- queries
 
@@ -636,6 +641,12 @@ class RaftCore:
     def high_watermark(self) -> Offset:
         """This node knows that all records below are committed."""
         return self.quorum.high_watermark
+
+    @property
+    def leader_high_watermark(self) -> Offset | None:
+        """The same, if this node leads and has committed a record of its own epoch."""
+        role = self.quorum.role
+        return self.quorum.current_high_watermark(role) if isinstance(role, Leader) else None
 
     @property
     def log_end_offset(self) -> Offset:

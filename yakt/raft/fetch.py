@@ -12,10 +12,10 @@ arrive show the follower that the leader is alive, and it sends requests that on
 from collections.abc import Sequence
 
 from yakt.batch import LeaderChange, RecordBatch, Voters
-from yakt.ids import Instant, NodeId, Offset, OffsetAndEpoch
+from yakt.ids import Instant, NodeId, Offset, OffsetAndEpoch, ReplicaKey
 from yakt.raft import parked_fetches, reads, transitions, trust
 from yakt.raft.effects import Append, Disconnect, Effects, Send, Truncate
-from yakt.raft.events import Source
+from yakt.raft.events import ObserverId, Source
 from yakt.raft.log import Diverges, Mismatch
 from yakt.raft.messages import Error, FetcherState, FetchRequest, FetchResponse, FetchSnapshotRequest, LogRange
 from yakt.raft.peers import Distrust
@@ -32,6 +32,7 @@ from yakt.raft.roles import (
 )
 
 READY = FetcherState.READY  # An Enum's members are slow to look up.
+_OUTSIDE = ObserverId(0)
 
 # As follower
 
@@ -322,30 +323,33 @@ def find_voter(
             leader.check_quorum_deadline = quorum.check_quorum_deadline(effects.now)
         return leader.followers.get(source)
     if replica is not None:
-        progress = leader.observers.get(replica)
-        if progress is None:
-            if len(leader.observers) >= quorum.config.observers_max:
-                _forget_observers(quorum, effects, leader)
-            leader.observers[replica] = ReplicaProgress()
+        _find_observer(quorum, effects.now, leader, replica)
     return None
 
 
-def _forget_observers(quorum: Quorum, effects: Effects, leader: Leader) -> None:
+def _find_observer(quorum: Quorum, now: Instant, leader: Leader, replica: ReplicaKey) -> ReplicaProgress:
+    progress = leader.observers.get(replica)
+    if progress is None:
+        if len(leader.observers) >= quorum.config.observers_max:
+            _forget_observers(quorum, now, leader)
+        progress = leader.observers[replica] = ReplicaProgress()
+    return progress
+
+
+def _forget_observers(quorum: Quorum, now: Instant, leader: Leader) -> None:
     """Remove the observers whose session has ended, or, if there are none, the one that has been silent for longest."""
-    oldest = effects.now - quorum.config.observer_session
+    oldest = now - quorum.config.observer_session
     ended = [replica for replica, progress in leader.observers.items() if progress.last_fetch < oldest]
     ended = ended or [min(leader.observers, key=lambda replica: leader.observers[replica].last_fetch)]
     for replica in ended:
         del leader.observers[replica]
 
 
-def _note_fetch_time(quorum: Quorum, effects: Effects, progress: ReplicaProgress, fetch_offset: Offset) -> None:
+def _note_fetch_time(now: Instant, progress: ReplicaProgress, fetch_offset: Offset, log_end: Offset) -> None:
     """Update the times that Kafka's DescribeQuorum reports.
 
     A replica that now has all that was in the log at its previous fetch had caught up at that time.
     """
-    now = effects.now
-    log_end = quorum.log.end_offset
     if fetch_offset >= log_end:
         progress.last_caught_up = now
     elif fetch_offset >= progress.log_end_at_last_fetch >= 0:
@@ -354,16 +358,29 @@ def _note_fetch_time(quorum: Quorum, effects: Effects, progress: ReplicaProgress
     progress.log_end_at_last_fetch = log_end
 
 
+def _is_valid(request: FetchRequest) -> bool:
+    return request.max_wait_ms >= 0 and request.fetch_offset >= 0 and 0 <= request.last_fetched_epoch <= request.epoch
+
+
+def admit_observer(quorum: Quorum, now: Instant, request: FetchRequest) -> bool:
+    """See `RaftCore.admit_observer`."""
+    leader = quorum.role
+    if (
+        not isinstance(leader, Leader)
+        or check_request(quorum, request, _OUTSIDE, is_valid=_is_valid(request)) is not Error.NONE
+        or quorum.log.find_mismatch(request.fetch_offset, request.last_fetched_epoch) is not None
+    ):
+        return False
+    if request.replica is not None:
+        progress = _find_observer(quorum, now, leader, request.replica)
+        progress.end_offset = request.fetch_offset
+        _note_fetch_time(now, progress, request.fetch_offset, quorum.high_watermark)  # it is sent no more than that
+    return True
+
+
 def on_request(quorum: Quorum, effects: Effects, source: Source, request: FetchRequest, correlation: int) -> None:
     """Answer or park a fetch. From a voter, it also acknowledges records, which may commit them."""
-    error = check_request(
-        quorum,
-        request,
-        source,
-        is_valid=request.max_wait_ms >= 0
-        and request.fetch_offset >= 0
-        and 0 <= request.last_fetched_epoch <= request.epoch,
-    )
+    error = check_request(quorum, request, source, is_valid=_is_valid(request))
     leader = quorum.role
     if error is not Error.NONE or not isinstance(leader, Leader):
         effects.add(Send(source, parked_fetches.error_response(quorum, error), correlation))
@@ -381,11 +398,11 @@ def on_request(quorum: Quorum, effects: Effects, source: Source, request: FetchR
         if isinstance(source, int) and point.offset < (request.high_watermark or 0):
             mismatch = Diverges(point)  # A snapshot would hide from it that this log lacks what it has committed.
         if progress is not None:
-            _note_fetch_time(quorum, effects, progress, Offset(-1))
+            _note_fetch_time(effects.now, progress, Offset(-1), quorum.log.end_offset)
         effects.add(Send(source, _mismatch_response(quorum, leader, mismatch), correlation))
         return
     if progress is not None:
-        _note_fetch_time(quorum, effects, progress, request.fetch_offset)
+        _note_fetch_time(effects.now, progress, request.fetch_offset, quorum.log.end_offset)
         if progress.read_round < request.read_round <= leader.read_round:
             progress.read_round = request.read_round
     if voter is None:
@@ -401,6 +418,9 @@ def on_request(quorum: Quorum, effects: Effects, source: Source, request: FetchR
             advance_high_watermark(quorum, effects, leader)
         if leader.open_read_round is not None:
             reads.confirm(quorum, effects, leader)
+    if not isinstance(source, int):
+        effects.add(Send(source, parked_fetches.committed_response(quorum, leader, request), correlation))
+        return
     old = leader.parked.pop(source, None)
     if old is not None and old.correlation != correlation:
         effects.add(Send(source, parked_fetches.response_to(quorum, leader, old.request), old.correlation))
@@ -450,6 +470,7 @@ def advance_high_watermark(quorum: Quorum, effects: Effects, leader: Leader) -> 
         return
     is_first = quorum.current_high_watermark(leader) is None
     quorum.raise_high_watermark(effects, offset)
-    parked_fetches.on_high_watermark(quorum, effects, leader)
+    if leader.parked:
+        parked_fetches.schedule_high_watermark(quorum, effects, leader)
     if is_first:
         reads.start_round(quorum, effects, leader)

@@ -88,7 +88,7 @@ def _check_leader(quorum: Quorum, leader: Leader) -> None:
     for progress in leader.followers.values():
         assert Offset(-1) <= progress.end_offset <= log.end_offset, "a follower is ahead of its leader"
         assert progress.read_round <= leader.read_round, "a follower has returned a read round before it started"
-    assert len(leader.parked) <= config.observer_fetches_max + 2 * len(leader.followers) + 1
+    assert len(leader.parked) <= config.observers_max + 2 * len(leader.followers) + 1
     assert len(leader.observers) <= config.observers_max
     if quorum.reads.is_waiting and known is not None:
         assert leader.open_read_round is not None, "reads wait, but no read round is open"

@@ -1,19 +1,18 @@
 """Fetches that the leader does not answer until it has something to send: at most one for each sender.
 
-New records are sent to all of them at once, and a new high watermark to the observers outside the cluster. Voters
-receive the high watermark together with the next records, or a few milliseconds later if there are none. So a commit
-usually needs one message to each voter, not two.
+New records are sent to all of them at once. They receive the high watermark together with the next records, or a few
+milliseconds later if there are none. So a commit usually needs one message to each voter, not two.
+
+Only the fetches of nodes are parked here. Those of observers outside the cluster, which may be thousands, wait before
+they reach the core (`yakt.node.observers`).
 """
 
-from yakt.ids import Instant
+from yakt.ids import Instant, Offset
 from yakt.raft.effects import Effects, Send
 from yakt.raft.events import Source
 from yakt.raft.messages import Error, FetchRequest, FetchResponse, LogRange
 from yakt.raft.quorum import Quorum
 from yakt.raft.roles import NEVER, Leader, ParkedFetch
-
-OBSERVER_WAIT_MAX_MS = 500
-"""The longest wait of an observer outside the cluster. Kafka's brokers ask for the same."""
 
 
 def respond_or_park(
@@ -30,26 +29,22 @@ def respond_or_park(
     if request.fetch_offset < quorum.log.end_offset or request.max_wait_ms == 0:
         effects.add(Send(source, response_to(quorum, leader, request), correlation))
         return
-    is_outside = not isinstance(source, int)
     known = quorum.current_high_watermark(leader)
     has_old_high_watermark = known is not None and request.high_watermark is not None and known > request.high_watermark
-    if (is_outside and has_old_high_watermark) or (
+    if (
         is_voter
         and leader.open_read_round is not None
         and request.read_round < leader.read_round
         and source not in leader.spared
     ):
         effects.add(Send(source, response_to(quorum, leader, request), correlation))
-    elif is_outside and len(leader.parked) >= quorum.config.observer_fetches_max + len(leader.followers):
-        effects.add(Send(source, error_response(quorum, Error.BROKER_NOT_AVAILABLE), correlation))
     else:
-        wait_max_ms = OBSERVER_WAIT_MAX_MS if is_outside else quorum.config.fetch_max_wait_ms
-        deadline = Instant(effects.now + min(request.max_wait_ms, wait_max_ms) / 1000)
+        deadline = Instant(effects.now + min(request.max_wait_ms, quorum.config.fetch_max_wait_ms) / 1000)
         leader.parked[source] = ParkedFetch(correlation, request, deadline)
         if deadline < leader.parked_until:
             leader.parked_until = deadline
         if has_old_high_watermark:
-            _schedule_high_watermark(quorum, effects, leader)
+            schedule_high_watermark(quorum, effects, leader)
 
 
 def error_response(quorum: Quorum, error: Error) -> FetchResponse:
@@ -61,17 +56,25 @@ def error_response(quorum: Quorum, error: Error) -> FetchResponse:
 
 def response_to(quorum: Quorum, leader: Leader, request: FetchRequest) -> FetchResponse:
     """The records from the fetch offset on, if there are any, and the current high watermark and read round."""
-    log = quorum.log
+    return _response_up_to(quorum, leader, request, quorum.log.end_offset)
+
+
+def committed_response(quorum: Quorum, leader: Leader, request: FetchRequest) -> FetchResponse:
+    """The same with committed records only. Whoever has no vote needs no second response to learn of their commit."""
+    return _response_up_to(quorum, leader, request, quorum.current_high_watermark(leader) or Offset(0))
+
+
+def _response_up_to(quorum: Quorum, leader: Leader, request: FetchRequest, end_offset: Offset) -> FetchResponse:
     records: LogRange | tuple[()] = ()
-    if request.fetch_offset < log.end_offset:
+    if request.fetch_offset < end_offset:
         limit = quorum.config.response_bytes_max
         max_bytes = min(request.max_bytes, limit) if request.max_bytes > 0 else limit
-        records = LogRange(request.fetch_offset, log.end_offset, max_bytes)
+        records = LogRange(request.fetch_offset, end_offset, max_bytes)
     return FetchResponse(
         leader_id=quorum.me.id,
         epoch=quorum.epoch,
         high_watermark=quorum.current_high_watermark(leader),
-        log_start_offset=log.start_offset,
+        log_start_offset=quorum.log.start_offset,
         records=records,
         read_round=leader.read_round,
     )
@@ -114,16 +117,8 @@ def dismiss(quorum: Quorum, effects: Effects, leader: Leader) -> None:
     leader.parked.clear()
 
 
-def on_high_watermark(quorum: Quorum, effects: Effects, leader: Leader) -> None:
-    """The high watermark has increased: tell the observers outside the cluster now, and the voters soon."""
-    if not leader.parked:
-        return
-    release(quorum, effects, leader, [source for source in leader.parked if not isinstance(source, int)])
-    if leader.parked:
-        _schedule_high_watermark(quorum, effects, leader)
-
-
-def _schedule_high_watermark(quorum: Quorum, effects: Effects, leader: Leader) -> None:
+def schedule_high_watermark(quorum: Quorum, effects: Effects, leader: Leader) -> None:
+    """The high watermark has increased: send it soon, unless records take it along before."""
     leader.high_watermark_at = min(leader.high_watermark_at, Instant(effects.now + quorum.config.high_watermark_delay))
 
 
@@ -138,11 +133,7 @@ def on_timer(quorum: Quorum, effects: Effects, leader: Leader) -> None:
                 quorum,
                 effects,
                 leader,
-                [
-                    source
-                    for source, fetch in leader.parked.items()
-                    if isinstance(source, int) and (fetch.request.high_watermark or 0) < known
-                ],
+                [source for source, fetch in leader.parked.items() if (fetch.request.high_watermark or 0) < known],
             )
     if now >= leader.parked_until:
         release(quorum, effects, leader, [source for source, fetch in leader.parked.items() if now >= fetch.deadline])

@@ -38,10 +38,8 @@ class RaftConfig:
     """Over a slow link a follower asks for less, down to this."""
     snapshot_chunk_bytes: int = 1024 * 1024
     response_bytes_max: int = 8 * 1024 * 1024
-    observer_fetches_max: int = 1000
-    """Fetches of observers outside the cluster that may be parked at the same time. Further ones are refused."""
-    observers_max: int = 1000
-    """How many observers the leader remembers for its statistics."""
+    observers_max: int = 5000
+    """How many observers may fetch at a time, and how many the leader remembers for its statistics."""
     high_watermark_delay: float = 0.005
     """A new high watermark waits this long for records that are sent to the voters anyway."""
     spare_time: float = 0.005

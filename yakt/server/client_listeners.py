@@ -16,10 +16,7 @@ from yakt.server.running_node import RunningNode
 
 
 class ClientListener(Protocol):
-    """The functions that the module of such a listener has."""
-
-    def connections_max(self) -> int:
-        """How many connections it accepts if the process may open enough files."""
+    """The function that the module of such a listener has."""
 
     async def serve(self, node: RunningNode, listener: OpenListener, connections: int) -> None:
         """Serve clients until cancelled, or, if they have to be told, until `node.stop` is set and all is answered."""
@@ -49,14 +46,14 @@ def start_listeners(
         await clients[name].serve(node, opened[name], connections)
         done[name].set()
 
-    for name, connections in _share_connections(clients).items():
+    for name, connections in _share_connections(clients, node.config).items():
         nursery.start_soon(serve_clients, name, connections)
     return done
 
 
-def _share_connections(clients: Mapping[str, ClientListener]) -> dict[str, int]:
+def _share_connections(clients: Mapping[str, ClientListener], config: Config) -> dict[str, int]:
     """How many connections each listener may have; fewer than usual if this process may open only few files."""
-    wanted = {name: listener.connections_max() for name, listener in clients.items()}
+    wanted = {name: getattr(config.limits, f"{name}_connections") for name in clients}
     files = open_files.raise_limit()
     shared = open_files.share(files, wanted)
     if shared != wanted:

@@ -13,11 +13,6 @@ from yakt.server.listeners import OpenListener
 from yakt.server.running_node import RunningNode
 
 
-def connections_max() -> int:
-    """See `ClientListener`."""
-    return http.HttpLimits().connections
-
-
 async def serve(node: RunningNode, listener: OpenListener, connections: int) -> None:
     """See `ClientListener`."""
     config, credentials = node.config, node.credentials

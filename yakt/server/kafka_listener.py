@@ -10,11 +10,6 @@ from yakt.server.running_node import RunningNode
 from yakt.server.settings import access_rules
 
 
-def connections_max() -> int:
-    """See `ClientListener`."""
-    return kafka.KafkaLimits().connections
-
-
 async def serve(node: RunningNode, listener: OpenListener, connections: int) -> None:
     """See `ClientListener`."""
     config, own_id = node.config, node.config.node.id
@@ -37,7 +32,11 @@ async def serve(node: RunningNode, listener: OpenListener, connections: int) -> 
         node.service,
         listener.sockets,
         settings,
-        kafka.KafkaLimits(connections=connections),
+        kafka.KafkaLimits(
+            connections=connections,
+            frame_size=config.limits.kafka_request_bytes,
+            memory=config.limits.kafka_memory_bytes,
+        ),
         node.traffic["kafka"],
         node.credentials if config.kafka.tls else None,
     )

@@ -6,11 +6,6 @@ from yakt.server.listeners import OpenListener
 from yakt.server.running_node import RunningNode
 
 
-def connections_max() -> int:
-    """See `ClientListener`."""
-    return ClientLimits().connections
-
-
 async def serve(node: RunningNode, listener: OpenListener, connections: int) -> None:
     """See `ClientListener`."""
     local = node.service.node
@@ -18,7 +13,7 @@ async def serve(node: RunningNode, listener: OpenListener, connections: int) -> 
         node.service,
         [each.socket for each in listener.sockets],
         lines.ServerInfo(node=local.node_id, cluster=local.cluster_id, server=f"yakt/{local.version}"),
-        ClientLimits(connections=connections, connections_an_address=connections * 11 // 12),
+        ClientLimits(connections=connections, connections_an_address=max(connections * 11 // 12, 1)),
         traffic=node.traffic["line"],
         tls=node.credentials if node.config.line.tls else None,
     )

@@ -34,6 +34,7 @@ def raft_config(config: Config) -> RaftConfig:
         election_timeout=config.quorum.election_timeout_ms / 1000,
         fetch_timeout=config.quorum.fetch_timeout_ms / 1000,
         kraft_version=config.quorum.kraft_version,
+        observers_max=config.limits.observers,
         founding_wait=FOUNDING_WAIT_S if config.peer.listen.port else 0.0,  # nobody knows a port that is chosen now
     )
 

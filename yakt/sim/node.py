@@ -519,7 +519,7 @@ class SimulatedNode(ABC):
         role, config = quorum.role, quorum.config
         in_round = {} if role.open_read_round is None else role.open_read_round.read_indexes
         return {
-            "parked fetches": (len(role.parked), config.observer_fetches_max + len(role.followers)),
+            "parked fetches": (len(role.parked), config.observers_max + len(role.followers)),
             "observers": (len(role.observers), config.observers_max),
             "read indexes": (len(in_round) + len(role.next_read_indexes), 2 * len(self.network.nodes)),
         }

@@ -13,10 +13,12 @@ import msgspec
 import trio
 
 from yakt.errors import RefusedError
+from yakt.ids import Instant
 from yakt.line.port.poller import DUE, READ, Poller
 from yakt.line.replies import format_end
 from yakt.logger import logger
 from yakt.net.address import Address
+from yakt.net.log_limiter import LogLimiter
 
 ACCEPTED_AT_ONCE = 64
 PAUSE_S = 1.0
@@ -90,11 +92,17 @@ class Acceptor:
     """
 
     def __init__(
-        self, poller: Poller, limits: ClientLimits, welcome: Callable[[socket.socket, str, str], None]
+        self,
+        poller: Poller,
+        limits: ClientLimits,
+        welcome: Callable[[socket.socket, str, str], None],
+        limits_reached: Counter[str],
     ) -> None:
         self._poller = poller
         self._limits = limits
         self.welcome = welcome
+        self._limits_reached = limits_reached
+        self._log_limiter = LogLimiter()
         self._listening: dict[int, socket.socket] = {}
         self._count = 0
         self._by_host: Counter[str] = Counter()
@@ -134,14 +142,20 @@ class Acceptor:
                 return
             host = str(name[0])
             if self._count >= self._limits.connections:
-                _turn_away(sock, "this node has reached its limit of connections")
+                self._reject(sock, host, "this node has reached its limit of connections")
             elif self._by_host[host] >= self._limits.connections_an_address:
-                _turn_away(sock, "this node has reached its limit of connections from your address")
+                self._reject(sock, host, "this node has reached its limit of connections from your address")
             else:
                 self._set_up(sock)
                 self._count += 1
                 self._by_host[host] += 1
                 self.welcome(sock, host, str(Address(host, int(name[1]))))
+
+    def _reject(self, sock: socket.socket, host: str, reason: str) -> None:
+        self._limits_reached["line_connections"] += 1
+        event = "client rejected: too many connections; see line_connections in [limits]"
+        self._log_limiter.log(logger.warning, host, Instant(trio.current_time()), event, client=host, reason=reason)
+        _turn_away(sock, reason)
 
     def left(self, host: str) -> None:
         """Note that a client of this host has left."""

@@ -93,7 +93,7 @@ class _Listener:
         watches = Watches(service, self._start_task, self._send_event)
         logins = LineLogins(service, self._start_task, watches)
         self._commands = ConnectionCommands(service, info, watches, logins, self._statistics, self._connections)
-        self.acceptor = Acceptor(self._poller, limits, self._welcome)
+        self.acceptor = Acceptor(self._poller, limits, self._welcome, traffic.limits_reached)
         self._handshakes: Handshakes | None = None
         if tls is not None:
             self._handshakes = Handshakes(self._poller, tls, self._welcome, self.acceptor.left)
