@@ -16,6 +16,7 @@ async def test_each_change_is_in_its_span(
     nursery: trio.Nursery, autojump_clock: trio.testing.MockClock, monkeypatch: pytest.MonkeyPatch, marks_max: int
 ) -> None:
     monkeypatch.setattr(timeline, "MARKS_MAX", marks_max)
+    monkeypatch.setattr(timeline, "STRIDE_RECORDS", 5)
     client = make_client(Cluster(size=1, trio_clock=True).up()[0], nursery)
     await client.text("CONFIG SET group/g consumer.session.timeout.ms=45000")
     for number in range(20):

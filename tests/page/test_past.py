@@ -11,7 +11,7 @@ from typing import Any
 
 import pytest
 
-from tests.http.nodes import Node, open_nodes
+from tests.http.nodes import Node, open_nodes, until
 
 pytestmark = pytest.mark.processes
 
@@ -104,3 +104,27 @@ def test_a_directory_of_kafka_is_read_only_and_has_a_past(show: Any, tmp_path: P
             expect(page.locator(".headline")).to_have_text("Not every broker is safe to restart")
         finally:
             process.terminate()
+
+
+def test_the_time_line_of_a_trimmed_log_by_mouse_and_by_time(show: Any, tmp_path: Path) -> None:
+    with open_nodes(tmp_path, count=1, log={"segment_bytes": 1 << 20, "retention_bytes": 1 << 20}) as nodes:
+        [node] = nodes.all
+        node.lines("BROKER REGISTER 11 host=b11 port=9092 session=3600000 alive=true", "TOPIC CREATE early")
+        for number in range(100):
+            node.lines(f"CONFIG SET client-metrics/filler metrics={str(number % 10) * 30_000}")
+        node.lines("CONFIG DELETE client-metrics/filler metrics", "SNAPSHOT CREATE wait=true timeout=60000")
+        until(lambda: node.lines("STATUS")[0]["log_start"] > 0)
+        node.lines("TOPIC CREATE late")
+        page = show(node, "/?at=1")
+        expect(page.locator("#time-text")).to_contain_text("That moment cannot be shown")
+        page.get_by_role("link", name="Back to now").click()
+        expect(page.locator("#time-text")).to_contain_text("The log is kept from offset")
+        page.get_by_role("slider").click(position={"x": 2, "y": 30})
+        expect(page.locator("#topics tbody th")).to_have_text(["early"])
+        page.get_by_label("Period of the time line").select_option(label="5 minutes")
+        page.get_by_label("Date and time to show").fill("2001-01-01T00:00:01")
+        expect(page.locator("#time-text")).to_contain_text("the log no longer reaches back to 200")
+        page.get_by_role("button", name="Now").click()
+        expect(page.locator("#topics tbody th")).to_have_text(["early", "late"])
+        page.locator("#topics").get_by_role("link", name="early").click()
+        expect(page.locator(".explanation")).to_contain_text("The log has nothing from before offset")

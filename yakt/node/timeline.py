@@ -1,10 +1,9 @@
 """TIMELINE: how many changes the kept log has in each span of time. Records are counted, and not replayed.
 
-The log is read once, when it is first asked about, and from then on only its new end. A mark is kept for each batch
-with changes; if there are too many marks, neighbours are joined.
+The log is read once, without its runs of NoOps, when it is first asked about, and from then on only its new end. A mark
+is kept for each batch with changes; if there are too many marks, neighbours are joined, and spans are less exact.
 """
 
-import time
 from bisect import bisect_left, bisect_right
 from collections.abc import Sequence
 from operator import attrgetter
@@ -27,8 +26,8 @@ from yakt.wire.batch import timestamp_ms
 MARKS_MAX = 20_000
 READ_BYTES = 16 * 1024
 PIECE_RECORDS = 100
-SLICE_S = 0.002
-"""How long this works before other tasks run."""
+STRIDE_RECORDS = 20_000
+"""For how many records the index is asked at a time. Other readers of the past wait meanwhile."""
 
 _OF_BROKERS = (
     r.RegisterBrokerRecord,
@@ -62,7 +61,6 @@ class Timeline:
         self._marks: list[_Mark] = []
         self._end_offset = 0
         """The log is read up to here. What was read stays if a request runs out of time."""
-        self._slice_began = 0.0
 
     async def answer(self, query: ShowTimeline, at: Moment | None) -> Answer:
         """The spans from `query.since`, or the beginning of the kept log, up to `at`. Raises RefusedError."""
@@ -92,10 +90,15 @@ class Timeline:
     async def _read_on(self, end_offset: int) -> None:
         del self._marks[: bisect_right(self._marks, self._store.start_offset, key=_END)]
         while (start := max(self._end_offset, self._store.start_offset)) < end_offset:
-            for batch in self._store.read(Offset(start), Offset(end_offset), READ_BYTES):
-                if not batch.control:
-                    await self._mark(batch)
-                self._end_offset = batch.end_offset
+            end = min(start + STRIDE_RECORDS, end_offset)
+            for first, last in await self._history.ranges_with_changes(start, end):
+                while (first := max(first, self._end_offset, self._store.start_offset)) < last:
+                    for batch in self._store.read(Offset(first), Offset(last), READ_BYTES):
+                        if not batch.control:
+                            await self._mark(batch)
+                        self._end_offset = batch.end_offset
+            self._end_offset = max(self._end_offset, end)
+            await self._history.pause()
 
     async def _mark(self, batch: RecordBatch) -> None:
         changes = brokers = 0
@@ -103,9 +106,7 @@ class Timeline:
             for record in records:
                 changes += not isinstance(record, _NO_CHANGES)
                 brokers += isinstance(record, _OF_BROKERS)
-            if time.perf_counter() - self._slice_began >= SLICE_S:
-                await trio.lowlevel.checkpoint()
-                self._slice_began = time.perf_counter()
+            await self._history.pause()
         if not changes:
             return
         marks = self._marks

@@ -242,6 +242,12 @@ class History:
                 end_offset = start
         return self.start_offset
 
+    async def ranges_with_changes(self, start: int, end_offset: int) -> list[tuple[int, int]]:
+        """The parts of the kept log in `[start, end_offset)` that are not runs of NoOps. Raises as `steps`."""
+        async with self._turn:
+            pieces = self._reader().index.log_pieces(max(start, self.start_offset), end_offset)
+            return [(piece.start, piece.end) async for piece in pieces]
+
     async def chunks(self, since: int, end_offset: int) -> AsyncGenerator[tuple[Sequence[Change], int], None]:
         """What the records in `[since, end_offset)` changed, in parts, each with the offset at which the next begins.
 
