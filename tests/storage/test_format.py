@@ -77,7 +77,7 @@ def test_any_cluster_id_is_read_back(cluster_id: str) -> None:
         (b"", "version is None"),
         (b"version=0\nbroker.id=1\n", "version is '0'"),
         (b"version=1\nnode.id=1\n", "cluster.id is missing"),
-        (b"version=1\ncluster.id=c\nnode.id=-1\n", "node.id: '-1'"),
+        (b"version=1\ncluster.id=c\nnode.id=-2\n", "node.id: '-2'"),
         (b"version=1\ncluster.id=c\nnode.id=2147483648\n", "node.id"),
         (b"version=1\ncluster.id=c\nnode.id=1\ndirectory.id=short\n", "directory.id"),
         (b"version=1\ncluster.id=\\u12\nnode.id=1\n", "hexadecimal"),

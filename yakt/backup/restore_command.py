@@ -8,6 +8,7 @@ from pathlib import Path
 
 import attrs
 
+from yakt.backup import for_kafka
 from yakt.backup.arguments import add_shared_arguments
 from yakt.backup.backup_file import Backup, describe, read_backup
 from yakt.backup.newer import Merged, merge
@@ -37,13 +38,19 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
         help="a backup, - for one on standard input, or the data directory of a broker or node. If there are Kafka "
         "brokers, take the directory of the one whose log ends last: yakt snapshot verify PATH shows where it ends",
     )
-    parser.add_argument(
+    target = parser.add_mutually_exclusive_group(required=True)
+    target.add_argument(
         "--config",
         type=Path,
-        required=True,
         metavar="FILE",
         help="the configuration of the node, such as node1.toml: it names the directory, which must be empty, and the "
         "voters of the restored cluster",
+    )
+    target.add_argument(
+        "--kafka",
+        type=Path,
+        metavar="DIR",
+        help="restore one of Kafka's own controllers instead: its formatted directory, without __cluster_metadata-0",
     )
     parser.add_argument(
         "--newer",
@@ -57,6 +64,8 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
 
 def run(arguments: argparse.Namespace) -> int:
     """Make the data directory of one node; the exit status. Raises YaktError."""
+    if arguments.kafka is not None:
+        return _restore_kafka(arguments)
     config_path: Path = arguments.config
     config = load_config(config_path)
     if config.node.id not in {voter.id for voter in config.cluster.voters}:
@@ -67,13 +76,7 @@ def run(arguments: argparse.Namespace) -> int:
             ]
         )
     check_empty(config.node.data)
-    backup = latest = _read(arguments.file)
-    merged = None
-    if arguments.newer is not None:
-        latest = _read(arguments.newer)
-        _check_newer(backup, latest)
-        merged = merge(backup.image, latest.image)
-        backup = attrs.evolve(backup, image=merged.image, cluster=backup.cluster or latest.cluster)
+    backup, latest, merged = _read_sources(arguments)
     state = restore_state(backup.image, latest.snapshot_id, int(time.time() * 1000), arguments.again)
     others = {voter.id: str(voter.address) for voter in config.cluster.voters if voter.id != config.node.id}
     check_voters(
@@ -94,9 +97,39 @@ def run(arguments: argparse.Namespace) -> int:
     return DONE
 
 
-def _read(path: Path) -> Backup:
+def _restore_kafka(arguments: argparse.Namespace) -> int:
+    directory: Path = arguments.kafka
+    properties = for_kafka.check_directory(directory)
+    backup, latest, merged = _read_sources(arguments)
+    for_kafka.check_backup(backup, directory, properties)
+    state = restore_state(backup.image, latest.snapshot_id, int(time.time() * 1000), arguments.again)
+    if _has_kafka_brokers(latest, properties.cluster_id):
+        complain(_warning(latest))
+    for_kafka.restore_for_kafka(backup.image, state, directory)
+    lines = [_held(backup, directory, properties.node_id), f"New records begin at offset {state.snapshot_id.offset}."]
+    if merged is None:
+        lines.append("Leaders and ISRs are those of the backup.")
+    else:
+        lines += _report_merge(merged, latest)
+    print("\n".join([*lines, "", *for_kafka.next_steps(backup, properties)]))
+    return DONE
+
+
+def _read_sources(arguments: argparse.Namespace) -> tuple[Backup, Backup, Merged | None]:
+    """What is restored, the source that ends last, and what --newer has changed."""
+    is_for_kafka = arguments.kafka is not None
+    backup = _read(arguments.file, is_for_kafka=is_for_kafka)
+    if arguments.newer is None:
+        return backup, backup, None
+    latest = _read(arguments.newer, is_for_kafka=is_for_kafka)
+    _check_newer(backup, latest)
+    merged = merge(backup.image, latest.image)
+    return attrs.evolve(backup, image=merged.image, cluster=backup.cluster or latest.cluster), latest, merged
+
+
+def _read(path: Path, *, is_for_kafka: bool) -> Backup:
     backup = read_backup(path)
-    if backup.problems:
+    if backup.problems and not is_for_kafka:  # they say why YAKt could not lead
         raise LogFileError("\n".join(f"{path}: {problem}" for problem in backup.problems))
     for note in backup.notes:
         complain(f"warning: {note}")
@@ -159,14 +192,18 @@ def _warning(latest: Backup) -> str:
     )
 
 
-def _report(backup: Backup, config: Config, config_path: Path, state: RestoredState) -> Iterator[str]:
-    """What was restored."""
+def _held(backup: Backup, directory: Path, node_id: int) -> str:
     held = describe(backup)
-    voters = [voter.id for voter in config.cluster.voters]
-    yield (
-        f"{config.node.data}: node {config.node.id} has the metadata of {held['time'] or 'an unknown time'}: "
+    return (
+        f"{directory}: node {node_id} has the metadata of {held['time'] or 'an unknown time'}: "
         f"{held['brokers']} brokers, {held['topics']} topics, {held['partitions']} partitions"
     )
+
+
+def _report(backup: Backup, config: Config, config_path: Path, state: RestoredState) -> Iterator[str]:
+    """What was restored."""
+    voters = [voter.id for voter in config.cluster.voters]
+    yield _held(backup, config.node.data, config.node.id)
     yield (
         f"The voters are those of {config_path}: {', '.join(map(str, voters))}. New records begin at offset "
         f"{state.snapshot_id.offset}."

@@ -51,6 +51,9 @@ SUBCOMMANDS: Mapping[str, Subcommand] = {
         "yakt.backup.command", "save a running cluster's metadata in a file, check it, or restore it"
     ),
     "recover": Subcommand("yakt.backup.recover", "go on with one node when most of the voters are lost for good"),
+    "follow": Subcommand(
+        "yakt.follow.command", "serve history and reads beside a running Kafka cluster, which stays unchanged"
+    ),
     "open": Subcommand(
         "yakt.reader.command", "ask questions of a Kafka or YAKt directory, snapshot or backup, which stays unchanged"
     ),

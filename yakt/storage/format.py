@@ -94,7 +94,8 @@ def is_own_file(name: str) -> bool:
 
 
 class MetaProperties(msgspec.Struct, frozen=True):
-    """Whose data directory this is. `directory_id` is None in directories made before Kafka 3.7."""
+    """Whose data directory this is. `directory_id` is None in directories made before Kafka 3.7. `node_id` is -1 in
+    that of `yakt follow`."""
 
     cluster_id: str
     node_id: NodeId
@@ -121,7 +122,7 @@ def parse_meta_properties(data: bytes) -> MetaProperties:
     directory = pairs.get("directory.id")
     return MetaProperties(
         cluster_id=pairs["cluster.id"],
-        node_id=NodeId(_int(pairs["node.id"], "node.id", maximum=2**31 - 1)),
+        node_id=NodeId(-1 if pairs["node.id"] == "-1" else _int(pairs["node.id"], "node.id", maximum=2**31 - 1)),
         directory_id=_uuid(directory, "directory.id") if directory is not None else None,
     )
 
