@@ -149,8 +149,8 @@ class Connection:
             raise KafkaRefusalError(f"{self.address} is not trusted, because {exc}: check the address") from None
 
     async def _authenticate(self, user: SaslUser, token: bytes) -> bytes:
-        response: wire.SaslAuthenticateResponse
-        response = await self.ask(apis.SASL_AUTHENTICATE, wire.SaslAuthenticateRequest(token))
+        request = wire.SaslAuthenticateRequest(token)
+        response: wire.SaslAuthenticateResponse = await self.ask(apis.SASL_AUTHENTICATE, request)
         if response.error_code:
             raise KafkaRefusalError(
                 f"{self.address} has refused the login of {printable(user.name)} with {user.mechanism}: check the "

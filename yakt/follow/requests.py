@@ -74,8 +74,8 @@ class Leader:
     async def describe_quorum(self) -> cluster.DescribeQuorumResponse:
         """The voters and observers. Raises KafkaRefusalError without the permission."""
         topic = cluster.DescribeQuorumTopic(METADATA_TOPIC, (cluster.DescribeQuorumPartition(0),))
-        response: cluster.DescribeQuorumResponse
-        response = await self.connection.ask(apis.DESCRIBE_QUORUM, cluster.DescribeQuorumRequest((topic,)))
+        request = cluster.DescribeQuorumRequest((topic,))
+        response: cluster.DescribeQuorumResponse = await self.connection.ask(apis.DESCRIBE_QUORUM, request)
         codes = [response.error_code, *(one.error_code for found in response.topics for one in found.partitions)]
         if ErrorCode.CLUSTER_AUTHORIZATION_FAILED in codes:
             raise _not_permitted(self.connection, "Describe")
