@@ -30,6 +30,19 @@ def test_the_files_are_one_correct_cluster(tmp_path: Path, nodes: int, capsys: p
     assert load_config(files[-1]).node.data == directory / "data" / f"node{nodes}"
 
 
+def test_a_directory_whose_name_is_not_utf8_is_no_traceback(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
+) -> None:
+    directory = tmp_path / "caf\udce9"
+    directory.mkdir()
+    monkeypatch.chdir(directory)
+    assert main(["example-config", "conf"]) == 1
+    assert "caf\\xe9/conf: the name is not UTF-8" in capsys.readouterr().err
+    assert not list(directory.iterdir())
+    assert main(["example-config", str(directory), "--hosts", "n1.example"]) == 0  # these files name no directory
+    assert main(["example-config", str(directory), "--join", "node1.toml", "--id", "4", "--host", "n4.example"]) == 0
+
+
 def test_machines_of_their_own(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
     assert main(["example-config", str(tmp_path), "--hosts", "n1.example,10.0.0.2,fd00::3"]) == 0
     assert "\n  10.0.0.2: yakt serve node2.toml\n" in capsys.readouterr().out

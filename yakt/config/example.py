@@ -2,6 +2,7 @@
 
 import argparse
 import base64
+import os
 import shlex
 import uuid
 from collections.abc import Sequence
@@ -68,6 +69,9 @@ def run(arguments: argparse.Namespace) -> int:
     hosts: Sequence[str] = arguments.hosts
     nodes = len(hosts) or arguments.nodes
     data = Path("data") if hosts else directory / "data"
+    if str(data).encode(errors="replace").decode() != str(data):
+        shown = os.fsencode(directory).decode(errors="backslashreplace")
+        raise ConfigError([f"{shown}: the name is not UTF-8, so TOML cannot hold it; choose another directory"])
     cluster_id = base64.urlsafe_b64encode(uuid.uuid4().bytes).decode().rstrip("=")
     files = [directory / f"node{node}.toml" for node in range(1, nodes + 1)]
     if existing := [file for file in files if file.exists()]:
