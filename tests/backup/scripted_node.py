@@ -1,6 +1,7 @@
 """A server whose replies a test decides, for clients that block."""
 
 import socket
+import ssl
 import threading
 from collections.abc import Callable
 from typing import Self
@@ -13,10 +14,12 @@ HELLO = '{"_":"ok","version":1,"node":%d,"cluster":"demo","server":"yakt/%s","le
 class ScriptedNode:
     """Serves one connection after the other until the end of the `with` block. `asked` has the lines that came."""
 
-    def __init__(self, answer: Answer, node: int = 1, release: str = "1.0") -> None:
+    def __init__(self, answer: Answer, node: int = 1, release: str = "1.0", tls: ssl.SSLContext | None = None) -> None:
         self._answer = answer
         self._hello = HELLO % (node, release)
         self._socket = socket.create_server(("127.0.0.1", 0))
+        if tls is not None:
+            self._socket = tls.wrap_socket(self._socket, server_side=True)
         self.address = f"127.0.0.1:{self._socket.getsockname()[1]}"
         self.asked: list[str] = []
         self._thread = threading.Thread(target=self._serve)

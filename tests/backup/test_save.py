@@ -3,6 +3,7 @@
 import json
 import os
 import signal
+import ssl
 import subprocess
 import sys
 from base64 import b64encode
@@ -14,6 +15,7 @@ import pytest
 
 from tests.backup.scripted_node import ScriptedNode
 from tests.backup.snapshots import NAME, small_image, snapshot_bytes
+from tests.support.company import new_root
 from yakt import cli
 from yakt.backup.backup_file import read_backup
 
@@ -83,6 +85,24 @@ def test_a_backup_says_what_its_name_does_not(
     assert backup.snapshot_id == (4, 1230)
     assert (backup.cluster, backup.voters) == ("demo", (1, 2))
     assert backup.image.hash == small_image().hash
+
+
+@pytest.mark.parametrize(
+    "line", ["--ca {ca} --server={server} snapshot save {file}", "snapshot save {file} --ca {ca} --server {server}"]
+)
+def test_the_options_of_a_client_may_stand_before_or_after_snapshot_save(
+    line: str, stored: bytes, tmp_path: Path, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
+) -> None:
+    monkeypatch.setenv("YAKT_CA", "of-another-cluster.pem")
+    root, file = new_root(tmp_path), tmp_path / "monday"
+    tls = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
+    tls.load_cert_chain(*root.issue("localhost").files()[:2])
+    with ScriptedNode(node_with(stored), tls=tls) as node:
+        server = node.address.replace("127.0.0.1", "localhost")
+        assert cli.main([word.format(ca=root.pem, server=server, file=file) for word in line.split()]) == 0
+    capsys.readouterr()
+    assert cli.main(["--json", "snapshot", "verify", str(file)]) == 0
+    assert json.loads(capsys.readouterr().out)["problems"] == []
 
 
 def test_in_a_directory_it_has_kafkas_name(stored: bytes, tmp_path: Path) -> None:

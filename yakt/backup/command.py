@@ -13,6 +13,7 @@ from yakt.client.exit_status import DONE, NOT_REACHED, TROUBLE, USAGE
 from yakt.client.login import ask_login
 from yakt.client.output import complain
 from yakt.client.servers import find_servers
+from yakt.client.tls import add_tls_options, use_tls_options
 from yakt.errors import NotReachedError
 from yakt.offline.log_reader import LogFileError
 from yakt.offline.streams import input_path, is_stream, output_path
@@ -45,6 +46,7 @@ yakt help snapshot create explains them."""
         default="",
         help="log in as this user (default: $YAKT_USER); the password is $YAKT_PASSWORD, or asked for",
     )
+    add_tls_options(saving)
     saving.add_argument("--overwrite", action="store_true", help="replace the file if it exists")
     saving.add_argument(
         "--local",
@@ -76,6 +78,7 @@ def run(arguments: argparse.Namespace) -> int:
 
 def _save(arguments: argparse.Namespace) -> int:
     try:
+        use_tls_options(arguments)
         servers, login = find_servers(arguments.server), ask_login(arguments.user)
     except ValueError as exc:
         complain(f"yakt snapshot: {exc}")

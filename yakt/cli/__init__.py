@@ -87,6 +87,7 @@ def _run(words: Sequence[str]) -> int:
     if words[0] in ("-V", "--version"):
         print(f"yakt {__version__}")
         return DONE
+    words = _snapshot_first(words)
     subcommand = SUBCOMMANDS.get(words[0])
     if subcommand is None or is_for_server(words):
         near = difflib.get_close_matches(words[0], SUBCOMMANDS, n=1, cutoff=0.8)
@@ -95,6 +96,17 @@ def _run(words: Sequence[str]) -> int:
             return USAGE
         return _run_line(words)
     return _run_subcommand(words[0], subcommand, words[1:])
+
+
+def _snapshot_first(words: Sequence[str]) -> Sequence[str]:
+    """Move options from before `snapshot save` to behind it. Before a line of the protocol they may stay."""
+    place = 0
+    while place < len(words) and words[place].startswith("--") and words[place] != "--":
+        place += 1 if words[place] == "--json" or "=" in words[place] else 2
+    command = words[place : place + 2]
+    if len(command) < 2 or command[0] != "snapshot" or command[1] not in ("save", "verify", "restore"):
+        return words
+    return words if is_for_server(words[place:]) else [*command, *words[:place], *words[place + 2 :]]
 
 
 def _run_line(words: Sequence[str]) -> int:

@@ -7,6 +7,7 @@ import os
 from typing import TYPE_CHECKING, TypeAlias
 
 if TYPE_CHECKING:
+    import argparse
     import ssl
     from pathlib import Path
 
@@ -73,3 +74,18 @@ def choose_for_process(ca: File = None, cert: File = None, key: File = None) -> 
         else:
             os.environ.pop(name, None)
     find_tls()
+
+
+def add_tls_options(parser: "argparse.ArgumentParser") -> None:
+    """Declare `--ca`, `--cert` and `--key`."""
+    for name, what in (("ca", "the authorities to believe"), ("cert", "your certificate"), ("key", "its key")):
+        parser.add_argument(f"--{name}", metavar="FILE", help=f"{what}, for TLS (default: $YAKT_{name.upper()})")
+
+
+def use_tls_options(arguments: "argparse.Namespace") -> None:
+    """Have all connections of this process use the files of these options. Raises ValueError as `find_tls` does."""
+    choose_for_process(
+        arguments.ca or os.environ.get("YAKT_CA"),
+        arguments.cert or os.environ.get("YAKT_CERT"),
+        arguments.key or os.environ.get("YAKT_KEY"),
+    )

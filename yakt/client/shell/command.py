@@ -17,7 +17,7 @@ from yakt.client.output import Output, complain, escape_unknown_characters
 from yakt.client.servers import find_servers
 from yakt.client.shell.cluster import ShellConnection
 from yakt.client.shell.script import ScriptError, ScriptReader, plain_line
-from yakt.client.tls import choose_for_process
+from yakt.client.tls import add_tls_options, use_tls_options
 from yakt.errors import NotReachedError
 from yakt.line.grammar import is_safe_to_repeat
 from yakt.line.replies import ReplyLine
@@ -39,8 +39,7 @@ def make_parser() -> argparse.ArgumentParser:
         metavar="HOST:PORT[,…]",
         help="the servers to ask (default: those of $YAKT_SERVER, else 127.0.0.1:7201 to 7203)",
     )
-    for name, what in (("ca", "the authorities to believe"), ("cert", "your certificate"), ("key", "its key")):
-        parser.add_argument(f"--{name}", metavar="FILE", help=f"{what}, for TLS (default: $YAKT_{name.upper()})")
+    add_tls_options(parser)
     parser.add_argument(
         "--user",
         default="",
@@ -56,12 +55,7 @@ def main(argv: Sequence[str] | None = None) -> int:
     arguments = make_parser().parse_args(argv)
     try:
         servers = find_servers(arguments.server)
-        environment = os.environ.get
-        choose_for_process(
-            arguments.ca or environment("YAKT_CA"),
-            arguments.cert or environment("YAKT_CERT"),
-            arguments.key or environment("YAKT_KEY"),
-        )
+        use_tls_options(arguments)
         login = ask_login(arguments.user)
     except ValueError as exc:
         _complain(exc)
