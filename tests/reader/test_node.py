@@ -106,6 +106,21 @@ async def test_explain_offers_only_reads_and_knows_no_sessions(rich: Path) -> No
     assert any("kafka-reassign-partitions.sh" in line for line in lines)
 
 
+async def test_explain_with_at_is_about_its_subject_and_not_about_writes(rich: Path) -> None:
+    async with reading(rich) as ask:
+        answer = await ask("EXPLAIN broker/3 at=100")
+    assert answer.pairs["offset"] == 100
+    assert answer.rows[0].pairs["text"].startswith("Broker 3 ")
+
+
+async def test_no_hint_names_a_write(rich: Path) -> None:
+    async with reading(rich) as ask:
+        for line in ("BROKER SHOW 99", "BROKER SHOW 99 at=100", "EXPLAIN broker/99", "EXPLAIN broker/99 at=100"):
+            assert (await ask(line)).hint == "BROKER LIST", line
+        for line in ("FEATURE LIST", "FEATURE LIST at=100"):
+            assert "hint" not in (await ask(line)).pairs, line
+
+
 async def test_unknown_and_unfitting_records_are_skipped_and_stop_snapshots(rich: Path) -> None:
     append(
         rich,

@@ -6,14 +6,17 @@ cluster, and asks its source what it cannot learn from a quorum of its own.
 
 from typing import Literal, Protocol
 
+from yakt.errors import RefusedError
 from yakt.ids import NodeId
 from yakt.image.image import MetadataImage
 from yakt.image.unsupported_features import feature_levels
-from yakt.metadata.answers import Answer
+from yakt.metadata.answers import Answer, Result
 from yakt.metadata.features import OFF, SUPPORTED
 
 READER_ID = NodeId(-1)
 """The id of every node that only reads."""
+_READS_INSTEAD = {"BROKER REGISTER": "BROKER LIST", "FEATURE SET": None, "ACL ADD": None}
+"""The writes that the hint of a read can name, and what to hint at where they would be refused."""
 
 
 class Source(Protocol):
@@ -62,3 +65,14 @@ def doubts_about(image: MetadataImage) -> list[str]:
             "is trimmed: use a newer release of YAKt"
         )
     return found
+
+
+def drop_write_hint(result: Result) -> None:
+    """Let the result of a read suggest no command that a node which only reads would refuse."""
+    hint = result.hint if isinstance(result, RefusedError) else result.pairs.get("hint")
+    for write, read in _READS_INSTEAD.items():
+        if isinstance(hint, str) and hint.startswith(write):
+            if isinstance(result, RefusedError):
+                result.hint = read
+            else:
+                del result.pairs["hint"]

@@ -32,6 +32,7 @@ from yakt.node.request_groups import (
     needs_task,
     next_group,
 )
+from yakt.node.source import drop_write_hint
 from yakt.queries.answer import answer
 
 Deliver: TypeAlias = Callable[[Sequence[Result]], None]
@@ -134,10 +135,13 @@ class Submissions:
 
     def deliver(self, submission: Submission, results: Sequence[Result]) -> None:
         """Answer a submission with what its sender may see of these results."""
-        _deliver(submission, results if self.access is None else self.shown(submission.requests, results))
+        _deliver(submission, self.shown(submission.requests, results))
 
     def shown(self, requests: Sequence[Request], results: Sequence[Result]) -> Sequence[Result]:
         """The parts of these results that the senders of the requests may see, by the ACLs of now."""
+        if self.node.source is not None:
+            for result in results:
+                drop_write_hint(result)
         if self.access is None:
             return results
         image, access = self._driver.loader.image, self.access

@@ -15,7 +15,7 @@ async def answer(node: LocalNode, source: Source, command: object) -> Answer | N
     match command:
         case queries.ShowHealth(voter=as_voter):
             return await _show_health(node, source, as_voter=as_voter)
-        case queries.Explain():
+        case queries.Explain(at=None):
             return _explain_write(node, source)
         case queries.ShowQuorum():
             return await source.show_quorum()
