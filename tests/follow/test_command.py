@@ -1,6 +1,7 @@
 """`yakt follow` as a process, beside the Kafka listeners of YAKt's own nodes."""
 
 import shutil
+import urllib.request
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
 from pathlib import Path
@@ -11,10 +12,11 @@ import trio
 
 from tests.backup.commands import start, stop_all, yakt
 from tests.support.cluster import ask, leader_of, ok, steady
-from tests.support.follower import following, refusal
+from tests.support.follower import Follower, following, refusal
 from yakt.config.settings import LogConfig
 from yakt.dev.cluster import Cluster, open_cluster
 from yakt.dev.configs import dev_configs
+from yakt.storage.format import HIGH_WATERMARK, parse_high_watermark
 
 pytestmark = [pytest.mark.processes, pytest.mark.slow]
 
@@ -36,6 +38,15 @@ async def add_broker(cluster: Cluster) -> None:
     await ok(cluster.node(1), "BROKER HEARTBEAT 11")
 
 
+async def kill_once_stored(follower: Follower, data: Path) -> None:
+    """A follower shows what Kafka has committed before its own disk has synced it."""
+    applied = (await ok(follower, "STATUS")).pairs["applied"]
+    with trio.fail_after(60):
+        while parse_high_watermark((data / HIGH_WATERMARK).read_bytes()).offset < applied:  # noqa: ASYNC110
+            await trio.sleep(0.05)
+    await follower.kill()
+
+
 async def test_it_lives_through_a_lost_leader_and_its_own_kill_and_serves_without_kafka(tmp_path: Path) -> None:
     async with controllers(tmp_path, 3) as (cluster, addresses):
         leader = await leader_of(cluster, cluster.node(1))
@@ -52,8 +63,11 @@ async def test_it_lives_through_a_lost_leader_and_its_own_kill_and_serves_withou
             await leader_of(cluster, other)
             await ok(other, "TOPIC CREATE second timeout=60000")
             assert await follower.topics() == ["first", "second"]
+            url = f"http://{follower.http_address}/metrics"
+            with await trio.to_thread.run_sync(urllib.request.urlopen, url) as page:
+                assert b"\nyakt_follow_last_fetch_seconds " in page.read()
 
-            await follower.kill()
+            await kill_once_stored(follower, tmp_path / "kept")
             await stop_all(cluster)
             await follower.begin()
             assert await follower.topics("read=local") == ["first", "second"]
@@ -87,7 +101,7 @@ async def test_a_gap_and_a_contradiction_lose_nothing(tmp_path: Path) -> None:
         async with following(tmp_path, address, "--data", str(data)) as follower:
             assert await follower.topics() == ["early"]
             end = (await ok(follower, "STATUS")).pairs["log_end"]
-            await follower.kill()
+            await kill_once_stored(follower, data)
             await ok(node, "TOPIC DELETE early")
             await ok(node, "TOPIC CREATE late partitions=100")
             with trio.fail_after(60):

@@ -63,6 +63,11 @@ class Measurements(Protocol):
         """When the first certificate in the chain of this node expires, in seconds since 1970; None without TLS."""
         ...
 
+    @property
+    def last_fetch_seconds(self) -> float | None:
+        """The time since Kafka's leader answered a fetch of `yakt follow`; None at any other node."""
+        ...
+
 
 class MetricsPage:
     """Writes the page that /metrics shows."""
@@ -95,6 +100,7 @@ class MetricsPage:
         yield from self._quorum()
         yield from self._disk()
         yield from self._certificate()
+        yield from self._following()
         yield from self._metadata()
         yield from self._listener()
 
@@ -165,6 +171,11 @@ class MetricsPage:
         if expires_at is not None:
             text = "When the certificate of this node or an authority in its chain expires, in seconds since 1970."
             yield _gauge("yakt_certificate_expires_timestamp_seconds", text, expires_at)
+
+    def _following(self) -> Iterator[Metric]:
+        seconds = self._measurements.last_fetch_seconds
+        if seconds is not None:
+            yield _gauge("yakt_follow_last_fetch_seconds", "Time since Kafka's leader last answered a fetch.", seconds)
 
     def _metadata(self) -> Iterator[Metric]:
         image = self._service.image

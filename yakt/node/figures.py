@@ -9,6 +9,7 @@ import attrs
 from yakt.node.driver import Driver
 from yakt.node.flusher import Flusher
 from yakt.node.histogram import Histogram
+from yakt.node.source import Source
 
 
 @attrs.frozen
@@ -19,6 +20,7 @@ class NodeFigures:
     _flusher: Flusher | None
     _data: Path
     _certificate_expires_at: Callable[[], float | None] = lambda: None
+    _source: Source | None = None
 
     @property
     def elections(self) -> int:
@@ -39,6 +41,11 @@ class NodeFigures:
     def certificate_expires_at(self) -> float | None:
         """When the certificate of this node expires, in seconds since 1970; None without TLS."""
         return self._certificate_expires_at()
+
+    @property
+    def last_fetch_seconds(self) -> float | None:
+        """The time since Kafka's leader answered a fetch of `yakt follow`; None at any other node."""
+        return None if self._source is None else self._source.seconds_since_fetch()
 
     @property
     def disk_bytes(self) -> tuple[int, int] | None:

@@ -41,6 +41,10 @@ class Source(Protocol):
         """The voters of the quorum that writes the log; None if they are not known."""
         ...
 
+    def seconds_since_fetch(self) -> float | None:
+        """The time since the leader last answered a fetch, or since the start; None if nothing is fetched."""
+        ...
+
     def troubles(self) -> list[str]:
         """What is wrong with the source, in words for HEALTH."""
         ...

@@ -59,6 +59,9 @@ class OpenedPath:
         change = self.store.leader_change
         return tuple(sorted(self._backup_voter_ids if change is None else change.voters)) or None
 
+    def seconds_since_fetch(self) -> None:
+        return None
+
     def troubles(self) -> list[str]:
         """See `Source.troubles`."""
         found = [_as_text(warning) for warning in self.store.warnings]

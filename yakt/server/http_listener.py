@@ -22,6 +22,7 @@ async def serve(node: RunningNode, listener: OpenListener, connections: int) -> 
         node.flusher,
         config.node.data,
         lambda: None if credentials is None else credentials.expires_at,
+        node.service.node.source,
     )
     await http.serve(
         node.service,
