@@ -110,7 +110,7 @@ async def test_explain_with_at_is_about_its_subject_and_not_about_writes(rich: P
     async with reading(rich) as ask:
         answer = await ask("EXPLAIN broker/3 at=100")
     assert answer.pairs["offset"] == 100
-    assert answer.rows[0].pairs["text"].startswith("Broker 3 ")
+    assert answer.rows[1].pairs["text"].startswith("Broker 3 ")
 
 
 async def test_no_hint_names_a_write(rich: Path) -> None:
