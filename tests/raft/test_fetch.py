@@ -345,3 +345,15 @@ def test_error_responses_have_the_start_of_a_trimmed_log() -> None:
         replica.receive(ObserverId(7), request, 1)
         response = replica.sent(FetchResponse)
         assert (response.error, response.leader_id, response.log_start_offset) == (error, LEADER, 3)
+
+
+def test_an_observer_gets_no_first_record_that_its_leader_could_still_lose() -> None:
+    replica = Replica.make()
+    replica.lead()
+    replica.fetched_by(4, 0)
+    assert replica.sent(FetchResponse, 4).error is Error.BROKER_NOT_AVAILABLE
+    replica.fetched_by(2, 0)
+    assert replica.sent(FetchResponse, 2).records
+    replica.flush()
+    replica.fetched_by(4, 0)
+    assert replica.sent(FetchResponse, 4).records

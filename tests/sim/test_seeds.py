@@ -34,3 +34,7 @@ def test_different_seeds_give_different_runs() -> None:
 
 def test_a_disk_that_is_rolled_back_to_empty_may_lead_alone_if_its_file_says_so() -> None:
     check(1504448, 1, "fast")
+
+
+def test_an_observer_is_no_stranger_after_the_first_leader_has_lost_its_first_record() -> None:
+    check(1504999, 1, "fast")

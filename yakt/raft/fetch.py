@@ -392,6 +392,11 @@ def on_request(quorum: Quorum, effects: Effects, source: Source, request: FetchR
     if request.state is not READY:
         _on_sign_of_life(quorum, effects, leader, source, request, correlation, progress)
         return
+    if voter is None and isinstance(source, int) and not quorum.log.flushed_end:
+        # The first record names the history. If this node lost it, the voters would found the cluster again under
+        # another name. A voter that has the record prevents that with its vote, but an observer would stay a stranger.
+        effects.add(Send(source, parked_fetches.error_response(quorum, Error.BROKER_NOT_AVAILABLE), correlation))
+        return
     mismatch = quorum.log.find_mismatch(request.fetch_offset, request.last_fetched_epoch)
     if mismatch is not None:
         point = quorum.log.end_of_epoch(request.last_fetched_epoch)
