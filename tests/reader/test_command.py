@@ -1,8 +1,11 @@
 """`yakt open` as a process: one command, a script, a backup and a server, none of which changes the files."""
 
 import json
+import os
+import select
 import shutil
 import signal
+import socket
 import subprocess
 import sys
 import urllib.error
@@ -54,6 +57,28 @@ def test_a_command_a_script_and_a_backup(rich: Path, tmp_path: Path, monkeypatch
     assert script.stdout.splitlines()[-1].startswith("OK ")
     assert yakt_open(rich, "snapshot", "save", tmp_path / "backup").returncode == 0
     assert yakt_open(tmp_path / "backup", "partition", "list", "--json").stdout == listed.stdout
+
+
+def listening_port(pid: int) -> int:
+    """The one port at which this process listens."""
+    sockets = {os.readlink(one) for one in Path(f"/proc/{pid}/fd").iterdir()}
+    rows = [line.split() for line in Path(f"/proc/{pid}/net/tcp").read_text().splitlines()[1:]]
+    (address,) = [row[1] for row in rows if row[3] == "0A" and f"socket:[{row[9]}]" in sockets]
+    return int(address.partition(":")[2], 16)
+
+
+@pytest.mark.skipif(sys.platform != "linux", reason="finds the port in /proc")
+def test_another_process_cannot_read_through_the_port_of_the_shell(rich: Path) -> None:
+    with subprocess.Popen([*OPEN, rich], stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True) as shell:
+        assert shell.stdin is not None
+        assert shell.stdout is not None
+        print("STATUS", file=shell.stdin, flush=True)
+        assert shell.stdout.readline().startswith("OK node=-1 ")
+        with socket.create_connection(("127.0.0.1", listening_port(shell.pid))) as other, other.makefile() as replies:
+            assert select.select([other], [], [], 30)[0], "the connection was accepted"
+            assert replies.readline().startswith("ERR FORBIDDEN ")
+            assert replies.read() == ""
+        assert shell.communicate("STATUS\n")[0].startswith("OK node=-1 ")
 
 
 def test_it_serves_until_sigterm(rich: Path) -> None:

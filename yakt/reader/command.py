@@ -1,7 +1,8 @@
 """`yakt open PATH`: one command, the shell, or a server, on files that stay as they are.
 
 For a command and for the shell, the node runs in a thread and listens on a free port of 127.0.0.1. So they are the
-usual clients, with the same output and exit status.
+usual clients, with the same output and exit status. That port refuses all other processes, whose users may have no
+permission to read the files.
 """
 
 import argparse
@@ -16,6 +17,7 @@ from contextlib import ExitStack, contextmanager, suppress
 from functools import partial
 from pathlib import Path
 
+import msgspec
 import trio
 
 from yakt.client import one_shot
@@ -179,10 +181,10 @@ def _serving_in_thread(opened: OpenedPath, path: Path) -> Iterator[Address]:
 
     async def serve() -> None:
         config, stop = reading.reading_config("", path, reading.ANY_PORT, None), trio.Event()
-        listeners = await reading.open_client_listeners(config)
+        line = msgspec.structs.replace((await reading.open_client_listeners(config))["line"], is_private=True)
         token = trio.lowlevel.current_trio_token()
-        started.set_result((listeners["line"].address, partial(token.run_sync_soon, stop.set)))
-        await node.serve(opened, config, listeners, stop, announce=False)
+        started.set_result((line.address, partial(token.run_sync_soon, stop.set)))
+        await node.serve(opened, config, {"line": line}, stop, announce=False)
 
     def run_node() -> None:
         try:

@@ -13,7 +13,11 @@ async def serve(node: RunningNode, listener: OpenListener, connections: int) -> 
         node.service,
         [each.socket for each in listener.sockets],
         lines.ServerInfo(node=local.node_id, cluster=local.cluster_id, server=f"yakt/{local.version}"),
-        ClientLimits(connections=connections, connections_an_address=max(connections * 11 // 12, 1)),
+        ClientLimits(
+            connections=connections,
+            connections_an_address=max(connections * 11 // 12, 1),
+            is_private=listener.is_private,
+        ),
         traffic=node.traffic["line"],
         tls=node.credentials if node.config.line.tls else None,
     )

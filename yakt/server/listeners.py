@@ -23,6 +23,8 @@ class OpenListener(msgspec.Struct, frozen=True):
 
     sockets: list[trio.SocketListener]
     address: Address
+    is_private: bool = False
+    """Whether only this process itself may connect. Only the listener for lines can be private."""
 
 
 async def open_listener(listener: Listener, table: str) -> OpenListener:

@@ -19,6 +19,7 @@ from yakt.line.replies import format_end
 from yakt.logger import logger
 from yakt.net.address import Address
 from yakt.net.log_limiter import LogLimiter
+from yakt.net.own_connections import is_own_connection
 
 ACCEPTED_AT_ONCE = 64
 PAUSE_S = 1.0
@@ -83,6 +84,8 @@ class ClientLimits(msgspec.Struct, frozen=True, kw_only=True):
     """After this long, other tasks of the node have their turn."""
     send_buffer: int | None = None
     """The size of the kernel's send buffer for each client; None leaves it to the kernel."""
+    is_private: bool = False
+    """Whether only this process itself may connect."""
 
 
 class Acceptor:
@@ -141,7 +144,9 @@ class Acceptor:
                 self._poller.call_at(listening.fileno(), trio.current_time() + PAUSE_S)
                 return
             host = str(name[0])
-            if self._count >= self._limits.connections:
+            if self._limits.is_private and not is_own_connection(sock):
+                _turn_away(sock, RefusedError("FORBIDDEN", "this port serves only the process that has opened it"))
+            elif self._count >= self._limits.connections:
                 self._reject(sock, host, "this node has reached its limit of connections")
             elif self._by_host[host] >= self._limits.connections_an_address:
                 self._reject(sock, host, "this node has reached its limit of connections from your address")
@@ -155,7 +160,8 @@ class Acceptor:
         self._limits_reached["line_connections"] += 1
         event = "client rejected: too many connections; see line_connections in [limits]"
         self._log_limiter.log(logger.warning, host, Instant(trio.current_time()), event, client=host, reason=reason)
-        _turn_away(sock, reason)
+        hint = "every other node accepts the same commands"
+        _turn_away(sock, RefusedError("OVERLOADED", reason, hint=hint, retry=True))
 
     def left(self, host: str) -> None:
         """Note that a client of this host has left."""
@@ -180,8 +186,7 @@ class Acceptor:
                 sock.setsockopt(socket.SOL_SOCKET, socket.SO_SNDBUF, self._limits.send_buffer)
 
 
-def _turn_away(sock: socket.socket, message: str) -> None:
-    refusal = RefusedError("OVERLOADED", message, hint="every other node accepts the same commands", retry=True)
+def _turn_away(sock: socket.socket, refusal: RefusedError) -> None:
     with sock, contextlib.suppress(OSError):  # the client may be gone already
         sock.setblocking(False)
         sock.send(format_end(refusal).encode())
