@@ -147,7 +147,11 @@ class MetricsPage:
             "Offset after the last record that this node has applied.",
             self._service.applied_end_offset,
         )
-        yield _gauge("yakt_ready", "1 if a write sent to this node would commit.", int(self._ready))
+        yield _gauge(
+            "yakt_ready",
+            "1 if a write sent to this node would commit; at a node that only reads, if a read is answered.",
+            int(self._ready),
+        )
         yield _gauge("yakt_health_reasons", "Number of things that HEALTH asks an operator to see to.", self._reasons)
         if self._tolerates is not None:
             yield _gauge(
