@@ -190,7 +190,8 @@ async def test_an_open_transaction_has_no_effect_and_no_snapshot_and_secrets_are
     append(rich, *map(encode, (secret, r.BeginTransactionRecord(), r.TopicRecord("later", Uuid(b"y" * 16)))))
     async with reading(rich) as ask:
         assert (await ask("TOPIC SHOW later")).code == "UNKNOWN_TOPIC"
-        assert (await ask("SNAPSHOT CREATE")).code == "CONFLICT"
+        refusal = await ask("SNAPSHOT CREATE")
+        assert (refusal.code, refusal.retry) == ("CONFLICT", False)  # or `snapshot save` would ask again for 15 s
         assert "transaction" in (await ask("HEALTH")).pairs["reasons"][0]
         for line in ("CONFIG GET broker/1", "HISTORY broker/1 say=true", "LOG from=555", "DIFF 555 556"):
             shown = repr(await ask(line))

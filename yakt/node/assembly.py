@@ -23,12 +23,13 @@ from yakt.node.observers import Observers
 from yakt.node.past.history import History
 from yakt.node.quorum.voter_plans import VoterPlanner
 from yakt.node.service import NodeService
+from yakt.node.service_store import ServiceStore
 from yakt.node.snapshot_image import load_image
 from yakt.node.snapshots import Snapshots, SnapshotSettings
 from yakt.node.source import Source
 from yakt.node.timer import Timer
 from yakt.raft.core import ElectionState, LogState, RaftConfig, RaftCore
-from yakt.storage.store import Recovered, Store
+from yakt.storage.store import Recovered
 from yakt.wire.batch import seal_control
 
 FAILURE_S = 0.5
@@ -109,7 +110,7 @@ def build_driver(
 
 def build_service(
     driver: Driver,
-    store: Store,
+    store: ServiceStore,
     settings: ControllerSettings,
     nursery: trio.Nursery,
     *,
@@ -133,6 +134,7 @@ def build_service(
     free. For `certificate_troubles` and `expect_peer`, see `LocalNode`. `in_thread` runs what waits for the disk.
     Without `access`, everybody may do everything. With a `source`, the node only reads; it may bring its own `history`.
     """
+    can_grow = source is None or source.confirms_reads
     node = LocalNode(
         node_id=NodeId(settings.node_id),
         cluster_id=settings.cluster_id,
@@ -140,8 +142,8 @@ def build_service(
         driver=driver,
         store=store,
         history=history or History(store, driver.loader),
-        snapshots=Snapshots(store, driver, snapshots, in_thread, random),
-        leadership=Leadership(driver, confirms_reads=source is None or source.confirms_reads),
+        snapshots=Snapshots(store, driver, snapshots, in_thread, random, can_grow),
+        leadership=Leadership(driver, confirms_reads=can_grow),
         explainer=Explainer(
             driver=driver,
             store=store,

@@ -18,12 +18,12 @@ from yakt.node.driver import Driver
 from yakt.node.past.log_rows import origin_pairs
 from yakt.node.quorum import conflicts
 from yakt.node.quorum.health import QuorumHealth, name_of, other_directory
+from yakt.node.service_store import ServiceStore
 from yakt.queries import explain
 from yakt.queries.explain import ExplainContext, duration, type_
 from yakt.queries.in_words import numbers
 from yakt.raft.peers import Distrust
 from yakt.raft.statistics import ReplicaStatistics, Statistics
-from yakt.storage.store import Store
 
 _ROLES = {"prospective": "asks the others for votes", "candidate": "is a candidate"}
 ROOM_BYTES = 64 << 20
@@ -35,7 +35,7 @@ class Explainer:
     """`link_trouble` returns why there is no connection to another node, or None while there is one."""
 
     driver: Driver
-    store: Store
+    store: ServiceStore
     settings: ControllerSettings
     link_trouble: Callable[[NodeId], str | None] = lambda _node: None
     disk_bytes: Callable[[], tuple[int, int] | None] = lambda: None

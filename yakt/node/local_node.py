@@ -13,10 +13,10 @@ from yakt.node.forecasts import Forecasts
 from yakt.node.leadership import Leadership
 from yakt.node.past.history import History
 from yakt.node.past.record_times import RecordTimes
+from yakt.node.service_store import ServiceStore
 from yakt.node.snapshots import Snapshots
 from yakt.node.source import Source
 from yakt.node.timeline import Timeline
-from yakt.storage.store import Store
 
 
 @attrs.frozen(kw_only=True)
@@ -28,7 +28,7 @@ class LocalNode:
     version: str
     """The release of YAKt that it runs."""
     driver: Driver
-    store: Store
+    store: ServiceStore
     history: History
     snapshots: Snapshots
     leadership: Leadership

@@ -20,10 +20,10 @@ from yakt.logger import logger
 from yakt.metadata.answers import Answer, Pairs, Row
 from yakt.metadata.printable import printable
 from yakt.node.driver import Driver
+from yakt.node.service_store import ServiceStore
 from yakt.node.snapshot_image import SnapshotImage, snapshot_name
 from yakt.raft import events
 from yakt.storage.format import parse_snapshot_name
-from yakt.storage.store import Store
 from yakt.wire.snapshot import SnapshotEncoder
 
 CHECK_S = 1.0
@@ -56,13 +56,15 @@ class SnapshotSettings(Protocol):
 class Snapshots:
     """Writes the snapshots of one node, one at a time."""
 
-    store: Store
+    store: ServiceStore
     driver: Driver
     settings: SnapshotSettings
     in_thread: Callable[[Callable[[], None]], Awaitable[None]] = trio.to_thread.run_sync
     """Runs what waits for the disk off the event loop."""
     chance: Callable[[], float] = lambda: 0.0
     """Returns numbers in [0, 1), so that nodes with the same log do not all write their snapshots at the same time."""
+    can_grow: bool = True
+    """False if the log never gets another record, so that waiting for one is of no use."""
     _last_at: float = attrs.field(init=False)
     """When the last snapshot was written, by the monotonic clock."""
     _stagger: float = attrs.field(init=False)
@@ -160,10 +162,14 @@ class Snapshots:
         if loader.end_offset < self.store.start_offset:
             raise RefusedError("CONFLICT", "this node is loading a snapshot of the leader", retry=True)
         if loader.end_offset == 0:
-            raise RefusedError("CONFLICT", "nothing is committed yet, so there is nothing to write", retry=True)
+            raise RefusedError(
+                "CONFLICT", "nothing is committed yet, so there is nothing to write", retry=self.can_grow
+            )
         if loader.image.transaction is not None:
             # The snapshot would lack the records of the transaction so far, and its end would fit nothing.
-            raise RefusedError("CONFLICT", "the log ends inside a transaction of Kafka's controllers", retry=True)
+            message = "the log ends inside a transaction of Kafka's controllers"
+            advice = "" if self.can_grow else ": open a later copy, or a .checkpoint file of this one"
+            raise RefusedError("CONFLICT", message + advice, retry=self.can_grow)
         if loader.image.skipped:
             message = "records were skipped, which a snapshot would lack: use a newer release of YAKt"
             raise RefusedError("CONFLICT", message, details={"skipped": loader.image.skipped}, hint="HEALTH")
@@ -251,7 +257,7 @@ def parse_snapshot_id(name: str) -> OffsetAndEpoch:
     return snapshot_id
 
 
-def read_part(store: Store, snapshot_id: OffsetAndEpoch, start: int) -> Answer:
+def read_part(store: ServiceStore, snapshot_id: OffsetAndEpoch, start: int) -> Answer:
     """SNAPSHOT READ: up to PART_SIZE bytes of the file of a snapshot. Raises RefusedError.
 
     As a node downloads a snapshot from another one, so can a client: a snapshot that is deleted meanwhile stays
@@ -294,7 +300,7 @@ def snapshot_row(snapshot_id: OffsetAndEpoch, size: int | None, records: int | N
     )
 
 
-async def verify_snapshot(store: Store, snapshot_id: OffsetAndEpoch, old_images: OldImages) -> tuple[int, int]:
+async def verify_snapshot(store: ServiceStore, snapshot_id: OffsetAndEpoch, old_images: OldImages) -> tuple[int, int]:
     """Read a whole snapshot, check it, and make its image. Returns the number of records and the image's hash.
 
     Raises RefusedError (CORRUPT_SNAPSHOT) that names the fault.

@@ -20,7 +20,7 @@ from yakt.metadata.codec import decode_pieces
 from yakt.metadata.moments import Moment, Time
 from yakt.metadata.queries import ShowTimeline
 from yakt.node.past.history import History
-from yakt.storage.store import Store
+from yakt.node.service_store import ServiceStore
 from yakt.wire.batch import timestamp_ms
 
 MARKS_MAX = 20_000
@@ -54,7 +54,7 @@ class _Mark(msgspec.Struct, frozen=True, gc=False):
 class Timeline:
     """The marks of one node's log."""
 
-    def __init__(self, store: Store, history: History) -> None:
+    def __init__(self, store: ServiceStore, history: History) -> None:
         self._store = store
         self._history = history
         self._turn = trio.Lock()

@@ -33,7 +33,7 @@ from yakt.reader.past import HeldHistory
 from yakt.reader.store import HeldStore
 from yakt.server import reading
 from yakt.server.listeners import OpenListener
-from yakt.storage.store import Recovered, Store
+from yakt.storage.store import Recovered
 
 Report = Callable[[str, float], None]
 """Is told what is being done, and which share of that is done."""
@@ -174,7 +174,7 @@ def build_reader(opened: OpenedPath, nursery: trio.Nursery) -> NodeService:
     )
     service = build_service(
         driver,
-        cast(Store, store),
+        store,
         settings,
         nursery,
         version=__version__,
@@ -183,7 +183,7 @@ def build_reader(opened: OpenedPath, nursery: trio.Nursery) -> NodeService:
         link_trouble=lambda _node: None,
         random=lambda: 0.0,
         source=opened,
-        history=HeldHistory(cast(Store, store), driver.loader),
+        history=HeldHistory(store, driver.loader),
     )
     nursery.start_soon(service.node.snapshots.run)
     return service

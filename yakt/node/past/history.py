@@ -28,9 +28,9 @@ from yakt.node.loader import Loader
 from yakt.node.past.index import PastIndex
 from yakt.node.past.record_times import first_at
 from yakt.node.past.selected import SelectedReader, Step
+from yakt.node.service_store import ServiceStore
 from yakt.node.snapshot_image import SnapshotImage
 from yakt.queries.selection import Selection
-from yakt.storage.store import Store
 from yakt.wire.batch import timestamp_ms
 
 READ_BYTES = 64 * 1024
@@ -54,7 +54,7 @@ RETRY_S = 600.0
 class History:
     """Past states of one node. It reads only what is committed and applied."""
 
-    def __init__(self, store: Store, loader: Loader) -> None:
+    def __init__(self, store: ServiceStore, loader: Loader) -> None:
         self._store = store
         self._loader = loader
         self._turn = trio.CapacityLimiter(1)

@@ -21,8 +21,8 @@ from yakt.metadata import errors
 from yakt.metadata.codec import decode_piece
 from yakt.metadata.records import Record
 from yakt.metadata.tags import OriginReader
+from yakt.node.service_store import ServiceStore
 from yakt.queries.selection import Key, digest, keys_of
-from yakt.storage.store import Store
 from yakt.wire.batch import LENGTH_END, RECORDS_START, batch_size, read_batch
 
 PIECE_RECORDS = 250
@@ -60,7 +60,7 @@ class _Stretch:
 class PastIndex:
     """`pause` lets other tasks run, if it is time for that. For `lenient`, see `MetadataImage`."""
 
-    def __init__(self, store: Store, pause: Callable[[], Awaitable[None]], *, lenient: bool) -> None:
+    def __init__(self, store: ServiceStore, pause: Callable[[], Awaitable[None]], *, lenient: bool) -> None:
         self._store = store
         self._pause = pause
         self._is_lenient = lenient

@@ -16,8 +16,8 @@ from yakt.metadata.codec import decode_piece
 from yakt.metadata.records import NoOpRecord, Record
 from yakt.metadata.tags import ORIGIN, OriginReader, OriginTag
 from yakt.node.past.index import READ_BYTES, PastIndex, Piece, keys_in
+from yakt.node.service_store import ServiceStore
 from yakt.queries.selection import EVERYTHING, Key, Selection
-from yakt.storage.store import Store
 from yakt.wire.batch import timestamp_ms
 
 KEYS_MAX = 5000
@@ -45,7 +45,7 @@ class Step:
 class SelectedReader:
     """Reads for one question. Its methods raise RefusedError (OFFSET_COMPACTED) if the log is trimmed meanwhile."""
 
-    store: Store
+    store: ServiceStore
     index: PastIndex
     pause: Callable[[], Awaitable[None]]
     is_lenient: bool
