@@ -56,7 +56,8 @@ def test_a_change_leads_to_its_moment_and_the_address_keeps_it(node: Node, show:
 def test_a_moment_that_cannot_be_shown_is_not_taken_for_the_past(node: Node, show: Any) -> None:
     page = show(node, "/?at=999999999")
     expect(page.locator("#time-text")).to_contain_text("That moment cannot be shown: offset 999999999 is past the end")
-    expect(page.locator("#topics tbody tr")).to_contain_text(["orders", "single"])
+    page.locator("#topics").get_by_role("link", name="orders").click()
+    expect(page.locator(".explanation")).to_contain_text("topic orders was created")
 
 
 def test_the_history_of_a_broker_has_the_newest_change_first(node: Node, show: Any) -> None:

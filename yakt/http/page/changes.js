@@ -30,6 +30,6 @@ const sentence = ({ about, say }) => (about ? h("a", { href: `#${about.kind}${ab
 export function feedView({ feed, pastFeed, past }) {
   const shown = past === null ? feed : pastFeed;
   if (shown.groups.length) return changeList(shown.groups, { isCut: shown.isCut, past: null });
-  const nothing = past === null ? "The log has no changes. Each change of the metadata appears here." : "The log has no changes before this moment.";
+  const nothing = past === null ? "The log has no changes." : "The log has no changes before this moment.";
   return h("p", { class: "empty" }, shown.isLoading ? "Loading…" : (shown.error ?? nothing));
 }

@@ -5,6 +5,7 @@ import { detailView, QUESTIONS } from "./detail.js";
 import { patch } from "./dom.js";
 import { askOne, PAGE, quoted } from "./lines.js";
 import { showLists, turn } from "./lists.js";
+import { isTravelling } from "./moment.js";
 import { changed, state } from "./state.js";
 
 const HISTORY_ROWS = 200;
@@ -18,7 +19,7 @@ export function drawDialog() {
   if (!open) return;
   // A history stays as it is, so that one can go back and forth in it.
   const isStale = open.askedAt === undefined || (open.askedAt !== past && open.asked !== "history");
-  if (isStale && state.pastWanted === past) choose(open.asked);
+  if (isStale && !isTravelling()) choose(open.asked);
   const actions = { close, choose, assume, turn: (next) => turn(open, next), turnAnswer };
   patch(dialog.querySelector(".body"), detailView(state, actions));
 }

@@ -51,9 +51,9 @@ export function verdict(state) {
 /** The verdict of a node that only reads: from files, or from Kafka's controllers. */
 function readerVerdict(state) {
   const { status, summary, health } = state;
-  const until = `the last record is of ${moment(summary.time)}`;
+  const until = `the last record was written on ${moment(summary.time)}`;
   if (status.role !== "reader" && health && !health.ready)
-    return { level: "bad", title: "No leader of Kafka's answers", more: `The cluster may have changed since: ${until}. The past can still be shown.` };
+    return { level: "bad", title: "Kafka's controllers do not answer", more: `The cluster may have changed since: ${until}. The past can still be shown.` };
   const found = status.role === "reader" ? verdictOf(summary, `This is the end of the log: ${until}.`, "was") : verdictOf(summary, status.leader === null ? "" : `Controller ${status.leader} leads in epoch ${status.epoch}.`, "is");
   if (found.level === "ok" && status.skipped) return { level: "warn", title: `${many(status.skipped, "record")} could not be read`, more: `This page may be wrong. ${found.more}` };
   return found.level === "ok" && silence(state) ? { level: "warn", title: silentTitle(state), more: `${silence(state)} ${found.more}` } : found;
