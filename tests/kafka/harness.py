@@ -160,6 +160,7 @@ class KafkaServer:
     authorizer: Authorizer | None = None
     find_address: FindAddress = find_address
     has_sasl: bool = False
+    catching_up: set[Any] = attrs.Factory(set)
     credentials: Credentials | None = None
     """If set, clients connect with TLS, which needs real sockets."""
 
@@ -179,6 +180,7 @@ class KafkaServer:
             find_address=self.find_address,
             authorizer=self.authorizer,
             has_sasl=self.has_sasl,
+            catching_up=self.catching_up,
         )
         connections = self.connections = self.connections or Connections(self.limits)
 

@@ -12,7 +12,7 @@ from tests.node.cluster import parse
 from yakt.ids import Offset
 from yakt.kafka import apis, codec
 from yakt.kafka import fetch as translation
-from yakt.kafka.messages import fetch
+from yakt.kafka.messages import brokers, fetch
 from yakt.metadata.answers import Answer
 from yakt.node import fetch_rounds
 
@@ -89,10 +89,10 @@ async def test_brokers_that_read_the_whole_log_made_the_leader_lose_its_leadersh
     async with trio.open_nursery() as nursery:
         for broker, client in enumerate(clients):
             nursery.start_soon(fetch_into, answers, client, broker, 0)
-        while not server.service.observers_in_line:
+        while not server.node.observers.behind.queue:
             await trio.lowlevel.checkpoint()
         await register(server, 11)
-        assert server.service.observers_in_line > 0
+        assert server.node.observers.behind.queue
     assert work["reads"] == 1
     assert work["encodings"] <= 2  # one for each high watermark
     assert len({one.records for one in answers}) == 1
@@ -131,3 +131,20 @@ async def test_writes_of_one_pass_share_a_batch(server: KafkaServer) -> None:
         for broker in range(100, 164):
             nursery.start_soon(register, server, broker)
     assert [batch.count for batch in server.node.store.read(start, Offset(start + 64), 1 << 20)] == [64]
+
+
+async def test_heartbeats_of_starting_brokers_kept_them_from_catching_up(
+    server: KafkaServer, autojump_clock: trio.testing.MockClock
+) -> None:
+    """Each asks again 10 ms after it hears that it is behind. The more there are, the later they hear it."""
+    await register(server, *range(100, 200))
+
+    async def waited(broker: int, offset: int) -> float:
+        client, began = await server.connect(), trio.current_time()
+        request = brokers.BrokerHeartbeatRequest(broker, server.service.image.brokers.get(broker).epoch, offset)
+        assert (await client.ask(apis.BROKER_HEARTBEAT, 1, request)).is_caught_up == (offset > 0)
+        return trio.current_time() - began  # on the mock clock
+
+    waits = [await waited(broker, -1) for broker in range(100, 199)]
+    assert (waits[0], waits[-1]) == (0, pytest.approx(0.098))
+    assert await waited(199, 1 << 40) == 0

@@ -33,7 +33,7 @@ again."""
 HELD_HEARTBEAT_S = 0.001
 HELD_HEARTBEAT_MAX_S = 1.0
 """A broker that is told that it has not caught up asks again after 10 ms. While many catch up, that would take most of
-the time that they need for it. So this response is held back, for each observer in line and at most."""
+the time that they need for it. So this response is held back, for each such broker and at most."""
 _READS_THAT_WAIT = (apis.FETCH, apis.FETCH_SNAPSHOT, apis.DESCRIBE_CLUSTER)
 
 
@@ -48,6 +48,8 @@ class DispatcherSettings:
     authorizer: Authorizer | None = None
     has_sasl: bool = False
     topic_deletion: bool = True
+    catching_up: "set[Dispatcher]" = attrs.Factory(set)
+    """Those whose broker had not caught up at its last heartbeat."""
 
 
 class Dispatcher:
@@ -81,6 +83,7 @@ class Dispatcher:
 
     def close(self) -> None:
         """The connection has ended."""
+        self._settings.catching_up.discard(self)
         if self._observer is not None:
             self._observer.close()
         if self.login is not None:
@@ -157,9 +160,18 @@ class Dispatcher:
             response = await self._carry_out(response, context)
         except NotLeaderError as exc:
             return error_response(header.api, response, exc)
-        if header.api is apis.BROKER_HEARTBEAT and not response.error_code and not response.is_caught_up:
-            await trio.sleep(min(self._service.observers_in_line * HELD_HEARTBEAT_S, HELD_HEARTBEAT_MAX_S))
+        if header.api is apis.BROKER_HEARTBEAT and not response.error_code:
+            await self._hold_heartbeat(is_caught_up=response.is_caught_up)
         return response
+
+    async def _hold_heartbeat(self, *, is_caught_up: bool) -> None:
+        """See HELD_HEARTBEAT_S."""
+        catching_up = self._settings.catching_up
+        if is_caught_up:
+            catching_up.discard(self)
+        else:
+            catching_up.add(self)
+            await trio.sleep(min((len(catching_up) - 1) * HELD_HEARTBEAT_S, HELD_HEARTBEAT_MAX_S))
 
     def _refuse(self, header: Header, body: Any, caller: Caller, denied: RefusedError) -> Any:
         """The response to a request that the caller may not send."""

@@ -245,20 +245,25 @@ class _Connection:
         self._frames = FrameDecoder(self._limits.frame_size)
 
     async def run(self) -> None:
-        """Returns when the client has disconnected or is idle for too long. Raises TooSlowError if it does not read,
+        """Returns when the client has disconnected, or sends too slowly. Raises TooSlowError if it does not read,
         and CodecError, RemoteProtocolError or RefusedError for bad requests."""
         limits, frames = self._limits, self._frames
         deadline = trio.current_time() + self._apply_login()
+        self._postpone_idle_end()
         if self._login is not None:
             self._login.interrupt = lambda: self._receiving.cancel()
         while True:
             data: bytes | bytearray = b""
-            with trio.CancelScope(deadline=deadline) as self._receiving:
-                data = await self._stream.receive_some(RECEIVE_SIZE)
+            if self._login is None and not frames.pending:
+                data = await self._stream.receive_some(RECEIVE_SIZE)  # a cancel scope would add a tenth to a Fetch
+            else:
+                with trio.CancelScope(deadline=deadline) as self._receiving:
+                    data = await self._stream.receive_some(RECEIVE_SIZE)
             if self._login is not None and self._login.failure is not None:
                 raise RefusedError("UNAUTHENTICATED", self._login.failure)
             if not data:
                 return
+            self._postpone_idle_end()
             had_begun = frames.pending > 0
             requests = self._decode(bytes(data))
             for place, request in enumerate(requests):
@@ -279,6 +284,16 @@ class _Connection:
             elif requests or not had_begun:
                 # A new request has begun. More bytes of the same request do not extend the deadline.
                 deadline = trio.current_time() + limits.stall_timeout
+
+    def _postpone_idle_end(self) -> None:
+        """Let the connection's own scope end it when it has been idle for too long, to within a thousandth.
+
+        A connection with a login has a scope for each read instead, which the end of the login cancels.
+        """
+        timeout = self._limits.idle_timeout
+        deadline = trio.current_time() + timeout
+        if self._login is None and abs(deadline - self._scope.deadline) > timeout / 1000:
+            self._scope.deadline = deadline
 
     async def _send(self, frame: bytes) -> None:
         """Raises TooSlowError if the client does not read."""

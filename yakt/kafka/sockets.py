@@ -12,7 +12,7 @@ import trio
 
 from yakt.net.tls_socket import TlsSocket, TlsStream
 
-ACCEPTED_AT_ONCE = 16
+ACCEPTED_AT_ONCE = 64
 """In one pass of the event loop. Each may begin a TLS handshake, which takes a millisecond."""
 
 

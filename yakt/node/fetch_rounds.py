@@ -29,7 +29,10 @@ GAP_S = 0.001
 BYTE_S = 0.3e-9
 """What each byte of a response adds."""
 SHARE = 0.45
-"""Of the time since the last slice began. It is below a half, so that slices shrink again when others become idle."""
+"""Of the time since the last slice began. A slice and its pause take a little less, so slices shrink when others idle."""
+SHARE_OF_EACH = 0.0002
+SHARE_MAX = 0.65
+"""Each fetch in the queue adds to the share. Thousands of observers would otherwise learn of records much too late."""
 SLICE_MIN_S = 0.002
 SLICE_MAX_S = 0.025
 KEPT_BYTES = 32 * 1024 * 1024
@@ -57,7 +60,7 @@ class WaitingFetch:
 class FetchRounds:
     """One queue. `ask_core` returns the response to a request, with its bytes.
 
-    With `rests`, a slice is followed by a pause of the same length. A write needs several passes of the event loop, and
+    With `rests`, a slice is followed by a pause of about the same length. A write needs several passes of the event loop, and
     would otherwise wait for a slice in each.
     """
 
@@ -97,9 +100,10 @@ class FetchRounds:
             if not self.queue:
                 await self._wait_for_work()
             last_began, began = began, trio.current_time()
-            cost_s = self._answer_slice(core, min(max((began - last_began) * SHARE, SLICE_MIN_S), SLICE_MAX_S))
+            share = min(SHARE + len(self.queue) * SHARE_OF_EACH, SHARE_MAX)
+            cost_s = self._answer_slice(core, min(max((began - last_began) * share, SLICE_MIN_S), SLICE_MAX_S))
             if self._rests:
-                await trio.sleep_until(began + 2 * min(cost_s, SLICE_MAX_S))
+                await trio.sleep_until(began + 0.9 * min(cost_s, SLICE_MAX_S) / share)
             else:
                 await trio.lowlevel.checkpoint()
 

@@ -195,11 +195,6 @@ class ControllerService(MetadataService, Protocol):
         """A new observer. Raises RefusedError (OVERLOADED) if there are too many."""
         ...
 
-    @property
-    def observers_in_line(self) -> int:
-        """How many observers have something to fetch, and wait for their turn."""
-        ...
-
     async def wait_leader_change(self) -> None:
         """Wait until another node leads, or none."""
         ...

@@ -158,11 +158,6 @@ class NodeService:
         """See `ControllerService.open_observer`."""
         return self._observers.open(self.driver)
 
-    @property
-    def observers_in_line(self) -> int:
-        """See `ControllerService.observers_in_line`."""
-        return len(self._observers.behind.queue) + len(self._observers.current.queue)
-
     async def wait_leader_change(self) -> None:
         """See `ControllerService.wait_leader_change`."""
         await self.node.leadership.wait_change()
