@@ -49,10 +49,11 @@ class Quorum:
             "authority": "" if self.certificates is None else self.certificates / "ca.pem",
         }
         command = [str(program), *(f"-{name}={value}" for name, value in options.items())]
-        done = subprocess.run(command, check=False, capture_output=True, text=True)
-        measured = {line["name"]: line["figures"] for line in map(json.loads, done.stdout.splitlines())}
+        done = subprocess.run(command, check=False, stdout=subprocess.PIPE, text=True)
+        lines = [json.loads(line) for line in done.stdout.splitlines()]
+        measured = {line["name"]: line["figures"] for line in lines if "name" in line}
         if done.returncode:
-            raise LoadError(done.stderr.strip(), measured)
+            raise LoadError(next((line["failure"] for line in lines if "failure" in line), "it crashed"), measured)
         return measured
 
     def signal(self, number: signal.Signals) -> None:

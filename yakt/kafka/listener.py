@@ -245,7 +245,7 @@ class _Connection:
         self._frames = FrameDecoder(self._limits.frame_size)
 
     async def run(self) -> None:
-        """Returns when the client has disconnected, or sends too slowly. Raises TooSlowError if it does not read,
+        """Returns when the client has gone, or sends too slowly. Raises TooSlowError if it does not read,
         and CodecError, RemoteProtocolError or RefusedError for bad requests."""
         limits, frames = self._limits, self._frames
         deadline = trio.current_time() + self._apply_login()

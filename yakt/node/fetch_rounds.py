@@ -29,7 +29,7 @@ GAP_S = 0.001
 BYTE_S = 0.3e-9
 """What each byte of a response adds."""
 SHARE = 0.45
-"""Of the time since the last slice began. A slice and its pause take a little less, so slices shrink when others idle."""
+"""Of the time since the last slice began. A slice and its pause take less, so slices shrink when others idle."""
 SHARE_OF_EACH = 0.0002
 SHARE_MAX = 0.65
 """Each fetch in the queue adds to the share. Thousands of observers would otherwise learn of records much too late."""

@@ -54,7 +54,11 @@ func report(name string, figures map[string]float64) {
 	json.NewEncoder(os.Stdout).Encode(map[string]any{"name": name, "figures": figures})
 }
 
+func progress(text string) {
+	fmt.Fprintln(os.Stderr, time.Now().Format(time.TimeOnly), text)
+}
+
 func fail(format string, values ...any) {
-	fmt.Fprintf(os.Stderr, format+"\n", values...)
+	json.NewEncoder(os.Stdout).Encode(map[string]any{"failure": fmt.Sprintf(format, values...)})
 	os.Exit(1)
 }

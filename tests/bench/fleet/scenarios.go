@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"fmt"
 	"sync/atomic"
 	"syscall"
 	"time"
@@ -29,9 +30,11 @@ func scenarios(q *quorum, brokerCount, partitions int) {
 		q.createTopics(c, "topic", first, min(topicsAtOnce, topics-first), partitionsOfTopic, racks)
 	}
 	c.close()
+	progress("the partitions are created")
 	for first := 0; first < len(brokers); first += 10 {
 		brokers[first:min(first+10, len(brokers))].stop(fence)
 	}
+	progress("all brokers have stopped")
 	time.Sleep(session) // Kafka lets no broker register again before that
 
 	var rounds, settledRound atomic.Int64
@@ -73,6 +76,7 @@ func scenarios(q *quorum, brokerCount, partitions int) {
 		figures["records"] = float64(after.highWatermark - at.highWatermark)
 		figures["failures"] = float64(q.failures.Load() - failures)
 		report(name, figures)
+		progress(fmt.Sprintf("%s: %.1f s, %.0f failed requests", name, figures["seconds"], figures["failures"]))
 	}
 
 	var rack, others fleet
@@ -85,6 +89,7 @@ func scenarios(q *quorum, brokerCount, partitions int) {
 	}
 	measure("all start at once", func() {
 		brokers.start(true, *patience)
+		progress("all brokers serve")
 		settle(brokers)
 	})
 	measure("rolling restart", func() {
