@@ -72,6 +72,7 @@ def parse_arguments(words: Sequence[str] | None) -> argparse.Namespace:
     add("--scenarios", action="store_true", help="run the scenarios instead of the cells")
     add("--brokers", type=int, default=1000, help="in the scenarios (default: 1000)")
     add("--partitions", type=int, default=200_000, help="in the scenarios (default: 200000)")
+    add("--fenced", action="store_true", help="the brokers are fenced before they all start, which takes much longer")
     add("--patience", type=float, default=120.0, help="seconds after which a scenario is given up (default: 120)")
     add("--data", type=Path, default=SOURCES.parent, help="a directory on a real disk (default: beside the sources)")
     add("--json", type=Path, metavar="FILE", help="write every figure to this file")
@@ -204,6 +205,7 @@ def measure_scenarios(
                     program,
                     brokers=arguments.brokers,
                     partitions=arguments.partitions,
+                    fenced=arguments.fenced,
                     patience=f"{arguments.patience}s",
                 )
             except LoadError as exc:

@@ -60,8 +60,8 @@ class WaitingFetch:
 class FetchRounds:
     """One queue. `ask_core` returns the response to a request, with its bytes.
 
-    With `rests`, a slice is followed by a pause of about the same length. A write needs several passes of the event loop, and
-    would otherwise wait for a slice in each.
+    With `rests`, a slice is followed by a pause of about the same length. A write needs several passes of the event
+    loop, and would otherwise wait for a slice in each.
     """
 
     def __init__(self, ask_core: Callable[[Request], Message], *, rests: bool) -> None:

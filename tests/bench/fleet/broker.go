@@ -21,6 +21,8 @@ type broker struct {
 	epoch     atomic.Int64
 	isServing atomic.Bool // it was told that it is not fenced, and has not begun to stop
 
+	resumes bool // its next start continues the session of the last one
+
 	running sync.WaitGroup
 	kill    context.CancelFunc
 	leave   chan farewell
@@ -77,12 +79,13 @@ func (b *broker) live(ctx context.Context, fetches bool) {
 	defer c.close()
 	var incarnation uuid
 	binary.BigEndian.PutUint64(incarnation[:], rand.Uint64()|1)
-	for !b.register(c, incarnation) {
+	for !b.resumes && !b.register(c, incarnation) {
 		if ctx.Err() != nil {
 			return
 		}
 		time.Sleep(retryPause)
 	}
+	b.resumes = false
 	wish, hasServed := stay, false
 	for {
 		offset := int64(1 << 62)
@@ -140,10 +143,11 @@ func (b *broker) register(c *connection, incarnation uuid) bool {
 	return ok
 }
 
+// heartbeat counts a broker that has not caught up as fenced: it does not serve yet either.
 func (b *broker) heartbeat(c *connection, offset int64, wish farewell) (isAnswered, isFenced, mayEnd bool) {
 	request := c.begin(heartbeatAPI).i32(b.id).i64(b.epoch.Load()).i64(offset).flag(wish == fence).flag(wish == shutDown)
 	r, ok := b.ask(c, request.noTags())
-	return ok, ok && r[1] != 0, ok && r[2] != 0
+	return ok, ok && (r[1] != 0 || wish == stay && r[0] == 0), ok && r[2] != 0
 }
 
 // A fleet is brokers with consecutive ids.

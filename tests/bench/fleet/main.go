@@ -27,6 +27,7 @@ func main() {
 	warm := flag.Duration("warm", time.Second/2, "how long to run before measuring")
 	duration := flag.Duration("duration", 2*time.Second, "how long to measure")
 	partitions := flag.Int("partitions", 0, "run the scenarios with so many partitions, instead of writers")
+	fencedStart := flag.Bool("fenced", false, "in the scenarios, the brokers are fenced before they all start")
 	flag.Parse()
 	q := &quorum{addresses: strings.Split(*servers, ","), clusterID: *cluster}
 	for _, word := range strings.Split(*pids, ",") {
@@ -44,7 +45,7 @@ func main() {
 		}
 	}
 	if *partitions > 0 {
-		scenarios(q, *brokers, *partitions)
+		scenarios(q, *brokers, *partitions, *fencedStart)
 	} else {
 		cell(q, *brokers, *writers, *warm, *duration)
 	}

@@ -15,7 +15,10 @@ const (
 )
 
 // scenarios lets a large cluster go through four events, one after another, and reports on each.
-func scenarios(q *quorum, brokerCount, partitions int) {
+//
+// In the first, all brokers connect with empty disks. They are still in their sessions, unless fencedStart is set: then
+// they also register, and every partition gets a leader and its ISR again, which takes several times as long.
+func scenarios(q *quorum, brokerCount, partitions int, fencedStart bool) {
 	empty := q.describe()
 	empty.highWatermark = 0
 	brokers := newFleet(q, firstBroker, brokerCount, empty)
@@ -31,11 +34,19 @@ func scenarios(q *quorum, brokerCount, partitions int) {
 	}
 	c.close()
 	progress("the partitions are created")
-	for first := 0; first < len(brokers); first += 10 {
-		brokers[first:min(first+10, len(brokers))].stop(fence)
+	if fencedStart {
+		for first := 0; first < len(brokers); first += 10 {
+			brokers[first:min(first+10, len(brokers))].stop(fence)
+		}
+		progress("all brokers have stopped")
+		time.Sleep(session) // Kafka lets no broker register again before that
+	} else {
+		for _, b := range brokers {
+			b.crash()
+			b.running.Wait()
+			b.resumes = true
+		}
 	}
-	progress("all brokers have stopped")
-	time.Sleep(session) // Kafka lets no broker register again before that
 
 	var rounds, settledRound atomic.Int64
 	go func() {
