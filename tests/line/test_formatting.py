@@ -9,7 +9,7 @@ from yakt.errors import RefusedError
 from yakt.ids import ZERO_UUID
 from yakt.line.binding import check_command, read_options
 from yakt.line.declarations import COMMANDS
-from yakt.line.formatting import format_request
+from yakt.line.formatting import format_by_declaration, format_request
 from yakt.line.grammar import parse
 from yakt.line.registry import CommandSpec
 from yakt.metadata import commands as c
@@ -35,6 +35,7 @@ def test_a_command_becomes_the_line_that_reads_as_it(spec: CommandSpec, data: st
         return
     assert isinstance(found.request, Request)
     formatted = format_request(found.request)
+    assert formatted == format_by_declaration(found.request)
     assert formatted.startswith(spec.name.encode())
     assert len(formatted) <= len(line) + len(" timeout=3600000")
     again = parse(formatted, ORIGIN)

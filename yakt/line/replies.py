@@ -26,6 +26,8 @@ _NUMBERLIKE = re.compile(
 )
 _LITERALS = frozenset({"true", "false", "null", "none", "nan", "inf", "infinity"})
 _NUMBER = re.compile(r"-?(?:0|[1-9][0-9]*)(?:\.[0-9]+)?(?:[eE][+-]?[0-9]+)?")
+_COUNTS_ONLY = re.compile(rb"OK(?: [a-z]+=(?:0|[1-9][0-9]{0,18}))*\n")
+"""The reply to most writes, which a follower reads for each one that it has forwarded."""
 NAME_SIZE_MAX = 64
 NAMES_MAX = 4096
 """How many texts of up to `NAME_SIZE_MAX` characters are kept with what they look like in a reply."""
@@ -291,6 +293,9 @@ def result_of(lines: Sequence[ReplyLine]) -> Result:
 
 def parse_reply(text: bytes) -> Result:
     """One whole reply in `kv` form without tags, as `format_reply` makes it. Raises RemoteProtocolError."""
+    if _COUNTS_ONLY.fullmatch(text):
+        words = text.decode().replace("=", " ").split()
+        return Answer({words[place]: int(words[place + 1]) for place in range(1, len(words), 2)}, [])
     return result_of([parse_reply_line(line) for line in text.split(b"\n") if line])
 
 
