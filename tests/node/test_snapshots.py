@@ -59,3 +59,13 @@ async def test_a_snapshot_keeps_the_state_of_a_migration_and_its_hash_stays() ->
     node.driver.end_turn()
     await Snapshots(node.store, node.driver, LogConfig(), at_once).take()
     assert r.ZkMigrationStateRecord(3) in newest_records(node)
+
+
+async def test_no_snapshot_is_begun_far_behind_the_end_of_the_log(autojump_clock: trio.testing.MockClock) -> None:
+    node = Cluster(size=1).elect()
+    snapshots = Snapshots(node.store, node.driver, LogConfig(snapshot_bytes=1), at_once)
+    for behind, count in ((1, 0), (0, 1)):
+        node.driver.loader.image.reported_from = node.driver.loader.end_offset + behind
+        with trio.move_on_after(5 * CHECK_S):
+            await snapshots.run()
+        assert len(node.store.snapshots) == count

@@ -65,6 +65,8 @@ class MetadataImage(State):
         """Where the current batch begins. Only whoever replays a batch in several calls must set it."""
         self.exact_from = 0
         """Rows that changed at or after this offset have exact offsets; older ones come from a snapshot."""
+        self.reported_from = 0
+        """`replay` tells nobody of the changes of batches that begin below this offset, which saves time."""
         self.timestamp_ms = 0
         self.clock_ms = 0
         self._last_timestamp_ms = 0
@@ -141,6 +143,8 @@ class MetadataImage(State):
         self.begin_batch(timestamp_ms)
         if not goes_on:
             self.operation_offset = base_offset
+        if base_offset < self.reported_from:
+            self.stop_reporting()
         try:
             self.replay_on(self, base_offset, records, values)
         except ReplayError:
@@ -193,6 +197,10 @@ class MetadataImage(State):
 
     def end_batch(self, end_offset: int, leader_epoch: int) -> Sequence[Change]:
         """Everything below `end_offset` is applied. Return the changes of watched tables since the last batch."""
+        if not self._journal.is_reported:
+            self.forget_changes()
+            self.recent_changes.begin_at(end_offset)
+            self._journal.is_reported = True
         changed, brokers = self._journal.take_watched(), self.brokers
         for change in changed:
             if change.table is brokers:
@@ -202,6 +210,10 @@ class MetadataImage(State):
         self.end_offset, self.epoch = end_offset, leader_epoch
         self.recent_changes.extend(changed)
         return changed
+
+    def stop_reporting(self) -> None:
+        """Tell nobody of the changes of this batch: `recent_changes` will begin after it."""
+        self._journal.is_reported = False
 
     def forget_changes(self) -> None:
         """Keep the effects of the changes since the last batch, but tell nobody of them."""

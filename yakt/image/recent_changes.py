@@ -40,7 +40,7 @@ class RecentChanges:
         self.start_offset = dropped[-1].offset + 1
 
     def begin_at(self, offset: int) -> None:
-        """Forget everything: the image was loaded from a snapshot that ends at `offset`."""
+        """Forget everything: the changes below `offset` are not known, as after a snapshot was loaded."""
         self.changes.clear()
         self._weight = 0
         self.start_offset = offset

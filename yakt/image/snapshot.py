@@ -138,6 +138,7 @@ class SnapshotLoader:
         """It is not complete before `finish`."""
         self.image.take_control(control)
         self.image.begin_batch(timestamp_ms)
+        self.image.stop_reporting()
         self._offset = end_offset - 1
         self._epoch = epoch
         self._count = 0
@@ -190,7 +191,6 @@ class SnapshotLoader:
         image = self.image
         image.end_batch(self._offset + 1, self._epoch)
         image.exact_from = self._offset + 1
-        image.recent_changes.begin_at(self._offset + 1)
         return image
 
 

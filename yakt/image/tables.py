@@ -74,13 +74,15 @@ class Change(msgspec.Struct, gc=False):
 class Journal:
     """The changes of a state that were not taken yet, in order, and the hash of the state with all of them."""
 
-    __slots__ = ("_hash", "_hashed_count", "changes", "circumstances")
+    __slots__ = ("_hash", "_hashed_count", "changes", "circumstances", "is_reported")
 
     def __init__(self, first_hash: int = 0) -> None:
         self.changes: list[Change] = []
         """Tables append to this list."""
         self.circumstances: Circumstances
         """Only the journal of an image has them."""
+        self.is_reported = True
+        """False while nobody will ask for the changes: then tables may add rows without one."""
         self._hash = first_hash
         self._hashed_count = 0
 
@@ -93,6 +95,10 @@ class Journal:
                 added += change.hashed
             self._hash, self._hashed_count = self._hash + added & HASH_MASK, len(self.changes)
         return self._hash
+
+    def add_to_hash(self, hashed: int) -> None:
+        """Count rows that were added without a change."""
+        self._hash = self._hash + hashed & HASH_MASK
 
     def take(self, count: int) -> list[Change]:
         """Remove and return the oldest changes. They still count for the hash."""
@@ -138,6 +144,13 @@ class Rows(ABC, Generic[K, R]):
     def put(self, key: K, row: R | None, offset: int, encoded: bytes | None = None, implied: bool = False) -> None:
         """Set a row, or remove it with None, on behalf of the record at `offset`. See `Table.change`."""
         self.apply((self.base.change(key, self.get(key), row, offset, encoded, implied=implied),))
+
+    def unwatched_items(self) -> dict[K, R] | None:
+        """The table's own dict, if a new row needs nothing but its place in there and `Journal.add_to_hash`.
+
+        This holds until a row is removed, or the caller awaits something.
+        """
+        return None
 
     @abstractmethod
     def changed_offset(self, key: K) -> int | None:
@@ -248,6 +261,10 @@ class Table(Rows[K, R]):
             elif self._removals:
                 self._removals.pop((key, change.part), None)
             journal.append(change)
+
+    def unwatched_items(self) -> dict[K, R] | None:
+        is_watched = self.journal.is_reported or self.pins or self._removals or self._order is not None
+        return None if is_watched else self.items
 
     def contents(self) -> list[dict[Any, Any]]:
         """The dicts that grow with the number of rows."""

@@ -11,6 +11,7 @@ from yakt.controller.active import ActiveController
 from yakt.ids import Epoch, Instant, NodeId, Offset, ReplicaKey, Uuid
 from yakt.image.access import AccessRules
 from yakt.image.image import MetadataImage
+from yakt.image.recent_changes import CHANGES_MAX
 from yakt.logger import logger
 from yakt.metadata.settings import ControllerSettings
 from yakt.node.driver import Driver
@@ -105,6 +106,7 @@ def build_driver(
     loader = Loader(MetadataImage(lenient=lenient) if image is None else image, disk, make_active)
     if not lenient:
         loader.check_log(recovered.end_offset)
+    loader.image.reported_from = recovered.end_offset - CHANGES_MAX  # older changes would be dropped at once
     return Driver(core, disk, loader, environment)
 
 

@@ -130,6 +130,8 @@ class Snapshots:
             return False
         if end_offset == 0 or (newest is not None and newest.id.offset >= end_offset):
             return False
+        if end_offset < self.driver.loader.image.reported_from:
+            return False  # The node has just started. A snapshot would slow down its replay, and be old at once.
         # Without this a node with a large image would write snapshots most of the time.
         least = max(self.settings.snapshot_bytes, GROWTH * newest.size if newest is not None else 0)
         if self.store.bytes_since_snapshot >= least * self._stagger:

@@ -1,17 +1,47 @@
 """Replays configs, client quotas and feature levels."""
 
 from collections.abc import Iterator
+from itertools import chain
 
 from yakt.errors import ReplayError
 from yakt.image.replay.function import Run, put_record
+from yakt.image.row_records import hash_value
 from yakt.image.state import State
 from yakt.image.tables import Change
 from yakt.metadata import records as r
-from yakt.metadata.rows import TOPIC_CONFIG, ConfigsRow, ConfigValue, FeatureRow, quota_entity
+from yakt.metadata.rows import TOPIC_CONFIG, ConfigKey, ConfigsRow, ConfigValue, FeatureRow, quota_entity
 
 
 def configs(state: State, run: Run) -> None:
+    items = state.configs.unwatched_items()
+    if items is not None:
+        run = _add_new_configs(state, items, iter(run))
     state.configs.apply(_config_changes(state, run))
+
+
+def _add_new_configs(
+    state: State, items: dict[ConfigKey, ConfigsRow], run: Iterator[tuple[r.ConfigRecord, int, bytes | None]]
+) -> Run:
+    """Put configs straight into the table. Returns the rest of the run, from the first record on that does more."""
+    hashed, name = 0, ""
+    rest: Run = ()
+    for record, offset, value in run:
+        resource, text = (record.resource_type, record.resource_name), record.value
+        if record.name != name:  # so that rows share the string
+            name = record.name
+        if text is None or value is None or (resource[0] == TOPIC_CONFIG and state.topics.get(resource[1]) is None):
+            rest = ((record, offset, value),)
+            break
+        row = (ConfigValue(name, text, offset),)
+        old = items.setdefault(resource, row)
+        if old is not row:
+            if old[-1].key >= name:
+                rest = ((record, offset, value),)
+                break
+            items[resource] = old + row
+        hashed += hash_value(value)
+    state.configs.base.journal.add_to_hash(hashed)
+    return chain(rest, run)
 
 
 def _config_changes(state: State, run: Run) -> Iterator[Change]:
