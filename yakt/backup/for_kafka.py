@@ -13,7 +13,7 @@ from yakt.errors import CodecError, RefusedError, StorageError
 from yakt.ids import format_uuid
 from yakt.image.image import MetadataImage
 from yakt.storage import format as fmt
-from yakt.storage.files import sync_path
+from yakt.storage.files import sync_file, sync_path
 from yakt.storage.format import MetaProperties, QuorumState
 
 
@@ -70,10 +70,10 @@ def restore_for_kafka(image: MetadataImage, state: RestoredState, directory: Pat
         with keeping_owner(unfinished):
             unfinished.mkdir(0o700)
             for name, parts in files.items():
-                path = unfinished / Path(name).name
-                with path.open("xb") as file:
+                with (unfinished / Path(name).name).open("xb") as file:
                     file.writelines(parts)
-                sync_path(path)
+                    file.flush()
+                    sync_file(file.fileno())
         sync_path(unfinished)
         unfinished.rename(log)
         sync_path(directory)

@@ -15,7 +15,7 @@ from yakt.errors import CodecError, StorageError
 from yakt.logger import logger
 from yakt.node.source import READER_ID
 from yakt.storage import format as fmt
-from yakt.storage.files import sync_path
+from yakt.storage.files import sync_file, sync_path
 
 _KEPT = re.compile(r"before-[0-9]+(-[0-9]+)?")
 _UNFINISHED = "yakt.unfinished"
@@ -68,7 +68,8 @@ def keep_history(data: Path, end_offset: int) -> Path:
                 os.link(data / name, unfinished / name)
             except OSError:
                 shutil.copy2(data / name, unfinished / name)
-                sync_path(unfinished / name)
+                with (unfinished / name).open("rb") as copy:
+                    sync_file(copy.fileno())
         sync_path(unfinished / fmt.LOG_DIRECTORY)
         sync_path(unfinished)
         unfinished.rename(target)
