@@ -27,7 +27,7 @@ func scenarios(q *quorum, brokerCount, partitions int, fencedStart bool) {
 	log.onRecords = w.read
 	go log.run(context.Background())
 
-	brokers.start(false, startPatience)
+	brokers.start(false, *patience)
 	c := q.connect(empty.leader)
 	for first, topics := 0, partitions/partitionsOfTopic; first < topics; first += topicsAtOnce {
 		q.createTopics(c, "topic", first, min(topicsAtOnce, topics-first), partitionsOfTopic, racks)
