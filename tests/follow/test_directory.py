@@ -5,7 +5,8 @@ from pathlib import Path
 
 import pytest
 
-from yakt.follow.directory import keep_history, trim_histories
+from yakt.errors import StorageError
+from yakt.follow.directory import keep_history, stored_cluster_id, trim_histories
 
 SEGMENT = "__cluster_metadata-0/00000000000000000000.log"
 
@@ -42,3 +43,11 @@ def test_the_oldest_histories_are_deleted_by_size_and_by_age(tmp_path: Path) -> 
     for bytes_max, oldest_s, left in ((300, 0, {"5", "70", "900"}), (299, 0, {"5", "70"}), (300, 2.5, {"70"})):
         trim_histories(tmp_path, bytes_max, oldest_s)
         assert {path.name.removeprefix("before-") for path in tmp_path.glob("before-*")} == left
+
+
+def test_kafkas_log_directory_without_a_snapshot_is_not_taken_for_a_new_one(tmp_path: Path) -> None:
+    (tmp_path / "follower.log").touch()
+    assert stored_cluster_id(tmp_path) is stored_cluster_id(tmp_path / "new") is None
+    write_log(tmp_path, b"one")
+    with pytest.raises(StorageError, match="has a log that yakt follow has not written"):
+        stored_cluster_id((tmp_path / SEGMENT).parent)

@@ -28,7 +28,10 @@ def stored_cluster_id(data: Path) -> str | None:
     try:
         properties = fmt.parse_meta_properties((data / fmt.META_PROPERTIES).read_bytes())
     except FileNotFoundError:
-        if _log_files(data) or (data.is_dir() and any(data.glob("*.log")) and any(data.glob("*.checkpoint"))):
+        names = [path.name for path in data.glob("*")]  # `data` may be the directory of a log itself
+        if _log_files(data) or any(
+            fmt.parse_segment_name(name) is not None or fmt.parse_snapshot_name(name) is not None for name in names
+        ):
             raise StorageError(f"{data} has a log that yakt follow has not written; {advice}") from None
         return None
     except CodecError as exc:
