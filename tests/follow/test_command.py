@@ -133,3 +133,12 @@ async def test_a_first_start_that_cannot_work_ends_with_one_line(tmp_path: Path)
         assert "directory of node 1" in await refusal(address, "--data", str(node.config.node.data))
         await stop_all(cluster)
         assert "cannot be reached" in await refusal(address)
+
+
+async def test_a_second_follower_is_told_options_and_not_keys_of_a_configuration(tmp_path: Path) -> None:
+    data = str(tmp_path / "kept")
+    async with controllers(tmp_path, 1) as (_, address), following(tmp_path, address, "--data", data) as first:
+        said = await refusal(address, "--line", str(first.line_address))
+        assert said.startswith("yakt: --line: cannot listen on ")
+        assert "line.listen" not in said
+        assert (await refusal(address, "--data", data)).endswith("(--data)\n")

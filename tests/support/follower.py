@@ -77,7 +77,7 @@ async def following(directory: Path, *words: str) -> AsyncIterator[Follower]:
 async def refusal(*words: str) -> str:
     """The one line with which a first start ends."""
     with trio.fail_after(HANGS_S):
-        done = await trio.run_process(yakt_command("follow", *words, *ANY_PORTS), capture_stderr=True, check=False)
+        done = await trio.run_process(yakt_command("follow", *ANY_PORTS, *words), capture_stderr=True, check=False)
     said = done.stderr.decode()
     assert (done.returncode, said.count("\n")) == (1, 1), said
     print(said, end="")

@@ -9,7 +9,7 @@ import trio
 
 from yakt import __version__
 from yakt.config.settings import Config
-from yakt.errors import DamagedDirectoryError, YaktError
+from yakt.errors import DamagedDirectoryError, StorageError, YaktError
 from yakt.follow import directory
 from yakt.follow.connection import connect
 from yakt.follow.fetching import ContradictionError
@@ -166,6 +166,8 @@ def _open(config: Config) -> Store:
             f"{str(exc).partition('. Nothing was changed')[0]}. Nothing was changed. Name a new directory with --data; "
             "yakt open reads what is intact in this one"
         ) from None
+    except StorageError as exc:
+        raise StorageError(str(exc).replace("(node.data)", "(--data)")) from None
     for note in store.recovered.notes:
         logger.warning(note)
     return store

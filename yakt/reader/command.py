@@ -23,7 +23,7 @@ import trio
 from yakt.client import one_shot
 from yakt.client.exit_status import DONE, USAGE
 from yakt.client.output import Progress, complain
-from yakt.errors import ConfigError, YaktError
+from yakt.errors import YaktError
 from yakt.logger import logger
 from yakt.metadata.printable import printable
 from yakt.net.address import Address
@@ -205,12 +205,9 @@ def _serving_in_thread(opened: OpenedPath, path: Path) -> Iterator[Address]:
 
 @contextmanager
 def _plain_errors() -> Iterator[None]:
-    """Take the error that ended a node out of its group, and name the option instead of a key of the configuration."""
+    """Take the error that ended a node out of its group."""
     try:
         yield
-    except ConfigError as exc:
-        problem, _, key = exc.problems[0].partition(" @ $.")
-        raise YaktError(f"--{key.partition('.')[0]}: {problem}") from None
     except BaseExceptionGroup as group:
         from yakt.server.node import cause_of
 

@@ -8,6 +8,7 @@ from pathlib import Path
 import trio
 
 from yakt.config.settings import AccessConfig, ClusterConfig, Config, Listener, LogConfig, NodeConfig, TlsConfig
+from yakt.errors import ConfigError, YaktError
 from yakt.logger import logger
 from yakt.net.address import Address
 from yakt.net.credentials import Credentials
@@ -52,8 +53,12 @@ def reading_config(
 
 
 async def open_client_listeners(config: Config) -> Mapping[str, OpenListener]:
-    """The listeners for lines and HTTP. Raises ConfigError if an address cannot be used."""
-    return {name: await open_listener(one, name) for name, one in config.listeners.items() if name != "peer"}
+    """The listeners for lines and HTTP. If an address cannot be used, raises YaktError that names its option."""
+    try:
+        return {name: await open_listener(one, name) for name, one in config.listeners.items() if name != "peer"}
+    except ConfigError as exc:
+        problem, _, key = exc.problems[0].partition(" @ $.")
+        raise YaktError(f"--{key.partition('.')[0]}: {problem}") from None
 
 
 async def serve(
