@@ -216,6 +216,14 @@ async def test_snapshots_alone_give_the_states_and_differences_that_the_log_give
         assert (await ask("STATUS")).pairs["cluster"] is None
 
 
+async def test_answers_about_an_older_snapshot_speak_of_no_later_offset(rich: Path) -> None:
+    remove(rich, f"{LOG}/*.log")
+    async with reading(rich) as ask:
+        assert (await ask("TIMELINE at=166")).pairs["count"] == 0
+        lines = [row.pairs["text"] for row in (await ask("EXPLAIN broker/1 at=166")).rows]
+        assert "It last changed before offset 166." in lines
+
+
 async def test_the_files_are_read_as_they_were_when_they_were_opened(rich: Path) -> None:
     async with reading(rich) as ask:
         before = await ask("LOG from=0")
@@ -302,6 +310,7 @@ def test_what_cannot_be_opened_gets_a_sentence_that_says_what_to_do(rich: Path) 
         (rich, "copy the .checkpoint files too"),
         (rich / "none", "no such file or directory: name a directory"),
         (rich / "dump", "no metadata log here: name a directory"),
+        (rich.parent, "no metadata log here: .* such as .*/rich$"),
         (rich / "meta.properties", "no snapshot.*name a directory"),
     ):
         with pytest.raises(UnreadableError, match=words):

@@ -73,7 +73,8 @@ class Explainer:
 
     def _describe_offset(self, offset: int, image: MetadataImage | None = None) -> str:
         """When the record at an offset was written, by whom and why. The offset is from `image`, or the present one."""
-        kept = max((image or self.driver.loader.image).exact_from, self.store.start_offset)
+        image = image or self.driver.loader.image
+        kept = max(image.exact_from, min(self.store.start_offset, image.end_offset))
         if offset < kept:
             is_first = kept == self.store.start_offset
             return f"before offset {kept}" + (", the first one that this node still has" if is_first else "")

@@ -87,7 +87,9 @@ def _hold_listed(directory: Path, closing: ExitStack, last_base_offset: Offset |
     # The partitions of topics have such segments too, and nothing tells an empty one from that of a new controller.
     is_named = directory.resolve().name == fmt.LOG_DIRECTORY
     if not held.snapshots and not any(is_named or file.size for file in held.segments):
-        raise UnreadableError(f"{directory}: there is no metadata log here: {WHAT_TO_NAME}")
+        inner = [name for name in names if os.path.isdir(directory / name / fmt.LOG_DIRECTORY)]
+        advice = f"name a directory that has one, such as {directory / inner[0]}" if inner else WHAT_TO_NAME
+        raise UnreadableError(f"{directory}: there is no metadata log here: {advice}")
     for _, file in held.snapshots:  # a directory may be one of backups
         if (tag := _backup_tag(file)) is not None:
             held.cluster_id, held.voter_ids = tag.cluster, tag.voters
