@@ -8,6 +8,7 @@ from pathlib import Path
 
 from yakt.backup import restore_command
 from yakt.backup.backup_file import describe, read_backup
+from yakt.backup.download import node_name
 from yakt.backup.save import save
 from yakt.client.exit_status import DONE, NOT_REACHED, TROUBLE, USAGE
 from yakt.client.login import ask_login
@@ -91,7 +92,7 @@ def _save(arguments: argparse.Namespace) -> int:
         return NOT_REACHED
     print(
         f"{saved.path}: saved everything below offset {saved.snapshot_id.offset}, epoch {saved.snapshot_id.epoch}, "
-        f"from node {saved.node}: {saved.size} bytes",
+        f"from {node_name(saved.node)}: {saved.size} bytes",
         file=sys.stderr if is_stream(saved.path) else sys.stdout,
     )
     return DONE

@@ -44,6 +44,11 @@ class Downloaded(NamedTuple):
     node: int
 
 
+def node_name(node: int) -> str:
+    """`node 1`. Those of `yakt open` and `yakt follow` have no id, and give -1."""
+    return "a node that only reads" if node == -1 else f"node {node}"
+
+
 class _LostError(YaktError):
     """This download cannot go on, but another may succeed."""
 
@@ -133,7 +138,7 @@ class _Download:
                 received = b""
             size, position = part.value("bytes", int), part.optional("next", int)
             self._report(
-                f"{(size if position is None else position) / 1e6:.1f} of {size / 1e6:.1f} MB from node {node}"
+                f"{(size if position is None else position) / 1e6:.1f} of {size / 1e6:.1f} MB from {node_name(node)}"
             )
             if position is None:
                 if not is_marked:
@@ -156,7 +161,7 @@ class _Download:
                 waited_s = time.monotonic() - began
                 if refusal.code not in ("TIMEOUT", "NO_LEADER") or waited_s > WRITE_S:
                     raise
-                self._report(f"node {node} is writing the snapshot ({waited_s:.0f} s)")
+                self._report(f"{node_name(node)} is writing the snapshot ({waited_s:.0f} s)")
 
     def _ask(self, line: str, timeout_ms: int) -> Reply:
         deadline = time.monotonic() + timeout_ms / 1000 + MARGIN_S
