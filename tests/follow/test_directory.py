@@ -1,4 +1,4 @@
-"""The histories that a follower sets aside."""
+"""Whose directory a follower takes, and the histories that it sets aside."""
 
 import os
 from pathlib import Path
@@ -7,6 +7,10 @@ import pytest
 
 from yakt.errors import StorageError
 from yakt.follow.directory import keep_history, stored_cluster_id, trim_histories
+from yakt.ids import NodeId
+from yakt.node.source import READER_ID
+from yakt.server.parts import new_uuid
+from yakt.storage.store import open_store
 
 SEGMENT = "__cluster_metadata-0/00000000000000000000.log"
 
@@ -51,3 +55,9 @@ def test_kafkas_log_directory_without_a_snapshot_is_not_taken_for_a_new_one(tmp_
     write_log(tmp_path, b"one")
     with pytest.raises(StorageError, match="has a log that yakt follow has not written"):
         stored_cluster_id((tmp_path / SEGMENT).parent)
+
+
+def test_a_node_on_a_followers_directory_is_not_told_to_take_the_id_minus_one(tmp_path: Path) -> None:
+    open_store(tmp_path, "c", READER_ID, new_uuid).close()
+    with pytest.raises(StorageError, match=r"directory of yakt follow.*\(node.data\)$"):
+        open_store(tmp_path, "c", NodeId(1), new_uuid)

@@ -26,6 +26,8 @@ def open_directory(disk: FailStopDisk, cluster_id: str, node_id: NodeId, random_
                 f"{path}: this directory belongs to cluster {properties.cluster_id}, but cluster.id is {cluster_id}: "
                 f"{another}, or correct cluster.id"
             )
+        if properties.node_id < 0 <= node_id:
+            raise StorageError(f"{path}: this is the directory of yakt follow, which no node can use: {another}")
         if properties.node_id != node_id:
             raise StorageError(
                 f"{path}: this directory belongs to node {properties.node_id}, but node.id is {node_id}: "
