@@ -145,7 +145,7 @@ class Rows(ABC, Generic[K, R]):
         """Set a row, or remove it with None, on behalf of the record at `offset`. See `Table.change`."""
         self.apply((self.base.change(key, self.get(key), row, offset, encoded, implied=implied),))
 
-    def unwatched_items(self) -> dict[K, R] | None:
+    def unreported_items(self) -> dict[K, R] | None:
         """The table's own dict, if a new row needs nothing but its place in there and `Journal.add_to_hash`.
 
         This holds until a row is removed, or the caller awaits something.
@@ -262,9 +262,9 @@ class Table(Rows[K, R]):
                 self._removals.pop((key, change.part), None)
             journal.append(change)
 
-    def unwatched_items(self) -> dict[K, R] | None:
-        is_watched = self.journal.is_reported or self.pins or self._removals or self._order is not None
-        return None if is_watched else self.items
+    def unreported_items(self) -> dict[K, R] | None:
+        needs_changes = self.journal.is_reported or self.pins or self._removals or self._order is not None
+        return None if needs_changes else self.items
 
     def contents(self) -> list[dict[Any, Any]]:
         """The dicts that grow with the number of rows."""

@@ -13,7 +13,7 @@ from yakt.metadata.rows import TOPIC_CONFIG, ConfigKey, ConfigsRow, ConfigValue,
 
 
 def configs(state: State, run: Run) -> None:
-    items = state.configs.unwatched_items()
+    items = state.configs.unreported_items()
     if items is not None:
         run = _add_new_configs(state, items, iter(run))
     state.configs.apply(_config_changes(state, run))
