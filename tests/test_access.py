@@ -228,7 +228,12 @@ OTHER_ROUTES = {
 
 def application_of(service: NodeService) -> Application:
     quiet = SimpleNamespace(
-        elections=0, commit_seconds=None, fsync_seconds=None, disk_bytes=None, certificate_expires_at=None
+        elections=0,
+        commit_seconds=None,
+        fsync_seconds=None,
+        disk_bytes=None,
+        certificate_expires_at=None,
+        last_fetch_seconds=None,
     )
     return Application(service, quiet, frozenset(), {"http": Traffic()}, trio.Event())
 
