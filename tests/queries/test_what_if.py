@@ -253,3 +253,6 @@ def test_each_rack_is_not_safe_for_lack_of_racks() -> None:
     cluster.broker(11)
     with pytest.raises(RefusedError, match="no broker has a rack"):
         ask(cluster.image, WhatIfEach("rack"))
+    cluster.broker(99, rack="a")
+    with pytest.raises(RefusedError, match="has no rack, so no answer would cover it"):
+        ask(cluster.image, WhatIfEach("rack"))

@@ -143,8 +143,9 @@ def _outages(state: State, question: Question) -> list[Outage]:
     if question.unit == "broker":
         return [Outage((broker_id,), broker_id) for broker_id in state.broker_ids()]
     racks = _racks(state)
-    if not racks and len(state.brokers):
-        raise RefusedError("BAD_ARGUMENT", "no broker has a rack", details={"key": "unit"}, hint="WHATIF EACH broker")
+    if without := [row.id for row in state.brokers.rows() if not row.rack]:
+        message = f"broker {without[0]} has no rack, so no answer would cover it" if racks else "no broker has a rack"
+        raise RefusedError("BAD_ARGUMENT", message, details={"key": "unit"}, hint="WHATIF EACH broker")
     return [Outage(racks[name], name) for name in sorted(racks)]
 
 
