@@ -68,6 +68,7 @@ class LeaderSearch:
             ask_named()
         if found:
             return max(found, key=lambda one: one[2])
+        errors.sort(key=str)  # so that the same trouble has the same words, and is logged once
         worst = max(errors, key=lambda exc: isinstance(exc, KafkaRefusalError), default=None)
         if worst is not None and (isinstance(worst, KafkaRefusalError) or len(errors) == len(asked)):
             raise worst
