@@ -109,7 +109,7 @@ async def serve(
             connections.remove(scope)
             traffic.connections -= 1
 
-    await trio.serve_listeners(serve_stream, list(map(EagerListener, listeners)))
+    await trio.serve_listeners(serve_stream, [EagerListener(one, has_tls=tls is not None) for one in listeners])
 
 
 def _address_of(stream: trio.SocketStream) -> str:

@@ -13,20 +13,23 @@ import trio
 from yakt.net.tls_socket import TlsSocket, TlsStream
 
 ACCEPTED_AT_ONCE = 64
-"""In one pass of the event loop. Each may begin a TLS handshake, which takes a millisecond."""
+HANDSHAKES_AT_ONCE = 24
+"""In one pass of the event loop, without TLS and with it. A handshake takes a millisecond or more, and voters must
+not wait for many."""
 
 
 class EagerListener(trio.abc.Listener[trio.SocketStream]):
     """Takes over a listener. Trio's own accepts one client in each pass, which are only a few a second under load."""
 
-    def __init__(self, listener: trio.SocketListener) -> None:
+    def __init__(self, listener: trio.SocketListener, *, has_tls: bool) -> None:
+        self._at_once = HANDSHAKES_AT_ONCE if has_tls else ACCEPTED_AT_ONCE
         self._listener = listener
         self._socket = socket.socket(fileno=os.dup(listener.socket.fileno()))
         self._socket.setblocking(False)
         self._accepted = 0
 
     async def accept(self) -> trio.SocketStream:
-        self._accepted = (self._accepted + 1) % ACCEPTED_AT_ONCE
+        self._accepted = (self._accepted + 1) % self._at_once
         if self._accepted:
             with suppress(OSError):  # nobody waits, or an error that Trio's listener knows how to handle
                 return trio.SocketStream(trio.socket.from_stdlib_socket(self._socket.accept()[0]))

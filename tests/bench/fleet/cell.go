@@ -8,7 +8,7 @@ import (
 	"time"
 )
 
-const startPatience = 15 * time.Second
+const startPatience = 30 * time.Second
 
 // cell measures writers, each of which waits for its answer, beside brokers that have caught up.
 func cell(q *quorum, brokerCount, writers int, warm, duration time.Duration) {
