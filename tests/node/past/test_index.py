@@ -2,6 +2,7 @@
 
 from contextlib import aclosing
 from random import Random
+from types import SimpleNamespace
 
 import pytest
 import trio
@@ -168,6 +169,23 @@ async def test_a_question_reads_only_the_pieces_that_it_needs(
     monkeypatch.setattr(Selection, "needs", lambda self, record: looked_at.append(record) or needs(self, record))
     assert len(await all_pages(client, "BLAME client-metrics/rare")) == 1
     assert 0 < len(looked_at) <= 500
+
+
+@pytest.mark.parametrize(("busy", "steps"), [(0.0, range(100, 1000)), (0.9, range(1, 6))])
+async def test_indexing_does_not_slow_a_node_that_is_busy_with_reads(nursery, autojump_clock, monkeypatch, busy, steps):
+    client = make_client(Cluster(size=1, trio_clock=True).up()[0], nursery)
+    begun = []
+
+    async def grow_index(self):
+        begun.append(trio.current_time())
+        await trio.sleep(0.01)
+        return True
+
+    monkeypatch.setattr(history.History, "grow_index", grow_index)
+    monkeypatch.setattr(history, "time", SimpleNamespace(process_time=lambda: busy * trio.current_time()))
+    nursery.start_soon(client.service.node.history.run)
+    await trio.sleep(4 * history.QUIET_S)
+    assert len(begun) in steps
 
 
 async def test_an_old_fencing_was_told_as_that_of_an_unregistered_broker(

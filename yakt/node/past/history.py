@@ -95,7 +95,7 @@ class History:
                 while is_quiet and (started := trio.current_time()) < until:
                     if not await self.grow_index():
                         break
-                    await trio.sleep(min((trio.current_time() - started) * INDEX_PACE, QUIET_S))
+                    await _give_way(min((trio.current_time() - started) * INDEX_PACE, QUIET_S))
             except (RefusedError, LookupError):
                 pass  # what was being indexed has been deleted
             except Exception as exc:
@@ -345,6 +345,16 @@ class History:
         if time.perf_counter() - self._slice_began >= SLICE_S:
             await trio.lowlevel.checkpoint()
             self._slice_began = time.perf_counter()
+
+
+async def _give_way(seconds: float) -> None:
+    """Pause, and go on pausing while other work, such as reads or fetches, takes more than half of the time."""
+    until = trio.current_time() + QUIET_S
+    while True:
+        before = time.process_time()
+        await trio.sleep(seconds)
+        if not seconds or time.process_time() - before < seconds / 2 or trio.current_time() >= until:
+            return
 
 
 def _between(step: Step, since: int, end_offset: int) -> Step:
