@@ -15,9 +15,9 @@ import pytest
 import trio
 
 from tests.kafka.lab.tools import Tools, running_tools
-from yakt.config.certs import make_authority, make_certificates
-from yakt.dev.releases import find_release
 from yakt.errors import ConfigError
+from yakt.lab.dev.releases import find_release
+from yakt.ops.setup.certs import make_authority, make_certificates
 
 pytest.register_assert_rewrite("tests.support")
 

@@ -16,7 +16,7 @@ WORKERS = 2
 _EXTERNAL_FIXTURES = frozenset({"browser", "kafka_tools"})
 _LACKS_OPENSSL = shutil.which("openssl") is None
 _NO_OPENSSL = ("needs the program openssl", "No such file or directory: 'openssl'")
-_SHARING = ("tests/kafka/real/", "tests/broker/both/", "tests/http/")
+_SHARING = ("tests/kafka/real/", "tests/lab/broker/both/", "tests/http/")
 """The tests in each of these directories share a cluster."""
 
 

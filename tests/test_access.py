@@ -25,7 +25,6 @@ from tests.line.service import FakeService, Server, Typist, serving
 from tests.node.cluster import parse
 from yakt.cli import main
 from yakt.client import BlockingClient, open_client
-from yakt.config.certs import make_authority, make_certificates
 from yakt.errors import RefusedError
 from yakt.http import listener as http_listener
 from yakt.http.application import Application
@@ -43,8 +42,9 @@ from yakt.metadata.queries import AdminCommand, Query
 from yakt.metadata.request import THIS_NODE, Origin, Request
 from yakt.net.credentials import Credentials
 from yakt.node.interface import Traffic
-from yakt.node.request_groups import WriteGroup
+from yakt.node.replica.request_groups import WriteGroup
 from yakt.node.service import NodeService
+from yakt.ops.setup.certs import make_authority, make_certificates
 from yakt.raft import events
 
 ANYBODY, KNOWN = "", "known"

@@ -21,8 +21,8 @@ from tests.support.cluster import HANGS_S, ask, find_leader, leader_of, ok, real
 from yakt import cli
 from yakt.client.replies import Reply
 from yakt.client.trio_connection import TrioConnection
-from yakt.dev.cluster import Cluster, NodeProcess, open_cluster
-from yakt.dev.configs import dev_configs, format_config
+from yakt.lab.dev.cluster import Cluster, NodeProcess, open_cluster
+from yakt.lab.dev.configs import dev_configs, format_config
 
 pytestmark = pytest.mark.processes
 

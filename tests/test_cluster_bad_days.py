@@ -10,8 +10,8 @@ import trio
 from tests.support import bad_machine
 from tests.support.cluster import HANGS_S, ask, ok, steady
 from yakt.config.settings import LogConfig
-from yakt.dev.cluster import open_cluster
-from yakt.dev.configs import dev_configs, format_config
+from yakt.lab.dev.cluster import open_cluster
+from yakt.lab.dev.configs import dev_configs, format_config
 from yakt.net.address import Address
 
 pytestmark = [pytest.mark.processes, pytest.mark.slow]

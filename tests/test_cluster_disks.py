@@ -12,9 +12,9 @@ import pytest
 import trio
 
 from tests.support.cluster import HANGS_S, ask, image_hashes, leader_of, ok, real_cluster
-from yakt.dev.cluster import NodeProcess, open_cluster
-from yakt.dev.configs import dev_configs
 from yakt.ids import NodeId
+from yakt.lab.dev.cluster import NodeProcess, open_cluster
+from yakt.lab.dev.configs import dev_configs
 
 pytestmark = pytest.mark.processes
 

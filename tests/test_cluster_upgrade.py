@@ -11,15 +11,15 @@ from pathlib import Path
 import pytest
 import trio
 
-from tests.backup.commands import start
 from tests.checked_load import CheckedLoad
+from tests.ops.backup.commands import start
 from tests.support.cluster import HANGS_S, ask, leader_of, ok, steady
 from tests.support.releases import RELEASES, SOURCES, check_out, cluster_of_releases, image_hash
 from tests.support.voters import check_round, voter_configs
 from yakt import __version__
 from yakt.client.trio_connection import TrioConnection
-from yakt.dev.cluster import Cluster, NodeProcess
-from yakt.dev.configs import dev_configs
+from yakt.lab.dev.cluster import Cluster, NodeProcess
+from yakt.lab.dev.configs import dev_configs
 from yakt.line.declarations import COMMANDS
 
 pytestmark = [pytest.mark.processes, pytest.mark.slow, pytest.mark.external]

@@ -20,8 +20,8 @@ from tests.checked_load import CheckedLoad, LogRecord, Observation
 from tests.support.cluster import HANGS_S, ask, image_hashes, ok
 from tests.support.voters import check_round, voter_configs
 from yakt.config.settings import Listener, VoterAddress
-from yakt.dev.cluster import Cluster, NodeProcess, open_cluster
-from yakt.dev.configs import format_config
+from yakt.lab.dev.cluster import Cluster, NodeProcess, open_cluster
+from yakt.lab.dev.configs import format_config
 from yakt.line.replies import ReplyLine
 
 pytestmark = pytest.mark.processes

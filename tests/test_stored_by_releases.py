@@ -9,16 +9,16 @@ from typing import Any
 import attrs
 import pytest
 
-from tests.backup.commands import restore, start
+from tests.ops.backup.commands import restore, start
 from tests.support.cluster import ask, ok, steady
 from tests.support.record_release import ARCHIVES, read
 from tests.support.releases import RELEASES
-from yakt.backup.restored_state import EPOCH_JUMP
 from yakt.config.settings import Config
-from yakt.dev.cluster import NodeProcess, open_cluster
-from yakt.dev.configs import dev_configs
-from yakt.offline.files import find_logs
-from yakt.offline.verify import verify
+from yakt.lab.dev.cluster import NodeProcess, open_cluster
+from yakt.lab.dev.configs import dev_configs
+from yakt.ops.backup.restored_state import EPOCH_JUMP
+from yakt.ops.log.files import find_logs
+from yakt.ops.log.verify import verify
 
 
 @pytest.fixture(params=RELEASES)

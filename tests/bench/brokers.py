@@ -28,8 +28,8 @@ import pytest
 from tests.bench.compare import DISTURBED
 from tests.bench.quorums import LoadError, Quorum, kafka_quorum, new_certificates, yakt_quorum
 from tests.support.releases import SOURCES, check_out
-from yakt.bench.cluster import sync_ms
 from yakt.errors import ConfigError
+from yakt.lab.bench.cluster import sync_ms
 
 CELLS = "0x1,30x1,200x1,1000x1,0x64,30x64,200x64,1000x64,200x0"
 IDLE_FACTOR = 2

@@ -31,8 +31,8 @@ import attrs
 ROOT = Path(__file__).resolve().parents[2]
 sys.path.insert(0, str(ROOT))
 
-from yakt.bench.cluster import Nodes, ask, find_leader, own_cluster, sync_ms  # noqa: E402
-from yakt.bench.workloads import Brokers  # noqa: E402
+from yakt.lab.bench.cluster import Nodes, ask, find_leader, own_cluster, sync_ms  # noqa: E402
+from yakt.lab.bench.workloads import Brokers  # noqa: E402
 
 HERE = Path(__file__).resolve().parent
 ZK_JARS = (

@@ -19,15 +19,15 @@ from typing import Any
 
 from tests.bench.compare import ROOT, running
 from yakt import cli
-from yakt.bench.cluster import find_leader
-from yakt.bench.connections import connect
-from yakt.bench.workloads import ConfigSet
 from yakt.controller.active import ActiveController
-from yakt.dev.configs import dev_configs, format_config
+from yakt.lab.bench.cluster import find_leader
+from yakt.lab.bench.connections import connect
+from yakt.lab.bench.workloads import ConfigSet
+from yakt.lab.dev.configs import dev_configs, format_config
 from yakt.line.port.connection import LineConnection
 from yakt.line.port.request_reader import RequestReader
 from yakt.line.port.submission import LineSubmission
-from yakt.node.proposals import Proposals
+from yakt.node.replica.proposals import Proposals
 from yakt.peer.outbox import Outbox
 from yakt.storage.files import OsFiles
 from yakt.storage.segments import SegmentedLog

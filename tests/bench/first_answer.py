@@ -20,8 +20,8 @@ from select import select
 from statistics import median
 from typing import NamedTuple
 
-from yakt.dev.releases import TRIED, find_release
 from yakt.ids import Epoch, Uuid
+from yakt.lab.dev.releases import TRIED, find_release
 from yakt.metadata import records as r
 from yakt.metadata.codec import encode
 from yakt.wire.snapshot import SnapshotEncoder

@@ -15,10 +15,10 @@ from statistics import median
 
 from tests.bench.compare import ROOT
 from tests.support.releases import RELEASES, SOURCES, check_out, format_plain_config, run_release
-from yakt.bench.cluster import REPLY_S, Nodes, cpu_seconds_of, find_leader
-from yakt.bench.connections import connect, exchange
-from yakt.bench.workloads import ConfigSet
-from yakt.dev.configs import dev_configs
+from yakt.lab.bench.cluster import REPLY_S, Nodes, cpu_seconds_of, find_leader
+from yakt.lab.bench.connections import connect, exchange
+from yakt.lab.bench.workloads import ConfigSet
+from yakt.lab.dev.configs import dev_configs
 
 LONE_SHARE = 20
 """With one write in flight, a round has so many times fewer writes."""

@@ -21,13 +21,13 @@ import trio
 from yakt.batch import LeaderChange, RecordBatch
 from yakt.ids import OffsetAndEpoch
 from yakt.image import access
+from yakt.image.from_log import load_image
 from yakt.metadata import queries as q
 from yakt.metadata import records as r
 from yakt.metadata.codec import encode
 from yakt.metadata.entities import Entity, TopicPartition
 from yakt.metadata.request import Options, Request
-from yakt.node.loader import Loader
-from yakt.node.snapshot_image import load_image
+from yakt.node.replica.loader import Loader
 from yakt.queries.answer import answer
 from yakt.storage.store import Store, open_store
 from yakt.wire.batch import seal, seal_control
@@ -122,7 +122,7 @@ def _peak_mib() -> int:
 async def measure(directory: Path) -> None:
     """Print the CPU time of each question, and the most memory that the process has had until then."""
     gc.disable()  # a node's collector does not look through the image either
-    package = "yakt.node" if find_spec("yakt.node.history") else "yakt.node.past"
+    package = "yakt.node" if find_spec("yakt.node.history") else "yakt.past"
     log_queries = import_module(f"{package}.log_queries")
     viewer = [access.UNRESTRICTED] if hasattr(access, "UNRESTRICTED") else []
     store = _open(directory)

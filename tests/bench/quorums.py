@@ -14,8 +14,8 @@ from tests.kafka.lab.compare import UntunedController
 from tests.kafka.lab.kafka_controller import AT_3_9
 from tests.kafka.lab.tools import running_tools
 from tests.support.releases import run_release
-from yakt.config.certs import make_authority, make_certificates
-from yakt.dev.releases import find_release
+from yakt.lab.dev.releases import find_release
+from yakt.ops.setup.certs import make_authority, make_certificates
 
 CLUSTER_ID = "eWFrdC1kZW1vLWNsdXN0ZQ"
 NODES = (1, 2, 3)

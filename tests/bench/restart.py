@@ -23,8 +23,8 @@ from typing import Any, NamedTuple, cast
 import attrs
 
 from tests.bench.compare import ROOT, etcd
-from yakt.bench.cluster import ask, cpu_seconds_of, find_leader, own_cluster, send_all
-from yakt.bench.workloads import ConfigSet
+from yakt.lab.bench.cluster import ask, cpu_seconds_of, find_leader, own_cluster, send_all
+from yakt.lab.bench.workloads import ConfigSet
 
 PUTS_AT_ONCE = 100
 PATIENCE_S = 120

@@ -11,8 +11,8 @@ import pytest
 import trio
 
 from yakt.client import open_client
-from yakt.dev.cluster import Cluster, open_cluster
-from yakt.dev.configs import dev_configs
+from yakt.lab.dev.cluster import Cluster, open_cluster
+from yakt.lab.dev.configs import dev_configs
 
 pytestmark = pytest.mark.processes
 

@@ -17,7 +17,7 @@ from typing import Any
 import attrs
 
 from yakt.config.settings import Config
-from yakt.dev.configs import dev_configs, format_config
+from yakt.lab.dev.configs import dev_configs, format_config
 
 START_S = 60.0
 PATIENT = {"fetch_timeout_ms": 4000}

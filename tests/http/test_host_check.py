@@ -6,14 +6,14 @@ import attrs
 import pytest
 
 from tests.config.samples import SMALL
-from yakt.config.certs import make_authority, make_certificates
 from yakt.config.file import parse_config
 from yakt.config.settings import Listener
-from yakt.dev.configs import dev_configs
 from yakt.errors import RefusedError
 from yakt.http.host_check import refuse_foreign
+from yakt.lab.dev.configs import dev_configs
 from yakt.net.address import Address
 from yakt.net.credentials import Credentials
+from yakt.ops.setup.certs import make_authority, make_certificates
 from yakt.server.http_listener import HostNames, host_names
 
 NAMES = frozenset({"node1.lan", "box"})

@@ -8,9 +8,9 @@ from pathlib import Path
 
 import pytest
 
-from yakt.dev.cluster import open_cluster
-from yakt.dev.configs import dev_configs
-from yakt.dev.secure import secured
+from yakt.lab.dev.cluster import open_cluster
+from yakt.lab.dev.configs import dev_configs
+from yakt.lab.dev.secure import secured
 
 TOOLS = Path(__file__).parents[2] / "tools"
 

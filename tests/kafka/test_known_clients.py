@@ -14,7 +14,6 @@ import trio
 
 from tests.kafka.harness import Client, find_address, running_server
 from tests.node.cluster import CLUSTER_ID, parse
-from yakt.config.certs import make_authority, make_certificates
 from yakt.ids import NodeId
 from yakt.image.access import AccessRules
 from yakt.kafka import apis
@@ -26,6 +25,7 @@ from yakt.metadata.answers import Answer
 from yakt.net.credentials import Credentials
 from yakt.net.tls_socket import TlsStream
 from yakt.node.interface import Traffic
+from yakt.ops.setup.certs import make_authority, make_certificates
 
 pytestmark = pytest.mark.filterwarnings("ignore::DeprecationWarning")  # in kafka-python
 

@@ -18,7 +18,7 @@ from yakt.kafka.authorization import Authorizer
 from yakt.kafka.login import MECHANISMS
 from yakt.kafka.messages import cluster, connections, security, topics
 from yakt.metadata.answers import Answer
-from yakt.node.passwords import DELAY_MIN_S, HOST_CHECKS_MAX
+from yakt.node.login.passwords import DELAY_MIN_S, HOST_CHECKS_MAX
 
 VERSIONS = connections.ApiVersionsRequest("probe", "1")
 FAILED, ILLEGAL = 58, 34

@@ -10,7 +10,7 @@ import pytest
 import trio
 
 from tests.line.service import PATIENCE_S, Typist
-from yakt.dev.configs import dev_configs
+from yakt.lab.dev.configs import dev_configs
 from yakt.line.replies import parse_reply_line
 from yakt.server import node
 

@@ -4,8 +4,8 @@ from pathlib import Path
 
 import pytest
 
-from yakt.config.certs import make_authority, make_certificates
 from yakt.net.credentials import Credentials, CredentialsError
+from yakt.ops.setup.certs import make_authority, make_certificates
 
 
 @pytest.fixture(scope="module")

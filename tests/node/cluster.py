@@ -21,11 +21,11 @@ from yakt.metadata.answers import Answer, Result
 from yakt.metadata.request import Request
 from yakt.metadata.settings import ControllerSettings
 from yakt.node.assembly import build_driver, build_service
-from yakt.node.driver import Driver
-from yakt.node.environment import Flush
-from yakt.node.explain import Explainer
 from yakt.node.observers import Observers
-from yakt.node.request_groups import ReadGroup, WriteGroup
+from yakt.node.quorum.explain import Explainer
+from yakt.node.replica.driver import Driver
+from yakt.node.replica.environment import Flush
+from yakt.node.replica.request_groups import ReadGroup, WriteGroup
 from yakt.node.service import NodeService
 from yakt.queries.answer import answer
 from yakt.raft import events
@@ -135,7 +135,7 @@ class Node:
         """Where brokers reach it."""
         return (Endpoint("CONTROLLER", "127.0.0.1", self.kafka_port),)
 
-    # --- yakt.node.environment.Environment
+    # --- yakt.node.replica.environment.Environment
 
     def now(self) -> Instant:
         return Instant(self.cluster.clock())

@@ -30,9 +30,9 @@ async def client(nursery: trio.Nursery, autojump_clock: trio.testing.MockClock) 
         ("TOPIC LIST", "yakt.node.submissions.answer"),
         ("TOPIC LIST at=2", "yakt.node.submissions.answer"),
         ("STATUS", "yakt.node.admin.show_status"),
-        ("EXPLAIN write", "yakt.node.explain.Explainer.explain_write"),
+        ("EXPLAIN write", "yakt.node.quorum.explain.Explainer.explain_write"),
         ("HEALTH", "yakt.node.quorum.commands.show_health"),
-        ("HISTORY broker/1", "yakt.node.past.log_queries.answer"),
+        ("HISTORY broker/1", "yakt.past.log_queries.answer"),
         ("LOG from=0", "yakt.node.admin.rows_of"),
         ("FETCH since=0 wait=100", "yakt.node.service.answer"),
     ],
@@ -78,7 +78,7 @@ async def test_results_over_which_an_adapter_fails_become_refusals(client: Clien
     "function",
     [
         "yakt.controller.active.ActiveController.submit",
-        "yakt.node.loader.Loader.advance",
+        "yakt.node.replica.loader.Loader.advance",
         "yakt.storage.store.Store.append",
     ],
 )

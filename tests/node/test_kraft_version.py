@@ -7,8 +7,8 @@ import trio.testing
 from tests.node.cluster import SNAPSHOTS_ON_REQUEST, Cluster, Node, at_once
 from yakt.batch import Endpoint, KRaftVersion, Voters
 from yakt.ids import NodeId, Offset
+from yakt.image.from_log import load_image
 from yakt.metadata import records as r
-from yakt.node.snapshot_image import load_image
 from yakt.node.snapshots import Snapshots
 from yakt.raft import events
 from yakt.raft.core import KRAFT_VERSIONS

@@ -12,7 +12,7 @@ from yakt.ids import Offset
 from yakt.image.replay import deletions
 from yakt.image.tables import Table
 from yakt.metadata.records import Record
-from yakt.node import driver, loader
+from yakt.node.replica import driver, loader
 
 PARTITIONS = 3000
 LARGE = f"TOPIC CREATE large partitions={PARTITIONS}"

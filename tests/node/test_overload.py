@@ -3,7 +3,7 @@
 import pytest
 
 from tests.node.cluster import Cluster, Node, PendingReply
-from yakt.node import driver
+from yakt.node.replica import driver
 
 
 def register(cluster: Cluster, leader: Node, *broker_ids: int) -> None:

@@ -9,7 +9,7 @@ import pytest
 
 from tests.http.nodes import Node, until
 from yakt.config.settings import AccessConfig
-from yakt.dev.configs import dev_configs, format_config
+from yakt.lab.dev.configs import dev_configs, format_config
 
 pytestmark = pytest.mark.processes
 api = pytest.importorskip("playwright.sync_api")

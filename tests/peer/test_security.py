@@ -12,11 +12,11 @@ import trio.testing
 
 from tests.logs import capture_logs
 from tests.peer.nodes import ANSWER, ASK, Node, identity
-from yakt.config.certs import make_authority, make_certificates
 from yakt.ids import NodeId
 from yakt.net.certificates import name_problem
 from yakt.net.credentials import Credentials
 from yakt.net.tls_socket import TlsStream
+from yakt.ops.setup.certs import make_authority, make_certificates
 from yakt.peer.connection import send_hello
 from yakt.peer.dial import dial_tcp
 from yakt.peer.messages import Identity

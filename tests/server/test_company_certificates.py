@@ -15,8 +15,8 @@ from tests.support.company import Issued, mount, new_root
 from tests.support.voters import voter_configs
 from yakt.client.tls import find_tls
 from yakt.config.settings import Config, TlsConfig
-from yakt.dev.cluster import NodeProcess, open_cluster
-from yakt.dev.configs import dev_configs
+from yakt.lab.dev.cluster import NodeProcess, open_cluster
+from yakt.lab.dev.configs import dev_configs
 from yakt.net.address import Address
 from yakt.net.node_certificate import Files
 

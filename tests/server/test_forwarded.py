@@ -16,7 +16,7 @@ from yakt.metadata import commands as c
 from yakt.metadata.answers import Answer, Result
 from yakt.metadata.entities import Entity
 from yakt.metadata.request import Origin, Request
-from yakt.node.request_groups import WriteGroup
+from yakt.node.replica.request_groups import WriteGroup
 from yakt.peer import codec
 from yakt.peer.messages import ForwardRequest, ForwardResponse
 from yakt.server import forwarded

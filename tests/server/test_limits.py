@@ -7,9 +7,9 @@ from pathlib import Path
 import attrs
 import pytest
 
-from yakt.bench.cluster import Nodes, find_leader
 from yakt.config.settings import LimitsConfig
-from yakt.dev.configs import dev_configs
+from yakt.lab.bench.cluster import Nodes, find_leader
+from yakt.lab.dev.configs import dev_configs
 
 
 @pytest.mark.slow

@@ -8,9 +8,9 @@ import trio
 from yakt import cli
 from yakt.batch import LeaderChange, RecordBatch
 from yakt.config.settings import Config
-from yakt.dev.configs import dev_configs, format_config
 from yakt.errors import StorageError
 from yakt.ids import Epoch, NodeId, Offset, OffsetAndEpoch, Uuid
+from yakt.lab.dev.configs import dev_configs, format_config
 from yakt.metadata import records as r
 from yakt.metadata.codec import encode_version
 from yakt.metadata.tags import OriginTag, with_origin

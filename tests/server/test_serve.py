@@ -15,9 +15,9 @@ import trio
 
 from tests.logs import capture_logs
 from yakt.client.trio_connection import TrioConnection
-from yakt.dev.cluster import open_cluster
-from yakt.dev.configs import dev_configs, format_config
 from yakt.errors import RefusedError
+from yakt.lab.dev.cluster import open_cluster
+from yakt.lab.dev.configs import dev_configs, format_config
 from yakt.net.address import Address
 from yakt.server import node as server
 
@@ -37,7 +37,7 @@ def test_a_node_imports_only_what_its_configuration_needs() -> None:
     modules = done.stdout.split()
     unneeded = {"asyncio", "email", "html", "http", "hypercorn", "prometheus_client", "rich", "starlette", "structlog"}
     assert not unneeded & set(modules)
-    assert not [name for name in modules if name.startswith(("yakt.http", "yakt.kafka", "yakt.dev", "yakt.client"))]
+    assert not [name for name in modules if name.startswith(("yakt.http", "yakt.kafka", "yakt.lab.dev", "yakt.client"))]
 
 
 @pytest.mark.processes

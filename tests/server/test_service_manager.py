@@ -13,7 +13,7 @@ import trio
 import trio.testing
 
 from tests.kafka.harness import running_quorum
-from yakt.dev.configs import dev_configs, format_config
+from yakt.lab.dev.configs import dev_configs, format_config
 from yakt.server import service_manager
 
 HANGS_S = 90

@@ -13,11 +13,11 @@ import trio
 import trio.testing
 
 from yakt.client import BlockingClient, open_client
-from yakt.config.certs import make_authority, make_certificates, renew_certificates
 from yakt.config.settings import Config, TlsConfig, TlsUse
-from yakt.dev.cluster import Cluster, NodeProcess, open_cluster
-from yakt.dev.configs import dev_configs, format_config
 from yakt.errors import NotReachedError
+from yakt.lab.dev.cluster import Cluster, NodeProcess, open_cluster
+from yakt.lab.dev.configs import dev_configs, format_config
+from yakt.ops.setup.certs import make_authority, make_certificates, renew_certificates
 
 pytestmark = pytest.mark.processes
 

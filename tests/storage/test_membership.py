@@ -8,7 +8,7 @@ from tests.storage.directories import CLUSTER, DIRECTORY_ID, NODE, NOW_MS, repli
 from tests.storage.fake_files import FakeFiles
 from yakt.batch import LeaderChange, RecordBatch
 from yakt.ids import ZERO_UUID
-from yakt.offline.files import find_logs
+from yakt.ops.log.files import find_logs
 from yakt.storage import format as fmt
 from yakt.storage import truncated
 from yakt.storage.store import LogLimits, open_store

@@ -12,8 +12,8 @@ import trio
 from yakt.client.replies import parse_line
 from yakt.client.trio_connection import TrioConnection
 from yakt.config.settings import Config
-from yakt.dev.cluster import Cluster, NodeProcess, open_cluster
-from yakt.dev.configs import dev_configs
+from yakt.lab.dev.cluster import Cluster, NodeProcess, open_cluster
+from yakt.lab.dev.configs import dev_configs
 from yakt.line.replies import ReplyLine
 
 HANGS_S = 90

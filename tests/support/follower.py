@@ -9,8 +9,8 @@ import attrs
 import trio
 
 from tests.support.cluster import HANGS_S, ask
-from yakt.dev import processes
-from yakt.dev.own_command import yakt_command
+from yakt.lab.dev import processes
+from yakt.lab.dev.own_command import yakt_command
 from yakt.line.replies import ReplyLine
 from yakt.net.address import Address
 

@@ -16,8 +16,8 @@ import trio
 
 from tests.support.cluster import ask, leader_of, ok, steady
 from tests.support.releases import SOURCES, check_out, cluster_of_releases, image_hash, run_release
-from yakt.dev.cluster import NodeProcess
-from yakt.dev.configs import dev_configs
+from yakt.lab.dev.cluster import NodeProcess
+from yakt.lab.dev.configs import dev_configs
 
 ARCHIVES = SOURCES / "tests" / "testdata" / "releases"
 WRITES = (

@@ -11,7 +11,7 @@ import attrs
 import pytest
 
 from yakt.config.settings import Config
-from yakt.dev.cluster import Cluster, open_cluster
+from yakt.lab.dev.cluster import Cluster, open_cluster
 
 RELEASES = ("a3a0cb1", "b8c3910")
 """The commits of the earlier releases, the oldest first."""

@@ -7,8 +7,8 @@ import attrs
 from tests.checked_load import CheckedLoad, LogRecord
 from tests.support.cluster import ask, ok
 from yakt.config.settings import Config, LogConfig
-from yakt.dev.cluster import NodeProcess
-from yakt.dev.configs import dev_configs
+from yakt.lab.dev.cluster import NodeProcess
+from yakt.lab.dev.configs import dev_configs
 
 SMALL_LOG = LogConfig(snapshot_bytes=1 << 18, segment_bytes=1 << 18, retention_bytes=1 << 19)
 """So small that a new node gets a snapshot when a loop runs for minutes."""

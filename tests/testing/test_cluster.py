@@ -9,8 +9,8 @@ from pathlib import Path
 
 import pytest
 
-from tests.broker.benchmark import children_of
-from tests.broker.wire import WAIT_S, eventually
+from tests.lab.broker.benchmark import children_of
+from tests.lab.broker.wire import WAIT_S, eventually
 from yakt.errors import RefusedError
 from yakt.testing import KafkaCluster, KafkaClusterError
 

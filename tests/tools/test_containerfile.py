@@ -9,7 +9,7 @@ from pathlib import Path
 
 import pytest
 
-from yakt.dev.configs import dev_configs, format_config
+from yakt.lab.dev.configs import dev_configs, format_config
 
 ROOT = Path(__file__).parents[2]
 STEPS = re.findall(r"^([A-Z]+) +(.*)$", (ROOT / "tools" / "Containerfile").read_text(encoding="utf-8"), re.MULTILINE)

@@ -42,26 +42,30 @@ class Subcommand(NamedTuple):
 SUBCOMMANDS: Mapping[str, Subcommand] = {
     "serve": Subcommand("yakt.server.serve", "run one node in the foreground"),
     "dev": Subcommand(
-        "yakt.dev.command", "run a cluster on this machine with a live feed, or play a tour of a failover"
+        "yakt.lab.dev.command", "run a cluster on this machine with a live feed, or play a tour of a failover"
     ),
-    "swarm": Subcommand("yakt.swarm.command", "run simulated brokers on a cluster, and make them crash, lag or flap"),
-    "bench": Subcommand("yakt.bench.command", "measure writes, reads and failover of a cluster"),
-    "sim": Subcommand("yakt.sim.command", "run clusters on a simulated network, disk and clock to find faults"),
+    "swarm": Subcommand(
+        "yakt.lab.swarm.command", "run simulated brokers on a cluster, and make them crash, lag or flap"
+    ),
+    "bench": Subcommand("yakt.lab.bench.command", "measure writes, reads and failover of a cluster"),
+    "sim": Subcommand("yakt.lab.sim.command", "run clusters on a simulated network, disk and clock to find faults"),
     "snapshot": Subcommand(
-        "yakt.backup.command", "save a running cluster's metadata in a file, check it, or restore it"
+        "yakt.ops.backup.command", "save a running cluster's metadata in a file, check it, or restore it"
     ),
-    "recover": Subcommand("yakt.backup.recover", "go on with one node when most of the voters are lost for good"),
+    "recover": Subcommand("yakt.ops.backup.recover", "go on with one node when most of the voters are lost for good"),
     "follow": Subcommand(
-        "yakt.follow.command", "serve history and reads beside a running Kafka cluster, which stays unchanged"
+        "yakt.ops.follow.command", "serve history and reads beside a running Kafka cluster, which stays unchanged"
     ),
     "open": Subcommand(
-        "yakt.reader.command", "ask questions of a Kafka or YAKt directory, snapshot or backup, which stays unchanged"
+        "yakt.ops.open.command", "ask questions of a Kafka or YAKt directory, snapshot or backup, which stays unchanged"
     ),
-    "log": Subcommand("yakt.offline.command", "show or verify the metadata log of a YAKt or Kafka node, offline"),
-    "check-config": Subcommand("yakt.offline.check_config", "check configuration files"),
+    "log": Subcommand("yakt.ops.log.command", "show or verify the metadata log of a YAKt or Kafka node, offline"),
+    "check-config": Subcommand("yakt.ops.setup.check_config", "check configuration files"),
     "probe": Subcommand("yakt.client.probe", "ask the node on this machine whether it answers, without a login"),
-    "example-config": Subcommand("yakt.offline.example_config", "write configuration files to start from"),
-    "certs": Subcommand("yakt.config.certs", "make certificates for a trial or a small installation, and renew them"),
+    "example-config": Subcommand("yakt.ops.setup.example_config", "write configuration files to start from"),
+    "certs": Subcommand(
+        "yakt.ops.setup.certs", "make certificates for a trial or a small installation, and renew them"
+    ),
     "completion": Subcommand("yakt.cli.completion", "print a script that completes yakt commands in bash, zsh or fish"),
 }
 

@@ -14,14 +14,14 @@ from yakt.metadata.properties import CHANGING
 from yakt.metadata.request import Options, Request
 from yakt.node.errors import failed_to_answer, read_only
 from yakt.node.local_node import LocalNode
-from yakt.node.past import log_queries
-from yakt.node.past.log_rows import rows_of
 from yakt.node.quorum import commands as quorum_commands
 from yakt.node.quorum import from_outside
 from yakt.node.quorum.voter_addition import add_voter
 from yakt.node.quorum.voter_replacement import replace_voter
 from yakt.node.quorum.voter_state import ensure_voter
 from yakt.node.snapshots import find_snapshot, parse_snapshot_id, read_part, snapshot_row, verify_snapshot
+from yakt.past import log_queries
+from yakt.past.log_rows import rows_of
 
 LOG_READ_BYTES = 64 * 1024
 LOG_SLICE_ROWS = 100

@@ -10,25 +10,25 @@ from yakt.batch import Endpoint
 from yakt.controller.active import ActiveController
 from yakt.ids import Epoch, Instant, NodeId, Offset, ReplicaKey, Uuid
 from yakt.image.access import AccessRules
+from yakt.image.from_log import load_image
 from yakt.image.image import MetadataImage
 from yakt.image.recent_changes import CHANGES_MAX
 from yakt.logger import logger
 from yakt.metadata.settings import ControllerSettings
-from yakt.node.driver import Driver
-from yakt.node.environment import Disk, Environment
-from yakt.node.explain import Explainer
 from yakt.node.leadership import Leadership
-from yakt.node.loader import Loader
 from yakt.node.local_node import LocalNode
 from yakt.node.observers import Observers
-from yakt.node.past.history import History
+from yakt.node.quorum.explain import Explainer
 from yakt.node.quorum.voter_plans import VoterPlanner
+from yakt.node.replica.driver import Driver
+from yakt.node.replica.environment import Disk, Environment
+from yakt.node.replica.loader import Loader
 from yakt.node.service import NodeService
-from yakt.node.service_store import ServiceStore
-from yakt.node.snapshot_image import load_image
 from yakt.node.snapshots import Snapshots, SnapshotSettings
 from yakt.node.source import Source
 from yakt.node.timer import Timer
+from yakt.past.history import History
+from yakt.past.service_store import ServiceStore
 from yakt.raft.core import ElectionState, LogState, RaftConfig, RaftCore
 from yakt.storage.store import Recovered
 from yakt.wire.batch import seal_control

@@ -7,7 +7,7 @@ import msgspec
 import trio
 
 from yakt.metadata.answers import Row
-from yakt.node.driver import Driver
+from yakt.node.replica.driver import Driver
 
 SECONDS_KEPT = 300
 

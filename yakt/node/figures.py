@@ -6,9 +6,9 @@ from pathlib import Path
 
 import attrs
 
-from yakt.node.driver import Driver
 from yakt.node.flusher import Flusher
 from yakt.node.histogram import Histogram
+from yakt.node.replica.driver import Driver
 from yakt.node.source import Source
 
 

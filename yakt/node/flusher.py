@@ -14,8 +14,8 @@ from collections.abc import Callable
 
 import trio
 
-from yakt.node.environment import Flush
 from yakt.node.histogram import Histogram
+from yakt.node.replica.environment import Flush
 
 SLOW_S = 0.004
 """A sync that takes so long is a slow one."""

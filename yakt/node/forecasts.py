@@ -13,7 +13,7 @@ from yakt.metadata.limits import WHAT_IF_MS
 from yakt.metadata.request import DEFAULT_OPTIONS, Options
 from yakt.metadata.settings import ControllerSettings
 from yakt.node.leadership import Leadership
-from yakt.node.past.history import SLICE_S, History
+from yakt.past.history import SLICE_S, History
 from yakt.queries import what_if
 from yakt.queries.what_if import Circumstances, Forecast, Question
 

@@ -10,8 +10,8 @@ from yakt.ids import Instant, NodeId
 from yakt.metadata.answers import Result
 from yakt.metadata.errors import bad_argument
 from yakt.metadata.request import Options, Request
-from yakt.node.driver import Driver
-from yakt.node.request_groups import ReadGroup, WriteGroup
+from yakt.node.replica.driver import Driver
+from yakt.node.replica.request_groups import ReadGroup, WriteGroup
 
 RETRY_S = 0.02
 """How long to wait before a node that should lead and does not yet is asked again."""

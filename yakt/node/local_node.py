@@ -6,17 +6,17 @@ import attrs
 import trio
 
 from yakt.ids import NodeId
-from yakt.node.driver import Driver
-from yakt.node.explain import Explainer
 from yakt.node.figure_history import FigureHistory
 from yakt.node.forecasts import Forecasts
 from yakt.node.leadership import Leadership
-from yakt.node.past.history import History
-from yakt.node.past.record_times import RecordTimes
-from yakt.node.service_store import ServiceStore
+from yakt.node.quorum.explain import Explainer
+from yakt.node.replica.driver import Driver
 from yakt.node.snapshots import Snapshots
 from yakt.node.source import Source
-from yakt.node.timeline import Timeline
+from yakt.past.history import History
+from yakt.past.record_times import RecordTimes
+from yakt.past.service_store import ServiceStore
+from yakt.past.timeline import Timeline
 
 
 @attrs.frozen(kw_only=True)

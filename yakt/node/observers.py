@@ -16,10 +16,10 @@ from typing import cast
 import trio
 
 from yakt.errors import RefusedError
-from yakt.node.driver import NEVER, Driver
 from yakt.node.fetch_rounds import FetchRounds, Request, WaitingFetch
 from yakt.node.interface import Shared
 from yakt.node.leadership import Leadership
+from yakt.node.replica.driver import NEVER, Driver
 from yakt.raft.events import ObserverId, Received
 from yakt.raft.messages import FetchRequest, FetchResponse, FetchSnapshotRequest, FetchSnapshotResponse, Message
 

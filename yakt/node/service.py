@@ -23,12 +23,12 @@ from yakt.node import admin
 from yakt.node.errors import failed_to_answer, no_leader, timed_out
 from yakt.node.interface import ScramChallenge, Submission, Watcher
 from yakt.node.local_node import LocalNode
-from yakt.node.logins import Logins
+from yakt.node.login.logins import Logins
+from yakt.node.login.passwords import Passwords
 from yakt.node.observers import LogObserver, Observers
-from yakt.node.passwords import Passwords
-from yakt.node.past import log_queries
 from yakt.node.submissions import Submissions
 from yakt.node.watch import WatchHub
+from yakt.past import log_queries
 from yakt.queries.answer import answer
 from yakt.raft.statistics import Statistics
 

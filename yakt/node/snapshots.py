@@ -14,14 +14,14 @@ import trio
 from yakt.errors import RefusedError, StorageError
 from yakt.ids import Epoch, Offset, OffsetAndEpoch
 from yakt.image import snapshot
+from yakt.image.from_log import SnapshotImage, snapshot_name
 from yakt.image.image import PinnedImage
 from yakt.image.old_images import OldImages
 from yakt.logger import logger
 from yakt.metadata.answers import Answer, Pairs, Row
 from yakt.metadata.printable import printable
-from yakt.node.driver import Driver
-from yakt.node.service_store import ServiceStore
-from yakt.node.snapshot_image import SnapshotImage, snapshot_name
+from yakt.node.replica.driver import Driver
+from yakt.past.service_store import ServiceStore
 from yakt.raft import events
 from yakt.storage.format import parse_snapshot_name
 from yakt.wire.snapshot import SnapshotEncoder

@@ -22,7 +22,7 @@ from yakt.node import admin
 from yakt.node.errors import failed_to_answer, read_only
 from yakt.node.interface import Submission
 from yakt.node.local_node import LocalNode
-from yakt.node.request_groups import (
+from yakt.node.replica.request_groups import (
     QUERIES,
     SLOW_WRITES,
     WRITES,

@@ -4,7 +4,7 @@ import math
 
 import trio
 
-from yakt.node.driver import Driver
+from yakt.node.replica.driver import Driver
 
 
 class Timer:

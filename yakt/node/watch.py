@@ -20,7 +20,7 @@ from yakt.metadata.answers import Pairs, Row
 from yakt.metadata.moments import Moment
 from yakt.node.errors import failed_to_answer
 from yakt.node.interface import WatchEvent
-from yakt.node.past.history import History
+from yakt.past.history import History
 from yakt.queries.in_words import in_words
 
 SLICE_CHANGES = 500

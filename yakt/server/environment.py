@@ -9,10 +9,10 @@ import trio
 
 from yakt.ids import Instant, NodeId
 from yakt.net.address import Address
-from yakt.node.environment import Flush
 from yakt.node.flusher import Flusher
 from yakt.node.observers import Observers
-from yakt.node.request_groups import WriteGroup
+from yakt.node.replica.environment import Flush
+from yakt.node.replica.request_groups import WriteGroup
 from yakt.peer.links import Links
 from yakt.raft import events
 from yakt.raft.events import ObserverId
@@ -29,7 +29,7 @@ def _event_loop_clock() -> Callable[[], Instant]:
 
 @attrs.define(eq=False)
 class ServerEnvironment:
-    """Implements `yakt.node.environment.Environment`.
+    """Implements `yakt.node.replica.environment.Environment`.
 
     The driver is made with its environment, and the links and the flusher need the driver, so they are set later.
     """

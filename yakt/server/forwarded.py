@@ -16,10 +16,10 @@ from yakt.line.words import LINE_SIZE_MAX
 from yakt.metadata.answers import Answer, Result
 from yakt.metadata.commands import AddVoter
 from yakt.metadata.request import Request
-from yakt.node.environment import CannotForwardError
 from yakt.node.errors import failed_to_answer
 from yakt.node.quorum.voter_addition import invite
-from yakt.node.request_groups import WriteGroup
+from yakt.node.replica.environment import CannotForwardError
+from yakt.node.replica.request_groups import WriteGroup
 from yakt.node.service import NodeService
 from yakt.peer.codec import FORWARD_LINES_MAX, FORWARD_SIZE_MAX, RESPONSE_SIZE_MAX
 from yakt.peer.messages import ForwardRequest, ForwardResponse, ForwardResult

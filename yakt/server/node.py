@@ -10,10 +10,10 @@ from yakt.config.exposure import port_warnings
 from yakt.config.settings import Config
 from yakt.errors import ConfigError, YaktError
 from yakt.logger import logger
-from yakt.node.driver import Driver
 from yakt.node.interface import Traffic
-from yakt.node.leader_log import LeaderLog
 from yakt.node.leadership import Leadership
+from yakt.node.quorum.leader_log import LeaderLog
+from yakt.node.replica.driver import Driver
 from yakt.raft import events
 from yakt.server import memory, service_manager
 from yakt.server.certificates import CertificateKeeper, load_credentials

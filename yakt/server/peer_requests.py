@@ -7,7 +7,7 @@ import attrs
 
 from yakt.ids import NodeId
 from yakt.logger import logger
-from yakt.node.driver import Driver
+from yakt.node.replica.driver import Driver
 from yakt.node.service import NodeService
 from yakt.peer.messages import ForwardRequest, ForwardResponse, Identity
 from yakt.raft import events

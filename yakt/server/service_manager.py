@@ -9,7 +9,7 @@ import socket
 
 import trio
 
-from yakt.node.driver import Driver
+from yakt.node.replica.driver import Driver
 
 CHECK_S = 1.0
 """How often to look for another leader, and to repeat a message that could not be sent."""

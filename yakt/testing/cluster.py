@@ -13,10 +13,10 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Any, Self
 
-from yakt.broker.limits import BROKERS_MAX, MEMORY, memory_size
 from yakt.client.blocking_client import BlockingClient
-from yakt.dev.own_command import yakt_command
 from yakt.errors import YaktError
+from yakt.lab.broker.limits import BROKERS_MAX, MEMORY, memory_size
+from yakt.lab.dev.own_command import yakt_command
 
 TIMEOUT_S = 60.0
 END_S = 30.0

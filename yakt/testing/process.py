@@ -18,15 +18,15 @@ from typing import Any
 import attrs
 import trio
 
-from yakt.broker.call import HOST
-from yakt.broker.cluster import SimulatedBrokers, open_brokers
-from yakt.broker.orders import Action, Order, fail_order
-from yakt.dev.cluster import Cluster, open_cluster
-from yakt.dev.configs import dev_configs, for_brokers
-from yakt.dev.processes import ProcessError
 from yakt.ids import NodeId
+from yakt.lab.broker.call import HOST
+from yakt.lab.broker.cluster import SimulatedBrokers, open_brokers
+from yakt.lab.broker.orders import Action, Order, fail_order
+from yakt.lab.dev.cluster import Cluster, open_cluster
+from yakt.lab.dev.configs import dev_configs, for_brokers
+from yakt.lab.dev.processes import ProcessError
+from yakt.lab.sessions.orders import OrderError
 from yakt.metadata.rows import PartitionRow
-from yakt.swarm.orders import OrderError
 from yakt.terminal import open_ending_signals
 
 PARENT_S = 0.2

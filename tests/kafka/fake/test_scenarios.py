@@ -16,12 +16,12 @@ from tests.kafka.fake.raft_client import RaftClient
 from tests.support.cluster import steady
 from yakt.client.trio_client import Client, open_client
 from yakt.config.settings import LogConfig
-from yakt.dev.cluster import Cluster, open_cluster
-from yakt.dev.configs import dev_configs
 from yakt.errors import NotReachedError, RefusedError
 from yakt.ids import Uuid
 from yakt.kafka import apis
 from yakt.kafka.messages import topics
+from yakt.lab.dev.cluster import Cluster, open_cluster
+from yakt.lab.dev.configs import dev_configs
 
 pytestmark = pytest.mark.processes
 

@@ -18,11 +18,11 @@ from tests.kafka.lab import checks
 from tests.kafka.lab.tools import Tools
 from yakt.client.trio_client import Client, open_client
 from yakt.config.settings import Config
-from yakt.dev.brokers import BrokerProcess
-from yakt.dev.cluster import Cluster, open_cluster
-from yakt.dev.configs import dev_configs, for_brokers
-from yakt.dev.releases import Release
 from yakt.errors import RefusedError
+from yakt.lab.dev.brokers import BrokerProcess
+from yakt.lab.dev.cluster import Cluster, open_cluster
+from yakt.lab.dev.configs import dev_configs, for_brokers
+from yakt.lab.dev.releases import Release
 from yakt.line.declarations import COMMANDS
 from yakt.metadata.answers import Answer, Pairs
 

@@ -10,9 +10,9 @@ import trio
 
 from tests.kafka.lab.kafka_controller import KafkaController
 from tests.kafka.lab.tools import Tools
-from yakt.dev import processes
-from yakt.dev.configs import dev_configs
 from yakt.ids import format_uuid
+from yakt.lab.dev import processes
+from yakt.lab.dev.configs import dev_configs
 from yakt.server.parts import new_uuid
 
 CLUSTER_ID = "2RzU5CPhSIOjfQU-PhU-1w"

@@ -33,12 +33,12 @@ from confluent_kafka.cimpl import NewTopic
 from tests.kafka.lab.kafka_controller import AT_3_9, KafkaController
 from tests.kafka.lab.tools import Tools, running_tools
 from yakt.config.settings import Config
-from yakt.dev import processes
-from yakt.dev.brokers import BrokerProcess
-from yakt.dev.cluster import open_cluster
-from yakt.dev.configs import dev_configs, for_brokers
-from yakt.dev.processes import Process
-from yakt.dev.releases import Release, find_release
+from yakt.lab.dev import processes
+from yakt.lab.dev.brokers import BrokerProcess
+from yakt.lab.dev.cluster import open_cluster
+from yakt.lab.dev.configs import dev_configs, for_brokers
+from yakt.lab.dev.processes import Process
+from yakt.lab.dev.releases import Release, find_release
 
 BROKERS = 3
 START_S = 120.0

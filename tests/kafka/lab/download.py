@@ -1,7 +1,7 @@
 """Downloads the jars that the tests need, before any test waits for them: `python -m tests.kafka.lab.download`."""
 
 from tests.kafka.lab.streams import find_streams
-from yakt.dev.releases import DEFAULT, TRIED, find_release
+from yakt.lab.dev.releases import DEFAULT, TRIED, find_release
 
 if __name__ == "__main__":
     for version in TRIED:

@@ -6,8 +6,8 @@ from pathlib import Path
 import attrs
 
 from tests.kafka.lab.tools import Tools
-from yakt.dev.processes import Process
-from yakt.dev.releases import Release
+from yakt.lab.dev.processes import Process
+from yakt.lab.dev.releases import Release
 
 AT_3_9 = ("--release-version", "3.9-IV0")
 """For `format`: the features of a new cluster of YAKt."""

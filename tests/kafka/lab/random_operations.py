@@ -30,9 +30,9 @@ import attrs
 import msgspec
 
 from tests.controller.cluster import SETTINGS, Cluster
-from yakt.dev.releases import Release, find_release
 from yakt.errors import RefusedError
 from yakt.ids import ZERO_UUID, Uuid
+from yakt.lab.dev.releases import Release, find_release
 from yakt.metadata import commands as c
 from yakt.metadata.entities import Entity
 from yakt.metadata.features import ELR_VERSION, METADATA_VERSION, SUPPORTED

@@ -2,7 +2,7 @@
 
 import pytest
 
-from yakt.dev.releases import TRIED
+from yakt.lab.dev.releases import TRIED
 
 BEFORE_RELEASE = pytest.mark.before_release
 OLDEST, *BETWEEN, NEWEST = TRIED

@@ -25,16 +25,16 @@ from tests.kafka.lab.kafka_controller import AT_3_9
 from tests.kafka.lab.tools import running_tools
 from tests.kafka.lab.twins import FEATURES, NO_LIMIT, SESSION_MS
 from yakt.config.settings import Config
-from yakt.dev import processes
-from yakt.dev.cluster import open_cluster
-from yakt.dev.configs import dev_configs
-from yakt.dev.processes import Process
-from yakt.dev.releases import find_release
 from yakt.ids import Uuid
 from yakt.kafka import apis
 from yakt.kafka.apis import Api
 from yakt.kafka.messages import brokers as broker_wire
 from yakt.kafka.messages import topics as wire
+from yakt.lab.dev import processes
+from yakt.lab.dev.cluster import open_cluster
+from yakt.lab.dev.configs import dev_configs
+from yakt.lab.dev.processes import Process
+from yakt.lab.dev.releases import find_release
 
 BROKERS = range(100, 300)
 PARTITIONS, TOPICS_AT_ONCE, REPLICATION = 50, 20, 3

@@ -35,13 +35,13 @@ from tests.kafka.lab import checks, load
 from tests.kafka.lab.checks import Sample
 from tests.kafka.lab.tools import Tools, running_tools
 from yakt.client.trio_client import Client, open_client
-from yakt.dev.cluster import Cluster, open_cluster
-from yakt.dev.configs import dev_configs, for_brokers
-from yakt.dev.processes import Process
-from yakt.dev.releases import TRIED, Release, find_release
 from yakt.errors import ConfigError, NotReachedError, RefusedError
-from yakt.offline.files import find_logs
-from yakt.offline.verify import verify
+from yakt.lab.dev.cluster import Cluster, open_cluster
+from yakt.lab.dev.configs import dev_configs, for_brokers
+from yakt.lab.dev.processes import Process
+from yakt.lab.dev.releases import TRIED, Release, find_release
+from yakt.ops.log.files import find_logs
+from yakt.ops.log.verify import verify
 
 RECOVERY_S = 120.0
 """The timeout for a recovery: a broker session, the start of a JVM, and replicas that catch up."""

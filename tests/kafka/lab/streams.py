@@ -6,8 +6,8 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 from pathlib import Path
 
-from yakt.dev.releases import FETCH_S, Release, cache_directory
 from yakt.errors import ConfigError
+from yakt.lab.dev.releases import FETCH_S, Release, cache_directory
 
 _SOURCE = Path(__file__).with_name("WordCount.java")
 

@@ -11,7 +11,7 @@ from pathlib import Path
 
 import attrs
 
-from yakt.dev.releases import Release
+from yakt.lab.dev.releases import Release
 
 TOOL_S = 180.0
 SHELL_S = (15.0, 15.0, 15.0, 30.0, 30.0, 60.0, 120.0)
@@ -44,7 +44,7 @@ class Tools:
         self._lock = threading.Lock()
 
     def run(self, tool: str, *arguments: str, stdin: str = "") -> ToolResult:
-        """Run one of `yakt.dev.releases.TOOLS`, or any main class by its full name."""
+        """Run one of `yakt.lab.dev.releases.TOOLS`, or any main class by its full name."""
         main = tool if "." in tool else self.release.main_of(tool)
         with self._lock:
             process = self._running()

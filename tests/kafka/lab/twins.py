@@ -15,12 +15,12 @@ from tests.kafka.harness import Client, KafkaServer, running_server
 from tests.kafka.lab.kafka_controller import AT_3_9, KafkaController
 from tests.kafka.lab.tools import Tools
 from tests.node.cluster import CLUSTER_ID
-from yakt.dev import processes
-from yakt.dev.configs import dev_configs
 from yakt.ids import Uuid
 from yakt.kafka import apis
 from yakt.kafka.apis import Api
 from yakt.kafka.messages import brokers as wire
+from yakt.lab.dev import processes
+from yakt.lab.dev.configs import dev_configs
 
 BROKERS = (1, 2, 3, 4, 5)
 CONTROLLER_ID = 3000

@@ -15,8 +15,8 @@ import attrs
 
 from tests.kafka.lab.checks import Commit, Delivery
 from tests.kafka.lab.load import ProducerResults
-from yakt.dev import die_with_parent
-from yakt.dev.releases import Release
+from yakt.lab.dev import die_with_parent
+from yakt.lab.dev.releases import Release
 
 WAIT_S = 180.0
 STOP_S = 120.0

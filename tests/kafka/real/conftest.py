@@ -6,7 +6,7 @@ import pytest
 
 from tests.kafka.lab.cluster import KafkaCluster, running_cluster
 from tests.kafka.lab.tools import Tools
-from yakt.dev.releases import TRIED
+from yakt.lab.dev.releases import TRIED
 
 
 @pytest.fixture(scope="package")

@@ -10,7 +10,7 @@ from tests.kafka.lab.cluster import KafkaCluster, running_cluster
 from tests.kafka.lab.releases import OLDEST_AND_NEWEST
 from tests.kafka.lab.tools import Tools
 from yakt import cli
-from yakt.dev.configs import format_config
+from yakt.lab.dev.configs import format_config
 
 pytestmark = [pytest.mark.processes, pytest.mark.slow]
 NODES = (1, 2, 3)

@@ -12,9 +12,9 @@ import trio
 
 from tests.kafka.lab.cluster import WAIT_S
 from tests.kafka.lab.tools import Tools
-from yakt.dev.brokers import BrokerProcess
-from yakt.dev.processes import ProcessError, wait_serving
-from yakt.dev.releases import TRIED
+from yakt.lab.dev.brokers import BrokerProcess
+from yakt.lab.dev.processes import ProcessError, wait_serving
+from yakt.lab.dev.releases import TRIED
 
 pytestmark = [pytest.mark.processes, pytest.mark.slow]
 

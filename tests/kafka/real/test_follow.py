@@ -9,10 +9,10 @@ from pathlib import Path
 import pytest
 import trio
 
-from tests.backup.commands import yakt
 from tests.kafka.lab.combined import CLUSTER_ID, HANGS_S, Combined, combined_servers
 from tests.kafka.lab.releases import BEFORE_RELEASE, NEWEST, OLDEST, OLDEST_AND_NEWEST
 from tests.kafka.lab.tools import Tools
+from tests.ops.backup.commands import yakt
 from tests.support.cluster import ok
 from tests.support.follower import Follower, following, refusal
 

@@ -14,12 +14,12 @@ from tests.kafka.lab.kafka_controller import KafkaController
 from tests.kafka.lab.tools import Tools
 from yakt import cli
 from yakt.config.file import load_config
-from yakt.dev import processes
-from yakt.dev.brokers import BrokerProcess
-from yakt.dev.cluster import open_cluster
-from yakt.dev.configs import dev_configs, for_brokers
 from yakt.kafka import apis
 from yakt.kafka.messages import cluster, configs, security, topics
+from yakt.lab.dev import processes
+from yakt.lab.dev.brokers import BrokerProcess
+from yakt.lab.dev.cluster import open_cluster
+from yakt.lab.dev.configs import dev_configs, for_brokers
 from yakt.metadata.acls import ALLOW, CLUSTER_NAME, CLUSTER_TYPE, LITERAL, OPERATIONS, PREFIXED, TOPIC_TYPE
 
 pytestmark = [pytest.mark.processes, pytest.mark.slow]

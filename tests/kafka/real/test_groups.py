@@ -8,8 +8,8 @@ import pytest
 from tests.kafka.lab.cluster import running_cluster
 from tests.kafka.lab.streams import counting_words, find_streams
 from tests.kafka.lab.tools import Tools
-from yakt.dev.releases import TRIED
 from yakt.errors import ConfigError
+from yakt.lab.dev.releases import TRIED
 
 pytestmark = [pytest.mark.processes, pytest.mark.slow]
 

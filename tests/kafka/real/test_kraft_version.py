@@ -15,12 +15,12 @@ from tests.kafka.lab.releases import OLDEST_AND_NEWEST
 from tests.kafka.lab.tools import Tools
 from yakt.client.trio_client import open_client
 from yakt.config.settings import ClusterConfig, Config, NodeConfig, QuorumConfig, VoterAddress
-from yakt.dev import processes
-from yakt.dev.brokers import BrokerProcess
-from yakt.dev.cluster import open_cluster
-from yakt.dev.configs import dev_configs
 from yakt.errors import RefusedError
 from yakt.ids import NodeId
+from yakt.lab.dev import processes
+from yakt.lab.dev.brokers import BrokerProcess
+from yakt.lab.dev.cluster import open_cluster
+from yakt.lab.dev.configs import dev_configs
 from yakt.metadata.answers import Answer
 
 pytestmark = [pytest.mark.processes, pytest.mark.slow]

@@ -15,17 +15,17 @@ from tests.kafka.lab.tools import Tools
 from yakt import cli
 from yakt.client.trio_client import Client, open_client
 from yakt.config.settings import ClusterConfig, Config, NodeConfig, VoterAddress
-from yakt.dev import processes
-from yakt.dev.brokers import BrokerProcess
-from yakt.dev.cluster import open_cluster
-from yakt.dev.configs import dev_configs, for_brokers
-from yakt.dev.releases import TRIED
 from yakt.ids import NodeId
 from yakt.image import snapshot
+from yakt.lab.dev import processes
+from yakt.lab.dev.brokers import BrokerProcess
+from yakt.lab.dev.cluster import open_cluster
+from yakt.lab.dev.configs import dev_configs, for_brokers
+from yakt.lab.dev.releases import TRIED
 from yakt.metadata.codec import decode, kind_of
-from yakt.offline.files import find_logs
-from yakt.offline.replay import load_image
-from yakt.offline.verify import verify
+from yakt.ops.log.files import find_logs
+from yakt.ops.log.replay import load_image
+from yakt.ops.log.verify import verify
 
 pytestmark = [pytest.mark.processes, pytest.mark.slow]
 IDS = (3000, 3001, 3002)

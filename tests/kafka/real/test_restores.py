@@ -12,8 +12,8 @@ from tests.kafka.lab.cluster import WAIT_S, KafkaCluster, running_cluster
 from tests.kafka.lab.releases import BEFORE_RELEASE, OLDEST_AND_NEWEST
 from tests.kafka.lab.tools import Tools
 from yakt import cli
-from yakt.backup.backup_file import read_backup
-from yakt.dev.configs import format_config
+from yakt.lab.dev.configs import format_config
+from yakt.ops.backup.backup_file import read_backup
 
 pytestmark = [pytest.mark.processes, pytest.mark.slow]
 NODES, BROKERS = (1, 2, 3), (11, 12)

@@ -31,8 +31,8 @@ from yakt.metadata.rows import (
     TOPIC_CONFIG,
     PartitionRow,
 )
-from yakt.offline.files import find_logs
-from yakt.offline.replay import load_image
+from yakt.ops.log.files import find_logs
+from yakt.ops.log.replay import load_image
 
 pytestmark = [pytest.mark.processes, pytest.mark.slow]
 CONFIG_REQUESTS, QUOTA_REQUESTS, PARTITION_REQUESTS = 300, 60, 250

@@ -18,10 +18,10 @@ from tests.kafka.lab.releases import BEFORE_RELEASE
 from tests.kafka.lab.tools import ToolResult, Tools
 from yakt.client.blocking_client import BlockingClient
 from yakt.config.settings import AccessConfig, Config, Listener
-from yakt.dev.brokers import BrokerProcess
-from yakt.dev.processes import ProcessError
-from yakt.dev.secure import secured
 from yakt.errors import RefusedError
+from yakt.lab.dev.brokers import BrokerProcess
+from yakt.lab.dev.processes import ProcessError
+from yakt.lab.dev.secure import secured
 from yakt.net.address import Address
 
 pytestmark = [pytest.mark.processes, pytest.mark.slow]

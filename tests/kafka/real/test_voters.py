@@ -15,9 +15,9 @@ from tests.kafka.lab.releases import OLDEST_AND_NEWEST
 from tests.kafka.lab.tools import ToolResult, Tools
 from yakt.client.trio_client import open_client
 from yakt.config.settings import ClusterConfig, Config, QuorumConfig
-from yakt.dev import processes
-from yakt.dev.cluster import Cluster, open_cluster
-from yakt.dev.configs import dev_configs
+from yakt.lab.dev import processes
+from yakt.lab.dev.cluster import Cluster, open_cluster
+from yakt.lab.dev.configs import dev_configs
 
 pytestmark = [pytest.mark.processes, pytest.mark.slow]
 VERSIONS = pytest.mark.parametrize("version", OLDEST_AND_NEWEST)

@@ -9,16 +9,16 @@ import attrs
 import pytest
 import trio
 
-from tests.backup.commands import restore, start, yakt
 from tests.kafka.lab.kafka_controller import KafkaController
 from tests.kafka.lab.releases import EACH_RELEASE
 from tests.kafka.lab.tools import Tools
+from tests.ops.backup.commands import restore, start, yakt
 from tests.support.cluster import ask, ok
 from yakt.batch import LeaderChange
-from yakt.dev import processes
-from yakt.dev.cluster import open_cluster
-from yakt.dev.configs import dev_configs
 from yakt.ids import ZERO_UUID, Offset
+from yakt.lab.dev import processes
+from yakt.lab.dev.cluster import open_cluster
+from yakt.lab.dev.configs import dev_configs
 from yakt.storage import format as fmt
 from yakt.wire import batch as wire
 

@@ -11,8 +11,8 @@ from tests.logs import capture_logs
 from tests.node.cluster import parse
 from tests.storage.fake_files import FakeFiles
 from yakt.metadata.answers import Answer, Row
-from yakt.node.leader_log import LeaderLog
 from yakt.node.quorum.health import assess
+from yakt.node.quorum.leader_log import LeaderLog
 
 
 def voter(node_id: int, silent_ms: int | None = 100, role: str | None = "follower", **more: object) -> Row:

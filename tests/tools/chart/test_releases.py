@@ -12,7 +12,7 @@ import pytest
 
 from tests.tools.chart.control_plane import ControlPlane, helm, running_control_plane, until
 from tests.tools.chart.pods import Kubelet, Pod, running_kubelet
-from yakt.config.certs import make_authority, make_certificates
+from yakt.ops.setup.certs import make_authority, make_certificates
 
 pytestmark = [pytest.mark.processes, pytest.mark.external, pytest.mark.slow]
 

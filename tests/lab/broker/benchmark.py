@@ -1,0 +1,110 @@
+"""What simulated brokers cost, beside real ones: `python -m tests.lab.broker.benchmark`. It needs Linux, Java and kcat.
+
+CPU time and memory are those of all processes of a cluster, nodes included. Memory is the proportional set size, in
+which a page that several processes share counts once.
+"""
+
+import os
+import subprocess
+import sys
+from collections.abc import Iterator
+from contextlib import contextmanager, suppress
+from pathlib import Path
+from typing import NamedTuple
+
+from yakt.lab.dev.own_command import yakt_command
+from yakt.testing import KafkaCluster
+
+RECORDS = 120_000
+
+
+class Cost(NamedTuple):
+    cpu_s: float
+    megabytes: float
+
+    def __str__(self) -> str:
+        return f"{self.cpu_s:6.2f} s {self.megabytes:6.0f} MB"
+
+
+def children_of(pid: int) -> list[int]:
+    """All processes below this one."""
+    parents = {}
+    for path in Path("/proc").glob("[0-9]*/stat"):
+        with suppress(OSError):  # it has just ended
+            parents[int(path.parent.name)] = int(path.read_text().rpartition(")")[2].split()[1])
+    found = [pid]
+    for parent in found:
+        found += [child for child, its in parents.items() if its == parent]
+    return found[1:]
+
+
+def cost_of(pids: list[int]) -> Cost:
+    """What these processes have used so far, with their children that have ended."""
+    ticks = kilobytes = 0
+    for pid in pids:
+        ticks += sum(map(int, Path(f"/proc/{pid}/stat").read_text().rpartition(")")[2].split()[11:15]))
+        kilobytes += int(Path(f"/proc/{pid}/smaps_rollup").read_text().partition("Pss:")[2].split()[0])
+    return Cost(ticks / os.sysconf("SC_CLK_TCK"), kilobytes / 1024)
+
+
+def traffic_s(address: str, pids: list[int]) -> float:
+    """The CPU time of a cluster for records of 100 bytes in batches of 16 KB, written to three replicas and read."""
+    lines = b"".join(b"%0100d\n" % number for number in range(RECORDS))
+    kcat = ["kcat", "-b", address, "-t", "load", "-p", "0"]
+    subprocess.run([*kcat, "-P"], input=b"first\n", check=True)
+    before = cost_of(pids)
+    subprocess.run([*kcat, "-P", "-Xbatch.size=16384", "-Xacks=all", "-Xmax.in.flight=1"], input=lines, check=True)
+    read = subprocess.run([*kcat, "-C", "-q", "-o", "1", "-c", str(RECORDS)], stdout=subprocess.PIPE, check=True)
+    assert read.stdout == lines
+    return cost_of(pids).cpu_s - before.cpu_s
+
+
+@contextmanager
+def running_fixture() -> Iterator[tuple[str, list[int]]]:
+    """The cluster of the fixture: the address of a broker, and all processes."""
+    others = children_of(os.getpid())
+    with KafkaCluster(timeout=300) as cluster:
+        yield cluster.address(11), [pid for pid in children_of(os.getpid()) if pid not in others]
+
+
+@contextmanager
+def running_dev(*arguments: str) -> Iterator[tuple[str, list[int]]]:
+    """`yakt dev`, once its brokers serve: the address of one, and all processes."""
+    command = yakt_command("dev", "--base-port=0", *arguments)
+    with subprocess.Popen(command, stdin=subprocess.DEVNULL, stdout=subprocess.PIPE, text=True) as dev:
+        try:
+            line = next(line for line in dev.stdout if line.startswith("Kafka clients connect to"))
+            yield line.split()[-1].rstrip(":"), [dev.pid, *children_of(dev.pid)]
+        finally:
+            dev.terminate()
+            dev.communicate()
+
+
+def main() -> int:
+    """Print the figures; the exit status is 1 if one is beyond its bound."""
+    with running_fixture():
+        pass  # this compiles the modules
+    with running_fixture() as (address, pids):
+        fixture, fixture_traffic_s = cost_of(pids), traffic_s(address, pids)
+    with running_dev("--nodes=1", "--brokers=3") as (address, pids):
+        real, real_traffic_s = cost_of(pids), traffic_s(address, pids)
+    with running_dev("--simulated=200") as (_, pids):
+        many = cost_of(pids)
+    checks = {
+        f"start of the fixture            {fixture}   at most 2 s, 100 MB": fixture.cpu_s <= 2
+        and fixture.megabytes <= 100,
+        f"the same with Kafka's brokers   {real}   at least ten times as much": all(
+            theirs >= 10 * ours for theirs, ours in zip(real, fixture, strict=True)
+        ),
+        f"start of 200 brokers, 3 nodes   {many}   at most 8 s, 400 MB": many.cpu_s <= 8 and many.megabytes <= 400,
+        f"{RECORDS:,} records, in and out     {fixture_traffic_s:6.2f} s             at most 2 s": fixture_traffic_s
+        <= 2,
+        f"the same with Kafka's brokers   {real_traffic_s:6.2f} s": True,
+    }
+    for line, holds in checks.items():
+        print(line + ("" if holds else "   MISSED"))
+    return not all(checks.values())
+
+
+if __name__ == "__main__":
+    sys.exit(main())

@@ -1,0 +1,54 @@
+"""Record batches as a client writes them, made and read without the code under test."""
+
+import struct
+from collections.abc import Sequence
+
+import google_crc32c
+
+from yakt.lab.broker.batches import Batch, read_batch
+from yakt.wire.varint import encode_varint, read_varint
+
+NOW_MS = 1_700_000_000_000
+
+
+def encoded(
+    *values: bytes,
+    producer: tuple[int, int, int] = (-1, -1, -1),
+    times: Sequence[int] = (),
+    attributes: int = 0,
+    count: int | None = None,
+) -> bytes:
+    """A batch of these records. `producer` is id, epoch and first sequence number; `times` are after NOW_MS."""
+    times = times or [0] * len(values)
+    records = b""
+    for delta, (value, time) in enumerate(zip(values, times, strict=True)):
+        numbers = b"".join(map(encode_varint, (time - times[0], delta, -1, len(value))))
+        records += encode_varint(len(numbers + value) + 2) + b"\0" + numbers + value + b"\0"
+    first, last = NOW_MS + times[0], NOW_MS + max(times)
+    count = len(values) if count is None else count
+    body = struct.pack(">hiqqqhii", attributes, len(values) - 1, first, last, *producer, count) + records
+    return struct.pack(">qiibI", 0, len(body) + 9, -1, 2, google_crc32c.value(body)) + body
+
+
+def batch(*values: bytes, **options: object) -> Batch:
+    """The same, as a broker has read it."""
+    return read_batch(encoded(*values, **options), 2**20)
+
+
+def decoded(data: bytes) -> list[tuple[int, bytes]]:
+    """The offset and value of each record in uncompressed batches."""
+    found = []
+    while data:
+        base_offset, length, _, _, crc = struct.unpack_from(">qiibI", data)
+        assert google_crc32c.value(data[21 : 12 + length]) == crc
+        position = 61
+        while position < 12 + length:
+            size, start = read_varint(data, position)
+            numbers, at = [], start + 1
+            for _ in range(4):
+                number, at = read_varint(data, at)
+                numbers.append(number)
+            found.append((base_offset + numbers[1], data[at : at + numbers[3]]))
+            position = start + size
+        data = data[12 + length :]
+    return found

@@ -1,0 +1,143 @@
+"""A client that sends single requests, so that tests see exactly what a broker answers."""
+
+import socket
+import time
+from collections.abc import Callable
+from typing import Any, Self, TypeVar
+
+from tests.lab.broker.records import decoded
+from yakt.kafka import codec
+from yakt.kafka.apis import Api
+from yakt.kafka.messages import fetch
+from yakt.lab.broker import apis
+from yakt.lab.broker.messages import descriptions, groups, logs, offsets
+from yakt.net.address import Address
+
+T = TypeVar("T")
+WAIT_S = 120.0
+
+
+def eventually(look: Callable[[], T], holds: Callable[[T], object] = bool) -> T:
+    """Ask until the answer fits. Kafka's protocol has no way to wait for a change of metadata or of a group."""
+    deadline = time.monotonic() + WAIT_S
+    while not holds(seen := look()):
+        assert time.monotonic() < deadline, f"still {seen} after {WAIT_S:g} s"
+        time.sleep(0.05)
+    return seen
+
+
+class Wire:
+    """One connection. Partition 0 is meant wherever a topic is named."""
+
+    def __init__(self, address: str) -> None:
+        self.socket = socket.create_connection(Address.parse(address), WAIT_S)
+        self._input = self.socket.makefile("rb")
+        self._sent: list[tuple[Api, int]] = []
+
+    def __enter__(self) -> Self:
+        return self
+
+    def __exit__(self, *exc: object) -> None:
+        self._input.close()
+        self.socket.close()
+
+    def send_frame(self, frame: bytes) -> None:
+        self.socket.sendall(len(frame).to_bytes(4) + frame)
+
+    def receive_frame(self) -> bytes | None:
+        """The next frame; None if the broker has closed the connection."""
+        try:
+            size = self._input.read(4)
+        except ConnectionResetError:
+            return None
+        return self._input.read(int.from_bytes(size)) if size else None
+
+    def send(self, api: Api, body: Any, version: int | None = None) -> None:
+        """Send a request, by default of the highest version. `receive` returns the response."""
+        version = api.max_version if version is None else version
+        self.send_frame(codec.encode_request(api, version, 7, "wire", codec.at_version(api.request, body, version)))
+        self._sent.append((api, version))
+
+    def receive(self) -> Any:
+        """The response to the last request; None if the broker has closed the connection."""
+        frame = self.receive_frame()
+        return None if frame is None else codec.decode_response(*self._sent.pop(), frame)[1]
+
+    def ask(self, api: Api, body: Any, version: int | None = None) -> Any:
+        self.send(api, body, version)
+        return self.receive()
+
+    def metadata(self, *topics: str, creates: bool = False) -> descriptions.MetadataResponse:
+        asked = tuple(descriptions.MetadataRequestTopic(name=name) for name in topics)
+        return self.ask(apis.METADATA, descriptions.MetadataRequest(asked, creates))
+
+    def send_records(self, topic: str, records: bytes, acks: int = -1, timeout_ms: int = 100_000) -> None:
+        data = logs.ProduceTopic(topic, partition_data=(logs.ProducePartition(0, records),))
+        self.send(apis.PRODUCE, logs.ProduceRequest(None, acks, timeout_ms, (data,)), 12)
+
+    def produced(self) -> tuple[int, int]:
+        """The error code and offset in the response to `send_records`."""
+        result = self.receive().responses[0].partition_responses[0]
+        return result.error_code, -1 if result.error_code else result.base_offset
+
+    def produce(self, topic: str, records: bytes, acks: int = -1, timeout_ms: int = 100_000) -> tuple[int, int]:
+        self.send_records(topic, records, acks, timeout_ms)
+        return self.produced()
+
+    def send_fetch(self, topic: str, offset: int = 0, wait_ms: int = 0, min_bytes: int = 1, **more: int) -> None:
+        asked = fetch.FetchPartition(**{"fetch_offset": offset, "partition_max_bytes": 2**24, **more})
+        topics = (fetch.FetchTopic(topic, partitions=(asked,)),)
+        self.send(apis.FETCH, fetch.FetchRequest(max_wait_ms=wait_ms, min_bytes=min_bytes, topics=topics), 12)
+
+    def fetch(self, topic: str, offset: int = 0, **more: int) -> fetch.FetchPartitionResult:
+        self.send_fetch(topic, offset, **more)
+        return self.receive().responses[0].partitions[0]
+
+    def values(self, topic: str, offset: int = 0) -> list[bytes]:
+        result = self.fetch(topic, offset)
+        assert result.error_code == 0
+        return [value for _, value in decoded(result.records)]
+
+    def list_offset(self, topic: str, timestamp: int = -1) -> logs.ListOffsetsPartitionResponse:
+        topics = (logs.ListOffsetsTopic(topic, (logs.ListOffsetsPartition(0, -1, timestamp),)),)
+        return self.ask(apis.LIST_OFFSETS, logs.ListOffsetsRequest(-1, 0, topics, 30_000)).topics[0].partitions[0]
+
+    def end_of_epoch(self, topic: str, epoch: int) -> tuple[int, int, int]:
+        """The error code, epoch and end offset."""
+        topics = (logs.OffsetForLeaderTopic(topic, (logs.OffsetForLeaderPartition(0, -1, epoch),)),)
+        [found] = (
+            self.ask(apis.OFFSET_FOR_LEADER_EPOCH, logs.OffsetForLeaderEpochRequest(-1, topics)).topics[0].partitions
+        )
+        return found.error_code, found.leader_epoch, found.end_offset
+
+    def log_size(self, topic: str) -> int:
+        """The bytes of this broker's replica, with those above the high watermark."""
+        request = logs.DescribeLogDirsRequest((logs.DescribableLogDirTopic(topic, (0,)),))
+        directories = self.ask(apis.DESCRIBE_LOG_DIRS, request).results
+        return sum(one.partition_size for each in directories for found in each.topics for one in found.partitions)
+
+    def coordinator(self, group: str) -> int:
+        """The broker that coordinates a group, as soon as there is one."""
+        request = groups.FindCoordinatorRequest(coordinator_keys=(group,))
+        found = eventually(
+            lambda: self.ask(apis.FIND_COORDINATOR, request).coordinators[0], lambda one: not one.error_code
+        )
+        return found.node_id
+
+    def commit(
+        self, group: str, topic: str, offset: int, member: str = "", generation: int = -1, text: str = ""
+    ) -> int:
+        """The error code."""
+        partitions = (offsets.OffsetCommitRequestPartition(0, offset, -1, text),)
+        topics = (offsets.OffsetCommitRequestTopic(topic, partitions=partitions),)
+        request = offsets.OffsetCommitRequest(group, generation, member, topics=topics)
+        return self.ask(apis.OFFSET_COMMIT, request, 9).topics[0].partitions[0].error_code
+
+    def committed(self, group: str, topic: str) -> tuple[int, int]:
+        """The error code and the offset, in the version that exporters use."""
+        topics = (offsets.OffsetFetchRequestTopic(topic, partition_indexes=(0,)),)
+        [found] = self.ask(apis.OFFSET_FETCH, offsets.OffsetFetchRequest(group, topics), 1).topics[0].partitions
+        return found.error_code, found.committed_offset
+
+    def group(self, group: str, version: int | None = None) -> groups.DescribedGroup:
+        return self.ask(apis.DESCRIBE_GROUPS, groups.DescribeGroupsRequest((group,)), version).groups[0]

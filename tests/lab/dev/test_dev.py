@@ -1,0 +1,99 @@
+"""`yakt dev` with real nodes: the tour, and a person at a terminal."""
+
+import os
+import re
+import subprocess
+import sys
+from pathlib import Path
+
+import pexpect
+import pytest
+
+from yakt.lab.dev.configs import CONF
+
+pytestmark = pytest.mark.processes
+
+HANGS_S = 120
+
+
+@pytest.fixture
+def command(tmp_path_factory: pytest.TempPathFactory) -> list[str]:
+    """`yakt dev` on free ports, with long timeouts for a busy machine."""
+    conf = tmp_path_factory.mktemp("conf")
+    for file in CONF.glob("node*.toml"):
+        text, count = re.subn(r"(?m)^fetch_timeout_ms = \d+", "fetch_timeout_ms = 4000", file.read_text())
+        assert count == 1
+        (conf / file.name).write_text(text)
+    run = f"""
+import sys
+from pathlib import Path
+from yakt.cli import main
+from yakt.client import trio_connection
+from yakt.lab.dev import configs
+trio_connection.CONNECT_S = {HANGS_S}
+configs.CONF = Path({str(conf)!r})
+sys.exit(main(["dev", "--base-port", "0", *sys.argv[1:]]))
+"""
+    return [sys.executable, "-c", run]
+
+
+def expect_all(dev: "pexpect.spawn[str]", *patterns: str) -> None:
+    """Wait until all of them have come, in any order."""
+    awaited = list(patterns)
+    while awaited:
+        del awaited[dev.expect(awaited)]
+
+
+@pytest.mark.slow
+def test_the_tour(command: list[str], tmp_path: Path) -> None:
+    environment = {**os.environ, "TMPDIR": str(tmp_path)}
+    tour = subprocess.run(
+        [*command, "--tour"], capture_output=True, text=True, timeout=HANGS_S, stdin=subprocess.DEVNULL, env=environment
+    )
+    assert tour.returncode == 0, tour.stdout + tour.stderr
+    assert re.search(r"\d\.\d\d s from the kill to the next commit", tour.stdout)
+    assert "This is the end of the tour." in tour.stdout
+    assert tour.stderr == ""
+    assert list(tmp_path.iterdir()) == []
+
+
+def test_commands_at_a_terminal(command: list[str], tmp_path: Path) -> None:
+    dev = pexpect.spawn(
+        command[0], [*command[1:], "--data", str(tmp_path)], encoding="utf-8", timeout=HANGS_S, dimensions=(50, 160)
+    )
+    try:
+        dev.expect("Ctrl-C ends it")
+        dev.expect(r"node (\d) leads, epoch \d+\r\n")
+        first = int(dev.match[1])
+        dev.sendline("broker register 11 host=localhost port=9092 session=3600000")
+        dev.expect(r"\r\nOK offset=\d+ epoch=\d+ uuid=\S+ fenced=true\r\n")
+        dev.sendline("broker heartbeat 11")
+        dev.expect(r"\r\nOK offset=\d+ fenced=false")
+        dev.sendline("topic create orders")
+        dev.expect(r"offset \d+: [^\r\n]*orders")
+
+        second = first % 3 + 1
+        leader = 0
+        while leader != second:  # on a busy machine, the third node may be elected instead
+            dev.sendline(f"leader {second}")
+            dev.expect(r"\r\nOK leader=(\d) epoch=\d+\r\n")
+            leader = int(dev.match[1])
+        dev.sendline(f"kill {second}")
+        # The nodes are asked ten times a second, so `yakt dev` may never see the killed node lead.
+        ways = (r"elected after \d+\.\d\d s without a leader", "it has taken over", "it was elected again")
+        elected = rf"node [^{second}] leads, epoch \d+: ({'|'.join(ways)})"
+        expect_all(dev, rf"node {second} was killed \(SIGKILL\)", elected)
+        dev.sendline(f"start {second}")
+        dev.expect(rf"node {second} starts")
+        dev.sendline("config set topic/orders retention.ms=1000")
+        expect_all(dev, r"\r\nOK offset=\d+\r\n", r"offset \d+: [^\r\n]*retention.ms")
+        dev.sendline("topic creat x")
+        dev.expect("did-you-mean")
+        dev.sendintr()
+        dev.expect("stopping")
+        dev.expect(pexpect.EOF)
+        assert dev.wait() == 0
+    finally:
+        dev.close(force=True)
+    assert (tmp_path / "node1" / "__cluster_metadata-0").is_dir()
+    assert "Traceback" not in "".join(path.read_text() for path in tmp_path.glob("*.log"))

@@ -1,0 +1,99 @@
+"""`yakt dev --simulated`, as a script drives it."""
+
+import os
+import resource
+import subprocess
+from collections.abc import Iterator
+from contextlib import contextmanager
+from pathlib import Path
+
+import pytest
+
+from tests.lab.broker.records import encoded
+from tests.lab.broker.wire import Wire
+from yakt.cli import main
+from yakt.lab.dev.own_command import yakt_command
+
+pytestmark = pytest.mark.processes
+
+
+class Dev:
+    def __init__(self, process: "subprocess.Popen[str]") -> None:
+        self._process = process
+        self.printed = ""
+        self.address = self.type("", "Kafka clients connect to").split()[-1].rstrip(":")
+
+    def type(self, line: str, awaited: str) -> str:
+        """Returns the next line that contains `awaited`."""
+        print(line, file=self._process.stdin, flush=True)
+        for printed in self._process.stdout:
+            self.printed += printed
+            if awaited in printed:
+                return printed
+        raise AssertionError(f"{awaited!r} is not in:\n{self.printed}")
+
+
+@contextmanager
+def running(*arguments: str) -> Iterator[Dev]:
+    """Without any program on the PATH, and with few files, as many systems allow by default."""
+    _, hard = resource.getrlimit(resource.RLIMIT_NOFILE)
+    with subprocess.Popen(
+        yakt_command("dev", "--nodes=1", "--base-port=0", *arguments),
+        stdin=subprocess.PIPE,
+        stdout=subprocess.PIPE,
+        stderr=subprocess.STDOUT,
+        text=True,
+        env={**os.environ, "PATH": ""},
+        preexec_fn=lambda: resource.setrlimit(resource.RLIMIT_NOFILE, (100, hard)),
+    ) as process:
+        try:
+            yield Dev(process)
+        finally:
+            process.terminate()
+            rest, _ = process.communicate()
+    assert process.returncode == 0, rest
+
+
+@pytest.mark.slow
+def test_typed_orders() -> None:
+    with running("--simulated=120") as dev:
+        with Wire(dev.address) as wire:
+            brokers = wire.metadata().brokers
+        assert [(one.node_id, one.rack) for one in brokers] == [(11 + n, f"r{n % 3 + 1}") for n in range(120)]
+        dev.type("topic create t assignment=[[11,12,13]]", "t:0 was created")
+        dev.type("stop 11 for=0.1", "t:0 is now led by broker 12")
+        dev.type("", "broker 11 joined the in-sync replicas")
+        dev.type("lag 13", "left the in-sync replicas")
+        dev.type("kill 100-101\nstatus", "117 serving")
+        dev.type("pause 100", "broker 100 is down; `start 100` starts it")
+        dev.type("stop 12\nstart 12", "broker 12 joined the in-sync replicas")
+        dev.type("kill 2", "there is no broker 2")
+        dev.type("kill 1", "node 1 was killed")
+        dev.type("help", "lag WHO")
+
+
+@pytest.mark.slow
+def test_kept_topics_return_empty(tmp_path: Path) -> None:
+    for is_first in (True, False):
+        with running("--simulated=1", f"--data={tmp_path}") as dev, Wire(dev.address) as wire:
+            assert ("all topics are empty again" not in dev.printed) == is_first
+            assert wire.metadata("t", creates=is_first).topics[0].partitions[0].leader_id == 11
+            assert wire.produce("t", encoded(b"a")) == (0, 0)
+
+
+@pytest.mark.parametrize(
+    ("arguments", "words"),
+    [
+        ("--simulated 0", "0 is not from 1 to 1000"),
+        ("--simulated 1001", "1001 is not from 1 to 1000"),
+        ("--simulated 3 --brokers 3", "together with --brokers"),
+        ("--simulated 3 --secure", "together with --secure"),
+        ("--simulated 3 --tour", "together with --tour"),
+        ("--simulated 3 --simulated-memory 5", "such as 64MiB"),
+        ("--simulated-memory 1G", "needs --simulated"),
+        ("--simulated 1000 --base-port 65000", "lower --base-port"),
+    ],
+)
+def test_refusals(arguments: str, words: str, capsys: pytest.CaptureFixture[str]) -> None:
+    assert main(["dev", *arguments.split()]) != 0
+    assert words in capsys.readouterr().err

@@ -1,0 +1,20 @@
+"""How many seeds are run, and the check of one."""
+
+import os
+
+import pytest
+
+from yakt.lab.sim.seed import simulate
+
+SEEDS = int(os.environ.get("YAKT_SIM_SEEDS", "200" if os.environ.get("CI") else "60"))
+"""How many seeds run in fast mode. A quarter as many run in full mode."""
+
+
+def chunks(count: int, size: int) -> list[object]:
+    """The first seed of each test, as parameters. Only the first of these tests is a quick one."""
+    return [pytest.param(first, marks=[pytest.mark.slow] if first else []) for first in range(0, count, size)]
+
+
+def check(first: int, count: int, mode: str) -> None:
+    failed = [outcome for seed in range(first, first + count) if (outcome := simulate(seed, mode=mode)).check]
+    assert not failed, "\n".join(outcome.line(3000, mode) for outcome in failed)

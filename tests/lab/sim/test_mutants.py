@@ -1,0 +1,716 @@
+"""The simulator finds bugs: each test puts one into a copy of the code, and the named invariant must fail.
+
+Most of them are bugs that other implementations of Raft have had. The same seeds must pass on the unchanged code. If an
+edit no longer fits because the code has changed, the test says so: adapt the edit.
+"""
+
+import json
+import shutil
+import subprocess
+import sys
+from collections.abc import Mapping
+from pathlib import Path
+from typing import Any
+
+import attrs
+import pytest
+
+from yakt.lab.sim.parameters import DEFAULT_TIMEOUTS, slow_links
+
+ROOT = Path(__file__).parents[3]
+TIMEOUT = 600
+
+SCRIPT = """
+import json, sys
+root, first, count, shape, check, mode = json.loads(sys.argv[1])
+sys.path.insert(0, root)
+import attrs, yakt
+from yakt.lab.sim.parameters import draw
+from yakt.lab.sim.seed import simulate
+assert yakt.__file__.startswith(root), yakt.__file__
+seen = []
+for seed in range(first, first + count):
+    outcome = simulate(seed, parameters=attrs.evolve(draw(seed), **shape), mode=mode)
+    if outcome.check is not None:
+        seen.append([seed, outcome.check, outcome.message])
+        if check is None or outcome.check.split()[0] in check:
+            break
+print(json.dumps(seen))
+"""
+"""Runs seeds on the code below `root` until one of the wanted invariants fails. Prints all failures."""
+
+Edit = tuple[str, str, str]
+"""A file, a text that it contains exactly once, and the replacement."""
+
+
+@attrs.frozen(kw_only=True)
+class Mutant:
+    """A bug. One of the invariants `checks` must fail within `seeds` seeds from `first` on.
+
+    `shape` are parameters that make the bug likely; the others are drawn from the seed. `first` once found
+    the bug, which keeps the test quick. After a change of the code, a later one may find it.
+    """
+
+    name: str
+    edits: tuple[Edit, ...]
+    checks: frozenset[str]
+    seeds: int = 40
+    first: int = 0
+    shape: Mapping[str, Any] = attrs.Factory(dict)
+    mode: str = "fast"
+
+
+CRASHY: Mapping[str, Any] = {
+    "nodes": 3,
+    "crash_every": 0.4,
+    "crash_leader": 0.5,
+    "restart_max": 0.3,
+    "lose_unsynced": True,
+}
+"""Nodes crash often, leaders even more often, and lose what was not flushed."""
+SCATTERED: Mapping[str, Any] = {"nodes": 3, "partition_every": 0.3, "fetch_batches": 1, "restart_max": 0.3}
+"""Logs diverge all the time, and are repaired one record at a time."""
+
+BUSY_FOLLOWERS: Mapping[str, Any] = {"nodes": 3, "writers": 6, "writes_max": 10, "cut_every": 0.2, "crash_every": 0.5}
+"""Connections end while groups of writes are under way to the leader."""
+CUT_OFF_LEADERS: Mapping[str, Any] = {
+    "nodes": 3,
+    "partition_every": 0.3,
+    "snapshot_every": 3,
+    "snapshot_keep": 1,
+    "writers": 6,
+    "writes_max": 10,
+    "request_timeout": 5.0,
+}
+"""A leader appends records that are never committed, and then has to load a snapshot."""
+LARGE_COMMANDS: Mapping[str, Any] = {
+    "nodes": 3,
+    "writers": 3,
+    "partition_every": 0.5,
+    "cut_every": 0.2,
+    "crash_every": None,
+    "snapshot_every": None,
+}
+"""The leader changes while it decides a command in slices."""
+VOTERS_CHANGE: Mapping[str, Any] = {
+    "nodes": 3,
+    "spares": 2,
+    "change_voters_every": 0.05,
+    "kraft_version": 1,
+    "partition_every": 0.3,
+    "restart_max": 0.3,
+}
+"""An operator adds and removes voters all the time."""
+CRASHES_WITHIN_STEPS: Mapping[str, Any] = {
+    "crash_between": 0.03,
+    "lose_unsynced": False,
+    "crash_every": None,
+    "partition_every": None,
+    "restart_max": 0.05,
+    "delay": 0.001,
+    "think": 0.2,
+}
+"""A leader crashes between an append and the messages about it, and little else goes wrong."""
+QUIET: Mapping[str, Any] = {"roll_back_every": None, "edit_every": None, "repair_every": None, "wipe_every": None}
+"""No directory is touched by anybody but its node."""
+
+TRUNCATES_ANYTHING: Edit = (
+    "yakt/raft/fetch.py",
+    "    if end_offset < quorum.high_watermark or log.last_epoch == quorum.epoch:\n",
+    "    if False:\n",
+)
+NO_ROLL_CALL: Edit = ("yakt/raft/voter_changes.py", "    answered = {\n", "    return True\n    answered = {\n")
+KNOWS_NO_HISTORIES: Edit = (
+    "yakt/raft/trust.py",
+    "    return lower != higher and",
+    "    return False and",
+)
+
+MUTANTS = (
+    Mutant(
+        name="M01-vote-before-quorum-state",
+        edits=(
+            (
+                "yakt/raft/vote.py",
+                "    effects.add(\n        Send(\n            source,\n            VoteResponse(",
+                "    effects.in_order.insert(\n        0,\n        Send(\n            source,\n"
+                "            VoteResponse(",
+            ),
+        ),
+        checks=frozenset({"S3", "S4"}),
+    ),
+    Mutant(
+        name="M04-vote-without-comparing-logs",
+        edits=(
+            (
+                "yakt/raft/vote.py",
+                "OffsetAndEpoch(request.last_epoch, request.log_end_offset) >= quorum.log.end\n",
+                "OffsetAndEpoch(request.last_epoch, request.log_end_offset) is not None\n",
+            ),
+        ),
+        checks=frozenset({"S6"}),
+        shape=SCATTERED,
+    ),
+    Mutant(
+        name="M05-logs-compared-by-length-only",
+        edits=(
+            (
+                "yakt/raft/vote.py",
+                "OffsetAndEpoch(request.last_epoch, request.log_end_offset) >= quorum.log.end\n",
+                "request.log_end_offset >= quorum.log.end_offset\n",
+            ),
+        ),
+        checks=frozenset({"S6"}),
+        seeds=150,
+        first=108,
+        shape=SCATTERED,
+    ),
+    Mutant(
+        name="M06-stale-vote-response-counts",
+        edits=(
+            ("yakt/raft/vote.py", "    if role.correlations.get(source) != correlation:\n        return\n", ""),
+            (
+                "yakt/raft/vote.py",
+                " and response.granted and response.epoch == quorum.epoch:",
+                " and response.granted:",
+            ),
+        ),
+        checks=frozenset({"S1"}),
+        seeds=150,
+        first=8,
+        shape={
+            "nodes": 5,
+            "tcp": False,
+            "duplication": 0.5,
+            "spike": 0.05,
+            "election_timeout": 0.05,
+            "fetch_timeout": 0.1,
+        },
+    ),
+    Mutant(
+        name="M07-fetch-before-fsync",
+        edits=(
+            ("yakt/raft/fetch.py", "    if log.flushed_end < log.end_offset and", "    if log.flushed_end < 0 and"),
+            ("yakt/raft/fetch.py", "quorum.log.durable_end, quorum.voters", "quorum.log.end, quorum.voters"),
+        ),
+        checks=frozenset({"S4"}),
+    ),
+    Mutant(
+        name="M08-leader-counts-what-it-has-not-flushed",
+        edits=(
+            (
+                "yakt/raft/quorum.py",
+                "self.log.flushed_end if voter == self.me.id",
+                "self.log.end_offset if voter == self.me.id",
+            ),
+        ),
+        checks=frozenset({"S9"}),
+    ),
+    Mutant(
+        name="M10-older-epochs-committed-by-counting",
+        edits=(("yakt/raft/fetch.py", " or offset <= leader.epoch_start_offset:", ":"),),
+        checks=frozenset({"S11"}),
+    ),
+    Mutant(
+        name="M11-epoch-start-off-by-one",
+        edits=(
+            (
+                "yakt/raft/fetch.py",
+                " or offset <= leader.epoch_start_offset:",
+                " or offset < leader.epoch_start_offset:",
+            ),
+        ),
+        checks=frozenset({"S11"}),
+    ),
+    Mutant(
+        name="M12-restarted-leader-goes-on",
+        edits=(
+            (
+                "yakt/raft/transitions.py",
+                "        _enter(quorum, effects, _resigned(quorum, effects, ()), found)\n",
+                "        leader = Leader(\n"
+                "            epoch_start_offset=quorum.log.end_offset,\n"
+                "            followers={voter: ReplicaProgress() for voter in quorum.voters.others},\n"
+                "            check_quorum_deadline=quorum.check_quorum_deadline(effects.now),\n"
+                "            begin_at=effects.now,\n"
+                "        )\n"
+                "        _enter(quorum, effects, leader, found)\n",
+            ),
+        ),
+        checks=frozenset({"S5", "S19"}),
+        shape=CRASHY,
+    ),
+    Mutant(
+        name="M13-leader-does-not-validate-the-fetch",
+        edits=(
+            (
+                "yakt/raft/fetch.py",
+                "    mismatch = quorum.log.find_mismatch(request.fetch_offset, request.last_fetched_epoch)\n",
+                "    mismatch = None\n"
+                "    if request.fetch_offset > quorum.log.end_offset:\n"
+                "        mismatch = quorum.log.find_mismatch(request.fetch_offset, request.last_fetched_epoch)\n",
+            ),
+        ),
+        checks=frozenset({"S5", "S7", "S9"}),
+        first=6,
+        shape={**SCATTERED, "snapshot_every": None},
+    ),
+    Mutant(
+        name="M15-stale-diverging-response-truncates",
+        edits=(
+            (
+                "yakt/raft/fetch.py",
+                "    if inflight is None or inflight.to != source or inflight.correlation != correlation:\n",
+                "    if inflight is None or inflight.to != source:\n",
+            ),
+            (
+                "yakt/raft/fetch.py",
+                " or not _matches_log(quorum, request):\n",
+                " or (response.diverging is None and not _matches_log(quorum, request)):\n",
+            ),
+            TRUNCATES_ANYTHING,
+        ),
+        checks=frozenset({"S10"}),
+        first=19,
+        shape={**SCATTERED, "tcp": False, "duplication": 0.5, "spike": 0.2, "delay": 0.005, "crash_every": 0.5},
+    ),
+    Mutant(
+        name="M22-no-check-quorum",
+        edits=(
+            (
+                "yakt/raft/quorum.py",
+                "        return self.fetch_timeout * 1.5\n",
+                '        return float("inf")\n',
+            ),
+        ),
+        checks=frozenset({"L1", "L2"}),
+        seeds=150,
+        shape={
+            "nodes": 5,
+            "tcp": False,
+            "core_only": True,
+            "restart_max": 0.05,
+            "crash_every": None,
+            "crash_all_every": None,
+        },
+    ),
+    Mutant(
+        name="M27-write-acknowledged-after-the-local-append",
+        edits=(
+            (
+                "yakt/node/replica/driver.py",
+                "        elif group.wait_end > self.loader.image.end_offset:\n"
+                "            self._pending.wait_for_offset(group, group.wait_end)\n"
+                "        elif state is UNCONFIRMED:",
+                "        elif state is UNCONFIRMED:",
+            ),
+        ),
+        checks=frozenset({"S16"}),
+        mode="full",
+    ),
+    Mutant(
+        name="M28-read-without-a-round",
+        edits=(
+            (
+                "yakt/raft/reads.py",
+                "        case Leader() as leader:\n"
+                "            start_round(quorum, effects, leader)\n"
+                "        case Follower(",
+                "        case Leader() as leader if quorum.high_watermark > leader.epoch_start_offset:\n"
+                "            quorum.reads.confirmed = ticket\n"
+                "            effects.add(ConfirmReads(ticket, quorum.high_watermark))\n"
+                "        case Follower(",
+            ),
+        ),
+        checks=frozenset({"S17"}),
+        seeds=100,
+        first=85,
+        shape={**SCATTERED, "readers": 3},
+    ),
+    Mutant(
+        name="M29-read-before-the-own-epoch-commits",
+        edits=(
+            (
+                "yakt/raft/reads.py",
+                "    if quorum.high_watermark <= leader.epoch_start_offset:\n"
+                "        return  # More records may be committed than this leader knows of (Raft paper, section 8).\n",
+                "",
+            ),
+        ),
+        checks=frozenset({"S17"}),
+        seeds=150,
+        shape={**SCATTERED, "readers": 3, "crash_leader": 0.3, "crash_every": 0.5},
+    ),
+    Mutant(
+        name="M30-voters-written-before-the-own-epoch-commits",
+        edits=(
+            ("yakt/raft/voter_records.py", "quorum.current_high_watermark(leader) is not None and ", ""),
+            # A node waits until its LeaderChange is applied before it asks the core for voter records.
+            (
+                "yakt/lab/sim/core_node.py",
+                " or self.state_machine.applied_end <= self._epoch_start:\n            return",
+                ":\n            return",
+            ),
+        ),
+        checks=frozenset({"S15"}),
+        shape={**CRASHY, "kraft_version": 1},
+    ),
+    Mutant(
+        name="M31-a-second-voter-set-before-the-first-is-committed",
+        edits=(
+            (
+                "yakt/raft/voter_records.py",
+                " and quorum.voters.record_offset < quorum.high_watermark",
+                "",
+            ),
+        ),
+        checks=frozenset({"S15"}),
+        shape={**CRASHY, "kraft_version": 1},
+        seeds=100,
+    ),
+    Mutant(
+        name="M32-a-snapshot-without-the-voters",
+        edits=(("yakt/lab/sim/full_node.py", "encoder.header(*control)", "encoder.header()"),),
+        checks=frozenset({"L8", "S15"}),
+        shape={"nodes": 3, "kraft_version": 1, "snapshot_every": 3, "snapshot_keep": 1, "crash_every": 0.5},
+        mode="full",
+    ),
+    Mutant(
+        name="M34-truncated-voters-stay-in-force",
+        edits=(
+            (
+                "yakt/raft/voters.py",
+                "        if self.history and self.history[-1][0] >= end_offset:",
+                "        if False:",
+            ),
+        ),
+        checks=frozenset({"S15"}),
+        first=6,
+        shape={**CRASHY, "kraft_version": 1, "wipe_every": None},
+    ),
+    Mutant(
+        name="M35-voters-older-than-a-loaded-snapshot-stay-in-force",
+        edits=(
+            (
+                "yakt/raft/core.py",
+                "                quorum.voters.restart(snapshot_id.offset, control)\n",
+                "                pass\n",
+            ),
+        ),
+        checks=frozenset({"S15"}),
+        shape={**SCATTERED, "kraft_version": 1, "snapshot_every": 3, "snapshot_keep": 1},
+    ),
+    Mutant(
+        name="M36-a-group-is-repeated-though-some-writes-have-no-request-id",
+        edits=(
+            (
+                "yakt/node/replica/forwarding.py",
+                "        if all(request.origin.request for",
+                "        if any(request.origin.request for",
+            ),
+        ),
+        checks=frozenset({"S16"}),
+        first=80,
+        shape=BUSY_FOLLOWERS,
+        mode="full",
+    ),
+    Mutant(
+        name="M37-a-write-below-a-loaded-snapshot-is-acknowledged",
+        edits=(
+            (
+                "yakt/node/replica/driver.py",
+                "            if epoch is None:\n",
+                "            if epoch is None:\n                continue\n            if epoch is None:\n",
+            ),
+        ),
+        checks=frozenset({"S16"}),
+        shape=CUT_OFF_LEADERS,
+        mode="full",
+    ),
+    Mutant(
+        name="M38-a-write-that-may-be-committed-is-refused-for-certain",
+        edits=(
+            (
+                "yakt/node/replica/driver.py",
+                'timed_out(maybe=True, message="not committed in time")',
+                'timed_out(maybe=False, message="not committed in time")',
+            ),
+        ),
+        checks=frozenset({"S22"}),
+        shape={"request_timeout": 0.1, "delay": 0.03},
+        mode="full",
+    ),
+    Mutant(
+        name="M39-election-timeouts-are-not-random",
+        edits=(
+            ("yakt/raft/quorum.py", "election_timeout * (1 + self.random())", "election_timeout * 1.5"),
+            ("yakt/raft/quorum.py", "slack) * self.random()", "slack) * 0.5"),
+            ("yakt/raft/quorum.py", "fast_election_backoff * self.random()", "fast_election_backoff * 0.5"),
+        ),
+        checks=frozenset({"L1"}),
+        shape={"nodes": 5, "lockstep": True},
+    ),
+    Mutant(
+        name="M40-a-read-is-answered-before-a-snapshot-is-loaded",
+        edits=(
+            (
+                "yakt/node/replica/driver.py",
+                "in self._pending.ready(loader.end_offset):",
+                "in self._pending.ready(self.high_watermark):",
+            ),
+        ),
+        checks=frozenset({"S17"}),
+        shape={**SCATTERED, "snapshot_every": 3, "snapshot_keep": 1, "crash_every": 0.5, "load_max": 1.0, "readers": 4},
+        mode="full",
+    ),
+    Mutant(
+        name="M41-a-replaced-disk-acknowledges-records-for-the-lost-one",
+        edits=(
+            (
+                "yakt/raft/voters.py",
+                "        return self._directories.get(replica.id) == replica.directory_id",
+                "        return replica.id in self._directories",
+            ),
+        ),
+        checks=frozenset({"S9"}),
+        shape={**CRASHY, "nodes": 5, "wipe_every": 0.5, "kraft_version": 0},
+    ),
+    Mutant(
+        name="M42-a-large-command-forgets-its-request-id",
+        edits=(
+            (
+                "yakt/controller/active.py",
+                "        return self._write(decision, origin, crc, values)",
+                "        return self._write(decision, without_request(origin), crc, values)",
+            ),
+        ),
+        checks=frozenset({"S16"}),
+        shape={**LARGE_COMMANDS, "large_write": 7, "request_timeout": 0.1},
+        mode="full",
+    ),
+    Mutant(
+        name="M43-a-command-of-a-deposed-leader-is-decided-again",
+        edits=(
+            (
+                "yakt/node/replica/driver.py",
+                "half_decided = [self._take_half_decided()] if self._has_begun_group else []",
+                "half_decided: list[WriteGroup] = []",
+            ),
+        ),
+        checks=frozenset({"S16"}),
+        seeds=100,
+        first=60,
+        shape={**QUIET, **LARGE_COMMANDS, "large_write": 6, "writes_max": 10, "stop_every": 0.1, "restart_max": 0.05},
+        mode="full",
+    ),
+    Mutant(
+        # Raft itself had this fault until 2015: "bug in single-server membership changes", on the list raft-dev.
+        name="M47-voters-change-before-a-commit-in-the-epoch",
+        edits=(
+            (
+                "yakt/raft/voter_records.py",
+                "    return quorum.current_high_watermark(leader) is not None and quorum.voters.record_offset",
+                "    return quorum.voters.record_offset",
+            ),
+            (
+                "yakt/raft/voter_changes.py",
+                "    if quorum.current_high_watermark(leader) is None:\n        return Obstacle.NOTHING_COMMITTED\n",
+                "",
+            ),
+            NO_ROLL_CALL,
+        ),
+        checks=frozenset({"S15"}),
+        first=4,
+        shape=VOTERS_CHANGE,
+    ),
+    Mutant(
+        name="M48-voters-change-before-the-last-change-is-committed",
+        edits=(
+            (
+                "yakt/raft/voter_records.py",
+                " is not None and quorum.voters.record_offset < quorum.high_watermark",
+                " is not None",
+            ),
+        ),
+        checks=frozenset({"S15"}),
+        shape=VOTERS_CHANGE,
+    ),
+    Mutant(
+        name="M49-a-removed-leader-counts-itself",
+        edits=(
+            (
+                "yakt/raft/quorum.py",
+                "        ends.sort(reverse=True)\n",
+                "        if not self.voters.includes_me:\n"
+                "            ends[ends.index(min(ends))] = self.log.flushed_end\n        ends.sort(reverse=True)\n",
+            ),
+        ),
+        checks=frozenset({"S9"}),
+        shape=VOTERS_CHANGE,
+    ),
+    Mutant(
+        name="M50-a-replaced-disk-is-swapped-in-one-record",
+        edits=(
+            (
+                "yakt/raft/voter_changes.py",
+                "    if voter.id in quorum.voters.ids:\n        return Obstacle.IS_VOTER\n",
+                "",
+            ),
+            ("yakt/raft/voter_changes.py", "    assert voter.id not in quorum.voters.ids\n", ""),
+            (
+                "yakt/raft/voter_changes.py",
+                "(*voter_records.described_voters(quorum), added))",
+                "(*(one for one in voter_records.described_voters(quorum) if one.id != voter.id), added))",
+            ),
+            (
+                "yakt/lab/sim/operator.py",
+                "            change: VoterChange = RemoveVoterRequested(lost[0])",
+                "            change: VoterChange = AddVoterRequested(self.nodes[lost[0].id].key)",
+            ),
+        ),
+        checks=frozenset({"S15"}),
+        shape={**VOTERS_CHANGE, "wipe_every": 0.3, "core_only": False, "change_voters_every": 1.0},
+    ),
+    Mutant(
+        # scylladb/scylladb#10618 and databendlabs/openraft#2098: nobody can be elected.
+        name="M51-a-leader-that-removed-itself-does-not-stand-again",
+        edits=(
+            (
+                "yakt/raft/quorum.py",
+                "        return self.voters.included_me_before and self.voters.record_offset >= self.high_watermark",
+                "        return False",
+            ),
+        ),
+        checks=frozenset({"L1", "L2"}),
+        first=27,
+        shape={**QUIET, **VOTERS_CHANGE, **CRASHES_WITHIN_STEPS, "nodes": 1, "spares": 1},
+    ),
+    Mutant(
+        # etcd-io/etcd#3699: a voter that was away when the leader was added does not know where to reach it.
+        name="M52-only-voters-that-the-log-or-the-configuration-names-are-reached",
+        edits=(("yakt/raft/quorum.py", "*self.voters.configured, *met}", "*self.voters.configured}"),),
+        checks=frozenset({"L1", "L2", "L4", "L6", "L11"}),
+        first=19,
+        seeds=100,
+        shape={**VOTERS_CHANGE, "crash_every": 0.3, "core_only": False},
+    ),
+    Mutant(
+        name="M53-a-node-with-an-empty-disk-leads-the-cluster-that-it-began",
+        edits=(
+            KNOWS_NO_HISTORIES,
+            TRUNCATES_ANYTHING,
+            ("yakt/raft/trust.py", "        return Distrust.OTHER_DISK\n", "        return None\n"),
+            ("yakt/raft/trust.py", "    elif said.history_id is not None:\n", "    elif False:\n"),
+        ),
+        checks=frozenset({"S10", "S23"}),
+        shape={**QUIET, "nodes": 1, "spares": 2, "change_voters_every": 0.1, "wipe_every": 1.0, "crash_all_every": 1.0},
+    ),
+    Mutant(
+        name="M54-a-healthy-majority-follows-a-recovered-node",
+        edits=(KNOWS_NO_HISTORIES, TRUNCATES_ANYTHING),
+        checks=frozenset({"S10", "S23"}),
+        shape={**QUIET, "nodes": 3, "repair_every": 1.0},
+    ),
+    Mutant(
+        name="M55-committed-records-are-truncated-after-a-rollback",
+        edits=(TRUNCATES_ANYTHING,),
+        checks=frozenset({"S10"}),
+        first=9,
+        shape={**QUIET, **SCATTERED, "roll_back_every": 0.5},
+    ),
+    Mutant(
+        name="M56-a-leader-whose-disk-hangs-leads-on",
+        edits=(("yakt/raft/slow_disk.py", "    if now - pace.sync_since < limit or", "    if True or"),),
+        checks=frozenset({"L9"}),
+        first=9,
+        shape={**QUIET, "nodes": 3, "ailment": "hung-disk", "core_only": False, "flush": 0.003},
+    ),
+    Mutant(
+        name="M57-a-follower-whose-disk-hangs-counts-in-health",
+        edits=(("yakt/node/quorum/health.py", '    if voter.get("trouble"):\n        return False\n', ""),),
+        checks=frozenset({"L10"}),
+        first=3,
+        shape={**QUIET, "nodes": 3, "ailment": "hung-disk", "core_only": False, "flush": 0.003},
+    ),
+    Mutant(
+        name="M58-a-voter-whose-removal-was-truncated-no-longer-votes",
+        edits=(
+            (
+                "yakt/raft/trust.py",
+                "    if said is not None and (quorum.me.id not in said.voters or",
+                "    if False and (",
+            ),
+            ("yakt/raft/trust.py", " and quorum.history_id == _name_by(replica)", " and False"),
+            ("yakt/raft/statistics.py", "    if progress.abstains:\n", "    if False:\n"),
+        ),
+        checks=frozenset({"L1", "L10"}),
+        seeds=300,
+        first=62,
+        shape={
+            **QUIET,
+            "nodes": 3,
+            "spares": 0,
+            "kraft_version": 0,
+            "change_voters_every": 3.0,
+            "partition_every": 0.1,
+            "cut_every": 0.05,
+            "delay": 0.03,
+            "tcp": True,
+            **dict.fromkeys(("crash_every", "crash_all_every", "stop_every", "pause_every", "hang_every", "ailment")),
+            **dict.fromkeys(("crash_handling", "crash_between", "crash_leader", "spike", "slow_flush"), 0.0),
+            **DEFAULT_TIMEOUTS,
+            "core_only": False,
+            "lockstep": False,
+        },
+    ),
+    Mutant(
+        name="M59-a-response-over-a-slow-link-is-asked-for-again",
+        edits=(("yakt/raft/core.py", "fetch.on_bytes_arrived(quorum, effects, peer)", "pass"),),
+        checks=frozenset({"L6"}),
+        shape={**QUIET, **slow_links(250_000.0), "nodes": 3, "core_only": False},
+    ),
+    Mutant(
+        name="M60-timers-do-not-grow-with-slow-syncs",
+        edits=(("yakt/raft/pace.py", "by_epochs), self.slack_max)", "by_epochs), 0.0)"),),
+        checks=frozenset({"L9", "L10"}),
+        first=2,
+        shape={**QUIET, **DEFAULT_TIMEOUTS, "nodes": 3, "ailment": "slow-syncs", "core_only": False},
+    ),
+    Mutant(
+        name="M61-voters-change-without-a-roll-call",
+        edits=(NO_ROLL_CALL,),
+        checks=frozenset({"S24"}),
+        first=35,
+        shape={**QUIET, **VOTERS_CHANGE, "wipe_every": 0.2},
+    ),
+)
+
+
+def find_failures(root: Path, mutant: Mutant, seeds: int, checks: frozenset[str] | None) -> list[list[Any]]:
+    """The seeds that fail on the code below `root`, up to the first failure of one of `checks` (None: of any)."""
+    wanted = sorted(checks) if checks is not None else None
+    asked = json.dumps([str(root), mutant.first, seeds, dict(mutant.shape), wanted, mutant.mode])
+    done = subprocess.run(
+        [sys.executable, "-c", SCRIPT, asked], cwd=root, capture_output=True, text=True, timeout=TIMEOUT, check=False
+    )
+    assert done.returncode == 0, done.stderr
+    seen: list[list[Any]] = json.loads(done.stdout)
+    return seen
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("mutant", MUTANTS, ids=lambda mutant: mutant.name)
+def test_a_bug_is_found(mutant: Mutant, tmp_path: Path) -> None:
+    shutil.copytree(ROOT / "yakt", tmp_path / "yakt", ignore=shutil.ignore_patterns("__pycache__"))
+    for name, old, new in mutant.edits:
+        path = tmp_path / name
+        text = path.read_text()
+        assert text.count(old) == 1, f"{mutant.name} fits {name} in {text.count(old)} places:\n{old}"
+        path.write_text(text.replace(old, new))
+    seen = find_failures(tmp_path, mutant, mutant.seeds, mutant.checks)
+    assert seen, f"{mutant.name}: no failure in {mutant.seeds} seeds from {mutant.first} on"
+    seed, check, message = seen[-1]
+    assert check.split()[0] in mutant.checks, f"{mutant.name}: only other invariants failed: {seen}"
+    clean = find_failures(ROOT, mutant, seed + 1 - mutant.first, None)
+    assert not clean, f"the unchanged code fails too: {clean}"
+    print(f"{mutant.name}: seed {seed}: {message}")

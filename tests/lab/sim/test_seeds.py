@@ -1,0 +1,40 @@
+"""The first seeds pass all checks in fast mode. CI runs many more of them than a developer.
+
+The seeds of the full mode are in `test_seeds_of_whole_nodes.py`, so that another worker can run them.
+"""
+
+import pytest
+
+from tests.lab.sim.seeds import SEEDS, check, chunks
+from yakt.lab.sim.seed import simulate
+
+CHUNK = 20
+"""Seeds in each test. Files with many tests are started first, and these take the longest."""
+
+
+@pytest.mark.parametrize("first", chunks(SEEDS, CHUNK))
+def test_the_core_passes_all_checks(first: int) -> None:
+    check(first, min(CHUNK, SEEDS - first), "fast")
+
+
+@pytest.mark.parametrize("mode", ["fast", "full"])
+def test_two_runs_of_a_seed_are_equal(mode: str) -> None:
+    trace: list[tuple[float, str, str]] = []
+    untraced = simulate(11, mode=mode)
+    traced = simulate(11, mode=mode, trace=lambda now, who, what: trace.append((now, who, what)))
+    again: list[tuple[float, str, str]] = []
+    assert untraced == traced == simulate(11, mode=mode, trace=lambda now, who, what: again.append((now, who, what)))
+    assert trace == again
+    assert untraced.committed > 0
+
+
+def test_different_seeds_give_different_runs() -> None:
+    assert simulate(1).fingerprint != simulate(2).fingerprint
+
+
+def test_a_disk_that_is_rolled_back_to_empty_may_lead_alone_if_its_file_says_so() -> None:
+    check(1504448, 1, "fast")
+
+
+def test_an_observer_is_no_stranger_after_the_first_leader_has_lost_its_first_record() -> None:
+    check(1504999, 1, "fast")

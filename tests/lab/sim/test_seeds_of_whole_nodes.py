@@ -1,0 +1,12 @@
+"""The first seeds pass all checks in full mode, which runs the driver, controller and image."""
+
+import pytest
+
+from tests.lab.sim.seeds import SEEDS, check, chunks
+
+CHUNK = 5
+
+
+@pytest.mark.parametrize("first", chunks(SEEDS // 4, CHUNK))
+def test_whole_nodes_pass_all_checks(first: int) -> None:
+    check(first, min(CHUNK, SEEDS // 4 - first), "full")

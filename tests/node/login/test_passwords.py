@@ -1,0 +1,141 @@
+"""How passwords are checked: right ones soon, wrong ones ever more slowly, and never many at a time."""
+
+from collections.abc import Callable
+from types import SimpleNamespace
+from typing import Any
+
+import pytest
+import trio
+import trio.testing
+
+from yakt.controller.scram import stored_key_of
+from yakt.errors import RefusedError
+from yakt.logger import logger
+from yakt.metadata.records import UserScramCredentialRecord
+from yakt.node.login.passwords import DELAY_MAX_S, DELAY_MIN_S, HOST_CHECKS_MAX, Passwords
+
+HASH_S = 0.01
+
+
+class Node:
+    """A node whose users are set by the test. A check takes HASH_S."""
+
+    def __init__(self) -> None:
+        self.scram: dict[tuple[str, int], Any] = {}
+        self.newer: dict[tuple[str, int], Any] = {}
+        self.image: Any = SimpleNamespace(scram=self.scram, scram_table=SimpleNamespace(changes=0, items={}))
+        self.checks = 0
+        self.passwords = Passwords(self, self.in_thread)
+
+    async def in_thread(self, check: Callable[[], bool]) -> bool:
+        self.checks += 1
+        await trio.sleep(HASH_S)
+        return check()
+
+    async def read_barrier(self) -> None:
+        self.scram.update(self.newer)
+
+    def credential(self, password: str, mechanism: int = 1) -> Any:
+        import hashlib
+
+        salted = hashlib.pbkdf2_hmac(["", "sha256", "sha512"][mechanism], password.encode(), b"salt", 4096)
+        record = UserScramCredentialRecord("a", mechanism, b"salt", stored_key_of(salted, mechanism), b"", 4096)
+        return SimpleNamespace(record=record)
+
+    async def time(self, user: str, password: str, host: str = "10.0.0.1") -> tuple[str, float]:
+        """The principal or the code of the refusal, and how long it took."""
+        began = trio.current_time()
+        try:
+            found = await self.passwords.check(user, password, f"{host}:5000")
+        except RefusedError as refusal:
+            found = refusal.code
+        return found, trio.current_time() - began
+
+
+@pytest.fixture
+def node(autojump_clock: trio.testing.MockClock) -> Node:
+    made = Node()
+    made.scram["alice", 2] = made.credential("apple", 2)
+    return made
+
+
+async def test_a_right_password_is_hashed_once(node: Node) -> None:
+    assert await node.time("alice", "apple") == ("User:alice", pytest.approx(HASH_S))
+    assert await node.time("alice", "apple") == ("User:alice", 0.0)
+    assert node.checks == 1
+    node.scram["alice", 2] = node.credential("pear", 2)
+    assert (await node.time("alice", "apple"))[0] == "UNAUTHENTICATED"
+    assert (await node.time("alice", "pear"))[0] == "User:alice"
+
+
+async def test_a_wrong_password_takes_as_long_as_an_unknown_user_and_longer_each_time(node: Node) -> None:
+    expected = DELAY_MIN_S
+    for _ in range(8):
+        known = await node.time("alice", "wrong", "10.0.0.1")
+        unknown = await node.time("nobody", "wrong", "10.0.0.2")
+        assert known == unknown == ("UNAUTHENTICATED", pytest.approx(min(expected, DELAY_MAX_S)))
+        expected *= 2
+    assert await node.time("alice", "apple", "10.0.0.1") == ("User:alice", pytest.approx(HASH_S))
+
+
+async def test_a_password_that_was_set_at_another_node_just_now_is_right(node: Node) -> None:
+    node.newer["bob", 1] = node.credential("new")
+    assert (await node.time("bob", "new"))[0] == "User:bob"
+
+
+async def test_guesses_leave_most_of_the_cpu_and_room_for_other_hosts(node: Node) -> None:
+    await node.time("alice", "apple")
+    found: list[str] = []
+
+    async def guess(number: int) -> None:
+        found.append((await node.time("admin", f"guess {number}"))[0])
+
+    async with trio.open_nursery() as nursery:
+        for number in range(50):
+            nursery.start_soon(guess, number)
+        await trio.sleep(1)
+        assert found.count("OVERLOADED") == 50 - HOST_CHECKS_MAX
+        assert await node.time("alice", "apple") == ("User:alice", 0.0), "who is known does not wait"
+        checks = node.checks
+        assert checks * HASH_S <= 0.3
+        assert (await node.time("bob", "x", "10.0.0.2"))[0] == "UNAUTHENTICATED"
+    assert found.count("UNAUTHENTICATED") == HOST_CHECKS_MAX
+
+
+async def test_clients_with_the_same_password_share_a_check(node: Node) -> None:
+    found: list[str] = []
+
+    async def log_in() -> None:
+        found.append((await node.time("alice", "apple"))[0])
+
+    async with trio.open_nursery() as nursery:
+        for _ in range(100):
+            nursery.start_soon(log_in)
+    assert found == ["User:alice"] * 100
+    assert node.checks == 1
+
+
+@pytest.mark.parametrize("host_of_user", ["10.0.0.1", "10.0.0.2"])
+async def test_a_host_at_its_limit_cannot_try_passwords_at_full_speed(node: Node, host_of_user: str) -> None:
+    await node.time("alice", "apple", host_of_user)
+    await node.time("alice", "apple", "10.0.0.3")
+    async with trio.open_nursery() as nursery:
+        for number in range(HOST_CHECKS_MAX):
+            nursery.start_soon(node.time, "alice", f"guess {number}")
+        await trio.testing.wait_all_tasks_blocked()
+        assert await node.time("alice", "pear") == await node.time("alice", "apple") == ("OVERLOADED", 0.0)
+        assert await node.time("alice", "apple", "10.0.0.3") == ("User:alice", 0.0)
+
+
+async def test_a_wrong_password_was_neither_logged_nor_counted(node: Node, monkeypatch: pytest.MonkeyPatch) -> None:
+    logged: list[tuple[str, dict[str, object]]] = []
+    monkeypatch.setattr(logger, "write", lambda _level, event, details: logged.append((event, dict(details))))
+    await node.time("alice", "apple")
+    await node.time("alice", "pear")
+    await node.time("alice", "plum")
+    await node.time("hunter2", "alice", host="10.0.0.2")
+    assert logged == [
+        ("login refused", {"client": "10.0.0.1", "user": "alice", "reason": "the password is wrong"}),
+        ("login refused", {"client": "10.0.0.2", "reason": "there is no such user"}),
+    ]
+    assert node.passwords.refused == {"wrong_password": 2, "unknown_user": 1, "overloaded": 0}

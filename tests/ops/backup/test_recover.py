@@ -1,0 +1,246 @@
+"""`yakt recover`: what it says, whom it refuses, and that a crash leaves the old log or the new one."""
+
+import functools
+import random
+import shutil
+import sys
+from collections.abc import Callable
+from pathlib import Path
+
+import pexpect
+import pytest
+
+from tests.ops.backup.snapshots import small_image
+from tests.storage.fake_files import FakeFiles, PowerCut
+from yakt import cli
+from yakt.batch import Endpoint, KRaftVersion, LeaderChange, RecordBatch, Voter, Voters
+from yakt.ids import ZERO_UUID, Epoch, NodeId, Offset, ReplicaKey, Uuid
+from yakt.image.from_log import load_image
+from yakt.image.image import MetadataImage
+from yakt.metadata.codec import encode
+from yakt.metadata.records import ControllerEndpoint, FeatureLevelRecord, ProducerIdsRecord, RegisterControllerRecord
+from yakt.node.replica.loader import replay
+from yakt.ops.backup.only_voter import recovered_state
+from yakt.ops.backup.recover import OLD_LOG, install_recovery
+from yakt.ops.backup.restored_state import EPOCH_JUMP, OFFSET_JUMP, PRODUCER_ID_JUMP, RestoredState
+from yakt.storage.store import Store, open_store
+from yakt.wire import batch as wire
+
+ME = ReplicaKey(NodeId(1), Uuid(bytes(range(1, 17))))
+HISTORY = Uuid(b"h" * 16)
+OLD_VOTERS = (NodeId(1), NodeId(2), NodeId(3))
+REGISTERED = RegisterControllerRecord(
+    1, Uuid(bytes(16)), False, (ControllerEndpoint("CONTROLLER", "a.local", 7401, 0),), ()
+)
+
+
+def control_batch(offset: int, epoch: int, *records: LeaderChange | KRaftVersion | Voters) -> RecordBatch:
+    crc, body = wire.seal_control(records, 1)
+    return RecordBatch(Offset(offset), Epoch(epoch), len(records), crc, body, records)
+
+
+def old_log(kraft_version: int = 0) -> list[RecordBatch]:
+    """The log of a node that was one of three voters."""
+    opening = control_batch(0, 5, LeaderChange(NodeId(2), OLD_VOTERS, OLD_VOTERS))
+    crc, body = wire.seal([encode(FeatureLevelRecord("metadata.version", 21)), encode(REGISTERED)], 1_700_000_000_000)
+    log = [opening, RecordBatch(Offset(1), Epoch(5), 2, crc, body)]
+    if kraft_version:
+        voters = Voters(tuple(Voter(node, ME.directory_id, (Endpoint("C", "h", node),)) for node in OLD_VOTERS))
+        log.append(control_batch(3, 5, KRaftVersion(1), voters))
+    return log
+
+
+def write(store: Store, log: list[RecordBatch]) -> None:
+    store.save_election(Epoch(7), None, None)
+    store.append(log)
+    flush = store.begin_flush()
+    assert flush is not None
+    flush.run()
+    store.finish_flush(flush)
+
+
+def open_fake(files: FakeFiles) -> Store:
+    return open_store(files, "demo", ME.id, lambda: ME.directory_id, voters=OLD_VOTERS)
+
+
+def image_of(log: list[RecordBatch]) -> MetadataImage:
+    image = MetadataImage()
+    for batch in log:
+        replay(image, batch)
+    return image
+
+
+def recovery(log: list[RecordBatch], me: ReplicaKey = ME) -> tuple[MetadataImage, RestoredState]:
+    image = image_of(log)
+    return image, recovered_state(image, me, Epoch(7), HISTORY)
+
+
+@pytest.mark.parametrize(("kraft_version", "endpoint"), [(0, ("CONTROLLER", "a.local", 7401)), (1, ("C", "h", 1))])
+def test_the_snapshot_of_the_only_voter(kraft_version: int, endpoint: tuple[str, str, int]) -> None:
+    log = old_log(kraft_version)
+    image, state = recovery(log)
+    assert state.snapshot_id == (7 + EPOCH_JUMP, log[-1].end_offset + OFFSET_JUMP)
+    assert state.epoch == 7 + EPOCH_JUMP
+    assert image.quorum_records == (KRaftVersion(1), Voters((Voter(ME.id, ME.directory_id, (Endpoint(*endpoint),)),)))
+    assert image.next_producer_id.get(0).next == PRODUCER_ID_JUMP
+
+
+def test_a_cluster_that_was_recovered_before_gives_no_producer_id_twice() -> None:
+    used = 3 * PRODUCER_ID_JUMP + 5000
+    crc, body = wire.seal([encode(ProducerIdsRecord(11, 4, used))], 1_700_000_000_000)
+    image, _ = recovery([*old_log(), RecordBatch(Offset(3), Epoch(5), 1, crc, body)])
+    assert image.next_producer_id.get(0).next == used + PRODUCER_ID_JUMP
+
+
+def test_a_new_disk_that_had_not_become_a_voter_yet_is_the_one_that_votes() -> None:
+    new_disk = ReplicaKey(ME.id, Uuid(b"n" * 16))
+    image, _ = recovery(old_log(kraft_version=1), new_disk)
+    assert image.voters == Voters((Voter(ME.id, new_disk.directory_id, (Endpoint("C", "h", 1),)),))
+
+
+def test_brokers_do_not_ignore_recovered_partitions_for_their_old_epochs() -> None:
+    image = small_image()
+    recovered_state(image, ME, Epoch(7), HISTORY)
+    assert {(row.leader_epoch, row.partition_epoch) for row in image.partitions.rows()} == {(EPOCH_JUMP, EPOCH_JUMP)}
+
+
+def survivors(seed: int) -> list[Callable[[int], int]]:
+    """How much of what was not synced survives a power failure: nothing, all, or a part."""
+    chances = [functools.partial(random.Random(f"{seed} {number}").randint, 0) for number in range(4)]
+    return [lambda n: 0, lambda n: n, *chances]
+
+
+@pytest.mark.parametrize("kraft_version", [0, 1])
+def test_a_power_failure_leaves_all_or_nothing(kraft_version: int) -> None:
+    log = old_log(kraft_version)
+    end, (image, state) = log[-1].end_offset, recovery(log)
+    outcomes = set()
+    cut_after = 0
+    while True:
+        cut_after += 1
+        for choose in survivors(cut_after):
+            files = FakeFiles()
+            store = open_fake(files)
+            write(store, log)
+            files.cut_after = files.operations + cut_after
+            try:
+                install_recovery(store, image, state)
+                is_done = True
+            except PowerCut:
+                is_done = False
+            files.crash(choose)
+            store = open_fake(files)
+            recovered = store.recovered
+            assert recovered.end_offset in (end, state.snapshot_id.offset)
+            assert recovered.epoch == 7 or (recovered.epoch, recovered.history_id) == (state.epoch, HISTORY)
+            voters = [record for _, record in recovered.control if isinstance(record, Voters)][-1:]
+            if recovered.end_offset == end:
+                assert not is_done
+                assert voters == ([log[-1].control[1]] if kraft_version else [])
+            else:
+                assert (voters, recovered.epoch) == ([image.voters], state.epoch)
+                assert load_image(state.snapshot_id, store.snapshot_batches(state.snapshot_id)).hash == image.hash
+            outcomes.add((is_done, recovered.end_offset > end))
+        if is_done:
+            break
+    assert outcomes == {(False, False), (False, True), (True, True)}
+
+
+@pytest.fixture
+def directory(tmp_path: Path) -> Path:
+    """The data directory of a node that was one of three voters."""
+    store = open_store(tmp_path / "node1", "demo", ME.id, lambda: ME.directory_id, voters=OLD_VOTERS)
+    write(store, old_log())
+    store.close()
+    return tmp_path / "node1"
+
+
+def contents(directory: Path) -> dict[str, bytes]:
+    return {str(path): path.read_bytes() for path in directory.glob("__cluster_metadata-0/*")}
+
+
+def test_it_says_what_may_be_lost_and_changes_nothing_without_a_yes(
+    directory: Path, capsys: pytest.CaptureFixture[str]
+) -> None:
+    before = contents(directory)
+    assert cli.main(["recover", str(directory), "--only-voter"]) == 1
+    said = capsys.readouterr()
+    assert "log end         3, epoch 5, last record of 2023-11-14T22:13:20Z" in said.out
+    assert "Never start the old data directories of the other voters (2, 3) again" in said.out
+    assert said.err.endswith("yakt: nothing was changed: this needs a terminal to ask, or --yes\n")
+    assert contents(directory) == before
+
+
+def test_the_log_is_valid_afterwards(directory: Path, capsys: pytest.CaptureFixture[str]) -> None:
+    assert cli.main(["recover", str(directory), "--only-voter", "--yes"]) == 0
+    assert "Node 1 is the only voter now." in capsys.readouterr().out
+    assert cli.main(["log", str(directory), "--verify"]) == 0
+    assert cli.main(["log", *map(str, directory.glob("__cluster_metadata-0/*.checkpoint"))]) == 0
+    assert "the voters are 1 with directory id AQIDBAUGBwgJCgsMDQ4PEA" in capsys.readouterr().out
+    after = contents(directory)
+    assert cli.main(["recover", str(directory), "--only-voter"]) == 0, "a repeat needs no answer"
+    assert "is the only voter already" in capsys.readouterr().out
+    assert contents(directory) == after
+
+
+def test_the_records_before_the_recovery_can_still_be_read(directory: Path, capsys: pytest.CaptureFixture[str]) -> None:
+    assert cli.main(["log", str(directory)]) == 0
+    before = capsys.readouterr().out
+    assert cli.main(["recover", str(directory), "--only-voter", "--yes"]) == 0
+    assert f"yakt log {directory / OLD_LOG}" in capsys.readouterr().out
+    assert cli.main(["log", str(directory / OLD_LOG)]) == 0
+    assert capsys.readouterr().out == before
+
+
+def test_each_recovery_begins_another_history(directory: Path) -> None:
+    copy = shutil.copytree(directory, directory.with_name("copy"))
+    found = []
+    for one, again in ((directory, "0"), (copy, "1")):
+        assert cli.main(["recover", str(one), "--only-voter", "--yes", "--again", again]) == 0
+        store = open_store(one, "demo", ME.id, lambda: ME.directory_id, voters=OLD_VOTERS)
+        found.append(store.recovered)
+        store.close()
+    assert len({ZERO_UUID, *(recovered.history_id for recovered in found)}) == 3
+    assert [recovered.start_offset for recovered in found] == [3 + OFFSET_JUMP, 3 + 2 * OFFSET_JUMP]
+
+
+def test_it_says_that_it_could_not_check_voters_without_addresses(
+    directory: Path, capsys: pytest.CaptureFixture[str]
+) -> None:
+    assert cli.main(["recover", str(directory), "--only-voter", "--yes"]) == 0
+    warnings = capsys.readouterr().err.splitlines()
+    assert [line.partition(" still runs")[0] for line in warnings] == [
+        f"warning: could not check whether node {node}" for node in (2, 3)
+    ]
+    assert "--config" in warnings[0]
+
+
+def test_it_refuses_while_a_node_runs_there(directory: Path, capsys: pytest.CaptureFixture[str]) -> None:
+    running = open_store(directory, "demo", ME.id, lambda: ME.directory_id, voters=OLD_VOTERS)
+    try:
+        assert cli.main(["recover", str(directory), "--only-voter", "--yes"]) == 1
+    finally:
+        running.close()
+    assert "is using this data directory" in capsys.readouterr().err
+
+
+def test_other_directories(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
+    assert cli.main(["recover", str(tmp_path), "--only-voter", "--yes"]) == 1
+    assert "is not the data directory of a node" in capsys.readouterr().err
+    store = open_store(tmp_path / "new", "demo", ME.id, lambda: ME.directory_id, voters=OLD_VOTERS)
+    store.save_election(Epoch(1), None, None)
+    store.close()
+    assert cli.main(["recover", str(tmp_path / "new"), "--only-voter", "--yes"]) == 1
+    assert "has no metadata" in capsys.readouterr().err
+
+
+@pytest.mark.processes
+@pytest.mark.parametrize(("answer", "status"), [("yes", 0), ("no", 1)])
+def test_it_asks_at_a_terminal(answer: str, status: int, directory: Path) -> None:
+    terminal = pexpect.spawn(sys.executable, ["-m", "yakt", "recover", str(directory), "--only-voter"], timeout=60)
+    terminal.expect("Make node 1 the only voter\\? Type yes: ")
+    terminal.sendline(answer)
+    terminal.expect("is the only voter now" if status == 0 else "Nothing was changed")
+    terminal.expect(pexpect.EOF)
+    terminal.close()
+    assert terminal.exitstatus == status

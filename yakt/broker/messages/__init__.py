@@ -1,4 +1,0 @@
-"""The messages that only brokers answer, declared as those in `yakt.kafka.messages` are.
-
-A field is declared for the versions that `yakt.broker.apis` offers; Kafka 4 has removed the earlier ones.
-"""

@@ -1,0 +1,174 @@
+"""Starts the nodes that a benchmark loads, as processes with temporary data, and sends them single commands."""
+
+import os
+import shutil
+import signal
+import statistics
+import subprocess
+import sys
+import tempfile
+import time
+from collections.abc import Iterator, Sequence
+from contextlib import contextmanager
+from pathlib import Path
+
+import attrs
+
+from yakt.config.settings import Config
+from yakt.lab.bench.connections import BenchError, connect, exchange
+from yakt.lab.dev.configs import dev_configs, format_config
+from yakt.lab.dev.own_command import yakt_command
+from yakt.net.address import Address
+from yakt.storage.files import sync_file
+
+START_S = 20.0
+POLL_S = 0.02
+REPLY_S = 30.0
+PIECE = 500
+"""Lines in flight; their replies fit into the buffers of a connection."""
+LOG_LINES_SHOWN = 3
+TICKS = os.sysconf("SC_CLK_TCK")
+
+
+def ask(address: Address, line: str, timeout: float = 5.0) -> str:
+    """Send a line on a connection of its own; the last line of the reply. Raises OSError, and as `connect` does."""
+    with connect(address) as connection:
+        return exchange(connection, [line], timeout)[0]
+
+
+def send_all(address: Address, lines: Sequence[bytes]) -> None:
+    """Send lines that each end with LF, PIECE at a time. Raises BenchError if one is refused."""
+    refused: list[str] = []
+    try:
+        with connect(address) as connection:
+            for start in range(0, len(lines), PIECE):
+                piece = [line.decode().rstrip("\n") for line in lines[start : start + PIECE]]
+                replies = zip(piece, exchange(connection, piece, REPLY_S), strict=True)
+                refused += [f"{line}: {reply}" for line, reply in replies if reply.startswith("ERR")]
+    except OSError as exc:
+        raise BenchError(f"{len(lines)} lines to {address}: {exc}") from exc
+    if refused:
+        raise BenchError(f"{len(refused)} of {len(lines)} lines were refused, the first: {refused[0]}")
+
+
+def find_leader(addresses: Sequence[Address], timeout: float = START_S) -> Address:
+    """The address of the leader's listener for lines. Raises BenchError."""
+    end = time.monotonic() + timeout
+    while time.monotonic() < end:
+        for address in addresses:
+            try:
+                status = ask(address, "STATUS", timeout=1.0)
+            except OSError:
+                continue
+            if status.startswith("ERR UNAUTHENTICATED"):
+                raise BenchError(f"{address} serves only users who log in: add --user, or set $YAKT_USER")
+            if "role=leader" in status.split():
+                return address
+        time.sleep(POLL_S)
+    raise BenchError(f"no leader among {', '.join(map(str, addresses))}: is the cluster running?")
+
+
+@attrs.define(eq=False)
+class Nodes:
+    """The nodes of a cluster, as child processes."""
+
+    directory: Path
+    configs: tuple[Config, ...]
+    processes: dict[int, "subprocess.Popen[bytes]"] = attrs.Factory(dict)
+
+    @property
+    def addresses(self) -> list[Address]:
+        """Their listeners for lines."""
+        return [config.line.listen for config in self.configs]
+
+    def number_at(self, address: Address) -> int:
+        """The number of the node with that address."""
+        return self.addresses.index(address) + 1
+
+    def start(self, number: int) -> None:
+        """Start a node. Its output goes to a file."""
+        path = self.directory / f"node{number}.toml"
+        path.write_text(format_config(self.configs[number - 1]), encoding="utf-8")
+        with (self.directory / f"node{number}.log").open("ab") as log:
+            self.processes[number] = subprocess.Popen(
+                yakt_command("serve", str(path), "--log-level", "warning"),
+                stdin=subprocess.DEVNULL,
+                stdout=log,
+                stderr=log,
+            )
+
+    def describe(self, number: int) -> str:
+        """Whether a node is running, and the end of its log."""
+        text = (self.directory / f"node{number}.log").read_text(encoding="utf-8", errors="replace")
+        status = self.processes[number].poll()
+        state = "is running" if status is None else f"has ended with status {status}"
+        return f"node {number} {state}; the end of its log: " + " / ".join(text.splitlines()[-LOG_LINES_SHOWN:])
+
+    def signal(self, number: int, which: signal.Signals) -> None:
+        """Send a signal to a node. After SIGKILL, wait until the process has ended."""
+        process = self.processes[number]
+        process.send_signal(which)
+        if which is signal.SIGKILL:
+            process.wait()
+
+    def cpu_seconds(self) -> float:
+        """The CPU time that all nodes have used."""
+        return sum(cpu_seconds_of(process.pid) for process in self.processes.values())
+
+    def stop(self) -> None:
+        """End all nodes."""
+        for process in self.processes.values():
+            process.send_signal(signal.SIGCONT)
+            process.terminate()
+        for process in self.processes.values():
+            try:
+                process.wait(5)
+            except subprocess.TimeoutExpired:
+                process.kill()
+                process.wait()
+
+
+@contextmanager
+def own_cluster(count: int, data: Path | None, *, keep: bool = False) -> Iterator[Nodes]:
+    """Run a cluster on free ports. Its directory, below `data`, is removed afterwards unless `keep` is true."""
+    directory = Path(tempfile.mkdtemp(prefix="yakt-bench-", dir=data))
+    nodes = Nodes(directory, dev_configs(directory, nodes=count, base_port=0))
+    try:
+        for number in range(1, count + 1):
+            nodes.start(number)
+        find_leader(nodes.addresses)
+        yield nodes
+    finally:
+        nodes.stop()
+        if not keep:
+            shutil.rmtree(directory, ignore_errors=True)
+
+
+def cpu_seconds_of(pid: int) -> float:
+    """CPU time that a process has used so far; 0 when it is gone."""
+    if sys.platform == "linux":  # Its ps would tell only whole seconds.
+        try:
+            fields = Path(f"/proc/{pid}/stat").read_text(encoding="ascii").rpartition(")")[2].split()
+        except OSError:
+            return 0.0
+        return (int(fields[11]) + int(fields[12])) / TICKS
+    else:
+        said = subprocess.run(["ps", "-o", "time=", "-p", str(pid)], capture_output=True, text=True, check=False).stdout
+        return sum(float(part) * 60.0**place for place, part in enumerate(reversed(said.strip().split(":"))) if part)
+
+
+def sync_ms(directory: Path, count: int = 200) -> float:
+    """The median time, in ms, to append 256 bytes to a file in that directory and sync them."""
+    path = directory / "sync.probe"
+    descriptor = os.open(path, os.O_WRONLY | os.O_CREAT | os.O_APPEND, 0o600)
+    times = []
+    try:
+        for _ in range(count):
+            began = time.perf_counter()
+            os.write(descriptor, bytes(256))
+            sync_file(descriptor, data_only=True)
+            times.append(time.perf_counter() - began)
+    finally:
+        os.close(descriptor)
+        path.unlink()
+    return statistics.median(times) * 1000

@@ -1,0 +1,70 @@
+"""The APIs that simulated brokers offer, with the versions of Kafka 4.3.1, and those that they leave out."""
+
+import attrs
+
+from yakt.kafka import apis as controller
+from yakt.kafka.apis import Api
+from yakt.lab.broker.messages import descriptions, groups, logs, offsets
+
+APIS: dict[int, Api] = {}
+"""By key."""
+
+
+def _offer(api: Api) -> Api:
+    APIS[api.key] = api
+    return api
+
+
+PRODUCE = _offer(Api(0, "Produce", 3, 13, 9, logs))
+FETCH = _offer(attrs.evolve(controller.FETCH, min_version=4))
+LIST_OFFSETS = _offer(Api(2, "ListOffsets", 1, 11, 6, logs))
+METADATA = _offer(Api(3, "Metadata", 0, 13, 9, descriptions))
+OFFSET_COMMIT = _offer(Api(8, "OffsetCommit", 2, 10, 8, offsets))
+OFFSET_FETCH = _offer(Api(9, "OffsetFetch", 1, 10, 6, offsets))
+FIND_COORDINATOR = _offer(Api(10, "FindCoordinator", 0, 6, 3, groups))
+JOIN_GROUP = _offer(Api(11, "JoinGroup", 0, 9, 6, groups))
+HEARTBEAT = _offer(Api(12, "Heartbeat", 0, 4, 4, groups))
+LEAVE_GROUP = _offer(Api(13, "LeaveGroup", 0, 5, 4, groups))
+SYNC_GROUP = _offer(Api(14, "SyncGroup", 0, 5, 4, groups))
+DESCRIBE_GROUPS = _offer(Api(15, "DescribeGroups", 0, 6, 5, groups))
+LIST_GROUPS = _offer(Api(16, "ListGroups", 0, 5, 3, groups))
+API_VERSIONS = _offer(attrs.evolve(controller.API_VERSIONS, max_version=4))
+DELETE_RECORDS = _offer(Api(21, "DeleteRecords", 0, 2, 2, logs))
+INIT_PRODUCER_ID = _offer(Api(22, "InitProducerId", 0, 5, 2, logs))
+OFFSET_FOR_LEADER_EPOCH = _offer(Api(23, "OffsetForLeaderEpoch", 2, 4, 4, logs))
+DESCRIBE_ACLS = _offer(controller.DESCRIBE_ACLS)
+DESCRIBE_CONFIGS = _offer(controller.DESCRIBE_CONFIGS)
+DESCRIBE_LOG_DIRS = _offer(Api(35, "DescribeLogDirs", 1, 5, 2, logs))
+DELETE_GROUPS = _offer(Api(42, "DeleteGroups", 0, 2, 2, groups))
+OFFSET_DELETE = _offer(Api(47, "OffsetDelete", 0, 0, 1, offsets))  # no version is flexible
+DESCRIBE_CLIENT_QUOTAS = _offer(Api(48, "DescribeClientQuotas", 0, 1, 1, descriptions))
+DESCRIBE_USER_SCRAM_CREDENTIALS = _offer(Api(50, "DescribeUserScramCredentials", 0, 0, 0, descriptions))
+DESCRIBE_CLUSTER = _offer(attrs.evolve(controller.DESCRIBE_CLUSTER, min_version=0))
+CONSUMER_GROUP_HEARTBEAT = _offer(Api(68, "ConsumerGroupHeartbeat", 0, 1, 0, groups))
+LIST_CONFIG_RESOURCES = _offer(Api(74, "ListConfigResources", 0, 1, 0, descriptions))
+DESCRIBE_TOPIC_PARTITIONS = _offer(Api(75, "DescribeTopicPartitions", 0, 0, 0, descriptions))
+
+TRANSACTIONS = "transactions"
+NEW_GROUPS = "groups with group.protocol=consumer"
+SHARE_GROUPS = "share groups"
+LEFT_OUT = {
+    key: feature
+    for feature, keys in {
+        TRANSACTIONS: (24, 25, 26, 27, 28, 61, 65, 66),
+        NEW_GROUPS: (69,),
+        SHARE_GROUPS: (76, 77, 78, 79, 83, 84, 85, 86, 87, 90, 91, 92),
+        "streams groups": (88, 89),
+        "logins with SASL": (17, 36),
+        "delegation tokens": (38, 39, 40, 41),
+        "client telemetry": (71, 72),
+        "moves between disks": (34,),
+    }.items()
+    for key in keys
+}
+"""By the key of an API that is not offered: the feature that it belongs to."""
+
+APIS.update(
+    (key, api)
+    for key, api in controller.APIS.items()
+    if api.is_forwardable and key not in LEFT_OUT and api is not controller.ALLOCATE_PRODUCER_IDS
+)

@@ -1,0 +1,366 @@
+"""The simulated brokers of one cluster, in one process: their sessions, their ports, and the orders that they obey."""
+
+import contextlib
+import random
+import resource
+from collections.abc import AsyncIterator, Callable, Mapping, Sequence
+from contextlib import asynccontextmanager
+from functools import partial
+
+import attrs
+import trio
+
+from yakt.config.settings import Config
+from yakt.errors import ConfigError
+from yakt.ids import Instant
+from yakt.image.image import MetadataImage
+from yakt.image.tables import Change
+from yakt.kafka import apis
+from yakt.kafka.listener import Connections, KafkaLimits
+from yakt.kafka.messages.cluster import FeatureUpdate, UpdateFeaturesRequest
+from yakt.lab.broker import dispatch
+from yakt.lab.broker.call import Shared
+from yakt.lab.broker.controller import Controller
+from yakt.lab.broker.coordinator import OFFSETS_TOPIC
+from yakt.lab.broker.isr_changes import request_isr_changes
+from yakt.lab.broker.listener import Port
+from yakt.lab.broker.orders import FailOrder, Failures, Order
+from yakt.lab.broker.replicas import Replicas
+from yakt.lab.broker.session import Session
+from yakt.lab.sessions.broker import BrokerPhase
+from yakt.lab.sessions.cluster_connection import ClusterConnection
+from yakt.lab.sessions.orders import OrderError
+from yakt.lab.sessions.settings import BrokerStep, Completed, SwarmRequest, SwarmSettings, rack_of
+from yakt.metadata.features import ELR_VERSION, METADATA_VERSION, SUPPORTED
+from yakt.metadata.rows import BROKER_CONFIG, TOPIC_CONFIG, PartitionKey
+
+NAME = "simulated-brokers"
+RACKS = 3
+HEARTBEAT_MS = 2000
+SILENCE_S = 3.5
+"""A node that does not answer heartbeats for this long is left for another one."""
+RETRY_S = 0.1
+FRAME_SIZE = 100 * 1024 * 1024
+"""Kafka's socket.request.max.bytes."""
+CONNECTIONS_PER_BROKER = 10
+
+
+@attrs.define(eq=False)
+class Broker:
+    """One broker. `woken` tells its task that its session has changed."""
+
+    session: Session
+    port: Port
+    woken: trio.Event = attrs.Factory(trio.Event)
+    has_started: bool = False
+    """Whether the image has shown it unfenced since its last start. From then on it serves, as a real one does."""
+
+
+class SimulatedBrokers:
+    """Made by `open_brokers`. The methods that wait have no timeout of their own."""
+
+    def __init__(
+        self, nodes: Sequence[Config], ids: range, memory: int, report: Callable[[str], None], nursery: trio.Nursery
+    ) -> None:
+        defaults = nodes[0].controller
+        session_ms = defaults.broker_session_timeout_ms
+        self.settings = SwarmSettings(
+            name=NAME,
+            brokers=len(ids),
+            base_id=ids[0],
+            racks=min(RACKS, len(ids)),
+            topics=0,
+            partitions=defaults.default_partitions,
+            replication=defaults.default_replication,
+            session_ms=session_ms,
+            heartbeat_ms=min(HEARTBEAT_MS, session_ms // 4),
+            chaos_s=None,
+        )
+        self.brokers: dict[int, Broker] = {}
+        self.controller = Controller([node.kafka.advertised for node in nodes if node.kafka is not None])
+        self._replicas = Replicas(ids, memory)
+        self._shared = Shared(
+            cluster_id=nodes[0].cluster.id,
+            default_partitions=defaults.default_partitions,
+            default_replication=defaults.default_replication,
+            controller=self.controller,
+            replicas=self._replicas,
+            report=report,
+            on_group_change=self._notify,
+        )
+        connections = KafkaLimits().connections + CONNECTIONS_PER_BROKER * len(ids)
+        self._connections = Connections(KafkaLimits(connections=connections, frame_size=FRAME_SIZE))
+        self._failures = Failures(trio.current_time)
+        self._heartbeats = ClusterConnection([node.line.advertised for node in nodes], NAME, SILENCE_S, self._complete)
+        self._nursery = nursery
+        self._changed = trio.Event()
+
+    @property
+    def image(self) -> MetadataImage:
+        """The metadata as clients see it."""
+        return self.controller.image
+
+    def _add(self, broker_id: int, port_number: int) -> None:
+        answer = partial(dispatch.answer, self._shared, self._failures, broker_id)
+        try:
+            port = Port(port_number, self._shared, self._connections, answer)
+        except OSError as exc:
+            raise ConfigError([f"broker {broker_id} cannot listen on port {port_number}: {exc.strerror}"]) from None
+        rack = rack_of(self.settings, broker_id)
+        self.brokers[broker_id] = Broker(
+            Session(broker_id, rack, self.settings, random.random, address=port.address), port
+        )
+
+    async def start(self, *, is_new: bool) -> None:
+        """Start all brokers, once the nodes serve, and wait until they serve too or have failed.
+
+        A new cluster gets the features that a new one of Kafka has, as far as simulated brokers know them.
+        """
+        for task in (self._heartbeats.run, self._keep_isrs, self._keep_groups):
+            self._nursery.start_soon(task)
+        self._nursery.start_soon(self.controller.follow, self._take_changes)
+        if is_new:
+            levels = tuple(FeatureUpdate(name, SUPPORTED[name].most) for name in (METADATA_VERSION, ELR_VERSION))
+            request = UpdateFeaturesRequest(feature_updates=levels)
+            # This is refused until every node has registered its features.
+            while (await self.controller.administer(apis.UPDATE_FEATURES, request)).error_code:  # noqa: ASYNC110
+                await trio.sleep(RETRY_S)
+        await self.controller.catch_up()
+        for broker_id, broker in self.brokers.items():
+            if (row := self.image.brokers.get(broker_id)) is not None:  # of an earlier run with the same data
+                broker.session.previous_epoch = row.epoch
+            self._nursery.start_soon(self._keep_session, broker)
+        order = Order("start", tuple(self.brokers))
+        self.obey(order)
+        await self.wait_visible(order)
+
+    # --- orders
+
+    def obey(self, order: Order | FailOrder) -> None:
+        """Carry out an order, or begin to. Raises OrderError, and then does nothing."""
+        for broker_id in order.ids:
+            if broker_id not in self.brokers:
+                ids = self.settings.ids
+                raise OrderError(f"there is no broker {broker_id!r}: the ids are {ids[0]} to {ids[-1]}")
+        if isinstance(order, FailOrder):
+            self._failures.add(order)
+            return
+        brokers = [self.brokers[broker_id] for broker_id in order.ids]
+        if order.action in ("pause", "resume", "lag"):
+            brokers = [one for one in brokers if one.has_started and one.session.phase is BrokerPhase.RUNNING]
+            if not brokers:
+                session = self.brokers[order.ids[0]].session
+                advice = f"; `start {session.id}` starts it" if session.phase is BrokerPhase.DOWN else ""
+                raise OrderError(f"broker {session.id} is {session.state}{advice}")
+        now = _now()
+        for broker in brokers:
+            session = broker.session
+            match order.action:
+                case "kill":
+                    session.kill()
+                case "stop":
+                    session.stop(now)
+                case "start":
+                    session.start(now)
+                case "pause":
+                    session.pause()
+                case "resume":
+                    session.resume(now)
+                case "lag":
+                    session.lag(self.image.end_offset)
+            if order.for_s is not None and order.action not in ("start", "resume"):
+                session.recovers_at = Instant(now + order.for_s)
+        self._take_sessions(brokers)
+
+    async def wait_visible(self, order: Order) -> None:
+        """Wait until clients can see all effects of an order. After `kill`, this ends the sessions early."""
+        sessions = [self.brokers[broker_id].session for broker_id in order.ids]
+        if order.action == "pause":
+            return
+        if order.action == "stop":
+            await self.wait_until(lambda: all(one.phase is not BrokerPhase.STOPPING for one in sessions))
+        elif order.action in ("start", "resume"):
+            await self.wait_until(lambda: not any(one.is_starting for one in sessions))
+        await self.controller.catch_up()
+
+        def unfenced() -> list[int]:
+            rows = (self.image.brokers.get(one.id) for one in sessions if one.phase is BrokerPhase.DOWN)
+            return [row.id for row in rows if row is not None and not row.fenced]
+
+        while order.action in ("kill", "stop") and unfenced():
+            for broker_id in unfenced():
+                self._fence(broker_id)
+            with trio.move_on_after(SILENCE_S):
+                await self.wait_until(lambda: not unfenced())
+        await self.wait_settled()
+
+    async def wait_settled(self) -> None:
+        """Wait until clients see all that the controller has decided, and no leader wants another ISR."""
+        await self.controller.catch_up()
+        await self.wait_until(lambda: not self._replicas.isr_changes)
+
+    async def wait_until(self, holds: Callable[[], object]) -> None:
+        """Wait for a condition on the image or the brokers."""
+        while not holds():
+            await self._changed.wait()
+
+    def _notify(self) -> None:
+        self._changed.set()
+        self._changed = trio.Event()
+
+    # --- sessions
+
+    def _fence(self, broker_id: int) -> None:
+        """End a session. This shares the connection of the heartbeats, so that none of them can overtake it."""
+        self._heartbeats.send(SwarmRequest(f"BROKER FENCE {broker_id}", BrokerStep(broker_id, -1)))
+
+    async def _keep_session(self, broker: Broker) -> None:
+        session = broker.session
+        while True:
+            broker.woken = trio.Event()
+            with trio.move_on_at(session.wakes_at):
+                await broker.woken.wait()
+            before = session.phase, session.state
+            if (request := session.act(_now(), self.image.end_offset)) is not None:
+                self._heartbeats.send(request)
+            if (session.phase, session.state) != before:
+                self._take_sessions([broker])
+
+    def _complete(self, completed: Completed) -> None:
+        step = completed.request.purpose
+        assert isinstance(step, BrokerStep)
+        broker = self.brokers[step.id]
+        session = broker.session
+        if step.generation == session.generation:
+            before = session.phase, session.is_fenced
+            session.complete(_now(), completed.result)
+            broker.woken.set()
+            if (session.phase, session.is_fenced) != before:
+                if session.phase is BrokerPhase.DOWN:
+                    self._shared.report(
+                        f"broker {step.id} {f'has failed: {session.reason}' if session.reason else 'stopped'}"
+                    )
+                self._take_sessions([broker])
+
+    def _take_sessions(self, brokers: Sequence[Broker]) -> None:
+        """Let ports, replicas and groups follow the sessions of these brokers."""
+        self._update({key for broker in brokers for key in self._take_session(broker)})
+
+    def _take_session(self, broker: Broker) -> list[PartitionKey]:
+        """Returns the partitions that may be affected."""
+        session, port, states = broker.session, broker.port, self._replicas.brokers
+        if session.phase is not BrokerPhase.DOWN and not port.is_open:
+            self._begin_start(broker)
+        row = self.image.brokers.get(session.id)
+        if row is not None and row.epoch != session.epoch:
+            row = None
+        if session.phase is BrokerPhase.DOWN:
+            broker.has_started = False
+            if port.is_open:
+                port.shut()
+        broker.has_started |= row is not None and not row.fenced
+        is_running = broker.has_started and not session.is_silent
+        port.set_running(is_running)
+        is_active = row is not None and row.active
+        for ids, is_in in (
+            (states.running, is_running),
+            (states.lagging, session.is_lagging),
+            (states.active, is_active),
+        ):
+            (ids.add if is_in else ids.discard)(session.id)
+        broker.woken.set()
+        return list(self.image.partitions.keys_of(session.id))
+
+    def _begin_start(self, broker: Broker) -> None:
+        """Open the port, and end the session from before a crash, which a real broker would wait out."""
+        session = broker.session
+        try:
+            broker.port.open(self._nursery)
+        except OSError as exc:
+            session.kill()
+            session.reason = f"it cannot listen on {session.address}: {exc.strerror}"
+            self._shared.report(f"broker {session.id} has failed: {session.reason}")
+        if self.image.brokers.get(session.id) is not None:
+            self._fence(session.id)
+
+    # --- metadata
+
+    def _take_changes(self, changes: Sequence[Change] | None) -> None:
+        """Let everything follow the image. None stands for changes that are not known one by one."""
+        image = self.image
+        keys: set[PartitionKey] = set()
+        is_all_affected = changes is None
+        brokers = set(self.brokers) if changes is None else set()
+        for change in changes or ():
+            if change.kind == "partition":
+                keys.add(change.key)
+            elif change.kind == "broker":
+                brokers.add(change.key)
+            elif change.kind == "config":
+                kind, name = change.key
+                is_all_affected |= kind == BROKER_CONFIG
+                if kind == TOPIC_CONFIG and (topic := image.topics.get(name)) is not None:
+                    keys.update((topic.id, number) for number in range(topic.partitions))
+        if is_all_affected:
+            keys.update(image.partitions.all_keys(), self._replicas.partitions)
+        for topic_id in {topic_id for topic_id, _ in keys if image.topic_names.get(topic_id) is None}:
+            self._shared.coordinators.forget_topic(topic_id)
+        for broker_id in brokers & self.brokers.keys():
+            keys.update(self._take_session(self.brokers[broker_id]))
+        self._update(keys)
+
+    def _update(self, keys: set[PartitionKey]) -> None:
+        self._replicas.update(self.image, keys)
+        topic = self.image.topics.get(OFFSETS_TOPIC)
+        leaders = [] if topic is None else [row.leader for row in self.image.partitions_of(topic)]
+        running = self._replicas.brokers.running
+        self._shared.coordinators.place(_now(), [leader if leader in running else None for leader in leaders])
+        self._notify()
+
+    async def _keep_groups(self) -> None:
+        coordinators = self._shared.coordinators
+        while True:
+            with trio.move_on_at(coordinators.deadline):
+                await self._changed.wait()
+            if coordinators.deadline <= _now():
+                coordinators.expire(_now())
+
+    async def _keep_isrs(self) -> None:
+        def epoch_of(broker_id: int) -> int:
+            return self.brokers[broker_id].session.epoch if broker_id in self._replicas.brokers.running else -1
+
+        while True:
+            await self.wait_until(lambda: self._replicas.isr_changes)
+            await request_isr_changes(self.controller, self._replicas, epoch_of)
+
+
+@asynccontextmanager
+async def open_brokers(
+    nodes: Sequence[Config], ports: Mapping[int, int], memory: int, report: Callable[[str], None]
+) -> AsyncIterator[SimulatedBrokers]:
+    """Brokers with these consecutive ids and these ports, 0 for any; `start` starts them.
+
+    The nodes need Kafka listeners. Records may take `memory` bytes. Raises ConfigError if a port is in use.
+    """
+    _allow_many_files()
+    async with trio.open_nursery() as nursery:
+        brokers = SimulatedBrokers(nodes, range(min(ports), max(ports) + 1), memory, report, nursery)
+        try:
+            for broker_id, port in ports.items():
+                brokers._add(broker_id, port)
+            yield brokers
+        finally:
+            nursery.cancel_scope.cancel()
+            for broker in brokers.brokers.values():
+                broker.port.close()
+
+
+def _allow_many_files() -> None:
+    """Raise the limit of open files as far as is allowed: a thousand ports alone would use up the usual one."""
+    _, hard = resource.getrlimit(resource.RLIMIT_NOFILE)
+    with contextlib.suppress(ValueError, OSError):
+        resource.setrlimit(resource.RLIMIT_NOFILE, (hard, hard))
+
+
+def _now() -> Instant:
+    return Instant(trio.current_time())

@@ -1,0 +1,125 @@
+"""Answers one request: by its handler, or by the controller. It knows frames, but no socket."""
+
+import inspect
+import struct
+from collections.abc import Callable
+from typing import Any
+
+import msgspec
+import trio
+
+from yakt.errors import CodecError
+from yakt.kafka import codec
+from yakt.kafka.apis import Api
+from yakt.kafka.error_codes import ErrorCode
+from yakt.kafka.handlers import HANDLERS as CONTROLLER_HANDLERS
+from yakt.kafka.messages.connections import ApiVersion, ApiVersionsResponse
+from yakt.kafka.plan import Plan, error_response, refusal
+from yakt.lab.broker import apis
+from yakt.lab.broker.call import Call, Shared
+from yakt.lab.broker.errors import DisconnectError
+from yakt.lab.broker.handlers import fetch, groups, metadata, offsets, produce, settings
+from yakt.lab.broker.orders import DISCONNECT, Failures
+
+FORWARD_S = 60.0
+"""How long a request waits for a controller, as at a real broker."""
+REQUEST_SIZE_MAX = 4 * 1024 * 1024 - 1024
+"""Of any request but Produce. With its Envelope, it is within the limit of a node."""
+
+DESCRIPTIONS: dict[Api, Callable[[Any, Call], Any]] = {
+    apis.API_VERSIONS: metadata.api_versions,
+    apis.METADATA: metadata.metadata,
+    apis.DESCRIBE_CLUSTER: metadata.describe_cluster,
+    apis.DESCRIBE_TOPIC_PARTITIONS: metadata.describe_topic_partitions,
+    apis.DESCRIBE_CONFIGS: settings.describe_configs,
+    apis.LIST_CONFIG_RESOURCES: settings.list_config_resources,
+    apis.DESCRIBE_ACLS: settings.describe_acls,
+    apis.DESCRIBE_CLIENT_QUOTAS: settings.describe_client_quotas,
+    apis.DESCRIBE_USER_SCRAM_CREDENTIALS: settings.describe_user_scram_credentials,
+    apis.DESCRIBE_LOG_DIRS: fetch.describe_log_dirs,
+    apis.LIST_GROUPS: groups.list_groups,
+    apis.CONSUMER_GROUP_HEARTBEAT: groups.consumer_group_heartbeat,
+}
+"""The handlers that change nothing when a request is to fail. Its error is put into their response afterwards."""
+HANDLERS: dict[Api, Callable[[Any, Call], Any]] = {
+    **DESCRIPTIONS,
+    apis.PRODUCE: produce.produce,
+    apis.INIT_PRODUCER_ID: produce.init_producer_id,
+    apis.DELETE_RECORDS: produce.delete_records,
+    apis.FETCH: fetch.fetch,
+    apis.LIST_OFFSETS: fetch.list_offsets,
+    apis.OFFSET_FOR_LEADER_EPOCH: fetch.offset_for_leader_epoch,
+    apis.FIND_COORDINATOR: groups.find_coordinator,
+    apis.JOIN_GROUP: groups.join_group,
+    apis.SYNC_GROUP: groups.sync_group,
+    apis.HEARTBEAT: groups.heartbeat,
+    apis.LEAVE_GROUP: groups.leave_group,
+    apis.DESCRIBE_GROUPS: groups.describe_groups,
+    apis.DELETE_GROUPS: groups.delete_groups,
+    apis.OFFSET_COMMIT: offsets.offset_commit,
+    apis.OFFSET_FETCH: offsets.offset_fetch,
+    apis.OFFSET_DELETE: offsets.offset_delete,
+}
+"""A handler returns the response, or None if there is none; one that may wait is an async function."""
+
+_HEAD = struct.Struct(">hhi")
+"""API key, version and correlation id."""
+
+
+async def answer(shared: Shared, failures: Failures, broker_id: int, frame: bytes) -> bytes | None:
+    """The response to a request, if it has one. Raises CodecError and DisconnectError, which end the connection."""
+    if len(frame) >= _HEAD.size:
+        key, version, correlation = _HEAD.unpack_from(frame)
+        if key in apis.LEFT_OUT:
+            raise DisconnectError(shared.leave_out(apis.LEFT_OUT[key]))
+        if key == apis.API_VERSIONS.key and version > apis.API_VERSIONS.max_version:
+            api = apis.API_VERSIONS
+            refused = ApiVersionsResponse(ErrorCode.UNSUPPORTED_VERSION, (ApiVersion(key, 0, api.max_version),))
+            return codec.encode_unsupported(codec.Header(api, version, correlation, None, 0), refused)
+    header = codec.decode_header(frame, apis.APIS)
+    if not header.is_supported:
+        raise CodecError(f"{header.api.name} version {header.version} is not supported")
+    if len(frame) > REQUEST_SIZE_MAX and header.api is not apis.PRODUCE:
+        raise CodecError(f"a {header.api.name} request has {len(frame)} bytes, but {REQUEST_SIZE_MAX} are the limit")
+    # Kafka ignores bytes after the body, and some releases of librdkafka send a few.
+    body, end = header.api.request_codec(header.version).read(frame, header.body_at, len(frame))
+    failure = failures.take(broker_id, header.api)
+    call = Call(shared, broker_id, header, None if failure == DISCONNECT else failure)
+    response = await (_forward(body, frame[:end], call) if header.api.is_forwardable else _handle(body, call))
+    if failure == DISCONNECT:
+        raise DisconnectError("the order `fail` has asked for it")
+    return response
+
+
+async def _handle(body: Any, call: Call) -> bytes | None:
+    api = call.header.api
+    response = HANDLERS[api](body, call)
+    if inspect.isawaitable(response):
+        response = await response
+    if call.failure is not None and api in DESCRIPTIONS:
+        response = _with_error(response, call.failure)
+    return None if response is None else codec.encode_response(call.header, response)
+
+
+async def _forward(body: Any, frame: bytes, call: Call) -> bytes:
+    if call.failure is None:
+        with trio.move_on_after(FORWARD_S):
+            return await call.shared.controller.forward(frame)
+        refused = refusal(ErrorCode.REQUEST_TIMED_OUT, f"No controller has answered within {FORWARD_S:g} seconds.")
+    else:
+        refused = refusal(call.failure, "The simulated broker was ordered to fail this request.")
+    api = call.header.api
+    plan = CONTROLLER_HANDLERS[api.key](body, call.context())
+    return codec.encode_response(call.header, error_response(api, plan if isinstance(plan, Plan) else None, refused))
+
+
+def _with_error(value: Any, code: ErrorCode) -> Any:
+    """A response with this error in every field for one."""
+    if isinstance(value, tuple):
+        return tuple(_with_error(one, code) for one in value)
+    if not isinstance(value, msgspec.Struct):
+        return value
+    fields = msgspec.structs.asdict(value)
+    return type(value)(
+        **{name: code if name == "error_code" else _with_error(one, code) for name, one in fields.items()}
+    )

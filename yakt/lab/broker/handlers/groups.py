@@ -1,0 +1,217 @@
+"""The requests about groups and their members. `yakt.lab.broker.group` has the protocol."""
+
+import uuid
+from collections.abc import Callable
+from typing import TypeVar
+
+import trio
+
+from yakt.kafka.error_codes import ErrorCode
+from yakt.lab.broker.apis import NEW_GROUPS, SHARE_GROUPS, TRANSACTIONS
+from yakt.lab.broker.call import HOST, Call
+from yakt.lab.broker.coordinator import OFFSETS_TOPIC, StoredGroup, hash_of
+from yakt.lab.broker.errors import RequestError
+from yakt.lab.broker.group import Group, GroupState, Joiner, refused_join
+from yakt.lab.broker.handlers.metadata import NOT_ASKED, create_missing
+from yakt.lab.broker.messages import groups as wire
+
+T = TypeVar("T")
+
+GROUP_KEY, TRANSACTION_KEY = 0, 1
+"""What FindCoordinator can ask for."""
+GROUP_OPERATIONS = 0b1101_0100_1000
+"""A bit for each operation that an ACL can permit."""
+GROUP_TYPE = "classic"
+MANY_KEYS_SINCE = 4
+"""A version of FindCoordinator."""
+MANY_MEMBERS_SINCE = 3
+"""A version of LeaveGroup."""
+PROTOCOL_REQUIRED_SINCE = 5
+"""A version of SyncGroup."""
+NOT_FOUND_SINCE = 6
+"""The first version of DescribeGroups in which a group that does not exist is an error."""
+
+
+async def find_coordinator(request: wire.FindCoordinatorRequest, call: Call) -> wire.FindCoordinatorResponse:
+    """The leader of the group's partition of `__consumer_offsets`. The first request creates that topic."""
+    if request.key_type == GROUP_KEY and call.failure is None:
+        await create_missing((OFFSETS_TOPIC,), call)
+
+    def find(key: str) -> wire.Coordinator:
+        code, why = call.failure or ErrorCode.COORDINATOR_NOT_AVAILABLE, None
+        topic = call.image.topics.get(OFFSETS_TOPIC)
+        if request.key_type == TRANSACTION_KEY:
+            code, why = ErrorCode.TRANSACTIONAL_ID_AUTHORIZATION_FAILED, call.shared.leave_out(TRANSACTIONS)
+        elif request.key_type != GROUP_KEY:
+            code, why = ErrorCode.INVALID_REQUEST, call.shared.leave_out(SHARE_GROUPS)
+        elif topic is not None and call.failure is None:
+            row = call.image.partitions.get((topic.id, hash_of(key) % topic.partitions))
+            for broker_id, host, port, _ in call.endpoints(() if row is None else (row.leader,)):
+                return wire.Coordinator(key, broker_id, host, port)
+        return wire.Coordinator(key, -1, "", -1, code, why)
+
+    if call.version >= MANY_KEYS_SINCE:
+        return wire.FindCoordinatorResponse(coordinators=tuple(map(find, request.coordinator_keys)))
+    found = find(request.key)
+    return wire.FindCoordinatorResponse(0, found.error_code, found.error_message, found.node_id, found.host, found.port)
+
+
+def check_room(call: Call, code: ErrorCode) -> None:
+    """Raise RequestError with this code if the groups have used up their memory."""
+    if call.shared.coordinators.is_full:
+        call.shared.report_once("groups and offsets have filled their memory; delete some groups to make room")
+        raise RequestError(code)
+
+
+def _group_of_member(group_id: str, call: Call) -> StoredGroup:
+    if not group_id:
+        raise RequestError(ErrorCode.INVALID_GROUP_ID)
+    stored = call.group(group_id)
+    if stored is None:
+        raise RequestError(ErrorCode.UNKNOWN_MEMBER_ID)
+    return stored
+
+
+async def _response(group_id: str, call: Call, ask: Callable[[Group, Callable[[T], None]], None]) -> T:
+    """Pass a request to a group, and wait for its response. Raises RequestError."""
+    check_room(call, ErrorCode.GROUP_MAX_SIZE_REACHED)
+    send, receive = trio.open_memory_channel[T](1)
+    with call.shared.coordinators.changing(group_id) as stored:
+        ask(stored.group, send.send_nowait)
+    call.shared.on_group_change()
+    return await receive.receive()
+
+
+async def join_group(request: wire.JoinGroupRequest, call: Call) -> wire.JoinGroupResponse:
+    """Answered when all members have joined. The first member creates the group."""
+    client_id = call.header.client_id or ""
+    joiner = Joiner(
+        client_id, f"/{HOST}", call.version, f"{(request.group_instance_id or client_id)[:255]}-{uuid.uuid4()}"
+    )
+    try:
+        if not request.group_id:
+            raise RequestError(ErrorCode.INVALID_GROUP_ID)
+        call.group(request.group_id)
+        return await _response(
+            request.group_id, call, lambda group, respond: group.join(trio.current_time(), request, joiner, respond)
+        )
+    except RequestError as exc:
+        return refused_join(exc.code, request.member_id)
+
+
+async def sync_group(request: wire.SyncGroupRequest, call: Call) -> wire.SyncGroupResponse:
+    """Answered when the leader has sent the assignments."""
+    try:
+        if call.version >= PROTOCOL_REQUIRED_SINCE and None in (request.protocol_type, request.protocol_name):
+            raise RequestError(ErrorCode.INCONSISTENT_GROUP_PROTOCOL)
+        _group_of_member(request.group_id, call)
+        return await _response(
+            request.group_id, call, lambda group, respond: group.sync(trio.current_time(), request, respond)
+        )
+    except RequestError as exc:
+        return wire.SyncGroupResponse(error_code=exc.code)
+
+
+def heartbeat(request: wire.HeartbeatRequest, call: Call) -> wire.HeartbeatResponse:
+    """Keeps a member in its group, and tells it of a rebalance."""
+    try:
+        code = _group_of_member(request.group_id, call).group.heartbeat(trio.current_time(), request)
+    except RequestError as exc:
+        code = exc.code
+    return wire.HeartbeatResponse(error_code=code)
+
+
+def leave_group(request: wire.LeaveGroupRequest, call: Call) -> wire.LeaveGroupResponse:
+    """A member leaves, or an administrator removes some."""
+
+    def leave(member: wire.MemberIdentity) -> wire.MemberResponse:
+        try:
+            with call.shared.coordinators.changing(request.group_id) as stored:
+                stored.group.leave(trio.current_time(), member.member_id, member.group_instance_id)
+        except RequestError as exc:
+            return wire.MemberResponse(member.member_id, member.group_instance_id, exc.code)
+        call.shared.on_group_change()
+        return wire.MemberResponse(member.member_id, member.group_instance_id)
+
+    try:
+        call.group(request.group_id)
+    except RequestError as exc:
+        return wire.LeaveGroupResponse(error_code=exc.code)
+    if call.version >= MANY_MEMBERS_SINCE:
+        return wire.LeaveGroupResponse(members=tuple(map(leave, request.members)))
+    return wire.LeaveGroupResponse(error_code=leave(wire.MemberIdentity(request.member_id)).error_code)
+
+
+def list_groups(request: wire.ListGroupsRequest, call: Call) -> wire.ListGroupsResponse:
+    """The groups that this broker coordinates."""
+    coordinators = call.shared.coordinators
+    states, types = (
+        {word.strip().lower() for word in words} for words in (request.states_filter, request.types_filter)
+    )
+    return wire.ListGroupsResponse(
+        groups=tuple(
+            wire.ListedGroup(stored.id, stored.group.protocol_type, stored.group.state.value, GROUP_TYPE)
+            for stored in coordinators.groups.values()
+            if coordinators.broker_of(stored.hash) == call.broker_id
+            and (not states or stored.group.state.value.lower() in states)
+            and (not types or GROUP_TYPE in types)
+        )
+    )
+
+
+def describe_groups(request: wire.DescribeGroupsRequest, call: Call) -> wire.DescribeGroupsResponse:
+    """The members of groups; their subscriptions and assignments only while a group is stable."""
+    operations = GROUP_OPERATIONS if request.include_authorized_operations else NOT_ASKED
+
+    def describe(group_id: str) -> wire.DescribedGroup:
+        try:
+            stored = call.group(group_id)
+        except RequestError as exc:
+            return wire.DescribedGroup(exc.code, None, group_id)
+        if stored is None and call.version >= NOT_FOUND_SINCE:
+            why = f"Group {group_id[:255]} not found."
+            return wire.DescribedGroup(ErrorCode.GROUP_ID_NOT_FOUND, why, group_id, "Dead")
+        if stored is None:
+            return wire.DescribedGroup(group_id=group_id, group_state="Dead", authorized_operations=operations)
+        group = stored.group
+        is_stable = group.state is GroupState.STABLE
+        members = tuple(
+            wire.DescribedGroupMember(
+                member.id,
+                member.instance_id,
+                member.joiner.client_id,
+                member.joiner.host,
+                member.protocols[group.protocol] if is_stable else b"",
+                member.assignment if is_stable else b"",
+            )
+            for member in group.members.values()
+        )
+        protocol = group.protocol if is_stable else ""
+        return wire.DescribedGroup(
+            0, None, group_id, group.state.value, group.protocol_type, protocol, members, operations
+        )
+
+    return wire.DescribeGroupsResponse(groups=tuple(map(describe, dict.fromkeys(request.groups))))
+
+
+def delete_groups(request: wire.DeleteGroupsRequest, call: Call) -> wire.DeleteGroupsResponse:
+    """Removes groups without members, and their offsets."""
+
+    def delete(group_id: str) -> wire.DeletableGroupResult:
+        try:
+            stored = call.group(group_id)
+            if stored is None:
+                raise RequestError(ErrorCode.GROUP_ID_NOT_FOUND)
+            call.shared.coordinators.delete(stored)
+        except RequestError as exc:
+            return wire.DeletableGroupResult(group_id, exc.code)
+        return wire.DeletableGroupResult(group_id)
+
+    return wire.DeleteGroupsResponse(results=tuple(map(delete, dict.fromkeys(request.groups_names))))
+
+
+def consumer_group_heartbeat(
+    request: wire.ConsumerGroupHeartbeatRequest, call: Call
+) -> wire.ConsumerGroupHeartbeatResponse:
+    """Always refused. If the API were not offered, librdkafka would wait for it in silence."""
+    return wire.ConsumerGroupHeartbeatResponse(0, ErrorCode.UNSUPPORTED_VERSION, call.shared.leave_out(NEW_GROUPS))

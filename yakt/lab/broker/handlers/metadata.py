@@ -1,0 +1,178 @@
+"""Metadata, DescribeCluster, DescribeTopicPartitions and ApiVersions: how clients find their way."""
+
+from collections.abc import Collection
+
+import msgspec
+import trio
+
+from yakt.ids import ZERO_UUID
+from yakt.kafka import api_versions as controller_versions
+from yakt.kafka.apis import CREATE_TOPICS
+from yakt.kafka.cluster import BROKERS, CONTROLLERS
+from yakt.kafka.error_codes import ErrorCode
+from yakt.kafka.messages import cluster, connections, topics
+from yakt.kafka.plan import attempt
+from yakt.lab.broker import apis
+from yakt.lab.broker.call import CONTROLLER_S, Call
+from yakt.lab.broker.coordinator import OFFSETS_PARTITIONS, OFFSETS_TOPIC
+from yakt.lab.broker.messages import descriptions as wire
+from yakt.metadata.records import NO_LEADER
+from yakt.metadata.rows import PartitionRow, TopicRow
+from yakt.metadata.topic_names import check_name
+
+NOT_ASKED = -(2**31)
+TOPIC_OPERATIONS, CLUSTER_OPERATIONS = 0b1101_1111_1000, 0b1_1111_1010_0000
+"""A bit for each operation that an ACL can permit. Everybody may do all of them."""
+PARTITIONS_MAX = 2000
+"""Of one DescribeTopicPartitions response. Kafka calls this max.request.partition.size.limit."""
+TOPIC_IDS_SINCE = 12
+"""The first version of Metadata in which a client may name a topic by its id."""
+
+
+def api_versions(request: connections.ApiVersionsRequest, call: Call) -> connections.ApiVersionsResponse:
+    """Produce is listed from version 0, as in Kafka: otherwise old releases of librdkafka do not compress."""
+    response = controller_versions.api_versions(
+        request, call.version, call.image, call.shared.cluster_id, has_sasl=False
+    )
+    offered = tuple(
+        connections.ApiVersion(key, 0 if api is apis.PRODUCE else api.min_version, api.max_version)
+        for key, api in sorted(apis.APIS.items())
+    )
+    return response if response.error_code else msgspec.structs.replace(response, api_keys=offered)
+
+
+async def metadata(request: wire.MetadataRequest, call: Call) -> wire.MetadataResponse:
+    """The brokers that are not fenced, and the topics. Those that are missing are created if the client allows it."""
+    asked = list(dict.fromkeys(request.topics or ()))
+    refused: dict[str, int] = {}
+    if request.topics is None or (call.version == 0 and not asked):
+        asked = [wire.MetadataRequestTopic(name=name) for name in call.image.topics.sorted_keys()]
+    elif request.allow_auto_topic_creation and call.failure is None:
+        refused = await create_missing({one.name for one in asked if one.name and one.topic_id == ZERO_UUID}, call)
+    endpoints = call.endpoints(call.image.broker_ids())
+    alive = {endpoint[0] for endpoint in endpoints}
+    operations = TOPIC_OPERATIONS if request.include_topic_authorized_operations else NOT_ASKED
+
+    def describe(one: wire.MetadataRequestTopic) -> wire.MetadataResponseTopic:
+        if one.topic_id != ZERO_UUID and call.version >= TOPIC_IDS_SINCE:
+            topic = call.image.topic_by_id(one.topic_id)
+            if topic is None:
+                return wire.MetadataResponseTopic(ErrorCode.UNKNOWN_TOPIC_ID, None, one.topic_id)
+        else:
+            name = one.name or ""
+            topic = call.image.topics.get(name)
+            if topic is None:
+                return wire.MetadataResponseTopic(refused.get(name) or _why_missing(name), name)
+        partitions = tuple(_partition(row, alive) for row in call.image.partitions_of(topic))
+        return wire.MetadataResponseTopic(0, topic.name, topic.id, topic.name == OFFSETS_TOPIC, partitions, operations)
+
+    return wire.MetadataResponse(
+        brokers=tuple(wire.MetadataResponseBroker(*endpoint) for endpoint in endpoints),
+        cluster_id=call.shared.cluster_id,
+        controller_id=_controller_id(alive, call),
+        topics=tuple(map(describe, asked)),
+        cluster_authorized_operations=CLUSTER_OPERATIONS
+        if request.include_cluster_authorized_operations
+        else NOT_ASKED,
+    )
+
+
+def _partition(row: PartitionRow, alive: Collection[int]) -> wire.MetadataResponsePartition:
+    code, leader = (ErrorCode.NONE, row.leader) if row.leader in alive else (ErrorCode.LEADER_NOT_AVAILABLE, NO_LEADER)
+    offline = tuple(one for one in row.replicas if one not in alive)
+    return wire.MetadataResponsePartition(code, row.partition, leader, row.leader_epoch, row.replicas, row.isr, offline)
+
+
+def _is_valid(name: str) -> bool:
+    return attempt(check_name, name) is None
+
+
+def _why_missing(name: str) -> ErrorCode:
+    return ErrorCode.UNKNOWN_TOPIC_OR_PARTITION if _is_valid(name) else ErrorCode.INVALID_TOPIC_EXCEPTION
+
+
+def _controller_id(alive: Collection[int], call: Call) -> int:
+    """The broker to which clients send their administration. Any would do, but a node would not."""
+    return call.broker_id if call.broker_id in alive else min(alive, default=-1)
+
+
+async def create_missing(names: Collection[str], call: Call) -> dict[str, int]:
+    """Create those of the topics that do not exist, with the defaults; the error code for each that this fails for."""
+    missing = [name for name in sorted(names) if call.image.topics.get(name) is None and _is_valid(name)]
+    compacted = (topics.CreatableTopicConfig("cleanup.policy", "compact"),)
+    wanted = tuple(
+        topics.CreatableTopic(name, OFFSETS_PARTITIONS, -1, configs=compacted)
+        if name == OFFSETS_TOPIC
+        else topics.CreatableTopic(name, -1, -1)
+        for name in missing[:PARTITIONS_MAX]
+    )
+    if wanted:
+        with trio.move_on_after(CONTROLLER_S):
+            created = await call.shared.controller.administer(CREATE_TOPICS, topics.CreateTopicsRequest(wanted))
+            final = (ErrorCode.INVALID_TOPIC_EXCEPTION, ErrorCode.INVALID_REPLICATION_FACTOR)
+            return {topic.name: topic.error_code for topic in created.topics if topic.error_code in final}
+    return {}
+
+
+def describe_cluster(request: cluster.DescribeClusterRequest, call: Call) -> cluster.DescribeClusterResponse:
+    """The brokers, with the fenced ones if the client asks for them."""
+    if request.endpoint_type != BROKERS:
+        is_known = request.endpoint_type == CONTROLLERS
+        return cluster.DescribeClusterResponse(
+            error_code=ErrorCode.MISMATCHED_ENDPOINT_TYPE if is_known else ErrorCode.UNSUPPORTED_ENDPOINT_TYPE,
+            error_message=f"The request was sent to an endpoint of type BROKER, but asks for {request.endpoint_type}.",
+        )
+    alive = {row.id for row in call.image.brokers.rows() if not row.fenced}
+    endpoints = call.endpoints(call.image.broker_ids(), fenced=request.include_fenced_brokers)
+    return cluster.DescribeClusterResponse(
+        cluster_id=call.shared.cluster_id,
+        controller_id=_controller_id(alive, call),
+        brokers=tuple(cluster.DescribeClusterBroker(*one, is_fenced=one[0] not in alive) for one in endpoints),
+        cluster_authorized_operations=CLUSTER_OPERATIONS
+        if request.include_cluster_authorized_operations
+        else NOT_ASKED,
+    )
+
+
+def describe_topic_partitions(
+    request: wire.DescribeTopicPartitionsRequest, call: Call
+) -> wire.DescribeTopicPartitionsResponse:
+    """One page of partitions, with their eligible leader replicas (KIP-966)."""
+    cursor = request.cursor or wire.Cursor()
+    names = sorted({topic.name for topic in request.topics}) or call.image.topics.sorted_keys()
+    alive = {row.id for row in call.image.brokers.rows() if not row.fenced}
+    left = max(1, min(request.response_partition_limit, PARTITIONS_MAX))
+    described: list[wire.DescribeTopicPartitionsResponseTopic] = []
+    for name in (name for name in names if name >= cursor.topic_name):
+        topic = call.image.topics.get(name)
+        if topic is None:
+            described.append(wire.DescribeTopicPartitionsResponseTopic(_why_missing(name), name))
+            continue
+        first = max(cursor.partition_index, 0) if name == cursor.topic_name else 0
+        rows = [row for row in call.image.partitions_of(topic) if row.partition >= first]
+        if left:
+            described.append(_page_of(topic, rows[:left], alive))
+        if len(rows) > left:
+            return wire.DescribeTopicPartitionsResponse(0, tuple(described), wire.Cursor(name, rows[left].partition))
+        left -= len(rows)
+    return wire.DescribeTopicPartitionsResponse(0, tuple(described))
+
+
+def _page_of(
+    topic: TopicRow, rows: list[PartitionRow], alive: Collection[int]
+) -> wire.DescribeTopicPartitionsResponseTopic:
+    partitions = tuple(
+        wire.DescribeTopicPartitionsResponsePartition(
+            partition_index=row.partition,
+            leader_id=row.leader if row.leader in alive else NO_LEADER,
+            leader_epoch=row.leader_epoch,
+            replica_nodes=row.replicas,
+            isr_nodes=row.isr,
+            eligible_leader_replicas=row.elr,
+            last_known_elr=row.last_known_elr,
+            offline_replicas=tuple(one for one in row.replicas if one not in alive),
+        )
+        for row in rows
+    )
+    is_internal = topic.name == OFFSETS_TOPIC
+    return wire.DescribeTopicPartitionsResponseTopic(0, topic.name, topic.id, is_internal, partitions, TOPIC_OPERATIONS)

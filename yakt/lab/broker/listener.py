@@ -1,0 +1,153 @@
+"""The port of one broker, with a task for each connection, which answers a request before it reads the next."""
+
+import errno
+import socket
+import traceback
+from collections.abc import Awaitable, Callable
+from functools import partial
+
+import trio
+
+from yakt.errors import CodecError, RemoteProtocolError
+from yakt.kafka.listener import Connections
+from yakt.lab.broker.call import HOST, Shared
+from yakt.lab.broker.errors import DisconnectError
+from yakt.net.address import Address
+from yakt.wire.frame import FrameDecoder, encode_frame
+
+RECEIVE_SIZE = 256 * 1024
+BACKLOG = 1024
+ACCEPT_PAUSE_S = 0.1
+TLS_HANDSHAKE = b"\x16\x03"
+_OUT_OF_RESOURCES = (errno.EMFILE, errno.ENFILE, errno.ENOBUFS, errno.ENOMEM)
+
+
+class Port:
+    """It stays bound while its broker is down, so that clients are refused and the kernel gives it to nobody else.
+
+    The constructor raises OSError if the port is in use; 0 stands for any that is free.
+    """
+
+    def __init__(
+        self, port: int, shared: Shared, connections: Connections, answer: Callable[[bytes], Awaitable[bytes | None]]
+    ) -> None:
+        self._socket = _bound_socket(port)
+        self.address = Address(HOST, self._socket.getsockname()[1])
+        self._shared = shared
+        self._connections = connections
+        self._answer = answer
+        self._scope: trio.CancelScope | None = None
+        """Of all its tasks, while it is open."""
+        self._streams: set[trio.SocketStream] = set()
+        self._running = trio.Event()
+
+    @property
+    def is_open(self) -> bool:
+        return self._scope is not None
+
+    def open(self, nursery: trio.Nursery) -> None:
+        """Accept connections. Their requests wait until `set_running`. Raises OSError."""
+        self._socket.listen(BACKLOG)
+        self._scope = trio.CancelScope()
+        nursery.start_soon(self._accept, self._socket, self._scope)
+
+    def set_running(self, is_running: bool) -> None:
+        """While a broker does not run, it takes no request and sends no response."""
+        if is_running:
+            self._running.set()
+        elif self._running.is_set():
+            self._running = trio.Event()
+
+    def shut(self) -> None:
+        """Close all connections at once, and refuse new ones."""
+        self.close()
+        self._socket = _bound_socket(self.address.port)
+
+    def close(self) -> None:
+        """As `shut`, and give the port up."""
+        if self._scope is not None:
+            self._scope.cancel()
+            self._scope = None
+        self.set_running(False)
+        self._socket.close()
+        for stream in self._streams:
+            stream.socket.close()
+
+    async def _accept(self, listening: trio.socket.SocketType, scope: trio.CancelScope) -> None:
+        with scope:
+            async with trio.open_nursery() as nursery:
+                while True:
+                    try:
+                        accepted, (host, port) = await listening.accept()
+                    except trio.ClosedResourceError:
+                        await trio.sleep_forever()  # `close` has cancelled this task
+                    except OSError as exc:
+                        if exc.errno in _OUT_OF_RESOURCES:
+                            self._shared.report_once(f"the brokers cannot accept more clients: {exc.strerror}")
+                        await trio.sleep(ACCEPT_PAUSE_S)
+                    else:
+                        nursery.start_soon(self._serve, trio.SocketStream(accepted), str(Address(host, port)))
+
+    async def _serve(self, stream: trio.SocketStream, client: str) -> None:
+        connections = self._connections
+        with stream.socket, trio.CancelScope() as scope:
+            if not connections.make_room():
+                connections.warn(
+                    client, "Kafka client rejected: too many connections", limit=connections.limits.connections
+                )
+                return
+            connections.touch(scope)
+            self._streams.add(stream)
+            try:
+                await self._converse(stream, scope, partial(connections.use_memory, scope, client))
+            except (trio.BrokenResourceError, trio.ClosedResourceError, trio.TooSlowError, DisconnectError):
+                pass
+            except (CodecError, RemoteProtocolError) as exc:
+                connections.warn(client, "Kafka client disconnected", reason=str(exc))
+            except Exception as exc:  # a fault of this program, which must not concern other clients
+                self._shared.report_once("a broker has failed to answer a request, which is a fault of YAKt")
+                connections.warn(client, "Kafka client disconnected", reason="".join(traceback.format_exception(exc)))
+            finally:
+                self._streams.remove(stream)
+                connections.remove(scope)
+                connections.free_memory(scope)
+
+    async def _converse(
+        self, stream: trio.SocketStream, scope: trio.CancelScope, use_memory: Callable[[int], None]
+    ) -> None:
+        limits = self._connections.limits
+        frames = FrameDecoder(limits.frame_size)
+        while True:
+            with trio.fail_after(limits.stall_timeout if frames.pending else limits.idle_timeout):
+                data = bytes(await stream.receive_some(RECEIVE_SIZE))
+            if not data:
+                return
+            if not frames.pending and data.startswith(TLS_HANDSHAKE):
+                raise DisconnectError(self._shared.leave_out("TLS"))
+            for request in frames.feed(data):
+                self._connections.touch(scope)
+                use_memory(frames.pending + len(request))
+                await self._wait_running()
+                response = await self._answer(request)
+                if response is not None:
+                    use_memory(frames.pending + len(response))
+                    await self._wait_running()
+                    with trio.fail_after(limits.stall_timeout):
+                        await stream.send_all(b"".join(encode_frame((response,))))
+            use_memory(frames.pending)
+
+    async def _wait_running(self) -> None:
+        while not self._running.is_set():
+            await self._running.wait()
+        await trio.lowlevel.checkpoint_if_cancelled()
+
+
+def _bound_socket(port: int) -> trio.socket.SocketType:
+    bound = socket.socket()
+    try:
+        bound.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
+        bound.bind((HOST, port))
+    except OSError:
+        bound.close()
+        raise
+    return trio.socket.from_stdlib_socket(bound)

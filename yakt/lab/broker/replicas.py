@@ -1,0 +1,61 @@
+"""All partitions of the cluster, kept in step with the metadata image and with the state of the brokers. Pure."""
+
+from collections.abc import Collection, Iterable
+
+import msgspec
+
+from yakt.image.effective_configs import MIN_INSYNC_REPLICAS, effective_topic_config
+from yakt.image.state import State
+from yakt.lab.broker.log import RecordMemory
+from yakt.lab.broker.partition import BrokerStates, Partition
+from yakt.metadata.config_keys import JAVA_BLANKS, TOPIC_KEYS
+from yakt.metadata.records import NO_LEADER
+from yakt.metadata.rows import PartitionKey
+
+
+class Replicas:
+    """Partitions are known by the id of their topic, so a topic that is created again begins empty."""
+
+    def __init__(self, broker_ids: Collection[int], memory: int) -> None:
+        self.brokers = BrokerStates(broker_ids)
+        self.memory = RecordMemory(memory)
+        self.partitions: dict[PartitionKey, Partition] = {}
+        self.isr_changes: dict[Partition, tuple[int, ...]] = {}
+        """The ISRs that leaders have to ask for."""
+
+    def update(self, image: State, keys: Iterable[PartitionKey]) -> None:
+        """Look at these partitions again: they, their configs or their brokers have changed."""
+        for key in keys:
+            row, partition = image.partitions.get(key), self.partitions.get(key)
+            if row is None or row.is_deleted:
+                if partition is not None:
+                    self._remove(partition)
+                continue
+            min_isr = number_config(image, row.leader, row.topic, MIN_INSYNC_REPLICAS)
+            if partition is None:
+                partition = self.partitions[key] = Partition(row, min_isr, self.brokers, self.memory)
+            else:
+                partition.update(row, min_isr)
+            if (isr := partition.wanted_isr()) is None:
+                self.isr_changes.pop(partition, None)
+            else:
+                self.isr_changes[partition] = isr
+
+    def _remove(self, partition: Partition) -> None:
+        row = partition.row
+        del self.partitions[row.key]
+        self.isr_changes.pop(partition, None)
+        # This frees its logs, and answers the requests that wait for it.
+        gone = msgspec.structs.replace(row, replicas=(), isr=(), leader=NO_LEADER, leader_epoch=row.leader_epoch + 1)
+        partition.update(gone, 1)
+
+
+def number_config(image: State, broker_id: int, topic: str, key: str) -> int:
+    """The value of a topic's config at a broker.
+
+    The controller does not check the configs of brokers, so a default that is no number is ignored here.
+    """
+    try:
+        return int(effective_topic_config(image, broker_id, topic, key).value.strip(JAVA_BLANKS))
+    except ValueError:
+        return int(TOPIC_KEYS[key].default)

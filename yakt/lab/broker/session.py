@@ -1,0 +1,72 @@
+"""The session of a broker that serves clients: that of a swarm's broker, with an address and a pause. Pure."""
+
+import attrs
+
+from yakt.ids import Instant
+from yakt.lab.sessions.broker import BrokerPhase, SimulatedBroker
+from yakt.lab.sessions.settings import NEVER
+from yakt.metadata.answers import Result
+from yakt.net.address import Address
+
+
+@attrs.define(eq=False, kw_only=True)
+class Session(SimulatedBroker):
+    """`previous_epoch` is the epoch that it has shut down in, in order; None after a crash."""
+
+    address: Address
+    previous_epoch: int | None = None
+
+    @property
+    def state(self) -> str:
+        """One word for `status`."""
+        word = "paused" if self.is_silent else super().state
+        return {"running": "serving", "registering": "starting"}.get(word, word)
+
+    @property
+    def is_starting(self) -> bool:
+        """Whether it was told to start or resume, and has neither been unfenced nor failed since."""
+        if self.phase in (BrokerPhase.DOWN, BrokerPhase.STOPPING):
+            return self.recovers_at < NEVER
+        return self.is_fenced
+
+    def start(self, now: Instant) -> None:
+        """Start it, or end its pause and its lag. One that is stopping does that first."""
+        if self.phase is BrokerPhase.STOPPING:
+            self.recovers_at = now
+        else:
+            super().start(now)
+
+    def stop(self, now: Instant) -> None:
+        """Begin a controlled shutdown. One that lags does not catch up meanwhile."""
+        is_lagging = self.is_lagging
+        super().stop(now)
+        self.is_lagging = is_lagging
+
+    def pause(self) -> None:
+        """Send nothing more. Whether it is fenced is unknown until it sends a heartbeat again."""
+        self.is_silent = self.is_fenced = True
+        self.generation += 1
+        self.due = NEVER
+
+    def resume(self, now: Instant) -> None:
+        """End its pause, but not its lag."""
+        is_lagging = self.is_lagging
+        self.start(now)
+        self.is_lagging = is_lagging
+
+    def complete(self, now: Instant, result: Result | None) -> None:
+        """Take the result of the last request, and note an orderly end."""
+        phase, epoch = self.phase, self.epoch
+        super().complete(now, result)
+        if (phase, self.phase) == (BrokerPhase.STOPPING, BrokerPhase.DOWN):
+            self.previous_epoch = epoch
+        elif self.phase is BrokerPhase.RUNNING:
+            self.previous_epoch = None
+
+    def _whereabouts(self) -> str:
+        previous = "" if self.previous_epoch is None else f" previous-epoch={self.previous_epoch}"
+        return f"host={self.address.host} port={self.address.port}{previous}"
+
+    def _heartbeat(self, seen_offset: int) -> str:
+        """Without an offset: all brokers share one image, so none has to wait until the others have read the log."""
+        return f"HEARTBEAT {self.id} epoch={self.epoch}"

@@ -1,0 +1,126 @@
+"""Stock Kafka brokers as processes: their directories and properties, and how to tell that one serves.
+
+A broker gets the addresses of the controllers and does not know that they are not Kafka's own.
+"""
+
+import os
+from collections.abc import Mapping, Sequence
+from pathlib import Path
+
+import attrs
+
+from yakt.lab.dev.processes import Process
+from yakt.lab.dev.releases import Release
+
+HEAP = "384m"
+_STARTED = "Kafka Server started"
+_CREATE = "  topic create orders partitions=3                    typed here"
+
+
+@attrs.define(eq=False, kw_only=True)
+class BrokerProcess(Process):
+    """One broker: its configuration, and its process while there is one.
+
+    `voters` are `id@host:port` of the controllers' Kafka listeners; no broker may have the id of one. `more` are
+    further properties, which take precedence.
+    """
+
+    noun: str = "broker"
+    host: str = "127.0.0.1"
+    port: int
+    voters: Sequence[str]
+    cluster_id: str
+    directory: Path
+    release: Release
+    replication: int = 1
+    """Of Kafka's internal topics, and of topics created without a replication factor."""
+    log_dirs: int = 1
+    heap: str = HEAP
+    more: Mapping[str, str] = attrs.field(factory=dict)
+
+    @property
+    def address(self) -> str:
+        """For clients, `host:port`."""
+        return f"{self.host}:{self.port}"
+
+    @property
+    def data(self) -> tuple[Path, ...]:
+        """Its log directories."""
+        first = self.directory / f"broker{self.id}"
+        return (first, *(first.with_name(f"{first.name}-{number}") for number in range(2, self.log_dirs + 1)))
+
+    @property
+    def properties_path(self) -> Path:
+        """Its configuration."""
+        return self.directory / f"broker{self.id}.properties"
+
+    def command(self) -> Sequence[str]:
+        """Java with the files that `prepare` writes."""
+        self.prepare()
+        return self.release.command("kafka.Kafka", str(self.properties_path), heap=self.heap, level="INFO")
+
+    def is_serving_line(self, line: str) -> bool:
+        """Kafka writes this line when the broker is registered, unfenced, and accepts clients."""
+        return _STARTED in line
+
+    def prepare(self) -> None:
+        """Write its properties, and meta.properties in each log directory: a broker needs no other formatting."""
+        for directory in self.data:
+            directory.mkdir(mode=0o700, parents=True, exist_ok=True)
+            identity = directory / "meta.properties"
+            if not identity.exists():
+                identity.write_text(f"version=1\ncluster.id={self.cluster_id}\nnode.id={self.id}\n")
+        lines = [f"{key}={value}\n" for key, value in {**self._properties(), **self.more}.items() if value]
+        self.properties_path.touch()
+        self.properties_path.chmod(0o600)  # it may have a password
+        self.properties_path.write_text("".join(lines), encoding="latin-1")
+
+    def _properties(self) -> dict[str, str]:
+        listener = f"PLAINTEXT://{self.address}"
+        internal = str(self.replication)
+        return {
+            "process.roles": "broker",
+            "node.id": str(self.id),
+            "controller.quorum.voters": ",".join(self.voters),
+            "controller.listener.names": "CONTROLLER",
+            "listeners": listener,
+            "advertised.listeners": listener,
+            "inter.broker.listener.name": "PLAINTEXT",
+            "listener.security.protocol.map": "PLAINTEXT:PLAINTEXT,CONTROLLER:PLAINTEXT",
+            "log.dirs": ",".join(map(str, self.data)),
+            "default.replication.factor": internal,
+            "offsets.topic.replication.factor": internal,
+            "offsets.topic.num.partitions": "4",
+            "transaction.state.log.replication.factor": internal,
+            "transaction.state.log.min.isr": str(min(2, self.replication)),
+            "transaction.state.log.num.partitions": "4",
+            "share.coordinator.state.topic.replication.factor": internal,
+            "share.coordinator.state.topic.min.isr": str(min(2, self.replication)),
+            "share.coordinator.state.topic.num.partitions": "4",
+            "group.initial.rebalance.delay.ms": "0",
+            "broker.heartbeat.interval.ms": "500",
+        }
+
+
+def describe_tools(release: Release, directory: Path, broker: BrokerProcess, login: Path | None = None) -> str:
+    """Write Kafka's tools to `directory`; the text tells how to create a topic, write to it and read from it.
+
+    `login` has the properties of a client, if clients have to log in.
+    """
+    release.write_tools(directory)
+    at = broker.address
+    describe = f"  {_shown(directory)}/kafka-topics.sh --bootstrap-server {at} --describe --topic orders"
+    if login is not None:
+        return "\n".join([f"Kafka clients log in at {at}:", _CREATE, f"{describe} --command-config {_shown(login)}"])
+    return f"{describe_clients(at)}\n{describe}"
+
+
+def describe_clients(at: str) -> str:
+    """How to create a topic, write to it and read from it, at the broker with this address."""
+    examples = [_CREATE, f"  echo hello | kcat -b {at} -P -t orders", f"  kcat -b {at} -C -t orders -e"]
+    return "\n".join([f"Kafka clients connect to {at}:", *examples])
+
+
+def _shown(path: Path) -> str:
+    """A path as somebody types it here."""
+    return os.path.relpath(path) if path.is_relative_to(Path.cwd()) else str(path)

@@ -1,0 +1,238 @@
+"""`yakt dev`: runs a cluster on this machine with a live feed and a command line, or plays a tour of a failover."""
+
+import argparse
+import functools
+import shutil
+import tempfile
+import time
+from collections.abc import AsyncIterator, Callable, Mapping, Sequence
+from contextlib import asynccontextmanager
+from pathlib import Path
+
+import trio
+
+from yakt.client.output import OUTPUT_ERRORS
+from yakt.client.tls import choose_for_process
+from yakt.config.settings import Config
+from yakt.errors import ConfigError
+from yakt.lab.broker.cluster import open_brokers
+from yakt.lab.broker.limits import BROKERS_MAX, MEMORY, memory_size
+from yakt.lab.dev.cluster import Cluster, open_cluster, serve_command
+from yakt.lab.dev.configs import BASE_PORT, check_ports, dev_configs, for_brokers
+from yakt.lab.dev.releases import DEFAULT, TRIED, Release, find_release
+from yakt.lab.dev.run import DevRun
+from yakt.lab.dev.secure import ADMIN, broker_properties, secured
+from yakt.lab.dev.simulated import SimulatedRun
+from yakt.server.http_packages import install_command
+from yakt.terminal import Keyboard, open_ending_signals
+
+PORT_MAX = 65_535
+
+
+def add_arguments(parser: argparse.ArgumentParser) -> None:
+    """Declare what may follow `yakt dev`."""
+    parser.add_argument("--nodes", type=int, choices=(1, 3, 5), default=3, help="number of nodes (default: 3)")
+    parser.add_argument(
+        "--data",
+        type=Path,
+        metavar="DIR",
+        help="directory for data and logs, which are then kept (default: a temporary one)",
+    )
+    parser.add_argument(
+        "--base-port",
+        type=int,
+        metavar="PORT",
+        help="node N listens on PORT + N for peers, PORT + 100 + N for the line protocol, PORT + 200 + N for HTTP and "
+        f"PORT + 300 + N for Kafka (default: {BASE_PORT}; 0: ports that are free)",
+    )
+    parser.add_argument(
+        "--brokers",
+        type=int,
+        choices=range(1, 10),
+        default=0,
+        metavar="N",
+        help="also run N stock Kafka brokers, 1 to 9, with the ids 11, 12, …, on PORT + 400 + id; needs Java",
+    )
+    parser.add_argument(
+        "--simulated",
+        type=int,
+        metavar="N",
+        help=f"also run N simulated Kafka brokers, 1 to {BROKERS_MAX}, with the ids and ports of --brokers; they "
+        "need no Java, keep records in memory, and fail on order",
+    )
+    parser.add_argument(
+        "--simulated-memory",
+        metavar="SIZE",
+        help=f"the memory for their records, beyond which the oldest are deleted (default: {MEMORY >> 20}MiB)",
+    )
+    parser.add_argument(
+        "--kafka-version",
+        metavar="X.Y.Z[,…]",
+        help="the release of the brokers, or several in turn (default: that in $KAFKA_HOME, else "
+        f"{DEFAULT}, which Maven downloads once; tested are {', '.join(TRIED)})",
+    )
+    parser.add_argument(
+        "--secure",
+        action="store_true",
+        help="use TLS everywhere, and serve known users only; certificates and passwords are made for it",
+    )
+    parser.add_argument(
+        "--tour", action="store_true", help="play and explain a failover, then exit; status 1 if something went wrong"
+    )
+
+
+def run(arguments: argparse.Namespace) -> int:
+    """Run until told to stop. Raises ConfigError for wrong options, ports in use, or an unusable directory."""
+    if arguments.base_port is not None and not 0 <= arguments.base_port <= 65000:
+        raise ConfigError([f"yakt dev: --base-port {arguments.base_port} is not from 0 to 65000"])
+    if arguments.brokers and arguments.tour:
+        raise ConfigError(["yakt dev: --tour runs without brokers; leave out --brokers"])
+    if arguments.kafka_version and not arguments.brokers:
+        raise ConfigError(["yakt dev: --kafka-version needs --brokers, for instance --brokers 3"])
+    memory = _check_simulated(arguments)
+    releases = _find_releases(arguments.brokers, arguments.kafka_version)
+    directory = _make_directory(arguments.data)
+    try:
+        configs = dev_configs(directory, nodes=arguments.nodes, base_port=arguments.base_port)
+        ports: dict[int, int] = {}
+        if releases or arguments.simulated:
+            configs, ports = for_brokers(configs, len(releases) or arguments.simulated)
+        if arguments.simulated and arguments.base_port == 0:
+            ports = dict.fromkeys(ports, 0)  # there may be more brokers than the free range has ports
+        if max(ports.values(), default=0) > PORT_MAX:
+            raise ConfigError(
+                [f"yakt dev: the brokers need ports up to {max(ports.values())}; use a lower --base-port"]
+            )
+        certs = directory / "certs"
+        if arguments.secure:
+            configs = secured(configs, certs, ports)
+        files = [certs / name for name in ("ca.pem", f"{ADMIN}.pem", f"{ADMIN}.key")] if arguments.secure else []
+        choose_for_process(*files)
+        check_ports(configs, ports)
+        nodes = "1 node starts" if len(configs) == 1 else f"{len(configs)} nodes start"
+        kind = "simulated Kafka" if arguments.simulated else "Kafka"
+        then = f", then {len(ports)} {kind} broker{'s' if len(ports) > 1 else ''}" if ports else ""
+        kept = "kept" if arguments.data is not None else "removed at the end"
+        print(f"yakt dev: {nodes}{then}; data and logs in {directory}, {kept}", flush=True)
+        if install := install_command():
+            print(f"yakt dev: without the HTTP API and its page, which need further packages: {install}", flush=True)
+        if arguments.simulated:
+            return trio.run(functools.partial(run_dev, configs, directory, False, simulated=ports, memory=memory))
+        brokers = [(*place, release) for place, release in zip(ports.items(), releases, strict=True)]
+        secure = certs if arguments.secure else None
+        return trio.run(functools.partial(run_dev, configs, directory, arguments.tour, brokers=brokers, certs=secure))
+    except BaseExceptionGroup as group:
+        output_errors, others = group.split(lambda exc: isinstance(exc, OSError) and exc.errno in OUTPUT_ERRORS)
+        if output_errors is None or others is not None:
+            raise
+        raise _first(output_errors) from None
+    finally:
+        if arguments.data is None:
+            shutil.rmtree(directory, ignore_errors=True)
+
+
+def _check_simulated(arguments: argparse.Namespace) -> int:
+    """The bytes that the records of simulated brokers may take. Raises ConfigError."""
+    if arguments.simulated is None:
+        if arguments.simulated_memory is not None:
+            raise ConfigError(["yakt dev: --simulated-memory needs --simulated, for instance --simulated 3"])
+        return MEMORY
+    if not 1 <= arguments.simulated <= BROKERS_MAX:
+        raise ConfigError([f"yakt dev: --simulated {arguments.simulated} is not from 1 to {BROKERS_MAX}"])
+    for other in ("brokers", "secure", "tour"):
+        if getattr(arguments, other):
+            raise ConfigError([f"yakt dev: --simulated does not work together with --{other}; leave out one of them"])
+    try:
+        return MEMORY if arguments.simulated_memory is None else memory_size(arguments.simulated_memory)
+    except ValueError as exc:
+        raise ConfigError([f"yakt dev: --simulated-memory {exc}"]) from None
+
+
+def _first(group: BaseExceptionGroup[BaseException]) -> BaseException:
+    first = group.exceptions[0]
+    return _first(first) if isinstance(first, BaseExceptionGroup) else first
+
+
+def _find_releases(brokers: int, versions: str | None) -> list[Release]:
+    """The release of each broker. Raises ConfigError."""
+    if not brokers:
+        return []
+    wanted = [None] if versions is None else list(dict.fromkeys(versions.replace(",", " ").split()))
+    if not wanted:
+        raise ConfigError([f"yakt dev: --kafka-version '{versions}' names no release; use for instance {TRIED[-1]}"])
+    found = [find_release(version, lambda line: print(f"yakt dev: {line}", flush=True)) for version in wanted]
+    return [found[number % len(found)] for number in range(brokers)]
+
+
+def _make_directory(data: Path | None) -> Path:
+    if data is None:
+        return Path(tempfile.mkdtemp(prefix="yakt-dev-"))
+    try:
+        data.mkdir(mode=0o700, parents=True, exist_ok=True)
+    except OSError as exc:
+        raise ConfigError([f"yakt dev: cannot create {data}: {exc.strerror}; use another --data"]) from None
+    return data.resolve()
+
+
+async def run_dev(
+    configs: Sequence[Config],
+    directory: Path,
+    is_tour: bool,
+    command: Callable[[Path], list[str]] = serve_command,
+    brokers: Sequence[tuple[int, int, Release]] = (),
+    certs: Path | None = None,
+    simulated: Mapping[int, int] | None = None,
+    memory: int = MEMORY,
+) -> int:
+    """Run these nodes and brokers (id, port, release) until told to stop; the exit status.
+
+    Nodes that are `secured` have their certificates and passwords in `certs`. `simulated` has the ports of simulated
+    brokers by id, and `memory` is for their records.
+
+    `command` returns the command line that runs the node with a configuration file.
+    """
+    stop = trio.Event()
+    is_new = not any(config.node.data.exists() for config in configs)
+    with open_ending_signals() as signals:
+        async with open_cluster(configs, directory, _say if is_tour else _report, command=command) as cluster:
+            for broker_id, port, release in brokers:
+                broker = cluster.add_broker(broker_id, port, release, replication=min(3, len(brokers)))
+                if certs is not None:
+                    broker.more = broker_properties(certs, broker_id, broker.address)
+            dev = DevRun(cluster, _say, _report, stop, certs, is_new)
+            async with _open_simulated(configs, simulated, memory) as dev.simulated, trio.open_nursery() as nursery:
+                nursery.start_soon(_stop_on_signal, signals, stop, cluster)
+                status = await (dev.run_tour() if is_tour else dev.run_live(Keyboard()))
+                if not is_tour:
+                    _say("stopping")
+                await cluster.stop()
+                nursery.cancel_scope.cancel()
+    return status
+
+
+@asynccontextmanager
+async def _open_simulated(
+    configs: Sequence[Config], ports: Mapping[int, int] | None, memory: int
+) -> AsyncIterator[SimulatedRun | None]:
+    if not ports:
+        yield None
+        return
+    async with open_brokers(configs, ports, memory, _report) as brokers:
+        yield SimulatedRun(brokers, _say, _report)
+
+
+async def _stop_on_signal(signals: AsyncIterator[int], stop: trio.Event, cluster: Cluster) -> None:
+    """Stop in order after the first signal, and at once after the second."""
+    async for _ in signals:
+        if stop.is_set():
+            cluster.kill_all()
+        stop.set()
+
+
+def _say(line: str) -> None:
+    print(line, flush=True)
+
+
+def _report(line: str) -> None:
+    now = time.time()
+    print(f"{time.strftime('%H:%M:%S', time.localtime(now))}.{int(now % 1 * 1000):03} {line}", flush=True)

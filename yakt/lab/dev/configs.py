@@ -1,0 +1,219 @@
+"""The configurations of the nodes that `yakt dev` runs, and whether their ports are free."""
+
+import errno
+import json
+import random
+import socket
+from collections.abc import Iterator, Mapping, Sequence
+from pathlib import Path
+from typing import Any
+
+import attrs
+
+from yakt.config.file import load_config
+from yakt.config.settings import AccessConfig, ClusterConfig, Config, LimitsConfig, Listener, NodeConfig, VoterAddress
+from yakt.errors import ConfigError
+from yakt.ids import NodeId
+from yakt.net.address import Address
+from yakt.server.http_packages import install_command
+
+CONF = Path(__file__).resolve().parents[3] / "conf"
+"""In a checkout, next to the package; an installed yakt has no such directory and uses the defaults."""
+BASE_PORT = 7100
+"""Node n listens on base + n for peers, base + 100 + n for the line protocol, + 200 for HTTP and + 300 for Kafka;
+broker n on base + 400 + n."""
+FIRST_BROKER = 11
+"""A Kafka broker refuses to start with the id of a controller."""
+_BROKERS = 400
+_SPAN = 500
+_CLUSTER_ID = "eWFrdC1kZW1vLWNsdXN0ZQ"
+_HOST = "127.0.0.1"
+_NUMBERED = frozenset({"cluster", "node", "peer", "line", "http", "kafka"})
+"""The tables of a configuration that differ from node to node."""
+_OFFSETS = {"peer": 0, "line": 100, "http": 200, "kafka": 300}
+_FREE_PORTS = range(10_000, 32_000, _SPAN)
+"""Below 32768, where the kernel begins to choose ports for outgoing connections, which could take one of ours."""
+_RESERVED_MAX = 4
+_reserved: list[int] = []
+"""The first ports of the ranges that this process has reserved, in the order in which they were last given out."""
+
+
+def dev_configs(directory: Path, *, nodes: int, base_port: int | None) -> tuple[Config, ...]:
+    """Nodes 1 to `nodes` with their data below `directory`.
+
+    They are those of conf/ if it has as many and `base_port` is None. `base_port` 0 stands for ports that are free.
+    They have an HTTP listener only if its packages are installed. Raises ConfigError for a faulty file, or if there are
+    no free ports.
+    """
+    conf = _conf()
+    if base_port is None and len(conf) == nodes:
+        configs: Sequence[Config] = conf
+    elif base_port == 0:
+        configs = _free_configs(conf, nodes)
+    else:
+        configs = _numbered(conf, nodes, BASE_PORT if base_port is None else base_port)
+    if install_command():
+        configs = [attrs.evolve(config, http=None) for config in configs]
+    return tuple(
+        attrs.evolve(config, node=attrs.evolve(config.node, data=directory / f"node{config.node.id}"))
+        for config in configs
+    )
+
+
+def for_brokers(configs: Sequence[Config], brokers: int) -> tuple[tuple[Config, ...], dict[int, int]]:
+    """The same nodes with Kafka listeners, for this number of brokers; and the ports of the brokers by id.
+
+    Topics then have three replicas by default, or one for each broker if there are fewer.
+    """
+    base_port = configs[0].peer.listen.port - configs[0].node.id
+    made = []
+    for config in configs:
+        address = Address(_HOST, base_port + _OFFSETS["kafka"] + config.node.id)
+        controller = attrs.evolve(config.controller, default_replication=min(3, brokers))
+        made.append(attrs.evolve(config, kafka=config.kafka or Listener(address, address), controller=controller))
+    ids = range(FIRST_BROKER, FIRST_BROKER + brokers)
+    return tuple(made), {broker_id: base_port + _BROKERS + broker_id for broker_id in ids}
+
+
+def check_ports(configs: Sequence[Config], broker_ports: Mapping[int, int] | None = None) -> None:
+    """Raise ConfigError if another program listens on one of the ports; it names the port and what to do."""
+    wanted = [(f"{name} of node {config.node.id}", address) for config, name, address in _ports(configs)]
+    wanted += [(f"broker {broker_id}", Address(_HOST, port)) for broker_id, port in (broker_ports or {}).items()]
+    for name, address in wanted:
+        reason = _why_taken(address)
+        if reason is not None:
+            raise ConfigError(
+                [
+                    f"yakt dev: cannot listen on port {address.port} ({name}): {reason}. "
+                    f"If another yakt dev is running, use other ports: yakt dev --base-port {BASE_PORT + 1000}"
+                ]
+            )
+
+
+def format_config(config: Config) -> str:
+    """The configuration as TOML that `load_config` reads back."""
+    tables = {name: table for name, table in attrs.asdict(config, recurse=False).items() if table is not None}
+    if config.access == AccessConfig():
+        del tables["access"]  # nodes of earlier releases would refuse it
+    if config.limits == LimitsConfig():
+        del tables["limits"]
+    return "\n".join(_format_table(name, table, has_tls=config.tls is not None) for name, table in tables.items())
+
+
+def _format_table(name: str, table: Any, *, has_tls: bool) -> str:
+    items: dict[str, object] = attrs.asdict(table, recurse=False)
+    if items.pop("has_sasl", False):
+        items["protocol"] = table.security_protocol
+    for key in ("listener_name", "names", "first_user", "first_password_file", "allow_without_acl", "retention_bytes"):
+        if not items.get(key, True):
+            del items[key]
+    if items.get("topic_deletion"):  # nodes of earlier releases know none of these keys
+        del items["topic_deletion"]
+    if not has_tls:  # it is left out where no node has it, as in the configurations of earlier releases
+        items.pop("tls", None)
+    return "".join([f"[{name}]\n", *(f"{key} = {_format_value(value)}\n" for key, value in items.items())])
+
+
+def _format_value(value: object) -> str:
+    match value:
+        case bool():
+            return "true" if value else "false"
+        case int():
+            return str(value)
+        case str() | Address() | Path():
+            return json.dumps(str(value), ensure_ascii=False)
+        case tuple():
+            return "[" + ", ".join(map(_format_value, value)) + "]"
+        case VoterAddress(id=node_id, address=address):
+            return f"{{ id = {node_id}, address = {_format_value(address)} }}"
+        case _:
+            raise TypeError(f"no TOML for {value!r}")
+
+
+def _conf() -> list[Config]:
+    """The nodes of conf/, or none if a file is missing."""
+    first = CONF / "node1.toml"
+    if not first.is_file():
+        return []
+    files = [CONF / f"node{voter.id}.toml" for voter in load_config(first).cluster.voters]
+    return [load_config(file) for file in files] if all(file.is_file() for file in files) else []
+
+
+def _numbered(conf: Sequence[Config], nodes: int, base_port: int) -> list[Config]:
+    """Nodes with ports counted from `base_port` on; everything else is as in `conf`, if there is one."""
+
+    def listener(name: str, number: int) -> Listener:
+        address = Address(_HOST, base_port + _OFFSETS[name] + number)
+        return Listener(address, address)
+
+    numbers = range(1, nodes + 1)
+    cluster = ClusterConfig(
+        conf[0].cluster.id if conf else _CLUSTER_ID,
+        tuple(VoterAddress(NodeId(number), listener("peer", number).listen) for number in numbers),
+    )
+    made = []
+    for number in numbers:
+        config = Config(
+            cluster=cluster,
+            node=NodeConfig(NodeId(number), Path()),
+            peer=listener("peer", number),
+            line=listener("line", number),
+            http=listener("http", number) if not conf or conf[0].http else None,
+            kafka=listener("kafka", number) if not conf or conf[0].kafka else None,
+        )
+        if conf:
+            others = {name: getattr(conf[0], name) for name in attrs.fields_dict(Config) if name not in _NUMBERED}
+            config = attrs.evolve(config, **others)
+        made.append(config)
+    return made
+
+
+def _free_configs(conf: Sequence[Config], nodes: int) -> list[Config]:
+    """Nodes with a range of free ports that no other process has reserved, and not the one given out last."""
+    others = [base_port for base_port in random.sample(_FREE_PORTS, len(_FREE_PORTS)) if base_port not in _reserved]
+    for base_port in [*_reserved, *others] if len(_reserved) >= _RESERVED_MAX else [*others, *_reserved]:
+        configs = _numbered(conf, nodes, base_port)
+        if _reserve(base_port) and all(_why_taken(address) is None for _, _, address in _ports(configs)):
+            return configs
+    raise ConfigError(["yakt dev: no free ports were found; choose them with --base-port"])
+
+
+def _reserve(base_port: int) -> bool:
+    """Reserve the range of ports that begins there until this process ends; whether that worked.
+
+    The ports of the nodes look free before the nodes start and while one is down. So this process binds the first port
+    of the range, on which no node listens.
+    """
+    if base_port in _reserved:
+        _reserved.remove(base_port)
+    else:
+        claim = socket.socket()
+        try:
+            claim.bind((_HOST, base_port))
+        except OSError:
+            claim.close()
+            return False
+        claim.detach()  # keeps it open until the process ends
+    _reserved.append(base_port)
+    return True
+
+
+def _ports(configs: Sequence[Config]) -> Iterator[tuple[Config, str, Address]]:
+    for config in configs:
+        for name in _OFFSETS:
+            listener: Listener | None = getattr(config, name)
+            if listener is not None and listener.listen.port:
+                yield config, f"{name} port", listener.listen
+
+
+def _why_taken(address: Address) -> str | None:
+    """Why a node could not listen there now, or None if it could. SO_REUSEADDR is set as a node sets it."""
+    family = socket.AF_INET6 if ":" in address.host else socket.AF_INET
+    with socket.socket(family) as probe:
+        probe.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
+        try:
+            probe.bind((address.host, address.port))
+            probe.listen(1)
+        except OSError as exc:
+            return "it is in use" if exc.errno == errno.EADDRINUSE else (exc.strerror or str(exc))
+    return None

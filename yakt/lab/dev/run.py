@@ -1,0 +1,286 @@
+"""One run of `yakt dev`: start the nodes, then either the live feed and what is typed, or the tour, until stopped."""
+
+from collections.abc import Awaitable, Callable, Sequence
+from pathlib import Path
+
+import attrs
+import trio
+
+from yakt.client.output import printable_line
+from yakt.client.replies import Reply
+from yakt.client.tls import find_tls
+from yakt.client.trio_client import open_client
+from yakt.client.trio_connection import TrioConnection
+from yakt.errors import YaktError
+from yakt.lab.broker import orders
+from yakt.lab.dev import tour
+from yakt.lab.dev.brokers import BrokerProcess, describe_tools
+from yakt.lab.dev.cluster import Cluster, NodeProcess
+from yakt.lab.dev.commands import (
+    HELP,
+    PROCESS_VERBS,
+    ClusterLine,
+    CommandError,
+    DevCommand,
+    ProcessCommand,
+    parse_command,
+)
+from yakt.lab.dev.feed import Feed
+from yakt.lab.dev.processes import ProcessError, Report
+from yakt.lab.dev.secure import ADMIN, client_properties, describe_access, set_up_users
+from yakt.lab.dev.simulated import SimulatedRun
+from yakt.line.replies import format_value
+from yakt.terminal import Keyboard
+
+REPLY_S = 15.0
+STATUS_S = 1.0
+SLOW_START_S = 10.0
+"""After this time, a broker that is still starting is mentioned again."""
+TOUR_S = 60.0
+"""A tour takes a few seconds; one that takes this long hangs."""
+
+
+@attrs.define(eq=False)
+class DevRun:
+    """What one run shares. `say` prints text as it is, `report` a line with the time of day before it."""
+
+    cluster: Cluster
+    say: Report
+    report: Report
+    stop: trio.Event
+    certs: Path | None = None
+    """Of a cluster with `--secure`."""
+    is_new: bool = False
+    """Whether the cluster had no data before."""
+    simulated: SimulatedRun | None = None
+    feed: Feed = attrs.field(init=False)
+
+    def __attrs_post_init__(self) -> None:
+        self.feed = Feed(self.cluster, self.report)
+
+    async def run_live(self, keyboard: Keyboard) -> int:
+        """Show the feed and do what is typed until told to stop; the exit status."""
+        return await self._until_stopped(lambda: self._live(keyboard))
+
+    async def run_tour(self) -> int:
+        """Play the tour, without feed and keyboard; the exit status."""
+        return await self._until_stopped(self._tour)
+
+    async def _until_stopped(self, work: Callable[[], Awaitable[int]]) -> int:
+        status = 0
+
+        async def cancel_on_stop() -> None:
+            await self.stop.wait()
+            nursery.cancel_scope.cancel()
+
+        async with trio.open_nursery() as nursery:
+            nursery.start_soon(cancel_on_stop)
+            try:
+                for node_id in self.cluster.nodes:
+                    self.cluster.start(node_id)
+                await self.cluster.wait_serving()
+                status = await work()
+            except ProcessError as exc:
+                self.say(f"yakt dev: {exc}")
+                status = 1
+            nursery.cancel_scope.cancel()
+        return status
+
+    # --- live
+
+    async def _live(self, keyboard: Keyboard) -> int:
+        if self.certs is not None:
+            try:
+                await set_up_users([node.config for node in self.cluster.nodes.values()], self.certs)
+            except YaktError as exc:
+                self.say(f"yakt dev: the users cannot be set up: {exc}")
+                return 1
+        self.say(self._describe_nodes())
+        if self.simulated is not None:
+            await self.simulated.start(is_new=self.is_new)
+            self.feed.skip_to(self.simulated.brokers.image.end_offset)
+        async with trio.open_nursery() as nursery:
+            nursery.start_soon(self.feed.run)
+            nursery.start_soon(self._obey_keyboard, keyboard)
+            for broker in self.cluster.brokers.values():
+                nursery.start_soon(self._report_starts, broker)
+            if self.cluster.brokers:
+                nursery.start_soon(self._start_brokers)
+        return 0
+
+    async def _start_brokers(self) -> None:
+        brokers = list(self.cluster.brokers.values())
+        for broker in brokers:
+            self.cluster.start(broker.id)
+        try:
+            await self.cluster.wait_serving(*self.cluster.brokers)
+        except ProcessError as exc:
+            self.report(str(exc))
+            return
+        if self.is_new:
+            await self._turn_on_features()
+        self.say(_describe_brokers(brokers))
+        login = None if self.certs is None else client_properties(self.certs, ADMIN)
+        self.say(describe_tools(brokers[0].release, brokers[0].directory / "bin", brokers[0], login))
+
+    async def _turn_on_features(self) -> None:
+        """Turn on all that the brokers support, as `kafka-storage.sh format` does for a new cluster of one release.
+
+        A cluster that was kept stays as it was, since brokers of earlier releases could not join any more.
+        """
+        servers = [node.line_address for node in self.cluster.nodes.values()]
+        try:
+            async with open_client(servers, timeout=REPLY_S) as client:
+                command = (await client.ask("FEATURE LIST")).pairs.get("hint")
+                if command is not None:
+                    self.report(f"new features that all brokers support are turned on: {command}")
+                    await client.ask_line(str(command))
+        except YaktError as exc:
+            self.report(f"not all features that the brokers support are turned on: {exc}")
+
+    async def _report_starts(self, broker: BrokerProcess) -> None:
+        """Report each start of a broker, and when it serves: a JVM takes its time."""
+        while True:
+            await broker.wait_until("starting")
+            began = trio.current_time()
+            self.report(f"broker {broker.id} starts (Kafka {broker.release.version})")
+            while True:
+                with trio.move_on_after(SLOW_START_S) as limit:
+                    await broker.wait_while("starting")
+                took = trio.current_time() - began
+                if not limit.cancelled_caught:
+                    break
+                self.report(f"broker {broker.id} is still starting after {took:.0f} s; its log: {broker.log_path}")
+            if broker.state == "serving":
+                self.report(f"broker {broker.id} serves {broker.address}, {took:.1f} s after its start")
+
+    def _describe_nodes(self) -> str:
+        lines = [f"  {'node':6}{'lines':18}{'peers':18}{'process':9}log"]
+        for node in self.cluster.nodes.values():
+            process = node.process.pid if node.process else ""
+            peers = node.config.peer.advertised
+            lines.append(f"  {node.id:<6}{node.line_address!s:18}{peers!s:18}{process:<9}{node.log_path}")
+        first = next(iter(self.cluster.nodes.values()))
+        if self.certs is not None:
+            lines += describe_access(first.config, self.certs)
+            lines.append("Type help for the commands that can be typed here; Ctrl-C ends it.")
+            return "\n".join(lines)
+        if first.config.http is not None:
+            scheme = "https" if first.config.http.tls else "http"
+            lines.append(f"In a browser: {scheme}://{first.config.http.advertised}/")
+        address = first.line_address
+        if self.simulated is None and not self.cluster.brokers:
+            lines.append("For Kafka clients, add brokers: --simulated 3 needs no Java, --brokers 3 runs real ones.")
+        lines.append(
+            f"From elsewhere: nc {address.host} {address.port}. "
+            "Type help for the commands that can be typed here; Ctrl-C ends it."
+        )
+        return "\n".join(lines)
+
+    async def _obey_keyboard(self, keyboard: Keyboard) -> None:
+        """Do what is typed. The end of input stops everything at a terminal only: a CI job has no input at all."""
+        while (text := await keyboard.read_line()) is not None:
+            try:
+                await self._obey(text)
+            except (ProcessError, CommandError) as exc:
+                self.say(str(exc))
+        if keyboard.is_terminal:
+            self.stop.set()
+
+    async def _obey(self, text: str) -> None:
+        words = text.split()
+        is_for_node = len(words) == 2 and words[1] in map(str, self.cluster.nodes) and words[0].lower() in PROCESS_VERBS
+        if self.simulated is not None and not is_for_node and self.simulated.obey(text):
+            return
+        match parse_command(text):
+            case ProcessCommand(verb="kill", id=process_id):
+                await self.cluster.kill(process_id)
+            case ProcessCommand(verb="stop", id=process_id):
+                self.cluster.terminate(process_id)
+                self.report(f"{self.cluster.process(process_id).name} stops (SIGTERM)")
+            case ProcessCommand(verb="start", id=process_id):
+                earlier = self.cluster.process(process_id).state
+                self.cluster.start(process_id)
+                if earlier == "down" and process_id in self.cluster.nodes:
+                    self.report(f"node {process_id} starts")
+            case ProcessCommand(verb="pause", id=process_id):
+                self.cluster.pause(process_id)
+            case ProcessCommand(verb="resume", id=process_id):
+                self.cluster.resume(process_id)
+            case ProcessCommand(verb="leader", id=node_id):
+                self.cluster.node(node_id)
+                await self._ask_cluster(f"QUORUM TRANSFER to={node_id}")
+            case DevCommand(verb="status"):
+                for node in self.cluster.nodes.values():
+                    self.say(await _describe_status(node))
+                for broker in self.cluster.brokers.values():
+                    self.say(f"broker {broker.id} is {broker.state}, at {broker.address}")
+                if self.simulated is not None:
+                    self.say(self.simulated.describe())
+            case DevCommand(verb="help"):
+                self.say(HELP if self.simulated is None else f"{HELP}\n\n{orders.HELP}")
+            case DevCommand(verb="quit"):
+                self.stop.set()
+            case ClusterLine(line=line):
+                await self._ask_cluster(line)
+
+    async def _ask_cluster(self, line: str) -> None:
+        """Send a line to the best node, and print its reply as it is."""
+        node = self.feed.best_node()
+        if node is None:
+            raise ProcessError("no node runs; start one with, for instance: start 1")
+        is_complete = False
+        with trio.move_on_after(REPLY_S):
+            try:
+                async with await TrioConnection.open(node.line_address, tls=find_tls()) as connection:
+                    await connection.send(line)
+                    await connection.send_eof()
+                    while lines := await connection.receive_lines():
+                        for text in lines:
+                            self.say(printable_line(text))
+                    is_complete = True
+            except OSError:
+                pass
+        if not is_complete:
+            raise ProcessError(f"node {node.id} ended or was too slow: the reply is not complete")
+
+    # --- tour
+
+    async def _tour(self) -> int:
+        with trio.move_on_after(TOUR_S):
+            try:
+                await tour.play(self.cluster, self.say)
+                return 0
+            except tour.TourError as exc:
+                self.say(f"The tour ends here: {exc}")
+                return 1
+        self.say(f"The tour ends here: it took more than {TOUR_S:g} s")
+        return 1
+
+
+def _describe_brokers(brokers: Sequence[BrokerProcess]) -> str:
+    lines = [f"  {'broker':8}{'clients':18}{'Kafka':9}{'process':9}log"]
+    for broker in brokers:
+        process = broker.process.pid if broker.process else ""
+        lines.append(f"  {broker.id:<8}{broker.address:18}{broker.release.version:9}{process:<9}{broker.log_path}")
+    return "\n".join(lines)
+
+
+async def _describe_status(node: NodeProcess) -> str:
+    """A node in one line: the state of its process, or its own STATUS if it answers."""
+    if node.state != "serving":
+        return f"node {node.id} is {node.state}"
+    with trio.move_on_after(STATUS_S):
+        try:
+            async with await TrioConnection.open(node.line_address, tls=find_tls()) as connection:
+                status = await connection.ask("STATUS")
+            if isinstance(status, Reply):
+                shown = [
+                    f"{key}={format_value(value)}"
+                    for key, value in status.pairs.items()
+                    if key not in ("node", "cluster")
+                ]
+                return f"node {node.id} {' '.join(shown)}"
+        except OSError:
+            pass
+    return f"node {node.id} runs but does not answer"

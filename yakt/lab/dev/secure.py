@@ -1,0 +1,164 @@
+"""`yakt dev --secure`: certificates, users and permissions for the demo cluster, and how to reach it.
+
+Passwords are random, and only in files that nobody else can read.
+"""
+
+import os
+import secrets
+import shlex
+from collections.abc import Iterable, Sequence
+from pathlib import Path
+
+import attrs
+
+from yakt.client.trio_client import open_client
+from yakt.config.settings import AccessConfig, Config, TlsConfig
+from yakt.ops.setup.certs import make_authority, make_certificates
+
+ADMIN = "admin"
+"""May do everything. `yakt dev` itself uses this certificate."""
+SOMEBODY = "alice"
+"""May only use the topic `TOPIC`."""
+BROKERS = "broker"
+"""The user of Kafka's brokers."""
+TOPIC = "orders"
+_MECHANISM = "SCRAM-SHA-256"
+_HOSTS = ("127.0.0.1", "localhost")
+_READY_S = 60.0
+_CHECKOUT = Path(__file__).resolve().parents[3]
+
+
+def secured(configs: Sequence[Config], certs: Path, brokers: Iterable[int] = ()) -> tuple[Config, ...]:
+    """The same nodes with TLS, for known users only; with certificates in this directory, also for ADMIN, SOMEBODY and
+    these brokers.
+
+    What is there already is kept. Raises ConfigError.
+    """
+    if not (certs / "ca.pem").exists():
+        make_authority(certs)
+    nodes = {int(one.node.id): _HOSTS for one in configs if not (certs / f"node{one.node.id}.pem").exists()}
+    new_brokers = {broker: _HOSTS for broker in brokers if not (certs / f"broker{broker}.pem").exists()}
+    users = [user for user in (ADMIN, SOMEBODY) if not (certs / f"{user}.pem").exists()]
+    make_certificates(certs, nodes, users, brokers=new_brokers, cluster_id=configs[0].cluster.id)
+    super_users = tuple(f"User:{user}" for user in (ADMIN, BROKERS))
+
+    def secure(config: Config) -> Config:
+        name = f"node{config.node.id}"
+        return attrs.evolve(
+            config,
+            # With the common name alone, certificates and passwords stand for the same users.
+            tls=TlsConfig(certs / f"{name}.pem", certs / f"{name}.key", certs / "ca.pem", principal="cn"),
+            access=AccessConfig(required=True, super_users=super_users),
+            peer=attrs.evolve(config.peer, tls=True),
+            line=attrs.evolve(config.line, tls=True),
+            http=config.http and attrs.evolve(config.http, tls=True),
+            kafka=config.kafka and attrs.evolve(config.kafka, tls=True, has_sasl=True),
+        )
+
+    return tuple(map(secure, configs))
+
+
+async def set_up_users(configs: Sequence[Config], certs: Path) -> None:
+    """Give the users their passwords, and SOMEBODY some permissions. Needs the certificate of ADMIN.
+
+    Raises YaktError.
+    """
+    async with open_client([config.line.advertised for config in configs], timeout=_READY_S) as client:
+        for user in (ADMIN, SOMEBODY, BROKERS):
+            await client.ask("SCRAM SET", user, password=_password(certs, user))
+            _write(
+                client_properties(certs, user),
+                "".join(f"{key}={value}\n" for key, value in _login(certs, user).items()),
+            )
+        operations = ["CREATE", "DELETE", "DESCRIBE_CONFIGS", "ALTER_CONFIGS"]
+        await client.ask("ACL ADD", f"topic/{TOPIC}", principal=f"User:{SOMEBODY}", operation=operations)
+
+
+def client_properties(certs: Path, user: str) -> Path:
+    """The file that Kafka's tools take as `--command-config` to log in as this user."""
+    return certs / f"{user}.properties"
+
+
+def broker_properties(certs: Path, broker_id: int, address: str) -> dict[str, str]:
+    """What a broker at this address needs to log in at the nodes, and to have its clients log in."""
+    own = certs / f"broker{broker_id}.keystore"
+    _write(own, "".join(own.with_suffix(suffix).read_text(encoding="ascii") for suffix in (".key", ".pem")))
+    mechanism, login = _MECHANISM.lower(), _login_module(certs, BROKERS)
+    return {
+        "listeners": f"CLIENTS://{address}",
+        "advertised.listeners": f"CLIENTS://{address}",
+        "inter.broker.listener.name": "CLIENTS",
+        "listener.security.protocol.map": "CLIENTS:SASL_SSL,CONTROLLER:SASL_SSL",
+        "sasl.enabled.mechanisms": _MECHANISM,
+        "sasl.mechanism.inter.broker.protocol": _MECHANISM,
+        "sasl.mechanism.controller.protocol": _MECHANISM,
+        f"listener.name.clients.{mechanism}.sasl.jaas.config": login,
+        f"listener.name.controller.{mechanism}.sasl.jaas.config": login,
+        "ssl.keystore.type": "PEM",
+        "ssl.keystore.location": str(own),  # Kafka reads a certificate and its key from one file
+        **_authorities(certs),
+        "authorizer.class.name": "org.apache.kafka.metadata.authorizer.StandardAuthorizer",
+        "super.users": f"User:{ADMIN};User:{BROKERS}",
+    }
+
+
+def _login(certs: Path, user: str) -> dict[str, str]:
+    return {
+        "security.protocol": "SASL_SSL",
+        "sasl.mechanism": _MECHANISM,
+        "sasl.jaas.config": _login_module(certs, user),
+        **_authorities(certs),
+    }
+
+
+def _login_module(certs: Path, user: str) -> str:
+    module = "org.apache.kafka.common.security.scram.ScramLoginModule"
+    return f'{module} required username="{user}" password="{_password(certs, user)}";'
+
+
+def _authorities(certs: Path) -> dict[str, str]:
+    return {"ssl.truststore.type": "PEM", "ssl.truststore.location": str(certs / "ca.pem")}
+
+
+def describe_access(config: Config, certs: Path) -> list[str]:
+    """How to reach this node from another terminal, to be copied."""
+    yakt = _CHECKOUT / "tools" / "yakt"
+    program = shlex.quote(os.path.relpath(yakt) if yakt.is_relative_to(Path.cwd()) else str(yakt))
+    program = program if yakt.exists() else "yakt"
+
+    def variables(user: str) -> str:
+        return f"YAKT_CERT={shlex.quote(f'{certs}/{user}.pem')} YAKT_KEY={shlex.quote(f'{certs}/{user}.key')}"
+
+    lines = [
+        f"From elsewhere, as {ADMIN}, who may do everything:",
+        f"  export YAKT_SERVER={config.line.advertised} YAKT_CA={shlex.quote(f'{certs}/ca.pem')}",
+        f"  export {variables(ADMIN)}",
+        f"  {program} status",
+        f"As {SOMEBODY}, who may only use the topic {TOPIC}:",
+        f"  {variables(SOMEBODY)} {program} topic list",
+    ]
+    if config.http is not None:
+        lines += [
+            f"In a browser: https://{config.http.advertised}/",
+            f"  It asks for a user and a password: {ADMIN}, and what `cat {shlex.quote(f'{certs}/{ADMIN}.password')}` "
+            "shows. It warns before that unless it knows ca.pem.",
+        ]
+    if config.kafka is not None:
+        lines += [
+            f"Kafka's tools: --bootstrap-controller {config.kafka.advertised} "
+            f"--command-config {shlex.quote(str(client_properties(certs, ADMIN)))}",
+        ]
+    return lines
+
+
+def _password(certs: Path, user: str) -> str:
+    path = certs / f"{user}.password"
+    if not path.exists():
+        _write(path, f"{secrets.token_urlsafe(18)}\n")
+    return path.read_text(encoding="ascii").strip()
+
+
+def _write(path: Path, text: str) -> None:
+    """Write a file that nobody else can read."""
+    with open(path, "w", encoding="latin-1", opener=lambda name, flags: os.open(name, flags, 0o600)) as file:
+        file.write(text)

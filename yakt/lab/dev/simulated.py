@@ -1,0 +1,71 @@
+"""The simulated brokers of `yakt dev --simulated`: what is said about them, and what can be typed at them."""
+
+import random
+from collections import Counter
+
+import attrs
+import trio
+
+from yakt.lab.broker.cluster import SimulatedBrokers
+from yakt.lab.broker.orders import FailOrder, read_order
+from yakt.lab.dev.brokers import describe_clients
+from yakt.lab.dev.processes import ProcessError, Report
+from yakt.lab.sessions.orders import OrderError
+from yakt.lab.swarm.machine import named
+
+START_S = 120.0
+LISTED_MAX = 9
+"""Of more brokers, only those that do not simply serve get a line of their own."""
+UNUSUAL_MAX = 20
+
+
+@attrs.frozen
+class SimulatedRun:
+    """`say` prints text as it is, `report` a line with the time of day before it."""
+
+    brokers: SimulatedBrokers
+    say: Report
+    report: Report
+
+    async def start(self, *, is_new: bool) -> None:
+        """Start the brokers, and say how to reach them. Raises ProcessError."""
+        with trio.move_on_after(START_S) as limit:
+            await self.brokers.start(is_new=is_new)
+        if limit.cancelled_caught:
+            raise ProcessError(f"the simulated brokers did not start within {START_S:g} s\n{self.describe()}")
+        if not is_new:
+            self.say("The records and offsets of simulated brokers are not kept: all topics are empty again.")
+        first = next(iter(self.brokers.brokers.values()))
+        self.say(f"{self.describe()}\n{describe_clients(str(first.port.address))}")
+
+    def describe(self) -> str:
+        """The state of the brokers."""
+        sessions = [broker.session for broker in self.brokers.brokers.values()]
+        lines = []
+        if len(sessions) > LISTED_MAX:
+            states = ", ".join(f"{count} {state}" for state, count in Counter(one.state for one in sessions).items())
+            first, last = sessions[0], sessions[-1]
+            lines.append(f"brokers {first.id} at {first.address} to {last.id} at {last.address}: {states}")
+            sessions = [one for one in sessions if one.state != "serving"][:UNUSUAL_MAX]
+        for one in sessions:
+            reason = f" ({one.reason})" if one.reason else ""
+            lines.append(f"broker {one.id} is {one.state}{reason}, at {one.address}, in rack {one.rack}")
+        return "\n".join(lines)
+
+    def obey(self, text: str) -> bool:
+        """Carry out a typed line if it is an order for brokers; whether it is one. Raises ProcessError."""
+        try:
+            order = read_order(text, self.brokers.settings, random.random)
+            if order is None:
+                return False
+            self.brokers.obey(order)
+        except OrderError as exc:
+            raise ProcessError(str(exc)) from None
+        if isinstance(order, FailOrder):
+            error = getattr(order.failure, "name", order.failure)
+            what = f"fail api={order.api.name} error={error} count={order.count}"
+        else:
+            what = order.action
+        duration = "" if order.for_s is None else f" for {order.for_s:g} s"
+        self.report(f"{what}{duration}: {named(order.ids)}")
+        return True

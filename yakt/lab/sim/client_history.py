@@ -1,0 +1,62 @@
+"""Compares the answers that clients get with the committed log (S16 AckedNotLost, S17 Linearizable).
+
+An answer counts when the node gives it, which is before the client receives it. Each answer names an offset, so a
+comparison of offsets is enough to check that the history is linearizable.
+"""
+
+from yakt.errors import ViolationError
+from yakt.ids import Offset
+from yakt.lab.sim.checker import Checker
+from yakt.lab.sim.state_machine import WriteId
+
+
+class ClientHistory:
+    """The answers that the nodes of one history have given."""
+
+    def __init__(self, checker: Checker) -> None:
+        self.checker = checker
+        self.acknowledged = 0
+        """How many writes were acknowledged."""
+        self.answered = 0
+        """How many reads were answered."""
+        self.refused = 0
+        """How many writes were refused for certain."""
+        self.last_acknowledged = Offset(-1)
+        """The largest offset acknowledged so far. Whatever begins now must come after it."""
+
+    def write_acknowledged(self, write: WriteId, offset: Offset, acked_before: Offset) -> None:
+        """A node says that `write` is committed at `offset`. `acked_before`: see `ClientWrites`."""
+        self.acknowledged += 1
+        committed_at = self.checker.writes.get(write)
+        if committed_at != offset or offset >= self.checker.committed_end:
+            self.checker.report(
+                ViolationError(
+                    "S16 AckedNotLost",
+                    f"write {write} is acknowledged at {offset}, but it is committed at {committed_at}; "
+                    f"the committed log ends at {self.checker.committed_end}",
+                )
+            )
+        if offset <= acked_before:
+            self.checker.report(
+                ViolationError(
+                    "S17 Linearizable",
+                    f"write {write} is at {offset}, but {acked_before} was acknowledged before it began",
+                )
+            )
+        self.last_acknowledged = max(self.last_acknowledged, offset)
+
+    def write_refused(self, write: WriteId) -> None:
+        """Every attempt to apply `write` was refused for certain, and its client does not repeat it."""
+        self.refused += 1
+        self.checker.write_refused(write)
+
+    def read_answered(self, node: int, end_offset: Offset, acked_before: Offset) -> None:
+        """A node answers a read with the state below `end_offset`. `acked_before`: see `ClientRead`."""
+        self.answered += 1
+        if end_offset <= acked_before:
+            self.checker.report(
+                ViolationError(
+                    "S17 Linearizable",
+                    f"node {node} reads the state below {end_offset}; {acked_before} was acknowledged before the read",
+                )
+            )

@@ -1,0 +1,257 @@
+"""Injects faults: each kind that the parameters ask for happens again and again, at random times."""
+
+from collections.abc import Callable, Iterable
+
+from yakt.ids import NodeId, ReplicaKey
+from yakt.lab.sim.disk import SimulatedDisk
+from yakt.lab.sim.histories import History
+from yakt.lab.sim.network import Direction, Network
+from yakt.lab.sim.node import SimulatedNode
+from yakt.lab.sim.parameters import Parameters
+from yakt.lab.sim.repairs import Repairs
+from yakt.lab.sim.scheduler import Scheduler
+
+BEYOND_REPAIR = 0.05
+"""The probability that a disk is lost although the cluster cannot go on without it."""
+LOOK_EVERY_S = 3.0
+"""Mean time until the operator sees that a cluster cannot go on."""
+
+
+class FaultInjector:
+    """Injects faults until `stop`. What is down, paused or blocked then stays so."""
+
+    def __init__(
+        self,
+        scheduler: Scheduler,
+        parameters: Parameters,
+        nodes: dict[NodeId, SimulatedNode],
+        network: Network,
+        repairs: Repairs,
+    ) -> None:
+        self.scheduler = scheduler
+        self.parameters = parameters
+        self.nodes = nodes
+        self.network = network
+        self.repairs = repairs
+        self.operator = repairs.operator
+        self.is_stopped = False
+
+    def start(self) -> None:
+        """Schedule the first fault of each kind."""
+        parameters = self.parameters
+        self._schedule(parameters.cut_every, self._disconnect)
+        self._schedule(parameters.partition_every, self._partition)
+        self._schedule(parameters.crash_every, self._crash)
+        self._schedule(parameters.crash_all_every, self._crash_all)
+        self._schedule(parameters.pause_every, self._pause)
+        self._schedule(parameters.stop_every, self._shut_down_or_transfer)
+        self._schedule(parameters.wipe_every, self._wipe)
+        self._schedule(parameters.change_voters_every, self.operator.change_voters)
+        self._schedule(parameters.hang_every, self._hang)
+        self._schedule(parameters.slow_link_every, self._slow_down)
+        self._schedule(parameters.roll_back_every, self._copy_disk)
+        self._schedule(parameters.edit_every, self._edit_voters)
+        self._schedule(parameters.repair_every, self.repairs.repair_at_random)
+        self._schedule(LOOK_EVERY_S, self._repair_if_needed)
+        for node in self.nodes.values():
+            self.plan_crashes(node)
+
+    def stop(self) -> None:
+        """Inject no more faults."""
+        self.is_stopped = True
+        for node in self.nodes.values():
+            node.crash_plan.messages_handled = node.crash_plan.steps = -1
+            node.crash_chance_as_leader = 0.0
+
+    def node_crashed(self, node: SimulatedNode) -> None:
+        """End the connections of a node that has crashed, and schedule its restart."""
+        random = self.scheduler.random
+        # The kernel closes the connections of a process that ends. A machine without power closes nothing.
+        has_lost_power = random.random() < 0.3
+        self.network.process_ended(node.id, random.uniform(0.2, 2.0) if has_lost_power else 0.0005)
+        self.scheduler.after(random.uniform(0.005, self.parameters.restart_max), self._restart, node)
+
+    def _restart(self, node: SimulatedNode) -> None:
+        if not node.is_up and not self.is_stopped:
+            self.restart(node)
+
+    def restart(self, node: SimulatedNode) -> None:
+        """Start a node that is down."""
+        node.log("starts")
+        node.start()
+        if not self.is_stopped:
+            self.plan_crashes(node)
+
+    def plan_crashes(self, node: SimulatedNode) -> None:
+        """Decide at which dangerous moments the node will crash."""
+        parameters, random = self.parameters, self.scheduler.random
+        if parameters.crash_handling:
+            node.crash_plan.messages_handled = int(random.expovariate(parameters.crash_handling))
+        if parameters.crash_between:
+            node.crash_plan.steps = int(random.expovariate(parameters.crash_between))
+        node.crash_chance_as_leader = parameters.crash_leader
+
+    def _schedule(self, every: float | None, fault: Callable[[], None]) -> None:
+        if every is not None:
+            self.scheduler.after(self.scheduler.random.expovariate(1 / every), self._inject, every, fault)
+
+    def _inject(self, every: float, fault: Callable[[], None]) -> None:
+        if not self.is_stopped:
+            fault()
+            self._schedule(every, fault)
+
+    def _choose_node(self) -> SimulatedNode | None:
+        up = [node for node in self.nodes.values() if node.is_up]
+        return self.scheduler.random.choice(up) if up else None
+
+    def _crash(self) -> None:
+        node = self._choose_node()
+        if node is not None:
+            node.crash("at a random moment")
+
+    def _crash_all(self) -> None:
+        for node in self.nodes.values():
+            node.crash("with all others")
+
+    def _wipe(self) -> None:
+        """Replace a node's disk by an empty one. Mostly, the cluster can bear the loss."""
+        node = self._choose_node()
+        if node is not None and (self.operator.can_go_on([node]) or self.scheduler.random.random() < BEYOND_REPAIR):
+            node.crash("and its disk is lost")
+            node.replace_disk()
+
+    def _repair_if_needed(self) -> None:
+        if not self.operator.can_go_on():
+            self.repairs.begin_anew()
+
+    def _hang(self) -> None:
+        node = self._choose_node()
+        if node is not None:
+            duration = self.scheduler.random.random() * self.parameters.hang_max
+            node.log(f"has a disk that hangs for {duration:.3f} s")
+            node.hangs_until = max(node.hangs_until, self.scheduler.now + duration)
+
+    def _slow_down(self) -> None:
+        random = self.scheduler.random
+        count = random.choice((0, 1, 1, len(self.nodes)))
+        self.network.slow = frozenset(random.sample(sorted(self.nodes), count))
+        self._log(f"makes the links of {sorted(self.network.slow)} slow")
+
+    def _copy_disk(self) -> None:
+        node = self._choose_node()
+        if node is not None:
+            delay = 2 * self.scheduler.random.random()
+            self.scheduler.after(delay, self._roll_back, node, node.disk.copy(), node.key, node.history)
+
+    def _roll_back(self, node: SimulatedNode, copy: SimulatedDisk, key: ReplicaKey, history: History) -> None:
+        """Often the others stop too, so that the node with the copy has a say in the next election."""
+        if not self.is_stopped and node.key == key and node.history is history:
+            if self.scheduler.random.random() < 0.5:
+                self._crash_all()
+            node.crash("to get an earlier copy of its disk")
+            node.roll_back(copy)
+
+    def _edit_voters(self) -> None:
+        """Restart a node with `voters` that are cut down to itself, to some, or extended by all nodes."""
+        node, random = self._choose_node(), self.scheduler.random
+        if node is not None:
+            others = [one for one in self.nodes if one != node.id]
+            count = random.choice((0, random.randint(0, len(others)), len(others)))
+            node.voters = tuple(sorted((node.id, *random.sample(others, count))))
+            node.crash(f"to start with the voters {node.voters} in its configuration")
+
+    def _pause(self) -> None:
+        node = self._choose_node()
+        if node is not None and not node.is_paused:
+            node.pause()
+            duration = self.scheduler.random.random() * self.parameters.pause_max
+            node.log(f"is paused for {duration:.3f} s")
+            self.scheduler.after(duration, self._resume, node, node.incarnation)
+
+    def _resume(self, node: SimulatedNode, incarnation: int) -> None:
+        if node.incarnation == incarnation and node.is_up and not self.is_stopped:
+            node.resume()
+
+    def _shut_down_or_transfer(self) -> None:
+        node = self._choose_node()
+        if node is None:
+            return
+        random = self.scheduler.random
+        if random.random() < 0.5:
+            node.transfer_leadership(random.choice([None, *self.nodes]))
+        else:
+            node.shut_down()
+            self.scheduler.after(random.random(), self._finish_shutdown, node, node.incarnation)
+
+    def _finish_shutdown(self, node: SimulatedNode, incarnation: int) -> None:
+        if node.incarnation == incarnation and not self.is_stopped:
+            node.crash("at the end of a clean shutdown")
+
+    def _disconnect(self) -> None:
+        links = list(self.network.links.values())
+        link = self.scheduler.random.choice(links) if links else None
+        if link is not None:
+            if link.is_open:
+                self._log(f"ends the connection from {link.dialler} to {link.acceptor}")
+            self.network.disconnect(link.dialler, link.acceptor, self.scheduler.random.random() * 0.01)
+
+    def _partition(self) -> None:
+        random = self.scheduler.random
+        nodes = sorted(self.nodes)
+        directions = frozenset(draw_partition(self.scheduler, nodes)) if random.random() < 0.75 else frozenset()
+        self._block(directions)
+        if self.parameters.flap and directions:
+            period = self.parameters.election_timeout * random.uniform(0.5, 2.0)
+            for turn in range(1, random.randint(2, 12)):
+                self.scheduler.after(turn * period, self._flap, directions if turn % 2 == 0 else frozenset())
+
+    def _flap(self, directions: frozenset[Direction]) -> None:
+        if not self.is_stopped:
+            self._block(directions)
+
+    def _block(self, directions: frozenset[Direction]) -> None:
+        self._log(f"blocks {format_directions(directions)}")
+        self.network.block(directions)
+
+    def _log(self, what: str) -> None:
+        self.scheduler.log("net", what)
+
+
+def format_directions(directions: Iterable[Direction]) -> str:
+    """Blocked directions for the trace."""
+    return ", ".join(f"{source} -> {target}" for source, target in sorted(directions)) or "nothing"
+
+
+def draw_partition(scheduler: Scheduler, nodes: list[NodeId]) -> set[Direction]:
+    """The directions that a random kind of partition blocks."""
+    random = scheduler.random
+    shuffled = random.sample(nodes, len(nodes))
+    first, rest = shuffled[0], shuffled[1:]
+    kind = random.randrange(7)
+    if kind == 0 and rest:  # one node is isolated
+        return both_ways((first, other) for other in rest)
+    if kind == 1:  # two halves
+        half = random.randint(1, max(1, len(nodes) // 2))
+        return both_ways((a, b) for a in shuffled[:half] for b in shuffled[half:])
+    if kind == 2 and rest:  # one direction between two nodes
+        return {(first, rest[0])}
+    if kind == 3 and rest:  # both directions between two nodes
+        return both_ways([(first, rest[0])])
+    if kind == 4:  # two halves that both reach one more node
+        half = 1 + len(rest) // 2
+        return both_ways((a, b) for a in shuffled[1:half] for b in shuffled[half:])
+    if kind == 5:  # a ring, in which each node reaches its two neighbours
+        count = len(nodes)
+        if count <= 3:
+            return both_ways((first, other) for other in rest[:1])
+        ring = both_ways((shuffled[i], shuffled[(i + 1) % count]) for i in range(count))
+        return {(a, b) for a in nodes for b in nodes if a != b} - ring
+    # everything to, or from, one node
+    if random.random() < 0.5:
+        return {(first, other) for other in rest}
+    return {(other, first) for other in rest}
+
+
+def both_ways(pairs: Iterable[Direction]) -> set[Direction]:
+    """Both directions of each pair."""
+    return {direction for a, b in pairs for direction in ((a, b), (b, a))}

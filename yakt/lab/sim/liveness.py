@@ -1,0 +1,237 @@
+"""The second phase of a run: faults stop, and the cluster must elect a leader and commit within some time (L1 to L8).
+
+A cluster that does nothing violates no safety invariant, so this phase checks that it does something. There are three
+ways to begin it. Either everything is repaired; or only a majority of the voters is connected again, while other
+connections stay blocked, some in one direction only, which needs both pre-vote and check-quorum; or all nodes restart
+at the same moment under equal conditions, so that only random election timeouts can prevent split votes for ever.
+If nothing was committed, everything is repaired, because a new cluster begins only when all of its nodes have met.
+
+A cluster that is whole must then pass `yakt.lab.sim.trials`. One that has lost the disks of a majority, or whose
+history has split after a rollback, cannot go on under any Raft. It runs for a while, in which no node may end or lose
+what it knows to be committed. Then the operator recovers one of its nodes, and that must go on.
+"""
+
+from collections.abc import Collection
+
+import attrs
+
+from yakt.errors import ViolationError
+from yakt.ids import NodeId, ReplicaKey
+from yakt.lab.sim.faults import format_directions
+from yakt.lab.sim.network import Direction
+from yakt.lab.sim.node import SimulatedNode
+from yakt.lab.sim.parameters import Parameters
+from yakt.lab.sim.simulation import Simulation
+from yakt.lab.sim.trials import run_trials
+from yakt.lab.sim.waiting import wait, wait_for_commits
+from yakt.raft.fetch_snapshot import RETRY_TIMEOUTS
+
+LEADER_WITHIN = 10
+"""Election timeouts."""
+COMMITS_WITHIN = 60
+"""Election timeouts."""
+COMMITS = 5
+STABLE_FOR = 20
+"""Election timeouts."""
+STEPS_MAX = 2000
+"""Steps of an idle node in a second."""
+
+
+def heal_and_wait(simulation: Simulation) -> None:
+    """Repair the cluster and check that it makes progress. Raises ViolationError."""
+    before, operator = simulation.parameters, simulation.operator
+    members = sorted(simulation.nodes)
+    blocked: frozenset[Direction] = frozenset()
+    has_begun = simulation.histories.main.checker.committed_end > 0
+    if before.core_only and before.nodes > 2 and not before.lockstep and has_begun and operator.can_go_on():
+        members, blocked = _choose_majority(simulation)
+    simulation.faults.stop()
+    simulation.set_parameters(_healthy(before))
+    simulation.log(f"heals: {members} reach each other; {format_directions(blocked)} stays blocked")
+    simulation.network.block(blocked)
+    simulation.network.slow = frozenset()
+    _restart_nodes(simulation, members)
+    # The slowest clock measures the timeout.
+    unit = before.election_timeout / (1 - before.clock_skew)
+    late = _time_of_old_delays(simulation, before)
+    if not operator.can_go_on():
+        simulation.scheduler.run(until=simulation.scheduler.now + LEADER_WITHIN * unit)
+    # A vote or a change of the voters from before the repair may take effect only now, and ask for more nodes.
+    for nodes in dict.fromkeys((tuple(members), tuple(simulation.nodes))):
+        if _can_go_on(simulation, nodes):
+            try:
+                _check_progress(simulation, nodes, late, unit)
+            except ViolationError as violation:
+                if not violation.check.startswith("L") or _can_go_on(simulation, nodes):
+                    raise
+            else:
+                return
+        simulation.network.block(frozenset())
+        _restart_nodes(simulation, simulation.nodes)
+    simulation.repairs.begin_anew()
+    _restart_nodes(simulation, simulation.nodes)
+    _check_progress(simulation, simulation.nodes, late, unit)
+
+
+def _can_go_on(simulation: Simulation, members: Collection[NodeId]) -> bool:
+    return simulation.operator.can_go_on([node for node in simulation.nodes.values() if node.id not in members])
+
+
+def _time_of_old_delays(simulation: Simulation, before: Parameters) -> float:
+    """A message, a sync, a timer or a client's request that began before the repair may still take so long."""
+    ends = [max(node.hangs_until, node.blocked_until) for node in simulation.nodes.values()]
+    ends += [end for link in simulation.network.links.values() for end in link.busy_until.values()]
+    left = max(0.0, max(ends) - simulation.scheduler.now)
+    paces = [node.core.quorum.pace for node in simulation.nodes.values() if node.core is not None]
+    if left or any(pace.slack for pace in paces):  # Timers stay longer until the next commit.
+        left += 2 * max((pace.slack_max for pace in paces), default=0.0) / (1 - before.clock_skew)
+    return left + max(
+        10 * before.election_timeout if before.spike else 0.0,
+        before.slow_flush_max if before.slow_flush else 0.0,
+        before.load_max,
+        before.request_timeout,
+        RETRY_TIMEOUTS * before.fetch_timeout / (1 - before.clock_skew) if before.rot else 0.0,
+    )
+
+
+def _check_progress(simulation: Simulation, members: Collection[NodeId], late: float, unit: float) -> None:
+    connected = [simulation.nodes[each] for each in members]
+    is_whole = len(connected) == len(simulation.nodes)
+    check = "L1 Progress" if is_whole else "L2 CoreMajorityProgress"
+    for client in simulation.clients:
+        client.resume()
+    wait(simulation, late + 2 * LEADER_WITHIN * unit, lambda: _has_leader(simulation, connected), check, "no leader")
+    wait_for_commits(simulation, COMMITS, late + COMMITS_WITHIN * unit, check)
+    if is_whole:
+        run_trials(simulation, late, unit)
+        simulation.repairs.empty_strangers()
+        for node in connected:
+            if not node.is_up:
+                simulation.faults.restart(node)
+        _check_idle(simulation, connected, late, unit)
+
+
+def _check_idle(simulation: Simulation, nodes: list[SimulatedNode], late: float, unit: float) -> None:
+    """Stop the clients. All logs must become equal, and the leader must stay."""
+    for client in simulation.clients:
+        client.is_stopped = True
+    limit = late + COMMITS_WITHIN * unit
+    if simulation.parameters.change_voters_every is not None:
+        wait(
+            simulation, limit, simulation.operator.finish_changes, "L4 ReconfigNotStuck", "a change of the voters waits"
+        )
+    # A download takes a round trip for each chunk, and some seeds have chunks of a few bytes.
+    parameters = simulation.parameters
+    size = max((size for node in nodes if node.core for size in node.core.quorum.log.snapshots.values()), default=0)
+    download = size / parameters.chunk * 2 * parameters.delay * (1 + parameters.jitter / 2)
+    wait(simulation, limit + download, lambda: _are_logs_equal(simulation), "L6 LaggardCatchesUp", "logs that differ")
+    if simulation.parameters.kraft_version:
+        wait(simulation, limit, lambda: _are_voters_current(simulation), "L8 VotersCurrent", "an old voter set")
+    epoch = max(node.epoch for node in nodes)
+    steps = sum(node.steps for node in nodes)
+    duration = STABLE_FOR * unit
+    simulation.scheduler.run(until=simulation.scheduler.now + duration)
+    last_epoch = max(node.epoch for node in nodes)
+    if last_epoch > epoch + 1:
+        raise ViolationError("L3 LeaderStability", f"from epoch {epoch} to {last_epoch} in {duration:.1f} s")
+    rate = (sum(node.steps for node in nodes) - steps) / duration / len(nodes)
+    if rate > STEPS_MAX:
+        raise ViolationError("L7 NoBusyLoop", f"each idle node takes {rate:.0f} steps a second")
+
+
+def _healthy(parameters: Parameters) -> Parameters:
+    timeout = parameters.election_timeout
+    return attrs.evolve(
+        parameters,
+        delay=min(parameters.delay, timeout / 50),
+        jitter=0.0 if parameters.lockstep else 1.0,
+        spike=0.0,
+        loss=0.0,
+        duplication=0.0,
+        replay=0.0,
+        flush=min(parameters.flush, timeout / 50),
+        sync=min(parameters.sync, timeout / 50),
+        slow_flush=0.0,
+        load_max=0.0,
+        rot=0.0,
+        idle=0.0,
+        think=max(parameters.think, timeout / 6),
+        request_timeout=timeout,
+    )
+
+
+def _restart_nodes(simulation: Simulation, members: Collection[NodeId]) -> None:
+    """Resume and restart the members, and most of the other nodes."""
+    random = simulation.scheduler.random
+    for node in simulation.nodes.values():
+        if node.id not in members and random.random() < 0.3:
+            continue  # it stays as it is, perhaps down or paused
+        node.resume()
+        if node.is_shutting_down:
+            node.crash("at the end of a clean shutdown")
+        if simulation.parameters.lockstep:
+            node.crash("with all others")
+            node.clock_rate = 1.0
+    for node in simulation.nodes.values():
+        if not node.is_up and (node.id in members or random.random() < 0.7):
+            simulation.faults.restart(node)
+
+
+def _choose_majority(simulation: Simulation) -> tuple[list[NodeId], frozenset[Direction]]:
+    """Random voters, just enough to elect a leader, and which directions between other nodes are blocked."""
+    random = simulation.scheduler.random
+    nodes = sorted(simulation.nodes)
+    voter_sets = simulation.histories.main.checker.active_voter_sets()
+    voters = [node for node in nodes if simulation.operator.is_intact(simulation.nodes[node].key)]
+    voters = [node for node in voters if any(simulation.nodes[node].key in voter_set for voter_set in voter_sets)]
+    chosen: set[ReplicaKey] = set()
+    for node in random.sample(voters, len(voters)):
+        if any(len(chosen & voter_set) <= len(voter_set) // 2 for voter_set in voter_sets):
+            chosen.add(simulation.nodes[node].key)
+    majority = sorted(voter.id for voter in chosen)
+    blocked: set[Direction] = set()
+    for index, a in enumerate(nodes):
+        for b in nodes[index + 1 :]:
+            if a in majority and b in majority:
+                continue
+            # The hard case is a member of the majority that still reaches an old leader outside of it.
+            if random.random() < 0.7:
+                directions = {(a, b), (b, a)}
+                if simulation.parameters.tcp and random.random() < 0.3:
+                    directions.discard(random.choice([(a, b), (b, a)]))
+                blocked |= directions
+    return majority, frozenset(blocked)
+
+
+def _has_leader(simulation: Simulation, nodes: list[SimulatedNode]) -> bool:
+    """Whether one of the nodes leads the newest epoch, or a majority of the voters follows the same leader in it."""
+    nodes = [node for node in nodes if node.history is simulation.histories.main]
+    epoch = max((node.epoch for node in nodes), default=0)
+    newest = [node for node in nodes if node.epoch == epoch]
+    leaders = [node.leader_id for node in newest if node.leader_id is not None]
+    voters = min(map(len, simulation.histories.main.checker.active_voter_sets()), default=0)
+    return any(node.role == "leader" for node in newest) or any(leaders.count(each) > voters // 2 for each in leaders)
+
+
+def _are_logs_equal(simulation: Simulation) -> bool:
+    nodes = simulation.nodes.values()
+    end = max(node.disk.end_offset for node in nodes)
+    return all(node.is_up and node.applied_end == end == node.disk.durable_end for node in nodes)
+
+
+def _are_voters_current(simulation: Simulation) -> bool:
+    """Whether every log has the voter set with the present address of each voter.
+
+    The set is never written if a voter lost its disk before: kraft.version 1 needs all voters.
+    """
+    nodes = simulation.nodes
+    [voters, *others] = simulation.histories.main.checker.active_voter_sets()
+    now = {voter.id: nodes[voter.id].endpoints for voter in voters if simulation.operator.is_intact(voter)}
+    if len(now) < len(voters) and all(node.core is None or not node.core.voters.is_in_log for node in nodes.values()):
+        return True
+    return not others and all(
+        {voter: node.core.voters.endpoints(voter) for voter in now} == now
+        and node.core.voters.kraft_version == simulation.parameters.kraft_version
+        for node in simulation.nodes.values()
+        if node.core is not None
+    )

@@ -1,0 +1,573 @@
+"""What all simulated nodes have in common: a process that starts, pauses and crashes, a clock, a disk and a network.
+
+A subclass runs the code under test: `CoreNode` the Raft core alone, `FullNode` the driver, controller and image too.
+A node handles one event at a time, and can crash between two events or in the middle of one. Only its `SimulatedDisk`
+survives a crash.
+
+A sync on the event loop takes no time here. Instead, the node's clock jumps to the end of the sync, what it sends
+afterwards leaves only then, and it handles no other event before.
+"""
+
+from abc import ABC, abstractmethod
+from collections.abc import Callable, Sequence
+from typing import TypeAlias
+from uuid import UUID
+
+import attrs
+
+from yakt.batch import Endpoint, Voters
+from yakt.errors import ViolationError
+from yakt.ids import Epoch, Instant, NodeId, Offset, OffsetAndEpoch, ReplicaKey, Uuid
+from yakt.image.image import MetadataImage
+from yakt.lab.sim.disk import SimulatedDisk, StoredSnapshot
+from yakt.lab.sim.histories import Histories, History
+from yakt.lab.sim.network import Network, Origin
+from yakt.lab.sim.node_storage import NodeStorage
+from yakt.lab.sim.parameters import Parameters
+from yakt.lab.sim.requests import ClientRead, ClientWrites
+from yakt.lab.sim.scheduler import Scheduler
+from yakt.lab.sim.state_machine import WriteId
+from yakt.node.flusher import PROBE_S
+from yakt.ops.backup.restored_state import RestoredState
+from yakt.raft import effects as do
+from yakt.raft import invariants
+from yakt.raft.core import KRAFT_VERSIONS, RaftCore
+from yakt.raft.events import (
+    AddVoterRequested,
+    Event,
+    LinkLost,
+    LinkOpened,
+    PeerMet,
+    Received,
+    RemoveVoterRequested,
+    ShutdownRequested,
+    Source,
+    TransferRequested,
+)
+from yakt.raft.log import LogState
+from yakt.raft.messages import FetchRequest, Message, VoteRequest
+from yakt.raft.quorum import ElectionState, RaftConfig, SealControl
+from yakt.raft.roles import Leader, Role
+
+CLUSTER_ID = "c2ltdWxhdGVkLWNsdXN0ZQ"
+START_MS = 1_700_000_000_000
+"""The wall clock at the start of a run."""
+NEVER = float("inf")
+DEFERRED_MAX = 2000
+"""How many events wait for a paused node; further ones are lost."""
+CHECK_EVERY = 5
+"""The core's state is checked with each new role, and after so many steps. To do it after each takes 20 % longer."""
+TAKING = (do.SaveElection, do.Append, do.Truncate, do.Commit, do.WriteSnapshot, do.ConfirmReads)
+"""The effects by which a node takes something over from the sender of a message."""
+
+
+@attrs.define
+class CrashPlan:
+    """Counts down to the next crash at a particularly dangerous moment. -1: no such crash is planned."""
+
+    messages_handled: int = -1
+    """Vote and Fetch requests until a crash right after one."""
+    steps: int = -1
+    """Steps of the core until a crash between two effects of one."""
+
+
+VoterChange: TypeAlias = AddVoterRequested | RemoveVoterRequested
+
+
+class SimulatedNode(ABC):
+    """One node, a voter or an observer. Its `disk` survives crashes; `start` creates everything else anew."""
+
+    def __init__(
+        self,
+        node_id: NodeId,
+        scheduler: Scheduler,
+        parameters: Parameters,
+        voters: tuple[NodeId, ...],
+        histories: Histories,
+        on_crash: Callable[["SimulatedNode"], None],
+    ) -> None:
+        self.id = node_id
+        self.scheduler = scheduler
+        self.parameters = parameters
+        self.voters = voters
+        """Those of its configuration."""
+        self.histories = histories
+        self.on_crash = on_crash
+        self.disks = 0
+        """How many disks the node has had before this one."""
+        self.disk = SimulatedDisk()
+        self.key = self._new_key()
+        self.history = histories.main
+        self.checker = self.history.checker
+        self.checker.joined(self)
+        self.incarnation = 0
+        """How many times the node has started."""
+        self.core: RaftCore | None = None
+        """None while the process is down."""
+        self.crash_plan = CrashPlan()
+        self.crash_chance_as_leader = 0.0
+        """Probability of a crash right after the node becomes leader."""
+        self.network: Network
+        self.clock_rate = 1.0
+        self.clock_start = 0.0
+        self.is_paused = False
+        """Whether events wait, because the process is stopped or blocked."""
+        self._is_stopped = False
+        self.blocked_until = 0.0
+        """The event loop waits for the disk, or is busy, until this time of the scheduler."""
+        self.hangs_until = 0.0
+        """No sync of the disk ends before this time of the scheduler."""
+        self.is_shutting_down = False
+        """A clean shutdown was asked for: the core will not stand for election before the next start."""
+        self.steps = 0
+        self.high_watermark = Offset(0)
+        self.changes_asked: list[float] = []
+        """When it got each request to change the voters that it has not answered."""
+        self._founded: dict[ReplicaKey, History] = {}
+        """The history in which each of its disks has last stood for election without a log."""
+        self._sender: Origin | None = None
+        """Of the message that the next step handles."""
+
+    def _new_key(self) -> ReplicaKey:
+        return ReplicaKey(self.id, Uuid(UUID(int=(0x4000_8000 << 64) | (self.disks << 16) | self.id).bytes))
+
+    # --- state that others look at
+
+    @property
+    def is_up(self) -> bool:
+        """Whether the process runs; it may be paused."""
+        return self.core is not None
+
+    @property
+    def is_responsive(self) -> bool:
+        """Whether the process runs and is not paused."""
+        return self.core is not None and not self.is_paused
+
+    @property
+    def role(self) -> str:
+        assert self.core is not None
+        return self.core.role_name
+
+    @property
+    def epoch(self) -> Epoch:
+        assert self.core is not None
+        return self.core.epoch
+
+    @property
+    def leader_id(self) -> NodeId | None:
+        assert self.core is not None
+        return self.core.leader_id
+
+    @property
+    def voters_in_force(self) -> Voters | None:
+        """The voter set that the core goes by, if it comes from the log."""
+        assert self.core is not None
+        return self.core.voters.record
+
+    @property
+    def change_asked_at(self) -> float:
+        return min(self.changes_asked, default=0.0)
+
+    @property
+    def origin(self) -> Origin:
+        is_empty = not self.disk.end_offset
+        return Origin(self.history, not is_empty or bool(self.checker.hashes), self.key if is_empty else None)
+
+    @staticmethod
+    def can_repeat(write: WriteId) -> bool:
+        """Whether a client may send this write again without the risk that it is applied twice."""
+        return True
+
+    @property
+    @abstractmethod
+    def applied_end(self) -> Offset:
+        """One past the last record applied to the state machine."""
+
+    # --- the code under test
+
+    @abstractmethod
+    def boot(self) -> None:
+        """Create `core` from what the disk holds, and carry out its first effects."""
+
+    @abstractmethod
+    def handle(self, event: Event) -> None:
+        """Handle one event of the core, as one turn."""
+
+    @abstractmethod
+    def submit_writes(self, writes: ClientWrites) -> None:
+        """Receive writes from a client."""
+
+    @abstractmethod
+    def submit_read(self, read: ClientRead) -> None:
+        """Receive a read from a client."""
+
+    @abstractmethod
+    def probe(self) -> None:
+        """If there is nothing to flush, begin a sync that shows whether the disk works."""
+
+    @abstractmethod
+    def deadline(self) -> Instant:
+        """When `on_deadline` must be called, by this node's clock."""
+
+    @abstractmethod
+    def on_deadline(self, now: Instant) -> None:
+        """Do what is due."""
+
+    @abstractmethod
+    def rewrite(
+        self, disk: SimulatedDisk, end_offset: Offset, repair: Callable[[MetadataImage], RestoredState]
+    ) -> tuple[RestoredState, StoredSnapshot]:
+        """The snapshot that a restore or a recovery makes of the records on `disk` below `end_offset`."""
+
+    # --- the process
+
+    def start(self) -> None:
+        """Start the process with what the disk holds."""
+        assert self.core is None
+        self.incarnation += 1
+        self.is_paused = self._is_stopped = self.is_shutting_down = False
+        self.blocked_until = 0.0
+        self.changes_asked = []
+        self._sender = None
+        self._last_role: Role | None = None
+        """After the last step. The core makes a new one for each change of role or epoch."""
+        self.storage = NodeStorage(self)
+        if not self.disk.end_offset and not self.disk.quorum_state.epoch:
+            self.disk.voters = self.voters
+            if self._would_found_a_cluster():
+                self.move_to(self.histories.begin(self.voters))
+        self.vote_requests: dict[tuple[Source, int], VoteRequest] = {}
+        """By sender and correlation number, so that the checker knows what a VoteResponse answers."""
+        self._deferred: list[tuple[Callable[..., None], tuple[object, ...]]] = []
+        self._timer = NEVER
+        self._has_flushed = False
+        """Whether a flush has begun since a probe was last due."""
+        newest = self.disk.newest_snapshot
+        self.high_watermark = max(self.disk.high_watermark, Offset(0) if newest is None else newest.offset)
+        self.boot()
+        if self.is_up:
+            self.scheduler.after(PROBE_S, self._probe_due, self.incarnation)
+            self.network.process_started(self.id)
+
+    def _would_found_a_cluster(self) -> bool:
+        """Whether this node, whose log is empty, would begin another cluster than that of its history if it led."""
+        checker = self.checker
+        if set(self.disk.voters) != checker.first_voters.keys():
+            return True
+        members = [checker.nodes[voter] for voter in self.disk.voters if voter in checker.nodes]
+        return checker.committed_end > 0 and not any(member.disk.end_offset for member in members)
+
+    def _stand_without_a_log(self) -> None:
+        """A disk that is rolled back to before it founded a history gives the same name again: that is a rollback."""
+        before = self._founded.get(self.key)
+        if before is not None and self.key in before.checker.rolled_back:
+            self.move_to(before)
+        elif self._would_found_a_cluster():
+            self.move_to(self.histories.begin(self.disk.voters))
+        self._founded[self.key] = self.history
+
+    def make_core(self, core_class: type[RaftCore], seal_control: SealControl) -> RaftCore:
+        """The core as a real node creates it from its data directory."""
+        disk, parameters = self.disk, self.parameters
+        election = disk.quorum_state
+        return core_class(
+            me=self.key,
+            voters=disk.voters,
+            config=RaftConfig(
+                election_timeout=parameters.election_timeout,
+                fetch_timeout=parameters.fetch_timeout,
+                snapshot_chunk_bytes=parameters.chunk,
+                kraft_version=parameters.kraft_version,
+                founding_wait=parameters.election_timeout,
+            ),
+            election=ElectionState(election.epoch, election.leader_id, election.voted),
+            log=LogState(
+                disk.start_offset,
+                disk.end_offset,
+                tuple(OffsetAndEpoch(*start) for start in disk.epoch_starts),
+                tuple((snapshot_id, len(snapshot.data)) for snapshot_id, snapshot in sorted(disk.snapshots.items())),
+                disk.control,
+                disk.high_watermark,
+                disk.history_id,
+            ),
+            directories=dict(disk.directories),
+            random=self.scheduler.random.random,
+            seal_control=seal_control,
+            cluster_id=CLUSTER_ID,
+            endpoints=self.endpoints,
+            named_in_file=self.voters,
+        )
+
+    def crash(self, reason: str) -> None:
+        """End the process at once."""
+        if self.core is None:
+            return
+        self.core = None
+        lost = self.disk.crash(self.scheduler.random, lose_unsynced=self.parameters.lose_unsynced)
+        self.log(f"crashes {reason}; {lost} batches that were not flushed are lost")
+        self.on_crash(self)
+
+    def replace_disk(self, history: History | None = None, disk: SimulatedDisk | None = None) -> None:
+        """Give a node that is down another disk, by default an empty one, and with it a new directory id."""
+        assert self.core is None
+        self.disks += 1
+        self.move_to(history or self.histories.begin(self.voters), disk or SimulatedDisk(), self._new_key())
+        self.log("has a new disk")
+
+    def move_to(self, history: History, disk: SimulatedDisk | None = None, key: ReplicaKey | None = None) -> None:
+        """Leave one history for another, perhaps with another disk and directory id."""
+        self.checker.left(self, self.scheduler.now)
+        if disk is not None:
+            self.network.forget_old_connections(self.id)
+        self.disk, self.key = disk or self.disk, key or self.key
+        self.history, self.checker = history, history.checker
+        self.checker.joined(self, self._last_role.name if self.is_up and self._last_role else "unattached")
+
+    def roll_back(self, copy: SimulatedDisk) -> None:
+        """Give a node that is down an earlier copy of its disk."""
+        assert self.core is None
+        copy.crash(self.scheduler.random, lose_unsynced=True)
+        self.disk = copy
+        self.log(f"has an earlier copy of its disk: epoch {copy.quorum_state.epoch}, log end {copy.end_offset}")
+        self.checker.disk_rolled_back(self)
+
+    def pause(self) -> None:
+        """Stop the process as SIGSTOP does: its clock goes on, and events wait."""
+        self.is_paused = self._is_stopped = self.core is not None
+
+    def resume(self) -> None:
+        """Continue after `pause`."""
+        self._is_stopped = False
+        self._wake(self.incarnation)
+
+    def block(self, seconds: float) -> None:
+        """The event loop is busy for this long, as when it loads a snapshot."""
+        if seconds > 0:
+            self.blocked_until = max(self.blocked_until, self.scheduler.now) + seconds
+            self.is_paused = True
+            self.scheduler.at(self.blocked_until, self._wake, self.incarnation)
+
+    def sync(self, count: int) -> None:
+        """The event loop waits for so many syncs."""
+        self.block(self._time_of_hang() + count * self.parameters.sync)
+
+    def _time_of_hang(self) -> float:
+        return max(0.0, self.hangs_until - max(self.blocked_until, self.scheduler.now))
+
+    def _wake(self, incarnation: int) -> None:
+        """Go on with the events that waited and with the timer, in either order, unless the process must still wait."""
+        if incarnation != self.incarnation or self.core is None or not self.is_paused:
+            return
+        if self._is_stopped or self.scheduler.now < self.blocked_until:
+            return
+        self.is_paused = False
+        deferred, self._deferred = self._deferred, []
+        if deferred and self.scheduler.random.random() < 0.5:
+            self._timer_due(incarnation, self._timer)
+        for action, arguments in deferred:
+            if self.is_up:
+                action(*arguments)
+        if self.is_up:
+            self._timer = NEVER
+            self.set_timer()
+
+    def can_run_now(self, action: Callable[..., None], *arguments: object) -> bool:
+        """Whether the process can handle an event now. While it is paused, `action(*arguments)` is called later."""
+        if self.is_paused and len(self._deferred) < DEFERRED_MAX:
+            self._deferred.append((action, arguments))
+        return self.core is not None and not self.is_paused
+
+    def now(self) -> Instant:
+        """The time of this node's own monotonic clock."""
+        return Instant(self.clock_start + self.clock_rate * max(self.scheduler.now, self.blocked_until))
+
+    def log(self, what: str) -> None:
+        """Add a line to the trace, if there is one."""
+        self.scheduler.log(str(self.id), what)
+
+    # --- the network
+
+    @property
+    def endpoints(self) -> tuple[Endpoint, ...]:
+        """Where brokers reach this node. The port changes with every third start."""
+        return (Endpoint("CONTROLLER", "127.0.0.1", 7400 + self.id + 10 * (self.incarnation // 3)),)
+
+    def receive(self, source: NodeId, message: Message, correlation: int, origin: Origin) -> None:
+        """A message of a peer has arrived."""
+        if not self.can_run_now(self.receive, source, message, correlation, origin):
+            return
+        if type(message) is VoteRequest:
+            if len(self.vote_requests) > 100:
+                self.vote_requests.clear()
+            self.vote_requests[source, correlation] = message
+        self._sender = origin
+        self.handle(Received(source, message, correlation))
+        plan = self.crash_plan
+        if plan.messages_handled >= 0 and (type(message) is VoteRequest or type(message) is FetchRequest):
+            plan.messages_handled -= 1
+            if plan.messages_handled < 0:
+                self.crash("having handled a message")
+
+    @property
+    def hello(self) -> PeerMet:
+        """What this node says of itself when a connection is opened."""
+        assert self.core is not None
+        return PeerMet(self.key, self.endpoints, KRAFT_VERSIONS, standing=self.core.standing)
+
+    def receive_hello(self, hello: PeerMet) -> bool:
+        """A peer says who it is. Returns whether it is recognized as a voter."""
+        self.handle(hello)
+        return self.core is not None and self.core.recognizes_voter(hello.peer)
+
+    def disconnect(self, peer: NodeId) -> None:
+        """Close both connections with a peer."""
+        self.network.close_both(self.id, peer)
+
+    def link_opened(self, peer: NodeId, recognized_as_voter: bool) -> None:
+        """The connection that this node dialled is open."""
+        if self.can_run_now(self.link_opened, peer, recognized_as_voter):
+            self.handle(LinkOpened(peer, recognized_as_voter))
+
+    def link_lost(self, peer: NodeId) -> None:
+        """The connection that this node dialled has ended."""
+        if self.can_run_now(self.link_lost, peer):
+            self.handle(LinkLost(peer))
+
+    # --- the operator
+
+    def shut_down(self) -> None:
+        """Begin a clean shutdown."""
+        self.is_shutting_down = True
+        if self.can_run_now(self.shut_down):
+            self.handle(ShutdownRequested())
+
+    def transfer_leadership(self, to: NodeId | None) -> None:
+        """Ask this node to hand over its leadership."""
+        if self.can_run_now(self.transfer_leadership, to):
+            self.handle(TransferRequested(to))
+
+    @abstractmethod
+    def change_voters(self, change: VoterChange) -> None:
+        """Ask this node to add or remove a voter. It refuses if it does not lead, or if there is an obstacle."""
+
+    # --- what both kinds of node do around the core's effects
+
+    def begin_step(self, effects: Sequence[do.Effect]) -> int:
+        """The core has made a step. Returns the index of the effect before which the node crashes, or -1."""
+        self.steps += 1
+        sender, self._sender = self._sender, None
+        if not self.disk.end_offset and any(type(one) is do.SaveElection and one.voted == self.key for one in effects):
+            self._stand_without_a_log()
+        elif sender is not None and sender.history is not self.history:
+            taken = [effect for effect in effects if isinstance(effect, TAKING)]
+            if taken and not self.disk.end_offset:
+                self.move_to(sender.history)
+            elif taken and sender.has_log and not self._is_own_voters_vote(sender, taken[0]):
+                raise ViolationError("S23 HistoriesNeverMix", f"another history makes node {self.id} do {taken[0]}")
+        plan = self.crash_plan
+        if plan.steps >= 0 and len(effects) > 1:
+            plan.steps -= 1
+            if plan.steps < 0:
+                return int(self.scheduler.random.random() * len(effects))
+        return -1
+
+    def _is_own_voters_vote(self, sender: Origin, effect: do.Effect) -> bool:
+        """A voter without a log may have heard another history's epoch. Its vote in this history's own still counts."""
+        is_own_election = (
+            type(effect) is do.SaveElection and effect.voted == self.key and effect.leader_id in (None, self.id)
+        )
+        return is_own_election and sender.empty_disk in self.checker.voters_of(self.disk)
+
+    def end_step(self) -> None:
+        """All effects of a step are carried out."""
+        assert self.core is not None
+        quorum = self.core.quorum
+        has_changed = quorum.role is not self._last_role
+        if has_changed:
+            self._last_role = quorum.role
+            self.checker.stepped(self)
+        if has_changed or self.steps % CHECK_EVERY == 0:
+            self.checker.check_queues(self.id, self._core_queues() | self.queues())
+            invariants.check(quorum)
+
+    def queues(self) -> dict[str, tuple[int, int]]:
+        """The sizes of the node's queues besides those of its core, and their bounds."""
+        return {}
+
+    def acknowledge(self, write: WriteId, offset: Offset, writes: ClientWrites) -> None:
+        """Tell a client that a write is committed."""
+        if self.scheduler.trace:
+            self.log(f"acknowledges {write} at {offset}")
+        if writes.answers is self.history.answers:
+            writes.answers.write_acknowledged(write, offset, writes.acked_before)
+
+    def answer(self, read: ClientRead, end_offset: Offset) -> None:
+        """Answer a read with the state below an offset."""
+        if self.scheduler.trace:
+            self.log(f"answers a read with the state below {end_offset}")
+        if read.answers is self.history.answers:
+            read.answers.read_answered(self.id, end_offset, read.acked_before)
+
+    # --- queues, flushes and timers
+
+    def _core_queues(self) -> dict[str, tuple[int, int]]:
+        """The sizes of the core's queues, and their bounds."""
+        assert self.core is not None
+        quorum = self.core.quorum
+        if not isinstance(quorum.role, Leader):
+            return {}
+        role, config = quorum.role, quorum.config
+        in_round = {} if role.open_read_round is None else role.open_read_round.read_indexes
+        return {
+            "parked fetches": (len(role.parked), config.observers_max + len(role.followers)),
+            "observers": (len(role.observers), config.observers_max),
+            "read indexes": (len(in_round) + len(role.next_read_indexes), 2 * len(self.network.nodes)),
+        }
+
+    def start_flush_of(self, on_done: Callable[..., None], *arguments: object, is_probe: bool = False) -> bool:
+        """Flush the log. True: that was done on the event loop. Otherwise `on_done` is called when a thread has."""
+        self._has_flushed = not is_probe
+        parameters, random = self.parameters, self.scheduler.random
+        if parameters.slow_flush and random.random() < parameters.slow_flush:
+            duration = random.random() * parameters.slow_flush_max
+        else:
+            duration = parameters.flush * (1 + parameters.jitter * (random.random() - 0.5))
+        if duration == 0.0 and not is_probe:
+            self.block(self._time_of_hang())
+            return True
+        end = max(self.scheduler.now, self.blocked_until, self.hangs_until) + duration
+        self.scheduler.at(end, self._flush_ended, self.incarnation, on_done, arguments)
+        return False
+
+    def _flush_ended(self, incarnation: int, on_done: Callable[..., None], arguments: tuple[object, ...]) -> None:
+        if incarnation == self.incarnation and self.can_run_now(self._flush_ended, incarnation, on_done, arguments):
+            on_done(*arguments)
+
+    def _probe_due(self, incarnation: int) -> None:
+        if incarnation == self.incarnation and self.is_up:
+            self.scheduler.after(PROBE_S, self._probe_due, incarnation)
+            has_flushed, self._has_flushed = self._has_flushed, False
+            if not has_flushed and not self.is_paused:
+                self.probe()
+
+    def draw_load_duration(self) -> float:
+        """How long it takes to load a snapshot that was downloaded."""
+        return self.parameters.load_max * self.scheduler.random.random() if self.parameters.load_max else 0.0
+
+    def set_timer(self) -> None:
+        """Have `on_deadline` called when this node's clock reaches `deadline`."""
+        when = (self.deadline() - self.clock_start) / self.clock_rate
+        if when < self._timer:
+            self._timer = when
+            if when != NEVER:
+                self.scheduler.at(when, self._timer_due, self.incarnation, when)
+
+    def _timer_due(self, incarnation: int, when: float) -> None:
+        if incarnation != self.incarnation or when != self._timer or self.core is None or self.is_paused:
+            return
+        self._timer = NEVER
+        deadline = self.deadline()
+        if deadline <= self.now() + 1e-9:  # the conversion between the two clocks rounds
+            self.on_deadline(Instant(max(self.now(), deadline)))
+        else:
+            self.set_timer()

@@ -1,0 +1,41 @@
+"""Lets simulated time pass until the cluster has done something, for the checks of liveness."""
+
+from collections.abc import Callable
+
+from yakt.errors import ViolationError
+from yakt.lab.sim.node import SimulatedNode
+from yakt.lab.sim.simulation import Simulation
+
+EVENTS_MAX = 100_000
+"""Events in a hundredth of a wait. More are a loop without end."""
+
+
+def wait(simulation: Simulation, limit: float, is_done: Callable[[], bool], check: str, problem: str) -> None:
+    """Let time pass until it is done. Raises ViolationError after `limit` seconds, or if the main history splits."""
+    scheduler = simulation.scheduler
+    end = scheduler.now + limit
+    step = min(max(limit / 100, 1e-3), simulation.parameters.election_timeout / 2)
+    while simulation.histories.main.checker.split is not None or not is_done():
+        if scheduler.now >= end or simulation.histories.main.checker.split is not None:
+            state = "; ".join(_describe(node) for node in simulation.nodes.values())
+            raise ViolationError(check, f"{problem} after {limit:.1f} s: {state}")
+        before = scheduler.now
+        scheduler.run(events=EVENTS_MAX, until=min(end, scheduler.now + step))
+        if scheduler.now == before:
+            raise ViolationError("L7 NoBusyLoop", f"{EVENTS_MAX} events without progress, and {problem}")
+
+
+def wait_for_commits(simulation: Simulation, count: int, limit: float, check: str, when: str = "") -> None:
+    """Let time pass until the main history has acknowledged so many more writes, and not only repeated ones."""
+    answers, checker = simulation.histories.main.answers, simulation.histories.main.checker
+    acknowledged, committed = answers.acknowledged + count, len(checker.writes) + count
+
+    def is_done() -> bool:
+        return answers.acknowledged >= acknowledged and len(checker.writes) >= committed
+
+    wait(simulation, limit, is_done, check, f"fewer than {count} commits{when}")
+
+
+def _describe(node: SimulatedNode) -> str:
+    state = f"{node.role} in epoch {node.epoch}" if node.is_up else "down"
+    return f"node {node.id} is {state}" + ("" if node.history is node.histories.main else ", of another history")

@@ -1,0 +1,1 @@
+"""Checks the passwords of those who log in."""

@@ -1,0 +1,316 @@
+"""EXPLAIN at one node, from what the node knows at this moment: it needs no leader.
+
+A line is a sentence or two, or `Type: ` and a command.
+"""
+
+from collections.abc import Callable, Collection, Iterator
+from functools import partial
+
+import attrs
+from msgspec.structs import replace
+
+from yakt.ids import NodeId, Offset
+from yakt.image.access import UNRESTRICTED, Viewer
+from yakt.image.image import MetadataImage
+from yakt.metadata.entities import Entity, TopicPartition
+from yakt.metadata.settings import ControllerSettings
+from yakt.node.quorum import conflicts
+from yakt.node.quorum.health import QuorumHealth, name_of, other_directory
+from yakt.node.replica.driver import Driver
+from yakt.past.log_rows import origin_pairs
+from yakt.past.service_store import ServiceStore
+from yakt.queries import explain
+from yakt.queries.explain import ExplainContext, duration, type_
+from yakt.queries.in_words import numbers
+from yakt.raft.peers import Distrust
+from yakt.raft.statistics import ReplicaStatistics, Statistics
+
+_ROLES = {"prospective": "asks the others for votes", "candidate": "is a candidate"}
+ROOM_BYTES = 64 << 20
+"""A node warns if less is free than this or a fifth of its file system, besides the room for two snapshots."""
+
+
+@attrs.frozen(kw_only=True)
+class Explainer:
+    """`link_trouble` returns why there is no connection to another node, or None while there is one."""
+
+    driver: Driver
+    store: ServiceStore
+    settings: ControllerSettings
+    link_trouble: Callable[[NodeId], str | None] = lambda _node: None
+    disk_bytes: Callable[[], tuple[int, int] | None] = lambda: None
+    """Returns the size of the file system with the data directory, and what is free."""
+    only_reads: bool = False
+
+    def explain(
+        self, subject: Entity | TopicPartition, viewer: Viewer = UNRESTRICTED, past: MetadataImage | None = None
+    ) -> list[str]:
+        """EXPLAIN of a partition or a broker, now or in a past state. Raises RefusedError if there is none."""
+        image, context = self.driver.loader.image, self._context(viewer)
+        if past is not None:
+            describe_offset = partial(self._describe_offset, image=past)
+            image = past
+            context = replace(context, sessions=None, at=past.end_offset, describe_offset=describe_offset)
+        if isinstance(subject, TopicPartition):
+            return explain.partition(image, context, subject.topic, subject.partition)
+        return explain.broker(image, context, int(subject.name))
+
+    def _context(self, viewer: Viewer = UNRESTRICTED) -> ExplainContext:
+        driver, leader = self.driver, self.driver.leader_id
+        active = driver.loader.active
+        return ExplainContext(
+            settings=self.settings if leader is None else attrs.evolve(self.settings, node_id=leader),
+            sessions=None if active is None else active.sessions,
+            now=driver.environment.now(),
+            leader="no leader is known here" if leader is None else self._name(leader),
+            describe_offset=self._describe_offset,
+            viewer=viewer,
+            only_reads=self.only_reads,
+        )
+
+    def _name(self, node: NodeId) -> str:
+        return name_of(node, self.driver.environment.line_address(node))
+
+    def _describe_offset(self, offset: int, image: MetadataImage | None = None) -> str:
+        """When the record at an offset was written, by whom and why. The offset is from `image`, or the present one."""
+        image = image or self.driver.loader.image
+        kept = max(image.exact_from, min(self.store.start_offset, image.end_offset))
+        if offset < kept:
+            is_first = kept == self.store.start_offset
+            return f"before offset {kept}" + (", the first one that this node still has" if is_first else "")
+        origin = origin_pairs(self.store.read(Offset(offset), Offset(offset + 1), 1)[0], offset)
+        ago = duration((self.driver.environment.wall_ms() - int(str(origin["time"]))) / 1000)
+        text = f"at offset {offset}, {ago} ago"
+        for key, word in (("by", "by"), ("client", "by client"), ("address", "from")):
+            if key in origin:
+                text += f", {word} {origin[key]}"
+                break
+        return f"{text} ({origin['reason']})" if "reason" in origin else text
+
+    # --- writes and the quorum ---------------------------------------------------------------------------------------
+
+    def explain_write(self, health: QuorumHealth | None) -> list[str]:
+        """EXPLAIN write: whether a write would commit. `health` is what the leader knows of the quorum, if it
+        answered."""
+        return list(self._write(health))
+
+    def troubles(self) -> list[str]:
+        """What an operator has to see to at this node, whether or not the quorum works."""
+        quorum, now = self.driver.core.quorum, self.driver.environment.now()
+        return conflicts.describe(quorum, now) + self.disk_troubles()
+
+    def disk_troubles(self) -> list[str]:
+        """Those of the troubles that concern the disk."""
+        quorum, now, found = self.driver.core.quorum, self.driver.environment.now(), []
+        if quorum.disk_hangs(now):
+            found.append(f"the disk of this node, {quorum.me.id}, does not finish a sync: see the kernel's log (dmesg)")
+        total, free = self.disk_bytes() or (0, 0)
+        newest = self.store.newest_snapshot
+        if total and free < min(total // 5, ROOM_BYTES) + 2 * (0 if newest is None else newest.size):
+            found.append(
+                f"the disk of this node, {quorum.me.id}, is nearly full, and the node ends when it is: make room, or "
+                "lower retention_bytes of [log]; delete nothing in the data directory"
+            )
+        return found
+
+    def no_leader(self) -> str:
+        """Why there is no leader: which voters cannot be reached, and what to do."""
+        statistics = self.driver.core.statistics(self.driver.environment.now())
+        me, voters = statistics.me.id, [voter.id for voter in statistics.voters]
+        lost = [node for node in voters if node != me and self.link_trouble(node) is not None]
+        majority = len(voters) // 2 + 1
+        needed = len(voters) if statistics.needs_all_votes else majority
+        quorum = self.driver.core.quorum
+        if quorum.is_second_cluster or quorum.disk_hangs(statistics.now):
+            return "no leader is known to this node"
+        if any(peer.refusal is not None for peer in quorum.peers.values()):
+            return "this node follows no leader"
+        if len(voters) - len(lost) < needed and (refused := [node for node in lost if self.certificate_trouble(node)]):
+            return f"no leader: {self._peer_name(refused[0])} runs, but {self.link_trouble(refused[0])}"
+        if strangers := [node for node in conflicts.strangers(quorum, statistics.now) if node in voters]:
+            return f"no leader: writes need {majority} of {len(voters)} voters, and {strangers} have another history"
+        if (lost_disks := self._lost_disks(statistics, lost)) is not None:
+            return f"no leader: {lost_disks}"
+        if len(voters) - len(lost) >= needed:
+            return f"no leader is known; {needed} of {len(voters)} voters can elect one, and so many are connected"
+        names = " and ".join(self._peer_name(node) for node in lost)
+        if statistics.needs_all_votes:
+            return f"no leader: {explain.new_cluster_waits(names)}"
+        return f"no leader: writes need {majority} of {len(voters)} voters, and {names} cannot be reached; start them"
+
+    def _lost_disks(self, statistics: Statistics, unreachable: Collection[NodeId]) -> str | None:
+        """What to do if voters that run cannot elect a leader, because they have other disks than those that vote."""
+        quorum, me, voters = self.driver.core.quorum, statistics.me.id, [voter.id for voter in statistics.voters]
+        replaced = {node for node in voters if quorum.distrusted.get(node) is Distrust.OTHER_DISK}
+        replaced -= {*unreachable}
+        replaced |= {me} if me in voters and not statistics.is_voter else set()
+        majority = len(voters) // 2 + 1
+        need = f"writes need {majority} of {len(voters)} voters"
+        if replaced and len(voters) - len(replaced) - len(unreachable) < majority:
+            return (
+                f"{need}, and {sorted(replaced)} no longer have the disks that vote; start the other voters, or, if "
+                "most disks are lost, use yakt recover on one that is left"
+            )
+        if me in replaced and not quorum.voters.is_in_log:
+            return f"{need}; this node has lost its vote, and cannot tell who else has: ask a node that kept its disk"
+        return None
+
+    def certificate_trouble(self, node: NodeId) -> str | None:
+        """Why there is no connection to a node, if the certificate of either side is the reason."""
+        trouble = self.link_trouble(node)
+        return trouble if trouble is not None and "certificate" in trouble else None
+
+    def no_vote(self) -> str:
+        """Why this node does not vote, and what to do."""
+        me = self.driver.core.me.id
+        if me in self.driver.core.voter_ids:
+            return f"this node is an observer and does not vote: {other_directory(me)}"
+        return (
+            "this node is an observer: it follows and serves clients, but does not vote; "
+            f"QUORUM ADD id={me} changes that"
+        )
+
+    def _peer_name(self, node: NodeId) -> str:
+        return name_of(node, self.driver.environment.peer_address(node))
+
+    def _write(self, health: QuorumHealth | None) -> Iterator[str]:
+        core = self.driver.core
+        statistics = core.statistics(self.driver.environment.now())
+        majority = len(core.voter_ids) // 2 + 1
+        leader = self.driver.leader_id
+        if health is not None and not health.can_commit and not core.is_leader:
+            yield "A write sent here now would not commit: the leader cannot count on a majority of the voters."
+        elif core.is_leader:
+            yield from self._write_as_leader(statistics, majority, can_commit=health is None or health.can_commit)
+        elif leader is not None:
+            yield from self._write_as_follower(statistics, leader, majority)
+        else:
+            yield from self._write_without_leader(statistics, majority)
+        if health is not None:
+            yield from map(_sentence, health.problems)
+            if health.tolerates:
+                more = "1 more voter fails" if health.tolerates == 1 else f"{health.tolerates} more voters fail"
+                yield f"Writes go on if {more}."
+        elif not core.is_voter and not core.quorum.is_second_cluster:
+            yield _sentence(self.no_vote())
+        yield from map(_sentence, self.troubles())
+        if leader is not None and len(core.voter_ids) > 1:
+            yield type_("QUORUM SHOW")
+        yield "HEALTH makes sure: it asks the leader and a majority, and waits for them for up to a second."
+        yield type_("HEALTH")
+
+    def _write_as_leader(self, statistics: Statistics, majority: int, *, can_commit: bool) -> Iterator[str]:
+        driver, count = self.driver, len(statistics.voters)
+        within = driver.core.quorum.config.fetch_timeout
+        others = [replica for replica in statistics.voters if replica.id != statistics.me.id]
+        fetching = [one for one in others if one.last_fetch is not None and statistics.now - one.last_fetch <= within]
+        if len(fetching) + 1 >= majority and not can_commit:
+            yield f"A write sent here now would not commit: this node and {majority - 1} more must be able to store it."
+        elif len(fetching) + 1 < majority:
+            yield (
+                f"A write sent here now would not commit: {majority} of {count} voters must have it on disk, "
+                f"and of the others {_fetching(fetching)} within the last {duration(within)}."
+            )
+        elif driver.loader.active is None or not statistics.is_high_watermark_current:
+            yield "A write sent here now would have to wait: this node leads, but has not committed in its epoch yet."
+        else:
+            yield "A write sent here now would commit."
+        yield (
+            f"This node, {statistics.me.id}, leads epoch {statistics.epoch}. A write commits once {majority} of "
+            f"{count} voter{'s'[: count != 1]} {'has' if majority == 1 else 'have'} it on disk."
+        )
+        for replica in others:
+            yield self._follower(statistics, replica)
+        unsynced = statistics.log_end_offset - statistics.durable_end_offset
+        if unsynced:
+            yield f"{_records(unsynced)} {'waits' if unsynced == 1 else 'wait'} for this node's own disk."
+        uncommitted = statistics.log_end_offset - statistics.high_watermark
+        if uncommitted:
+            yield f"{_records(uncommitted)} of the log {'is' if uncommitted == 1 else 'are'} not committed yet."
+        queued, limit = driver.queues()["commands to decide"]
+        if queued:
+            yield f"{queued} commands wait to be decided; the limit is {limit}."
+
+    def _follower(self, statistics: Statistics, replica: ReplicaStatistics) -> str:
+        trouble = self.link_trouble(replica.id)
+        because = f"; this node has no connection to it: {trouble}" if trouble is not None else ""
+        if replica.last_fetch is None:
+            return f"Node {replica.id} has not fetched in this epoch{because}."
+        lag = 0 if replica.end_offset is None else max(0, statistics.log_end_offset - replica.end_offset)
+        progress = f"it is {_records(lag)} behind" if lag else "it has the whole log"
+        ago = duration(statistics.now - replica.last_fetch)
+        return f"Node {replica.id} fetched {ago} ago; {progress}{because}."
+
+    def _write_as_follower(self, statistics: Statistics, leader: NodeId, majority: int) -> Iterator[str]:
+        applied = self.driver.loader.end_offset
+        trouble = self.link_trouble(leader)
+        if trouble is not None:
+            yield "A write sent here now would have to wait: this node has no connection to the leader."
+        elif not statistics.hears_leader:
+            yield "A write sent here now would have to wait: the leader has not answered this node yet."
+        else:
+            yield "A write sent here now would be forwarded to the leader, and would commit if a majority follows."
+        yield (
+            f"{_capitalized(self._name(leader))} leads epoch {statistics.epoch}. A write commits once {majority} of "
+            f"{len(statistics.voters)} voters have it on disk."
+        )
+        if trouble is not None:
+            yield f"Node {leader} cannot be reached from here: {trouble}."
+        lag = statistics.high_watermark - applied
+        if lag:
+            yield (
+                f"This node, {statistics.me.id}, has applied everything below offset {applied}, and "
+                f"{statistics.high_watermark} is committed. It answers writes once it has applied {_records(lag)} more."
+            )
+        else:
+            yield f"This node, {statistics.me.id}, has applied all committed records: those below offset {applied}."
+
+    def _write_without_leader(self, statistics: Statistics, majority: int) -> Iterator[str]:
+        me, count = statistics.me.id, len(statistics.voters)
+        troubles = {one.id: self.link_trouble(one.id) for one in statistics.voters if one.id != me}
+        yield "A write sent here now would not commit: no leader is known to this node."
+        if statistics.role == "resigned":
+            yield f"This node, {me}, has just handed over the leadership of epoch {statistics.epoch}."
+        else:
+            yield f"This node, {me}, {_ROLES.get(statistics.role, 'looks for a leader')} in epoch {statistics.epoch}."
+        for node, trouble in troubles.items():
+            if trouble is None:
+                yield f"Node {node} is connected."
+            else:
+                yield f"{_capitalized(self._peer_name(node))} cannot be reached: {trouble}."
+        lost = [node for node, trouble in troubles.items() if trouble is not None]
+        left = count - len(lost)
+        needed = count if statistics.needs_all_votes else majority
+        if left < needed and any(map(self.certificate_trouble, lost)):
+            yield f"{needed} of {count} voters must elect a leader: see to the certificates first."
+        elif (lost_disks := self._lost_disks(statistics, lost)) is not None:
+            yield _sentence(lost_disks)
+        elif left < needed and statistics.needs_all_votes:
+            yield _sentence(explain.new_cluster_waits(" and ".join(f"node {node}" for node in lost)))
+        elif left < needed:
+            yield (
+                f"{needed} of {count} voters must elect a leader, and only {left} {'is' if left == 1 else 'are'} "
+                f"connected: start node {' or '.join(map(str, lost))}."
+            )
+        else:
+            yield f"{needed} of {count} voters must elect a leader, and {left} are connected: that takes a moment."
+        yield type_("STATUS")
+
+
+def _capitalized(text: str) -> str:
+    return text[0].upper() + text[1:]
+
+
+def _sentence(text: str) -> str:
+    return f"{_capitalized(text)}."
+
+
+def _records(count: int) -> str:
+    return f"{count} record{'s'[: count != 1]}"
+
+
+def _fetching(fetching: list[ReplicaStatistics]) -> str:
+    if not fetching:
+        return "none has fetched"
+    ids = [replica.id for replica in fetching]
+    return f"only node {ids[0]} has fetched" if len(ids) == 1 else f"only nodes {numbers(ids)} have fetched"

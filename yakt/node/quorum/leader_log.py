@@ -1,0 +1,60 @@
+"""Logs each new leader, and once each: the loss of the leader with its reason, that this node has no vote, and what
+else an operator has to see to."""
+
+import trio
+
+from yakt.ids import Epoch, NodeId
+from yakt.logger import logger
+from yakt.node.quorum.explain import Explainer
+from yakt.node.replica.driver import Driver
+
+CHECK_S = 1.0
+NO_LEADER_S = 3.0
+"""An election takes less time. After this long without a leader it is logged."""
+
+
+class LeaderLog:
+    """The log lines of one node about its leader."""
+
+    def __init__(self, driver: Driver, explainer: Explainer) -> None:
+        self._driver = driver
+        self._explainer = explainer
+        self._leader: tuple[NodeId, Epoch] | None = None
+        """The one that was logged last, while there is a leader."""
+        self._lost_at: float | None = None
+        self._is_loss_logged = False
+        self._is_observer_logged = False
+        self._gave_way_in: Epoch | None = None
+        self._troubles: list[str] = []
+
+    async def run(self) -> None:
+        """Look once a second, until cancelled."""
+        while True:
+            self.check(trio.current_time())
+            await trio.sleep(CHECK_S)
+
+    def check(self, now: float) -> None:
+        """Log what has changed."""
+        troubles, gave_way_in = self._explainer.troubles(), self._driver.core.quorum.gave_way_in
+        for trouble in troubles:
+            if trouble not in self._troubles:
+                logger.warning(trouble)
+        if gave_way_in != self._gave_way_in:
+            logger.warning("this node resigned, because a sync of its disk took too long", epoch=gave_way_in)
+        self._troubles, self._gave_way_in = troubles, gave_way_in
+        leader_id = self._driver.leader_id
+        if leader_id is not None:
+            leader = (leader_id, self._driver.core.epoch)
+            if leader != self._leader or self._is_loss_logged:
+                logger.info("leader", node=leader_id, epoch=leader[1])
+            self._leader, self._lost_at, self._is_loss_logged = leader, None, False
+            if self._driver.core.is_voter:
+                self._is_observer_logged = False
+            elif not self._is_observer_logged:
+                self._is_observer_logged = True
+                logger.warning(self._explainer.no_vote())
+        elif self._lost_at is None:
+            self._lost_at = now
+        elif now - self._lost_at >= NO_LEADER_S and not self._is_loss_logged:
+            self._is_loss_logged = True
+            logger.warning(self._explainer.no_leader())

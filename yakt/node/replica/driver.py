@@ -1,0 +1,581 @@
+"""The driver: owns one replica's core, carries out its effects in order, and answers requests.
+
+Theory of operation. Adapters hand in all that one readiness pass brought (`take`, `submit_writes`, `submit_reads`),
+then call `end_turn` once. It decides what is queued, starts a flush, replays up to the high watermark and answers.
+While a flush is running nothing is decided: whatever comes in meanwhile is the next batch (group commit). Nothing here
+awaits, and there is no Trio, clock, socket or file: the simulator drives the same object. The `Environment` says what
+time it is, sends messages and runs flushes.
+
+The log on this node's disk is in one of these states (`FlushState`):
+
+    FLUSHED ---- append ----> APPENDED ---- end of turn ----> FLUSHING ---- append ----> FLUSHING_OLDER
+    FLUSHING --- done ------> FLUSHED                         FLUSHING_OLDER --- done --> APPENDED
+"""
+
+from collections.abc import Callable, Sequence
+from enum import Enum, auto
+from typing import assert_never
+
+from msgspec.structs import replace
+
+from yakt.controller.active import ActiveController
+from yakt.errors import RefusedError
+from yakt.ids import Epoch, Instant, NodeId, Offset, OffsetAndEpoch
+from yakt.metadata.answers import Result
+from yakt.metadata.records import RegisterControllerRecord
+from yakt.node.errors import changed_before_confirmed, no_leader, not_leader_any_more, timed_out
+from yakt.node.quorum.voter_plans import VOTER_CHANGES, RollCalls
+from yakt.node.replica.environment import Disk, Environment, Flush
+from yakt.node.replica.forwarding import Forwarding
+from yakt.node.replica.loader import Loader
+from yakt.node.replica.pending import PendingGroups
+from yakt.node.replica.proposals import Proposals
+from yakt.node.replica.request_groups import GroupState, ReadGroup, RequestGroup, WriteGroup
+from yakt.node.replica.write_queue import WriteQueue
+from yakt.raft import effects as do
+from yakt.raft import events
+from yakt.raft.core import RaftCore
+from yakt.raft.messages import FetchResponse, FetchSnapshotResponse, LogRange, Message, SnapshotRange
+from yakt.raft.pace import SLOW_S
+
+QUEUE_MAX = 20_000
+"""Commands that may wait to be decided; more are refused as OVERLOADED."""
+TURN_RECORDS = 2000
+"""No further command is decided in a turn that has made so many records: that takes some 50 ms."""
+NEVER = Instant(float("inf"))
+
+
+class FlushState(Enum):
+    """How much of the log is durable on this node; the module's docstring has a picture."""
+
+    FLUSHED = auto()
+    """All of it."""
+    APPENDED = auto()
+    """Not all of it, and no flush is running."""
+    FLUSHING = auto()
+    """All of it will be, once the running flush is done."""
+    FLUSHING_OLDER = auto()
+    """The running flush does not cover all of it."""
+
+
+# An Enum's members are slow to look up, and these are compared for every command.
+FLUSHED, APPENDED, FLUSHING, FLUSHING_OLDER = FlushState
+DECIDED, UNCONFIRMED, ANSWERED = GroupState.DECIDED, GroupState.UNCONFIRMED, GroupState.ANSWERED
+DECIDING = GroupState.DECIDING
+
+
+class Driver:
+    """One replica; see the module's docstring."""
+
+    def __init__(self, core: RaftCore, disk: Disk, loader: Loader, environment: Environment) -> None:
+        self.core = core
+        self.disk = disk
+        self.loader = loader
+        self.environment = environment
+        self.high_watermark = loader.end_offset
+        self._leader_id: NodeId | None = None
+        self._leader_epoch = Epoch(0)
+        self.on_leader_change: Callable[[], None] = lambda: None
+        """Called when another node leads, or none."""
+        self.on_commit: Callable[[], None] = lambda: None
+        """Called when the high watermark has risen, before the records are applied."""
+        self.on_turn: Callable[[], None] = lambda: None
+        """Called after every turn: `deadline` may be earlier than before."""
+        self.failure: BaseException | None = None
+        """What went wrong in deciding, replaying or storing. The node must end; nothing more is done here."""
+        self.on_failure: Callable[[], None] = lambda: None
+        """Called when `failure` is set. It is also raised, but a web server may catch what its handlers raise."""
+        self.elections = 0
+        """How many times this node saw a new leader."""
+        self.proposals = Proposals(core, disk, self.take, environment.now)
+        self._controllers: dict[int, RegisterControllerRecord] = {}
+        """The registration that each node of the quorum last sent, by node id."""
+        self._queue = WriteQueue()
+        self.forwarding = Forwarding(core.me.id, environment, self._queue)
+        self._log_state = FLUSHED
+        self._has_more_to_apply = False
+        """Committed records are applied a slice at a time, so that other events are not held up."""
+        self._flush: Flush | None = None
+        """The one that is running."""
+        self._pending = PendingGroups(core.read_tickets)
+        self._roll_calls = RollCalls(core, self._pending.next_ticket)
+        self._next_timeout = NEVER
+        """At or before the first deadline of the groups that wait; computed anew whenever it passes."""
+        self._applied_epoch = loader.epoch
+
+    # --- what adapters and timers call --------------------------------------------------------------------------
+
+    @property
+    def leader_id(self) -> NodeId | None:
+        """The leader as far as this node knows; None also while the last one does not answer."""
+        return None if self.core.is_leader_lost else self._leader_id
+
+    def start(self) -> None:
+        """Begin: the core's first effects."""
+        self._carry_out(self.core.start(self.environment.now()))
+        # The leader named by quorum-state is not a change.
+        self._leader_id, self._leader_epoch = self.core.leader_id, self.core.epoch
+        self.end_turn()
+
+    def take(self, event: events.Event) -> None:
+        """Step the core and carry out its effects, in order. Raises only what must end the process."""
+        if self.failure is not None:
+            raise self.failure
+        try:
+            self._carry_out(self.core.step(self.environment.now(), event))
+        except BaseException as exc:
+            self.fail(exc)
+            raise
+
+    def fail(self, cause: BaseException) -> None:
+        """The node must end: its log or its image can no longer be relied on."""
+        if self.failure is None:
+            self.failure = cause
+            self.on_failure()
+
+    def register_controller(self, controller: RegisterControllerRecord) -> None:
+        """Remember how a node of the quorum (this one too) describes itself; the active controller writes it down."""
+        self._controllers[controller.controller_id] = controller
+        active = self.loader.active
+        if active is not None and not active.is_deciding:
+            active.register_controllers((controller,), self.environment.now(), self.environment.wall_ms())
+
+    def submit_writes(self, group: WriteGroup) -> None:
+        """Queue commands. They are decided at the end of the turn, forwarded, or kept until there is a leader."""
+        active = self.loader.active
+        if active is not None and (self._flush is not None or self._has_begun_group):
+            # These commands must wait for the disk, or for earlier ones, and may even be refused as OVERLOADED.
+            # But a broker that sent a heartbeat is alive in any case.
+            active.note_arrivals(group.requests, self.environment.now())
+        if self._queue.command_count + len(group.requests) > QUEUE_MAX:
+            group.finish([_overloaded()] * len(group.requests))
+            return
+        self._queue.append(group)
+        self._watch_deadline(group)
+
+    def submit_reads(self, group: ReadGroup, *, confirm: bool) -> None:
+        """Queue queries. `confirm`: the read is linearizable; else only `group.wait_end` must be applied."""
+        if len(self._pending) > QUEUE_MAX:
+            group.finish([_overloaded()] * len(group.requests))
+            return
+        if confirm:
+            self._pending.wait_for_confirmation(group, self._pending.next_ticket())
+            self._watch_deadline(group)
+        elif group.wait_end > self.loader.end_offset:
+            self._pending.wait_for_offset(group, group.wait_end)
+            self._watch_deadline(group)
+        else:
+            group.serve(group)
+
+    def forward_answered(self, correlation: int, results: Sequence[Result], ends: Sequence[int], epoch: Epoch) -> None:
+        """The leader has decided a group that this node forwarded. This node's own log will show what is committed."""
+        group = self.forwarding.take_answer(correlation, results, ends, epoch)
+        if group is not None:
+            self._await_commit(group)
+
+    def link_lost(self, source: events.Source) -> None:
+        """This node's link to a peer has ended: requests sent over it will not be answered."""
+        self.take(events.LinkLost(source))
+        self.forwarding.give_up(lambda to: to == source)
+
+    def begin_probe(self) -> Flush | None:
+        """A sync that shows whether an idle disk still works; None if the disk is not idle. Run it, then call
+        `flushed`."""
+        if self._log_state is not FLUSHED or self.failure is not None:
+            return None
+        self._flush, self._log_state = self.disk.begin_probe(), FLUSHING
+        self.take(events.ProbeStarted())
+        return self._flush
+
+    def flushed(self, flush: Flush) -> None:
+        """A flush that `Environment.start_flush` or `begin_probe` began is done."""
+        assert flush is self._flush
+        self._flush = None
+        self._log_state = FLUSHED if self._log_state is FLUSHING else APPENDED
+        self.take(events.Flushed(self.disk.finish_flush(flush)))
+        self.end_turn()
+
+    def on_time(self) -> None:
+        """`deadline` has passed: do whatever is due."""
+        now = self.environment.now()
+        if now >= self.core.deadline:
+            self.take(events.TimerFired())
+        active = self.loader.active
+        if active is not None and self._flush is None and now >= active.deadline:
+            try:
+                if active.is_deciding:
+                    self._decide_queue(active)
+                else:
+                    active.on_deadline(now, self.environment.wall_ms())
+            except BaseException as exc:
+                self.fail(exc)
+                raise
+        if now >= self._next_timeout:
+            self._time_out(now)
+        self.end_turn()
+
+    @property
+    def deadline(self) -> Instant:
+        """When `on_time` must be called, unless something else happens first."""
+        if self._has_more_to_apply:
+            return Instant(0.0)
+        active = self.loader.active
+        other = NEVER
+        if active is None:
+            if self._queue.groups and self.forwarding.retry_at:
+                other = self.forwarding.retry_at
+        elif self._flush is None:
+            # Groups that the last turn has left in the queue are decided at once, unless they wait for a roll call.
+            other = min(self._roll_calls.wait_until, active.deadline) if self._queue.groups else active.deadline
+        return min(self.core.deadline, self._next_timeout, other)
+
+    def end_turn(self) -> None:
+        """The turn's work is in: decide, replicate, flush, replay, answer. Raises as `take` does."""
+        if self.failure is not None:
+            raise self.failure
+        try:
+            while True:
+                self._propose()
+                if self._log_state is APPENDED:
+                    self._start_flush()
+                if self._pending.has_new_ticket:
+                    self.take(events.ReadRequested(self._pending.ticket))
+                self._apply()
+                if not self._can_go_on():
+                    break
+        except BaseException as exc:
+            self.fail(exc)
+            raise
+        self.on_turn()
+
+    def queues(self) -> dict[str, tuple[int, int]]:
+        """The size of each queue and its limit, by what it holds."""
+        return {
+            "commands to decide": (self._queue.command_count, QUEUE_MAX),
+            "reads to confirm": (self._pending.reads_to_confirm, QUEUE_MAX),
+            "forwarded groups": (len(self.forwarding), QUEUE_MAX),
+        }
+
+    # --- effects ------------------------------------------------------------------------------------------------
+
+    def _carry_out(self, effects: Sequence[do.Effect]) -> None:
+        installed: OffsetAndEpoch | None = None
+        downloaded: OffsetAndEpoch | None = None
+        last: Message | None = None
+        filled: Message | None = None
+        synced_since: float | None = None
+        for effect in effects:
+            # Every commit takes several of these three. To compare types is much faster than to match a pattern.
+            if type(effect) is do.Send:
+                if filled is None or effect.message is not last:  # followers often get the same response
+                    last = effect.message
+                    filled = self._with_bytes(last)
+                self.environment.send(effect.to, filled, effect.correlation)
+            elif type(effect) is do.Append:
+                if synced_since is None and (len(effect.batches) > 1 or effect.batches[0].control):
+                    synced_since = self.environment.now()  # The first batch of an epoch needs several syncs.
+                self.disk.append(effect.batches)
+                self._log_state = APPENDED if self._flush is None else FLUSHING_OLDER
+            elif type(effect) is do.Commit:
+                self.high_watermark = effect.high_watermark
+                self.disk.note_committed(effect.high_watermark)
+                self.proposals.committed(effect.high_watermark)
+                self.on_commit()
+            elif type(effect) is do.CheckSnapshot:
+                downloaded = effect.snapshot_id
+            else:
+                if type(effect) is do.InstallSnapshot:
+                    installed = effect.snapshot_id
+                if synced_since is None and type(effect) is not do.ConfirmReads:
+                    synced_since = self.environment.now()
+                self._carry_out_rare(effect)
+        if downloaded is not None:
+            self.take(events.SnapshotChecked(self.disk.check_download(downloaded)))
+            return
+        if installed is not None and (control := self.disk.snapshot_control(installed)):
+            self.take(events.SnapshotLoaded(installed, control))
+        if synced_since is not None and (seconds := self.environment.now() - synced_since) >= SLOW_S:
+            self.take(events.Blocked(seconds))
+
+    def _carry_out_rare(self, effect: do.RareEffect) -> None:
+        """Carry out an effect that does not come with every commit."""
+        match effect:
+            case do.ConfirmReads(high_watermark=high_watermark):
+                self._pending.confirm(high_watermark)
+            case do.SaveElection(epoch=epoch, leader_id=leader_id, voted=voted):
+                self.disk.save_election(epoch, leader_id, voted)
+            case do.ChangeLeader(leader_id=leader_id, epoch=epoch):
+                self._change_leader(leader_id, epoch)
+            case do.ChangeVoters():
+                self.environment.voters_changed()
+            case do.Truncate(end_offset=end_offset):
+                self.disk.truncate(end_offset)
+            case do.RememberVoter(voter=voter):
+                self.disk.remember_voter(voter)
+            case do.SaveVoters(voters=voters):
+                self.disk.save_voters(voters)
+            case do.SaveHistory(history_id=history_id):
+                self.disk.save_history_id(history_id)
+            case do.Disconnect(peer=peer):
+                self.environment.disconnect(peer)
+            case do.WriteSnapshot(snapshot_id=snapshot_id, position=position, data=data):
+                self.disk.write_snapshot_part(snapshot_id, position, data)
+            case do.InstallSnapshot(snapshot_id=snapshot_id):
+                self.disk.install_snapshot(snapshot_id)
+                self.loader.load_snapshot(snapshot_id)
+                self.high_watermark = max(self.high_watermark, snapshot_id.offset)
+            case _:
+                assert_never(effect)
+
+    def _with_bytes(self, message: Message) -> Message:
+        """The core names ranges of the log or of a snapshot; their bytes are read when the message leaves."""
+        if type(message) is FetchResponse and type(message.records) is LogRange:
+            span = message.records
+            batches = self.disk.read(span.start_offset, span.end_offset, span.max_bytes)
+            return replace(message, records=batches)
+        if type(message) is FetchSnapshotResponse and isinstance(message.data, SnapshotRange):
+            piece = message.data
+            return replace(message, data=self.disk.read_snapshot(piece.snapshot_id, piece.position, piece.max_bytes))
+        return message
+
+    def _change_leader(self, leader_id: NodeId | None, epoch: Epoch) -> None:
+        if leader_id is not None and (leader_id, epoch) != (self._leader_id, self._leader_epoch):
+            self.elections += 1
+        self._leader_id, self._leader_epoch = leader_id, epoch
+        self.forwarding.retry_at = Instant(0.0)
+        self._queue.has_new = bool(self._queue.groups)
+        active = self.loader.active
+        if active is not None:
+            half_decided = [self._take_half_decided()] if self._has_begun_group else []
+            self.loader.deactivate()
+            self.proposals.forget()
+            self._forget_unconfirmed(half_decided)
+        if leader_id is not None:
+            # Do not wait for an answer of the old leader: it may hang while its links stay open.
+            self.forwarding.give_up(lambda to: to != leader_id)
+        self.on_leader_change()
+
+    @property
+    def _has_begun_group(self) -> bool:
+        """Whether a part of the first group in the queue is decided."""
+        groups, active = self._queue.groups, self.loader.active
+        return bool(groups) and (groups[0].state is DECIDING or (active is not None and active.is_deciding))
+
+    def _take_half_decided(self) -> WriteGroup:
+        """The group that was being decided: what is left of it was not applied."""
+        group = self._queue.pop()
+        missing = len(group.requests) - len(group.results)
+        group.results += [not_leader_any_more(self.leader_id)] * missing
+        group.ends += [0] * missing
+        return group
+
+    def _forget_unconfirmed(self, half_decided: Sequence[WriteGroup]) -> None:
+        """This node no longer leads. A command that wrote nothing was decided on a state that may never be committed,
+        so its result does not count. What other commands wrote may still be committed."""
+        for group in (*self._pending.take_unconfirmed_writes(), *half_decided):
+            for i, end in enumerate(group.ends):
+                if not end:
+                    has_id = group.requests[i].origin.request
+                    group.results[i] = changed_before_confirmed() if has_id else not_leader_any_more(self.leader_id)
+            group.wait_end = max(group.ends)
+            if group.state is not ANSWERED:
+                group.state = DECIDED
+                self._await_commit(group)
+
+    # --- the parts of a turn ------------------------------------------------------------------------------------
+
+    def _can_go_on(self) -> bool:
+        """Whether there is work that this turn can still do."""
+        if self._flush is not None or self._has_more_to_apply:
+            return False
+        if self._log_state is APPENDED or self._pending.has_new_ticket:
+            return True
+        if self._queue.has_new and (self.loader.active is not None or self.leader_id is not None):
+            return True
+        active = self.loader.active
+        return active is not None and not active.is_deciding and self.core.are_voter_records_due
+
+    def _propose(self) -> None:
+        """Decide what is queued, or forward it."""
+        self._queue.has_new = False
+        active = self.loader.active
+        if active is None:
+            if self._queue.groups:
+                self.forwarding.send_queued(self.leader_id)
+        elif self._flush is None and not active.is_deciding:
+            if self._queue.groups:
+                self._decide_queue(active)
+            else:
+                self.proposals.append_turn(active, self.environment.wall_ms())
+
+    def _decide_queue(self, active: ActiveController) -> None:
+        """Decide what is queued, in order, and append it. A large command takes several turns, and so do many commands
+        that write much together. Their group stays the first in the queue meanwhile."""
+        now, now_ms = self.environment.now(), self.environment.wall_ms()
+        queue, groups = self._queue, self._queue.groups
+        decided: list[WriteGroup] = []
+        was_deciding, epoch = active.is_deciding, self.core.epoch
+        stop_at = self.core.log_end_offset + TURN_RECORDS
+        self._roll_calls.wait_until = Instant(0.0)
+        while groups:
+            group = groups[0]
+            if group.state is not ANSWERED or active.is_deciding:
+                group.epoch = epoch
+                if not self._decide_group(active, group, stop_at, now, now_ms):
+                    break
+                decided.append(group)
+            queue.pop()
+        if active.is_deciding:
+            decided += self._let_heartbeats_pass(active, now)
+        if was_deciding and not active.is_deciding:
+            active.register_controllers(self._controllers.values(), now, now_ms)  # what came meanwhile
+        self.proposals.append_turn(active, now_ms)
+        for group in decided:
+            self._await_commit(group)
+
+    def _let_heartbeats_pass(self, active: ActiveController, now: Instant) -> list[WriteGroup]:
+        """Answer the routine heartbeats that wait behind a large command. A connection has one group at a time in the
+        queue, so none passes a command of its own."""
+        passing = self._queue.take_waiting(
+            lambda group: group.state is not ANSWERED and all(active.may_pass(one, now) for one in group.requests)
+        )
+        for group in passing:
+            for request in group.requests:
+                refusal = None if group.check is None else group.check(request)
+                group.results.append(refusal or active.let_pass(request, now))
+                group.ends.append(0)
+            group.epoch, group.state, group.ticket = self.core.epoch, UNCONFIRMED, self._pending.next_ticket()
+        return passing
+
+    def _decide_group(
+        self, active: ActiveController, group: WriteGroup, stop_at: int, now: Instant, now_ms: int
+    ) -> bool:
+        """Decide what is left of a group; False if that takes another turn, as it does from `stop_at` on."""
+        ends, results = group.ends, group.results
+        # A large command that was begun goes on, however many records it has.
+        end_offset = 0 if active.is_deciding else active.end_offset
+        for request in group.requests[len(results) :]:
+            refusal = group.check(request) if group.check is not None and not active.is_deciding else None
+            if refusal is None and type(request.command) in VOTER_CHANGES:
+                refusal = self._roll_calls.check(request, now)
+            if refusal is not None:
+                results.append(refusal)
+                ends.append(0)
+                continue
+            is_due = end_offset < stop_at and not self._roll_calls.wait_until
+            decision = active.submit(request, now, now_ms) if is_due else None
+            if decision is None:
+                if group.state is not ANSWERED:
+                    group.state = DECIDING
+                return False
+            results.append(decision.result)
+            if decision.wrote:
+                end_offset = group.wait_end = decision.end_offset
+                ends.append(end_offset)
+            else:
+                ends.append(0)
+                group.wait_end = max(group.wait_end, decision.end_offset)
+        if group.state is not ANSWERED:
+            if 0 in ends or not ends:
+                group.state = UNCONFIRMED
+                group.ticket = self._pending.next_ticket()
+            else:
+                group.state = DECIDED
+        return True
+
+    def _await_commit(self, group: WriteGroup) -> None:
+        """Answer a decided group, or let it wait for what it still needs."""
+        state = group.state
+        if state is ANSWERED:
+            return
+        if state is DECIDED and group.on_decided is not None:
+            group.state = ANSWERED
+            group.on_decided(group)
+        elif group.wait_end > self.loader.image.end_offset:
+            self._pending.wait_for_offset(group, group.wait_end)
+        elif state is UNCONFIRMED:
+            self._pending.wait_for_confirmation(group, group.ticket)
+        else:
+            self._answer_writes(group)
+
+    def _start_flush(self) -> None:
+        flush = self.disk.begin_flush()
+        self._log_state = FLUSHED
+        if flush is None:
+            return
+        if self.environment.start_flush(flush):
+            self.take(events.Flushed(self.disk.finish_flush(flush)))
+        else:
+            self._flush = flush
+            self._log_state = FLUSHING
+
+    def _apply(self) -> None:
+        """Replay what is committed, become the active controller once that is done, and answer groups that waited."""
+        loader = self.loader
+        if loader.end_offset < self.high_watermark:
+            self._has_more_to_apply = loader.advance(self.high_watermark)
+        if loader.active is None and self.core.can_activate and loader.end_offset == self.core.log_end_offset:
+            now_ms = self.environment.wall_ms()
+            active = loader.activate(self.core.epoch, self.core.log_end_offset, self.environment.now(), now_ms)
+            active.register_controllers(self._controllers.values(), self.environment.now(), now_ms)
+            self.proposals.append_turn(active, now_ms)
+        if loader.epoch != self._applied_epoch:
+            self._applied_epoch = loader.epoch
+            # What an earlier epoch wrote past this offset can never be committed any more.
+            for group in self._pending.take_lost(loader.end_offset, loader.epoch):
+                self._answer_writes(group)
+        for ready in self._pending.ready(loader.end_offset):
+            if isinstance(ready, ReadGroup):
+                ready.serve(ready)
+            else:
+                self._await_commit(ready)
+
+    def _answer_writes(self, group: WriteGroup) -> None:
+        """Deliver the results. If the log now has another epoch where a command wrote its records, the command was not
+        applied, and is refused."""
+        if group.state is ANSWERED:
+            return
+        if group.epoch == self.loader.image.epoch:
+            # No later epoch has begun where the records are, so all of them are committed.
+            group.finish(group.results)
+            return
+        applied = self.loader.end_offset
+        for i, end in enumerate(group.ends):
+            if not end:
+                continue
+            epoch = self.core.epoch_at(Offset(end - 1)) if end <= applied else self.loader.epoch
+            if epoch is None:
+                message = "the log before this node's snapshot is gone; the outcome is unknown"
+                group.results[i] = timed_out(maybe=True, message=message)
+            elif epoch != group.epoch:
+                group.results[i] = not_leader_any_more(self.leader_id)
+        group.finish(group.results)
+
+    # --- deadlines ------------------------------------------------------------------------------------------------
+
+    def _watch_deadline(self, group: RequestGroup) -> None:
+        if group.deadline < self._next_timeout:
+            self._next_timeout = group.deadline
+
+    def _time_out(self, now: Instant) -> None:
+        """Answer the groups whose time is over, and find the next deadline among the others."""
+        self._next_timeout = NEVER
+        for group in [*self._pending, *self._queue.groups, *self.forwarding]:
+            if group.state is ANSWERED:
+                continue
+            if group.deadline > now:
+                self._watch_deadline(group)
+                continue
+            if type(group) is WriteGroup and group.state is not GroupState.QUEUED:
+                refusal = timed_out(maybe=True, message="not committed in time")
+            elif self.leader_id is None:
+                refusal = no_leader()
+            else:
+                refusal = timed_out(maybe=False, message="not confirmed in time; nothing was applied")
+            group.finish([refusal] * len(group.requests))
+        self.forwarding.forget_answered()
+        self._pending.forget_answered()
+
+
+def _overloaded() -> RefusedError:
+    return RefusedError("OVERLOADED", "too many commands wait at this node", retry=True)

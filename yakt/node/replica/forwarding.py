@@ -1,0 +1,159 @@
+"""Writes that came to a node which does not lead: sent to the leader, and repeated at the next one where that is safe.
+
+A group that was sent and not answered has an unknown outcome when the link to the leader ends, when another leader is
+elected, or when the leader says that it does not lead. Only in the last case is it certain that nothing was applied.
+If every command of the group has a request id, the next leader recognizes what was applied already, so the group can be
+sent again; otherwise its client is told that nobody can know the outcome.
+"""
+
+from collections.abc import Callable, Iterator, Sequence
+
+from yakt.errors import NotLeaderError, RefusedError
+from yakt.ids import Epoch, Instant, NodeId
+from yakt.metadata.answers import Result
+from yakt.node.errors import timed_out
+from yakt.node.replica.environment import CannotForwardError, Environment
+from yakt.node.replica.request_groups import GroupState, WriteGroup
+from yakt.node.replica.write_queue import WriteQueue
+
+RETRY_S = 0.02
+"""How long to wait before a group is sent again to a node that said it does not lead."""
+
+
+class Forwarding:
+    """The groups that this node has sent to the leader, until it answers. Those that must be sent again go back to the
+    queue."""
+
+    def __init__(self, me: NodeId, environment: Environment, queue: WriteQueue) -> None:
+        self._me = me
+        self._environment = environment
+        self._queue = queue
+        self._sent: dict[int, tuple[NodeId, WriteGroup]] = {}
+        """By correlation id, with the node that each was sent to."""
+        self._last_correlation = 0
+        self.retry_at = Instant(0.0)
+        """Nothing is sent before this time; 0 if nothing has to wait."""
+
+    def __len__(self) -> int:
+        return len(self._sent)
+
+    def __iter__(self) -> Iterator[WriteGroup]:
+        for _, group in self._sent.values():
+            yield group
+
+    def next_correlation(self) -> int:
+        """A number that no other request forwarded by this node has."""
+        self._last_correlation += 1
+        return self._last_correlation
+
+    def send_queued(self, leader: NodeId | None) -> None:
+        """Send all that is queued to the leader, and answer what must not be forwarded. Without a way to the leader the
+        rest stays queued."""
+        if self._environment.now() < self.retry_at:
+            return
+        self.retry_at = Instant(0.0)
+        if leader == self._me:
+            return
+        queue, unsent = self._queue, list[WriteGroup]()
+        while queue.groups:
+            group = queue.pop()
+            if group.state is GroupState.ANSWERED:
+                continue
+            if group.on_decided is not None or not all(request.may_be_forwarded for request in group.requests):
+                self._refuse(group, leader)
+            elif leader is None or not self._send(leader, group):
+                unsent.append(group)
+        queue.put_back(unsent)
+
+    def _refuse(self, group: WriteGroup, leader: NodeId | None) -> None:
+        """Answer that another node leads. What was forwarded to this node is not sent on: its sender does that."""
+        address = None if leader is None else self._environment.line_address(leader)
+        group.results = [NotLeaderError(leader, address)] * len(group.requests)
+        group.ends = [0] * len(group.requests)
+        if group.on_decided is None:
+            group.finish(group.results)
+        else:
+            group.state = GroupState.ANSWERED
+            group.on_decided(group)
+
+    def _send(self, leader: NodeId, group: WriteGroup) -> bool:
+        correlation = self.next_correlation()
+        try:
+            if not self._environment.forward(leader, correlation, group):
+                return False
+        except CannotForwardError as exc:
+            if isinstance(exc.outcome, int):
+                self._split(group, exc.outcome)
+                return self._send(leader, group)
+            self._split(group, 1)
+            group.finish([exc.outcome])
+            return True
+        was_lost = group.state is GroupState.QUEUED_AGAIN
+        group.state = GroupState.FORWARDED_AGAIN if was_lost else GroupState.FORWARDED
+        self._sent[correlation] = (leader, group)
+        return True
+
+    def _split(self, group: WriteGroup, count: int) -> None:
+        """Keep the first commands in a group. The others are queued when these are answered, so their order holds."""
+        rest, deliver = group.requests[count:], group.deliver
+        if not rest:
+            return
+
+        def go_on(first: Sequence[Result]) -> None:
+            later = WriteGroup(rest, group.deadline, lambda results: deliver([*first, *results]), check=group.check)
+            if self._environment.now() < group.deadline:
+                self._queue.append(later)
+            else:
+                later.finish([timed_out(maybe=False, message="not sent to the leader in time")] * len(rest))
+
+        group.requests, group.deliver = group.requests[:count], go_on
+
+    def take_answer(
+        self, correlation: int, results: Sequence[Result], ends: Sequence[int], epoch: Epoch
+    ) -> WriteGroup | None:
+        """The leader's answer. Returns the group if it is decided now; None if it is not wanted or was queued again."""
+        _, group = self._sent.pop(correlation, (None, None))
+        if group is None or group.state is GroupState.ANSWERED:
+            return None
+        was_lost = group.state is GroupState.FORWARDED_AGAIN
+        if any(isinstance(result, NotLeaderError) for result in results) and not any(ends):
+            self.retry_at = Instant(self._environment.now() + RETRY_S)
+            group.state = GroupState.QUEUED_AGAIN if was_lost else GroupState.QUEUED
+            self._queue.append(group)
+            return None
+        if was_lost:
+            # This leader did not apply what it refused for now, but the one before it may have.
+            results = [
+                _unknown_outcome(result) if not end and isinstance(result, RefusedError) and result.retry else result
+                for result, end in zip(results, ends, strict=True)
+            ]
+        group.results, group.ends, group.epoch = list(results), list(ends), epoch
+        group.wait_end = max(ends, default=0)
+        group.state = GroupState.DECIDED
+        return group
+
+    def give_up(self, is_lost: Callable[[NodeId], bool]) -> None:
+        """The nodes for which `is_lost` is true will not answer any more."""
+        for correlation, (to, group) in list(self._sent.items()):
+            if is_lost(to):
+                del self._sent[correlation]
+                if group.state is not GroupState.ANSWERED:
+                    self._repeat_or_answer(group)
+
+    def _repeat_or_answer(self, group: WriteGroup) -> None:
+        if all(request.origin.request for request in group.requests):
+            group.state = GroupState.QUEUED_AGAIN
+            self._queue.append(group)
+        else:
+            refusal = timed_out(maybe=True, message="the leader was lost before it answered")
+            group.finish([refusal] * len(group.requests))
+
+    def forget_answered(self) -> None:
+        """Drop the groups whose time was over while they were at the leader."""
+        self._sent = {
+            correlation: entry for correlation, entry in self._sent.items() if entry[1].state is not GroupState.ANSWERED
+        }
+
+
+def _unknown_outcome(refusal: RefusedError) -> RefusedError:
+    return timed_out(maybe=True, message=f"a leader was lost before it answered, and the next said {refusal.code}")

@@ -1,0 +1,229 @@
+"""Replays committed batches into the metadata image, a slice at a time, and holds the controller while this node leads.
+
+A follower decodes the records that it replays. The active controller has made them itself, so it applies its own
+decisions without decoding them. Readers must not see half of a batch, so a follower replays a large one on a delta, in
+slices, and then applies the delta as the leader does. With a lenient image, nothing in the log ends the node.
+"""
+
+from collections import deque
+from collections.abc import Callable, Iterator, Mapping, Sequence
+from typing import Protocol
+
+from yakt.batch import KRaftVersion, RecordBatch
+from yakt.controller.active import ActiveController
+from yakt.controller.delta import MetadataDelta
+from yakt.errors import CodecError, ReplayError, StorageError
+from yakt.ids import Epoch, Instant, Offset, OffsetAndEpoch
+from yakt.image.from_log import SnapshotImage
+from yakt.image.image import MetadataImage
+from yakt.image.old_images import OldImages
+from yakt.image.replay.deletions import count_deleted, divide_deletions
+from yakt.image.unsupported_features import feature_levels, unsupported_features
+from yakt.metadata.codec import decode_pieces, decode_values, deletions_in, feature_levels_in
+from yakt.metadata.features import KRAFT_VERSION
+from yakt.metadata.rows import FeatureRow
+from yakt.wire.batch import timestamp_ms
+
+SLICE_RECORDS = 2000
+"""How many records are replayed before other events are handled: 10 to 25 ms of work."""
+WHOLE_RECORDS_MAX = 2500
+"""Larger batches are replayed in slices. It is a little more than a busy leader puts into a batch of small commands."""
+READ_BYTES = 1024 * 1024
+
+
+class ReplaySource(Protocol):
+    """The part of storage that replay needs."""
+
+    def snapshot_batches(self, snapshot_id: OffsetAndEpoch) -> Iterator[RecordBatch]:
+        """All batches of a snapshot, in order."""
+        ...
+
+    def read(self, start_offset: Offset, end_offset: Offset, max_bytes: int) -> Sequence[RecordBatch]:
+        """At least one whole batch, from the one that begins at `start_offset` on; none that begins at or past
+        `end_offset`."""
+        ...
+
+
+class Loader:
+    """The image of this node and, while it leads, its active controller."""
+
+    def __init__(
+        self,
+        image: MetadataImage,
+        log: ReplaySource,
+        make_active: Callable[[MetadataImage, Epoch, Offset, Instant, int], ActiveController],
+    ) -> None:
+        self.image = image
+        self.active: ActiveController | None = None
+        self.on_applied: Callable[[], None] = lambda: None
+        """Called after each batch of data."""
+        self._loading: SnapshotImage | None = None
+        self.old_images = OldImages()
+        self._unapplied: deque[RecordBatch] = deque()
+        """The next committed batches, as far as they were read."""
+        self._slices: Iterator[bool] | None = None
+        """What is left to do for a large batch."""
+        self._checked_features: dict[str, FeatureRow] = {}
+        self._checked_end_offset = Offset(0)
+        """The levels at this offset are supported, whatever they were before it."""
+        self._log = log
+        self._make_active = make_active
+
+    def check_log(self, end_offset: Offset) -> None:
+        """Raise StorageError if the log of this node ends at feature levels that this release does not support.
+
+        Call this before the node votes. Replay would find the levels too, but only after the log is committed.
+        """
+        levels = feature_levels(self.image)
+        start = self.end_offset
+        while start < end_offset:
+            for batch in self._log.read(start, end_offset, READ_BYTES):
+                levels |= _levels_set_by(batch)
+                start = batch.end_offset
+        _check_levels(levels)
+        self._checked_end_offset = end_offset
+
+    @property
+    def end_offset(self) -> Offset:
+        """Everything below is applied."""
+        return self.image.end_offset  # type: ignore[return-value]  # Offset() is a call, and this is used all the time
+
+    @property
+    def epoch(self) -> Epoch:
+        """The epoch of the last record that was applied."""
+        return self.image.epoch  # type: ignore[return-value]  # as above
+
+    def activate(self, epoch: Epoch, log_end_offset: Offset, now: Instant, now_ms: int) -> ActiveController:
+        """Become the active controller. This node leads, and has applied everything from before its epoch."""
+        assert self.active is None
+        assert self.end_offset == log_end_offset
+        self._check_features()
+        self.active = self._make_active(self.image, epoch, log_end_offset, now, now_ms)
+        return self.active
+
+    def deactivate(self) -> None:
+        """This node no longer leads. The log will show whether its last decisions were committed."""
+        self.active = None
+
+    def load_snapshot(self, snapshot_id: OffsetAndEpoch) -> None:
+        """A snapshot was installed in place of the log. `advance` loads it, and the old image stays until that is
+        done."""
+        assert self.active is None
+        self._loading = SnapshotImage(
+            snapshot_id, self._log.snapshot_batches(snapshot_id), lenient=self.image.is_lenient
+        )
+        self._slices = None
+        self._unapplied.clear()
+
+    def _replace_image(self, image: MetadataImage) -> None:
+        self.old_images.add(self.image)
+        self.image = image
+        self._check_features()
+        self.on_applied()
+
+    def advance(self, end_offset: Offset) -> bool:
+        """Replay committed batches below `end_offset`, a slice of them at most. True if there is more to do.
+
+        Raises ReplayError for a committed batch that cannot be applied, and StorageError for a feature level that this
+        release does not support: the node must stop.
+        """
+        if self._loading is not None:
+            if self._loading.load_slice():
+                return True
+            image, self._loading = self._loading.image, None
+            self._replace_image(image)
+        if self._slices is not None:
+            if not next(self._slices, False):
+                self._slices = None
+            return self.image.end_offset < end_offset
+        budget, image, unapplied = SLICE_RECORDS, self.image, self._unapplied
+        while image.end_offset < end_offset and budget > 0:
+            if not unapplied:
+                unapplied += self._log.read(self.end_offset, end_offset, READ_BYTES)
+            batch = unapplied.popleft()
+            budget -= batch.count
+            if self.active is not None and not batch.control:
+                self.active.commit(batch.end_offset, batch.leader_epoch, timestamp_ms(batch.body))
+                self.on_applied()
+            elif not batch.control and batch.base_offset == image.end_offset and _is_large(image, batch):
+                self._slices = self._replay_in_slices(batch)
+                break
+            else:
+                self._replay(batch)
+        return image.end_offset < end_offset
+
+    def _replay(self, batch: RecordBatch) -> None:
+        try:
+            replay(self.image, batch)
+        except (CodecError, ReplayError):
+            self._check_features()  # a level that is not supported explains records that are not known
+            raise
+        self._note_replayed(batch)
+
+    def _replay_in_slices(self, batch: RecordBatch) -> Iterator[bool]:
+        image, offset = self.image, int(batch.base_offset)
+        delta = MetadataDelta(image)
+        delta.transaction = None if image.transaction is None else list(image.transaction)
+        try:
+            for records, values in decode_pieces(batch.body, SLICE_RECORDS, lenient=image.is_lenient):
+                for piece in divide_deletions(delta, offset, records):
+                    image.replay_on(delta, offset + piece.start, records[piece], values[piece])
+                    yield True
+                offset += len(records)
+        except (CodecError, ReplayError):
+            _check_levels(feature_levels(delta))  # as in `_replay`
+            raise
+        image.begin_batch(timestamp_ms(batch.body))
+        image.transaction = delta.transaction
+        delta.commit_all()
+        image.end_batch(batch.end_offset, batch.leader_epoch)
+        self._note_replayed(batch)
+
+    def _note_replayed(self, batch: RecordBatch) -> None:
+        image = self.image
+        if image.end_offset > self._checked_end_offset and (
+            batch.control or image.feature_table.items != self._checked_features
+        ):
+            self._check_features()
+        if not batch.control:
+            self.on_applied()
+
+    def _check_features(self) -> None:
+        """Raise StorageError if the log needs a newer release, which would read its records differently."""
+        if not self.image.is_lenient:
+            _check_levels(feature_levels(self.image))
+        self._checked_features = dict(self.image.feature_table.items)
+
+
+def _is_large(image: MetadataImage, batch: RecordBatch) -> bool:
+    room = WHOLE_RECORDS_MAX - batch.count
+    return room < 0 or (len(image.partitions) > room and count_deleted(image, deletions_in(batch.body)) > room)
+
+
+def _levels_set_by(batch: RecordBatch) -> dict[str, int]:
+    if batch.control:
+        levels = [record.level for record in batch.control if isinstance(record, KRaftVersion)]
+        return {KRAFT_VERSION: levels[-1]} if levels else {}
+    return feature_levels_in(batch.body)
+
+
+def _check_levels(levels: Mapping[str, int]) -> None:
+    problems = list(unsupported_features(levels))
+    if problems:
+        raise StorageError("\n".join(problems))
+
+
+def replay(image: MetadataImage, batch: RecordBatch, end_offset: int | None = None) -> None:
+    """Apply a batch to `image`, or only its records below `end_offset`. Raises ReplayError."""
+    if batch.control:
+        image.skip(batch.end_offset, batch.leader_epoch, batch.control)
+        return
+    try:
+        records, values = decode_values(batch.body, batch.count)
+    except CodecError:
+        if not image.is_lenient:
+            raise
+        records, values = next(decode_pieces(batch.body, batch.count, lenient=True))
+    if end_offset is not None and end_offset < batch.end_offset:
+        records = records[: end_offset - batch.base_offset]
+    image.replay(batch.base_offset, batch.leader_epoch, timestamp_ms(batch.body), records, values)

@@ -1,0 +1,1 @@
+"""The commands that an operator types beside a node. No node imports them."""

@@ -1,0 +1,120 @@
+"""`yakt snapshot save`, `verify` and `restore`: backups of a cluster's metadata."""
+
+import argparse
+import json
+import signal
+import sys
+from pathlib import Path
+
+from yakt.client.exit_status import DONE, NOT_REACHED, TROUBLE, USAGE
+from yakt.client.login import ask_login
+from yakt.client.output import complain
+from yakt.client.servers import find_servers
+from yakt.client.tls import add_tls_options, use_tls_options
+from yakt.errors import NotReachedError
+from yakt.ops.backup import restore_command
+from yakt.ops.backup.backup_file import describe, read_backup
+from yakt.ops.backup.download import node_name
+from yakt.ops.backup.save import save
+from yakt.ops.log.log_reader import LogFileError
+from yakt.ops.log.streams import input_path, is_stream, output_path
+
+
+def add_arguments(parser: argparse.ArgumentParser) -> None:
+    """Declare the arguments of `yakt snapshot`."""
+    parser.formatter_class = argparse.RawDescriptionHelpFormatter
+    parser.epilog = """\
+A backup is a Kafka snapshot (.checkpoint), which Kafka's tools can read; kafka-dump-log needs the name that verify
+shows as kafka_name. It has password hashes and other secrets: keep it safe.
+
+yakt snapshot create, list, read and verify ID are about the snapshots that a node keeps for itself:
+yakt help snapshot create explains them."""
+    commands = parser.add_subparsers(dest="action", required=True, metavar="COMMAND")
+    saving = commands.add_parser("save", help="save the metadata of a running cluster in a file")
+    saving.add_argument(
+        "file",
+        type=output_path,
+        help="the new file; a directory, in which the file gets its Kafka name; or - for standard output",
+    )
+    saving.add_argument(
+        "--server",
+        default="",
+        metavar="HOST:PORT[,…]",
+        help="the servers to ask (default: those of $YAKT_SERVER, else 127.0.0.1:7201 to 7203)",
+    )
+    saving.add_argument(
+        "--user",
+        default="",
+        help="log in as this user (default: $YAKT_USER); the password is $YAKT_PASSWORD, or asked for",
+    )
+    add_tls_options(saving)
+    saving.add_argument("--overwrite", action="store_true", help="replace the file if it exists")
+    saving.add_argument(
+        "--local",
+        action="store_true",
+        help="save what one node has applied, which needs no leader, but may lack what was acknowledged last",
+    )
+    verifying = commands.add_parser("verify", help="check a backup completely, and show what it holds")
+    verifying.add_argument(
+        "file",
+        type=input_path,
+        metavar="PATH",
+        help="a backup, - for one on standard input, another snapshot of YAKt or Kafka, or the data directory of a "
+        "broker or node",
+    )
+    verifying.add_argument("--json", action="store_true", help="print one JSON object")
+    summary = "make the data directory of a node from a backup, or from the log of a broker"
+    restore_command.add_arguments(commands.add_parser("restore", help=summary))
+
+
+def run(arguments: argparse.Namespace) -> int:
+    """Carry out the command; the exit status. It is 5 if `verify` finds a fault. Raises YaktError."""
+    match arguments.action:
+        case "save":
+            return _save(arguments)
+        case "verify":
+            return _verify(arguments.file, as_json=arguments.json)
+    return restore_command.run(arguments)
+
+
+def _save(arguments: argparse.Namespace) -> int:
+    try:
+        use_tls_options(arguments)
+        servers, login = find_servers(arguments.server), ask_login(arguments.user)
+    except ValueError as exc:
+        complain(f"yakt snapshot: {exc}")
+        return USAGE
+    signal.signal(signal.SIGTERM, lambda number, _: sys.exit(128 + number))  # so that no unfinished file is left
+    try:
+        saved = save(arguments.file, servers, overwrite=arguments.overwrite, is_local=arguments.local, login=login)
+    except NotReachedError as exc:
+        complain(f"yakt: {exc}")
+        return NOT_REACHED
+    print(
+        f"{saved.path}: saved everything below offset {saved.snapshot_id.offset}, epoch {saved.snapshot_id.epoch}, "
+        f"from {node_name(saved.node)}: {saved.size} bytes",
+        file=sys.stderr if is_stream(saved.path) else sys.stdout,
+    )
+    return DONE
+
+
+def _verify(path: Path, *, as_json: bool) -> int:
+    try:
+        backup = read_backup(path)
+    except LogFileError as exc:
+        complain(f"yakt: {exc}")
+        return TROUBLE
+    held = describe(backup)
+    if as_json:
+        print(json.dumps({"file": str(path), **held, "problems": backup.problems}))
+    else:
+        state = "read up to its last intact record" if backup.notes else "complete, all checksums are correct"
+        print(f"{path}: {state}, and the metadata can be loaded")
+        for name, value in held.items():
+            shown = ", ".join(map(str, value)) if isinstance(value, list) else "not known" if value is None else value
+            print(f"  {name:13} {shown}")
+    for note in backup.notes:
+        complain(f"warning: {note}")
+    for problem in backup.problems:
+        complain(f"{path}: {problem}")
+    return TROUBLE if backup.problems else DONE

@@ -1,0 +1,96 @@
+"""Restores a backup into the formatted directory of one of Kafka's own controllers."""
+
+import shutil
+from collections.abc import Iterator
+from pathlib import Path
+
+from yakt.batch import KRaftVersion
+from yakt.errors import CodecError, RefusedError, StorageError
+from yakt.ids import format_uuid
+from yakt.image.image import MetadataImage
+from yakt.ops.backup.backup_file import Backup
+from yakt.ops.backup.owner import keeping_owner
+from yakt.ops.backup.restore import snapshot_parts
+from yakt.ops.backup.restored_state import RestoredState
+from yakt.storage import format as fmt
+from yakt.storage.files import sync_file, sync_path
+from yakt.storage.format import MetaProperties, QuorumState
+
+
+def check_directory(directory: Path) -> MetaProperties:
+    """Whose directory it is. Raises RefusedError unless Kafka has formatted it, and it has no metadata log."""
+    path, log = directory / fmt.META_PROPERTIES, directory / fmt.LOG_DIRECTORY
+    try:
+        properties = fmt.parse_meta_properties(path.read_bytes())
+    except (OSError, CodecError) as exc:
+        reason = exc.strerror if isinstance(exc, OSError) else exc
+        raise _refusal(
+            f"{path} cannot be read ({reason}). Name the controller's metadata directory, after kafka-storage.sh format"
+        ) from None
+    if properties.node_id < 0:
+        raise _refusal(f"{directory} is the directory of yakt follow. Name that of one of Kafka's controllers")
+    if log.exists():
+        raise _refusal(f"{log} exists. Stop all controllers, and move it out of {directory}, even if it is new")
+    return properties
+
+
+def check_backup(backup: Backup, directory: Path, properties: MetaProperties) -> None:
+    """Raise RefusedError if the backup is of another cluster, or if its voters lack this directory."""
+    if backup.cluster and backup.cluster != properties.cluster_id:
+        raise _refusal(
+            f"{backup.path} is of cluster {backup.cluster}, but {directory} is of cluster {properties.cluster_id}. "
+            f"Format it with --cluster-id {backup.cluster}"
+        )
+    if backup.image.voters is None:
+        return
+    voters = [(voter.id, voter.directory_id) for voter in backup.image.voters.voters]
+    if (properties.node_id, properties.directory_id) not in voters:
+        listed = "; ".join(f"node.id={voter} directory.id={format_uuid(disk)}" for voter, disk in voters)
+        raise _refusal(
+            f"at kraft.version 1 only the voters of the backup can elect a leader, and {directory} is none of them. "
+            f"Put the ids of one into its meta.properties: {listed}"
+        )
+
+
+def _refusal(why: str) -> RefusedError:
+    return RefusedError("CONFLICT", f"nothing was changed: {why}")
+
+
+def restore_for_kafka(image: MetadataImage, state: RestoredState, directory: Path) -> None:
+    """Make the directory's metadata log, which appears only when it is complete and durable. Raises StorageError."""
+    log, unfinished = directory / fmt.LOG_DIRECTORY, directory / f"{fmt.LOG_DIRECTORY}{fmt.TEMPORARY}"
+    quorum = () if image.voters is None else (KRaftVersion(image.kraft_version), image.voters)
+    election = QuorumState(state.epoch, None, None, None, data_version=min(image.kraft_version, 1))
+    files = {
+        fmt.snapshot_name(state.snapshot_id): snapshot_parts(image, state, *quorum),
+        fmt.QUORUM_STATE: iter((fmt.format_quorum_state(election),)),
+    }
+    try:
+        shutil.rmtree(unfinished, ignore_errors=True)
+        with keeping_owner(unfinished):
+            unfinished.mkdir(0o700)
+            for name, parts in files.items():
+                with (unfinished / Path(name).name).open("xb") as file:
+                    file.writelines(parts)
+                    file.flush()
+                    sync_file(file.fileno())
+        sync_path(unfinished)
+        unfinished.rename(log)
+        sync_path(directory)
+    except OSError as exc:
+        raise StorageError(f"{log} cannot be written: {exc.strerror}") from exc
+    finally:
+        shutil.rmtree(unfinished, ignore_errors=True)
+
+
+def next_steps(backup: Backup, properties: MetaProperties) -> Iterator[str]:
+    """What the operator does after `restore_for_kafka`."""
+    yield "What to do next:"
+    if not backup.cluster:
+        yield f"- {backup.path} does not name its cluster: make sure that it is {properties.cluster_id}."
+    yield "- Restore the same file, with the same options, on every other controller before you start any."
+    if backup.image.voters is not None:
+        voters = ", ".join(map(str, backup.voters))
+        yield f"- The voters are those of the backup, at the addresses that they had: {voters}. Most of them must run."
+    yield "- Start the controllers. Never start one with a metadata log from before the restore."
+    yield "- Brokers set aside or delete the data of topics that the backup lacks: copy it first if you need it."

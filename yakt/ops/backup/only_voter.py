@@ -1,0 +1,58 @@
+"""The snapshot that makes the survivor of a lost majority the only voter. Pure.
+
+It has the metadata of the survivor's whole log, and a voter set that names this node alone (KIP-853). So at its next
+start the node is elected by itself. The lost voters may have gone on for a while without this one, so all counters jump
+as they do in a restore: `restored_state` says why.
+"""
+
+import attrs
+from msgspec.structs import replace
+
+from yakt.batch import Endpoint, KRaftVersion, Voter, Voters
+from yakt.ids import Epoch, NodeId, Offset, OffsetAndEpoch, ReplicaKey, Uuid
+from yakt.image.image import MetadataImage
+from yakt.ops.backup.restored_state import RestoredState, jump_counters
+
+
+@attrs.frozen
+class Survivor:
+    """A node whose log is to become that of the cluster. `voters` are those that its directory knows."""
+
+    me: ReplicaKey
+    voters: tuple[NodeId, ...]
+    is_voter: bool
+    end: OffsetAndEpoch
+    """The epoch of the last record, and the offset after it."""
+    committed_end_offset: Offset
+    """Everything below was committed, as far as this directory shows. The high watermark may have been higher."""
+    timestamp_ms: int
+    """When the last record was written."""
+
+    @property
+    def is_only_voter(self) -> bool:
+        """Whether there is nothing to do."""
+        return self.is_voter and self.voters == (self.me.id,)
+
+
+def recovered_state(
+    image: MetadataImage, me: ReplicaKey, epoch: Epoch, history_id: Uuid, again: int = 0
+) -> RestoredState:
+    """Change the image of the survivor's whole log to that of the recovered cluster, and say where its log begins.
+
+    `epoch` is the highest that the node knows, and `history_id` a name that no history has had. `again` and the errors
+    are those of `jump_counters`.
+    """
+    start = jump_counters(image, OffsetAndEpoch(epoch, Offset(image.end_offset)), again)
+    image.take_control((KRaftVersion(1), Voters((_describe(image, me),))))
+    return RestoredState(start, start.epoch, history_id)
+
+
+def _describe(image: MetadataImage, me: ReplicaKey) -> Voter:
+    """The node as the log describes it. It adds what is missing when it leads."""
+    known = () if image.voters is None else image.voters.voters
+    for voter in known:
+        if voter.id == me.id:
+            return replace(voter, directory_id=me.directory_id)
+    registered = image.controllers.get(me.id)
+    points = () if registered is None else registered.record.end_points
+    return Voter(me.id, me.directory_id, tuple(Endpoint(point.name, point.host, point.port) for point in points))

@@ -1,0 +1,256 @@
+"""`yakt recover DIRECTORY --only-voter`: the survivor of a lost majority goes on alone."""
+
+import argparse
+import os
+import shutil
+import sys
+import uuid
+from collections.abc import Iterator
+from contextlib import contextmanager
+from datetime import UTC, datetime
+from pathlib import Path
+from typing import NamedTuple
+
+from yakt.client.exit_status import DONE, REFUSED
+from yakt.config.file import load_config
+from yakt.config.settings import Config
+from yakt.errors import CodecError, RefusedError, StorageError
+from yakt.ids import Epoch, NodeId, Offset, OffsetAndEpoch, ReplicaKey, Uuid, format_uuid
+from yakt.image.image import MetadataImage
+from yakt.image.unsupported_features import feature_levels, unsupported_features
+from yakt.ops.backup.arguments import add_shared_arguments
+from yakt.ops.backup.only_voter import Survivor, recovered_state
+from yakt.ops.backup.owner import keeping_owner
+from yakt.ops.backup.restore import snapshot_parts
+from yakt.ops.backup.restored_state import RestoredState
+from yakt.ops.backup.running_voters import Running, check_voters
+from yakt.ops.log.files import UnreadableError, find_logs
+from yakt.ops.log.log_reader import LogFileError
+from yakt.ops.log.replay import load_image
+from yakt.server.moving_in import check_movable
+from yakt.storage import format as fmt
+from yakt.storage.store import Store, open_store
+
+OLD_LOG = "yakt.before-recovery"
+"""The directory, within the data directory, that has the log as it was before the last recovery."""
+
+
+class _Opened(NamedTuple):
+    """A data directory that no node can use meanwhile."""
+
+    store: Store
+    cluster_id: str
+    node_id: NodeId
+
+
+def add_arguments(parser: argparse.ArgumentParser) -> None:
+    """Declare the arguments of `yakt recover`."""
+    parser.formatter_class = argparse.RawDescriptionHelpFormatter
+    parser.epilog = """\
+Use this only if most of the voters are lost for good. If most of them work, start the node with an empty directory,
+and type QUORUM REPLACE id=ID. If several survive, recover the one whose log ends last, and empty the directories of the
+others: without --yes, this command shows where the log ends before it asks."""
+    parser.add_argument("directory", type=Path, help="the data directory of the survivor, which must not be running")
+    parser.add_argument("--only-voter", action="store_true", required=True, help="make this node the only voter")
+    parser.add_argument("--yes", action="store_true", help="do not ask, for scripts")
+    parser.add_argument(
+        "--config",
+        type=Path,
+        metavar="FILE",
+        help="the configuration of this node: its addresses and its certificate are used to check that the other "
+        "voters do not run",
+    )
+    add_shared_arguments(parser)
+
+
+def run(arguments: argparse.Namespace) -> int:
+    """Say what may be lost, ask, and make the node the only voter; the exit status. Raises YaktError."""
+    directory: Path = arguments.directory
+    config = None if arguments.config is None else load_config(arguments.config)
+    with _opened(directory) as opened:
+        store, node_id = opened.store, opened.node_id
+        if config is not None and (config.cluster.id, config.node.id) != (opened.cluster_id, node_id):
+            raise RefusedError(
+                "BAD_ARGUMENT",
+                f"nothing was changed: {directory} belongs to node {node_id} of cluster {opened.cluster_id}, but "
+                f"{arguments.config} to node {config.node.id} of cluster {config.cluster.id}. Name this "
+                "node's own file",
+            )
+        image = _image(directory)
+        survivor = _describe(store, image, node_id)
+        print("\n".join(_report(directory, survivor)), flush=True)
+        if survivor.is_only_voter:
+            return DONE
+        _check_lost(opened, image, survivor, config, is_unchecked=arguments.unchecked)
+        if not arguments.yes and not _is_confirmed(survivor):
+            print("Nothing was changed.")
+            return REFUSED
+        state = recovered_state(image, survivor.me, store.recovered.epoch, Uuid(uuid.uuid4().bytes), arguments.again)
+        _keep_old_log(directory)
+        install_recovery(store, image, state)
+    print(
+        f"This begins history {format_uuid(state.history_id)}. New records begin at offset {state.snapshot_id.offset}."
+    )
+    print(f"To read the records before them: yakt log {directory / OLD_LOG}")
+    print(f"Node {node_id} is the only voter now. Start it: yakt serve CONFIGURATION")
+    print("Start other nodes with empty directories, and make each a voter: yakt quorum add id=ID")
+    return DONE
+
+
+def _check_lost(
+    opened: _Opened, image: MetadataImage, survivor: Survivor, config: Config | None, *, is_unchecked: bool
+) -> None:
+    """Raise RefusedError if another voter runs with its data, or may do so."""
+    addresses = {voter: opened.store.recovered.voters.get(voter, "") for voter in survivor.voters}
+    disks = dict(opened.store.recovered.directories)
+    for voter in () if image.voters is None else image.voters.voters:
+        addresses[voter.id], disks[voter.id] = voter.peer_address or addresses[voter.id], voter.directory_id
+    if config is not None:
+        addresses |= {voter.id: str(voter.address) for voter in config.cluster.voters}
+    addresses.pop(survivor.me.id, None)
+
+    def conflict(running: Running, address: str) -> str | None:
+        node = running.identity
+        is_known = disks.get(node.node_id) == node.directory_id
+        if running.has_data is False and not is_known:
+            return None  # a new disk, which waits to be added
+        has = "runs with its data" if is_known or running.has_data else "runs, perhaps with its data"
+        return (
+            f"node {node.node_id} is a voter and {has} at {address}. If a majority of the voters can run, start this "
+            "node too, and nothing is lost. Otherwise stop the others for good first"
+        )
+
+    check_voters(addresses, opened.cluster_id, config, conflict, is_unchecked=is_unchecked)
+
+
+def _keep_old_log(directory: Path) -> None:
+    """Keep the files of the log, which the new history replaces by a snapshot. Raises StorageError."""
+    [log] = find_logs([directory])
+    kept = directory / OLD_LOG
+    try:
+        if kept.exists():
+            shutil.rmtree(kept)
+        kept.mkdir(mode=0o700)
+        for _, path in (*log.segments, *log.snapshots):
+            try:
+                os.link(path, kept / path.name)
+            except OSError:  # not every file system has links
+                shutil.copy(path, kept)
+    except OSError as exc:
+        raise StorageError(f"{kept}: the old log could not be kept here: {exc.strerror}. Nothing was changed") from exc
+
+
+def install_recovery(store: Store, image: MetadataImage, state: RestoredState) -> None:
+    """Replace the log by the snapshot that makes the node the only voter. A crash leaves the old log or the new one.
+
+    The name of the history comes first, so that no node of the old one ever takes the new epoch or the new log. After a
+    crash in between, the node waits for the command to be repeated.
+    """
+    position = 0
+    for part in snapshot_parts(image, state, *image.quorum_records):
+        store.write_snapshot_part(state.snapshot_id, position, part)
+        position += len(part)
+    store.save_history_id(state.history_id)
+    store.save_election(state.epoch, None, None)
+    store.install_snapshot(state.snapshot_id)
+
+
+@contextmanager
+def _opened(directory: Path) -> Iterator[_Opened]:
+    """Open a data directory. Raises YaktError."""
+    path = directory / fmt.META_PROPERTIES
+    try:
+        properties = fmt.parse_meta_properties(path.read_bytes())
+        quorum_state = fmt.parse_quorum_state((directory / fmt.QUORUM_STATE).read_bytes())
+    except FileNotFoundError as exc:
+        raise UnreadableError(
+            f"{exc.filename}: no such file: {directory} is not the data directory of a node"
+        ) from None
+    except OSError as exc:
+        raise UnreadableError(f"{exc.filename}: {exc.strerror}") from exc
+    except CodecError as exc:
+        raise UnreadableError(f"{directory}: {exc}") from None
+
+    def no_uuid() -> Uuid:
+        raise StorageError(f"{path}: directory.id is missing: start the node once, and stop it")
+
+    node_id, configured = properties.node_id, quorum_state.voters
+    check_movable(directory)
+    with keeping_owner(directory):
+        store = open_store(directory, properties.cluster_id, node_id, no_uuid, voters=configured)
+        try:
+            yield _Opened(store, properties.cluster_id, node_id)
+        except BaseException:
+            store.close(clean=False)
+            raise
+        store.close()
+
+
+def _image(directory: Path) -> MetadataImage:
+    """The metadata of the whole log. Raises YaktError if there is none, or if this release cannot read it."""
+    [log] = find_logs([directory])
+    image = load_image(log)
+    problems = list(unsupported_features(feature_levels(image)))
+    if problems:
+        raise LogFileError("\n".join(f"{directory}: {problem}" for problem in problems))
+    if not image.end_offset:
+        raise RefusedError("NO_METADATA", f"{directory} has no metadata: there is nothing to recover")
+    return image
+
+
+def _describe(store: Store, image: MetadataImage, node_id: NodeId) -> Survivor:
+    me = ReplicaKey(node_id, store.recovered.directory_id)
+    if image.voters is None:
+        voters, is_voter = tuple(store.recovered.voters), node_id in store.recovered.voters
+    else:
+        voters = tuple(sorted(voter.id for voter in image.voters.voters))
+        is_voter = any((voter.id, voter.directory_id) == me for voter in image.voters.voters)
+    return Survivor(
+        me=me,
+        voters=voters,
+        is_voter=is_voter,
+        end=OffsetAndEpoch(Epoch(image.epoch), store.end_offset),
+        committed_end_offset=Offset(max(image.hash_agreed_offset, store.recovered.committed_offset)),
+        timestamp_ms=image.timestamp_ms,
+    )
+
+
+def _report(directory: Path, survivor: Survivor) -> list[str]:
+    """What the log has, and what the change means."""
+    me, end, committed = survivor.me.id, survivor.end.offset, survivor.committed_end_offset
+    voters = ", ".join(map(str, survivor.voters)) or "not known"
+    when = datetime.fromtimestamp(max(0, survivor.timestamp_ms) / 1000, UTC).isoformat(timespec="seconds")
+    lines = [
+        f"{directory}: node {me}; voters: {voters}",
+        f"  log end         {end}, epoch {survivor.end.epoch}, last record of {when.replace('+00:00', 'Z')}",
+        f"  high watermark  {committed} or higher when it was last known",
+    ]
+    if survivor.is_only_voter:
+        return [*lines, f"Node {me} is the only voter already: there is nothing to do."]
+    others = ", ".join(str(voter) for voter in survivor.voters if voter != me)
+    lines.append("")
+    if not survivor.is_voter:
+        lines.append(f"- This disk of node {me} was never that of a voter: its log may end long before theirs.")
+    lines.append(f"- What the lost voters acknowledged from offset {end} on is lost.")
+    if committed < end:
+        lines.append(
+            f"- Everything from offset {committed} on counts as committed from now on. The last records may never have "
+            "been acknowledged."
+        )
+    lines += [
+        f"- Never start the old data directories of the other voters ({others or 'any of them'}) again. They do not "
+        "know of this change: a majority of them would elect a leader of its own, and brokers and clients would write "
+        "to two clusters with the same name.",
+        f"- If the log of a Kafka broker ends after offset {end}, the brokers can lose acknowledged records: they "
+        "are told leaders and replicas that are out of date. yakt snapshot verify DIRECTORY shows where a log ends. If "
+        "one ends later, restore all nodes from it instead: yakt snapshot restore DIRECTORY --config CONFIGURATION",
+        "",
+    ]
+    return lines
+
+
+def _is_confirmed(survivor: Survivor) -> bool:
+    """Ask the person at the terminal. Raises RefusedError if there is none."""
+    if sys.stdin is None or not sys.stdin.isatty():
+        raise RefusedError("NOT_CONFIRMED", "nothing was changed: this needs a terminal to ask, or --yes")
+    return input(f"Make node {survivor.me.id} the only voter? Type yes: ").strip().lower() == "yes"

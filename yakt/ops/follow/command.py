@@ -1,0 +1,74 @@
+"""`yakt follow`: reads the metadata log of a running Kafka cluster, and serves every read from it."""
+
+import argparse
+import re
+import sys
+import tempfile
+from contextlib import ExitStack
+from pathlib import Path
+
+import trio
+
+from yakt.errors import YaktError
+from yakt.logger import logger
+from yakt.net.address import Address
+from yakt.ops.follow import node
+from yakt.ops.follow.client_settings import ClientSettings, load_client_settings
+from yakt.ops.follow.node_settings import load_node_settings
+from yakt.ops.follow.search import LeaderSearch
+from yakt.server.http_packages import install_command
+from yakt.server.log_lines import LogLines
+from yakt.server.reading import reading_config
+
+LINE, HTTP = Address("127.0.0.1", 7201), Address("127.0.0.1", 7301)
+
+
+def add_arguments(parser: argparse.ArgumentParser) -> None:
+    """Declare what may follow `yakt follow`."""
+    add = parser.add_argument
+    add("controllers", type=_controllers, metavar="HOST:PORT[,…]", help="the controller listeners of the Kafka cluster")
+    add(
+        "--data",
+        type=Path,
+        metavar="DIR",
+        help="keep 90 days or 2 GiB of history here (default: a temporary directory)",
+    )
+    add("--line", type=_address, default=LINE, metavar="ADDR", help=f"serve the line protocol here (default: {LINE})")
+    add("--http", type=_address, metavar="ADDR", help=f"serve HTTP and the live page here (default: {HTTP})")
+    add("--cluster-id", type=_cluster_id, metavar="ID", help="the id of the cluster, if Kafka does not tell it")
+    add("--command-config", type=Path, metavar="FILE", help="the properties of Kafka's tools, for TLS and SASL")
+    add("--config", type=Path, metavar="FILE", help="a file with a node's tables [log], [tls] and [access]")
+
+
+def _address(text: str) -> Address:
+    try:
+        return Address.parse(text)
+    except ValueError as exc:
+        raise argparse.ArgumentTypeError(str(exc)) from None
+
+
+def _controllers(text: str) -> tuple[Address, ...]:
+    """The value of controller.quorum.voters, with its ids, is taken too."""
+    return tuple(dict.fromkeys(_address(re.sub(r"^[0-9]+@", "", one.strip())) for one in text.split(",")))
+
+
+def _cluster_id(text: str) -> str:
+    if not re.fullmatch(r"[ -~]{1,255}", text):
+        raise argparse.ArgumentTypeError(f"{text[:40]!r} is not a cluster id: copy cluster.id from a meta.properties")
+    return text
+
+
+def run(arguments: argparse.Namespace) -> int:
+    """Follow until SIGTERM or Ctrl-C; the exit status. Raises YaktError if it cannot start or go on."""
+    client = ClientSettings() if arguments.command_config is None else load_client_settings(arguments.command_config)
+    log, access, tls = load_node_settings(arguments.config)
+    install = install_command()
+    if install and arguments.http is not None:
+        raise YaktError(f"--http needs further packages: {install}")
+    http = None if install else arguments.http or HTTP
+    logger.write = LogLines(sys.stderr.fileno(), "text", "info", colors=sys.stderr.isatty())
+    with ExitStack() as stack:
+        data = arguments.data or Path(stack.enter_context(tempfile.TemporaryDirectory(prefix="yakt-follow-")))
+        config = reading_config("", data, arguments.line, http, log=log, access=access, tls=tls)
+        trio.run(node.run, config, LeaderSearch(arguments.controllers, client, arguments.cluster_id))
+    return 0

@@ -1,0 +1,179 @@
+"""A connection to one of Kafka's controllers: TLS, versions, the login, and one request at a time."""
+
+import hmac
+import secrets
+import ssl
+from collections.abc import AsyncIterator, Callable
+from contextlib import asynccontextmanager
+from typing import Any
+
+import trio
+
+from yakt import __version__
+from yakt.errors import CodecError, RemoteProtocolError, YaktError
+from yakt.kafka import apis, codec
+from yakt.kafka.apis import Api
+from yakt.kafka.messages import connections as wire
+from yakt.kafka.sasl import PLAIN
+from yakt.metadata.printable import printable
+from yakt.net.address import Address
+from yakt.net.connect_errors import connect_error
+from yakt.ops.follow import scram
+from yakt.ops.follow.client_settings import ClientSettings, SaslUser
+from yakt.wire.frame import FrameDecoder, encode_frame
+
+SENDABLE = (*apis.BEFORE_LOGIN, apis.FETCH, apis.FETCH_SNAPSHOT, apis.DESCRIBE_QUORUM, apis.DESCRIBE_CLUSTER)
+"""All that a follower ever sends. None of these changes the cluster."""
+CLIENT_ID = "yakt-follow"
+API_VERSIONS_VERSION = 3
+"""Every release with KRaft knows it."""
+RESPONSE_SIZE_MAX = 64 << 20
+"""Kafka 3.9 sends 8 MiB of records, however few were asked for."""
+SILENCE_S = 8.0
+"""How long a controller may take to accept a connection, and to send the next bytes of a response."""
+_RECEIVE_SIZE = 1 << 18
+
+
+class KafkaError(YaktError):
+    """A controller cannot be used now. The message names it, and says what to do."""
+
+
+class KafkaRefusalError(KafkaError):
+    """The same, but it will stay so until somebody changes a setting."""
+
+
+class Connection:
+    """Made by `connect`. After an error or a cancellation it cannot be used again."""
+
+    def __init__(self, stream: trio.abc.Stream, address: Address, settings: ClientSettings) -> None:
+        self.address = address
+        self.settings = settings
+        self._stream = stream
+        self._frames = FrameDecoder(RESPONSE_SIZE_MAX)
+        self._correlation = 0
+        self._versions = {apis.API_VERSIONS.key: API_VERSIONS_VERSION}
+        self.on_bytes: Callable[[], None] = lambda: None
+        """Called when a part of a response has arrived, and more is to come."""
+
+    def offers(self, api: Api) -> bool:
+        """Whether both sides know a version of this API."""
+        return api.key in self._versions
+
+    async def ask(self, api: Api, body: Any) -> Any:
+        """The response, in the newest version that both sides know. Raises KafkaError."""
+        assert api in SENDABLE, f"a follower never sends {api.name}"
+        if not self.offers(api):
+            raise KafkaRefusalError(
+                f"{self.address} offers no known version of {api.name}: Kafka 3.3 or later is needed"
+            )
+        version = self._versions[api.key]
+        self._correlation = self._correlation % (2**31 - 1) + 1
+        body = codec.at_version(api.request, body, version)
+        try:
+            frame = await self._exchange(codec.encode_request(api, version, self._correlation, CLIENT_ID, body))
+            correlation, response = codec.decode_response(api, version, frame)
+            if correlation != self._correlation:
+                raise RemoteProtocolError("it has answered another request")
+        except trio.TooSlowError:
+            raise KafkaError(f"{self.address} has not answered for {SILENCE_S:g} s: {self._advice}") from None
+        except trio.BrokenResourceError as exc:
+            raise self._explain_end(exc.__cause__) from None
+        except (RemoteProtocolError, CodecError) as exc:
+            raise KafkaError(f"{self.address} does not answer in Kafka's protocol ({exc}): {self._advice}") from None
+        return response
+
+    async def _exchange(self, request: bytes) -> bytes:
+        with trio.fail_after(SILENCE_S) as limit:
+            await self._stream.send_all(b"".join(encode_frame((request,))))
+            while data := await self._stream.receive_some(_RECEIVE_SIZE):
+                if frames := self._frames.feed(bytes(data)):
+                    return frames[0]
+                self.on_bytes()
+                limit.deadline = trio.current_time() + SILENCE_S
+        raise trio.BrokenResourceError
+
+    @property
+    def _advice(self) -> str:
+        return (
+            f"check that a controller listens there, with {self.settings.protocol}; security.protocol in "
+            "--command-config chooses another"
+        )
+
+    def _explain_end(self, cause: BaseException | None) -> KafkaError:
+        if isinstance(cause, ssl.SSLCertVerificationError):
+            return KafkaRefusalError(
+                f"the certificate of {self.address} is not trusted ({cause.verify_message}): use a host name that it "
+                "is for, and name its CA with ssl.truststore.location in --command-config"
+            )
+        advice = self._advice
+        if self.settings.tls is not None:
+            advice += "; if it requires a client certificate, ssl.keystore.location must name one that it trusts"
+        return KafkaError(f"{self.address} has closed the connection: {advice}")
+
+    async def greet(self) -> None:
+        """Agree on versions, and log in. Raises KafkaError."""
+        offered = await self.ask(apis.API_VERSIONS, wire.ApiVersionsRequest("yakt", __version__))
+        theirs = {one.api_key: one for one in offered.api_keys}
+        for api in SENDABLE:
+            one = theirs.get(api.key)
+            if one is not None and one.min_version <= api.max_version and api.min_version <= one.max_version:
+                self._versions.setdefault(api.key, min(one.max_version, api.max_version))
+        if not self.offers(apis.FETCH_SNAPSHOT):
+            raise KafkaRefusalError(
+                f"{self.address} is a broker's listener, which does not serve the metadata log: name the port of the "
+                "listener in controller.listener.names"
+            )
+        if self.settings.user is not None:
+            await self._log_in(self.settings.user)
+
+    async def _log_in(self, user: SaslUser) -> None:
+        shaken = None
+        if self.offers(apis.SASL_HANDSHAKE):
+            shaken = await self.ask(apis.SASL_HANDSHAKE, wire.SaslHandshakeRequest(user.mechanism))
+        if shaken is None or shaken.error_code:
+            others = "" if shaken is None else printable(", ".join(shaken.mechanisms)[:200])
+            advice = f"set sasl.mechanism to one of {others}" if others else "it has no SASL: change security.protocol"
+            raise KafkaRefusalError(
+                f"{self.address} takes no login with {user.mechanism}; {advice} in --command-config"
+            )
+        if user.mechanism == PLAIN:
+            await self._authenticate(user, f"\0{user.name}\0{user.password}".encode())
+            return
+        first = scram.first_message(user.name, secrets.token_hex(16))
+        challenge = await self._authenticate(user, first)
+        try:
+            proof, expected = scram.final_messages(user.mechanism, user.password, first, challenge)
+            if not hmac.compare_digest(await self._authenticate(user, proof), expected):
+                raise ValueError("it does not know the password")
+        except ValueError as exc:
+            raise KafkaRefusalError(f"{self.address} is not trusted, because {exc}: check the address") from None
+
+    async def _authenticate(self, user: SaslUser, token: bytes) -> bytes:
+        request = wire.SaslAuthenticateRequest(token)
+        response: wire.SaslAuthenticateResponse = await self.ask(apis.SASL_AUTHENTICATE, request)
+        if response.error_code:
+            raise KafkaRefusalError(
+                f"{self.address} has refused the login of {printable(user.name)} with {user.mechanism}: check the "
+                "username and the password in sasl.jaas.config of --command-config"
+            )
+        return response.auth_bytes
+
+
+@asynccontextmanager
+async def connect(address: Address, settings: ClientSettings) -> AsyncIterator[Connection]:
+    """A connection that is ready for requests. Raises KafkaError."""
+    stream: trio.abc.Stream
+    try:
+        with trio.fail_after(SILENCE_S):
+            stream = await trio.open_tcp_stream(address.host, address.port)
+    except (OSError, UnicodeError, trio.TooSlowError) as exc:
+        reason = connect_error(exc).strerror if isinstance(exc, OSError) else "no answer"
+        raise KafkaError(f"{address} cannot be reached ({reason}): check that a controller listens there") from None
+    try:
+        if settings.tls is not None:
+            stream = trio.SSLStream(stream, settings.tls, server_hostname=address.host, https_compatible=True)
+        connection = Connection(stream, address, settings)
+        await connection.greet()
+        yield connection
+    finally:
+        await trio.aclose_forcefully(stream)

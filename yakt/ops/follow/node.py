@@ -1,0 +1,186 @@
+"""Runs a follower: makes the first contact, opens its directory and listeners, and puts its parts together."""
+
+import random
+import time
+from pathlib import Path
+
+import attrs
+import trio
+
+from yakt import __version__
+from yakt.config.settings import Config
+from yakt.errors import DamagedDirectoryError, StorageError, YaktError
+from yakt.logger import logger
+from yakt.node.assembly import build_driver, build_service
+from yakt.node.figures import disk_bytes
+from yakt.node.observers import Observers
+from yakt.node.source import READER_ID
+from yakt.ops.follow import directory
+from yakt.ops.follow.connection import connect
+from yakt.ops.follow.fetching import ContradictionError
+from yakt.ops.follow.link import KafkaLink
+from yakt.ops.follow.requests import Leader
+from yakt.ops.follow.search import LeaderSearch
+from yakt.raft.core import RaftConfig
+from yakt.server import reading
+from yakt.server.certificates import CertificateKeeper, load_credentials
+from yakt.server.node import cause_of
+from yakt.server.parts import new_uuid
+from yakt.server.settings import access_rules, controller_settings, log_limits, log_settings
+from yakt.server.signals import handle_signals
+from yakt.storage.store import Store, open_store
+
+RAFT = RaftConfig(fetch_timeout=5.0, retry_backoff=0.1)
+"""After `fetch_timeout` without an answer, STATUS names no leader."""
+TRIM_S = 60.0
+
+
+async def run(config: Config, search: LeaderSearch) -> None:
+    """Follow until SIGTERM or SIGINT. The cluster id is that of `search`, not of `config`. Raises YaktError."""
+    stop = trio.Event()
+    keeper = None if config.tls is None else CertificateKeeper(load_credentials(config.tls), config)
+    try:
+        async with trio.open_nursery() as nursery:
+            await nursery.start(handle_signals, stop, None if keeper is None else keeper.read_again)
+            if keeper is not None:
+                nursery.start_soon(keeper.run)
+            cluster_id = await _cluster_id(config.node.data, search, stop)
+            if cluster_id is not None:
+                search.cluster_id = cluster_id
+                config = attrs.evolve(config, cluster=attrs.evolve(config.cluster, id=cluster_id))
+            while not stop.is_set():
+                config = await _follow_one_history(config, search, keeper, stop)
+            nursery.cancel_scope.cancel()
+    except BaseExceptionGroup as group:
+        if (failed := group.subgroup(OSError)) is not None and isinstance(failed.exceptions[0], OSError):
+            raise failed.exceptions[0] from None
+        raise cause_of(group) from None
+
+
+async def _cluster_id(data: Path, search: LeaderSearch, stop: trio.Event) -> str | None:
+    """The stored id. At a first start, Kafka must answer, and confirm or tell it; None if stopped meanwhile."""
+    stored = directory.stored_cluster_id(data)
+    if stored is not None and search.cluster_id not in (None, stored):
+        raise YaktError(
+            f"{data} has the log of another cluster, {stored}: name a new directory with --data, or omit --cluster-id"
+        )
+    if stored is not None:
+        return stored
+    found = None
+    async with trio.open_nursery() as nursery:
+
+        async def end_at_stop() -> None:
+            await stop.wait()
+            nursery.cancel_scope.cancel()
+
+        nursery.start_soon(end_at_stop)
+        address, leader_id, epoch = await search.find()
+        found = search.cluster_id
+        if found is None:
+            async with connect(address, search.settings) as connection:
+                found = await Leader(connection, None, leader_id, epoch).find_cluster_id()
+        nursery.cancel_scope.cancel()
+    return found
+
+
+async def _follow_one_history(
+    config: Config, search: LeaderSearch, keeper: CertificateKeeper | None, stop: trio.Event
+) -> Config:
+    """Serve until `stop`, or until Kafka contradicts the log, which is then set aside. Offsets go back after that, so
+    clients have to connect again. Returns the configuration with the ports that were bound."""
+    data = config.node.data
+    listeners = await reading.open_client_listeners(config)
+    bound = {name: attrs.evolve(config.listeners[name], listen=one.address) for name, one in listeners.items()}
+    config = attrs.evolve(config, line=bound["line"], http=bound.get("http"))
+    store = _open(config)
+    contradiction = None
+    try:
+        async with trio.open_nursery() as nursery:
+            link = KafkaLink(search, store, data)
+            settings = controller_settings(config)
+            driver = build_driver(
+                link, store, store.recovered, settings,
+                voters=(), raft=RAFT, new_uuid=new_uuid, random=random.random, lenient=True,
+            )  # fmt: skip
+            link.attach(driver)
+            service = build_service(
+                driver,
+                store,
+                settings,
+                nursery,
+                version=__version__,
+                snapshots=log_settings(config),
+                observers=Observers(),
+                link_trouble=lambda _node: None,
+                random=random.random,
+                certificate_troubles=list if keeper is None else keeper.troubles,
+                access=access_rules(config) if config.access.required else None,
+                disk_bytes=lambda: disk_bytes(data),
+                source=link,
+            )
+
+            async def follow() -> None:
+                nonlocal contradiction
+                try:
+                    await link.run()
+                except* ContradictionError as found:
+                    contradiction = cause_of(found)
+                    nursery.cancel_scope.cancel()
+
+            nursery.start_soon(link.flusher.run)
+            driver.start()
+            nursery.start_soon(follow)
+            nursery.start_soon(service.node.snapshots.run)
+            nursery.start_soon(_trim_histories, config, store)
+            credentials = None if keeper is None else keeper.credentials
+            await reading.serve(
+                config, service, listeners, nursery, stop, flusher=link.flusher, credentials=credentials
+            )
+            nursery.cancel_scope.cancel()
+        if contradiction is not None:
+            store.truncate(driver.core.high_watermark)
+            kept_in = directory.keep_history(data, store.end_offset)
+            logger.warning(
+                "Kafka's log contradicts what it had committed, so this node begins again; yakt open reads the old log",
+                reason=str(contradiction),
+                kept_in=str(kept_in),
+            )
+    except BaseException:
+        store.close(clean=False)
+        raise
+    finally:
+        for listener in listeners.values():
+            for one in listener.sockets:
+                one.socket.close()
+    store.close()
+    if contradiction is not None:
+        directory.forget_log(data)
+    return config
+
+
+def _open(config: Config) -> Store:
+    try:
+        store = open_store(config.node.data, config.cluster.id, READER_ID, new_uuid, limits=log_limits(config))
+    except DamagedDirectoryError as exc:
+        raise DamagedDirectoryError(
+            f"{str(exc).partition('. Nothing was changed')[0]}. Nothing was changed. Name a new directory with --data; "
+            "yakt open reads what is intact in this one"
+        ) from None
+    except StorageError as exc:
+        raise StorageError(str(exc).replace("(node.data)", "(--data)")) from None
+    for note in store.recovered.notes:
+        logger.warning(note)
+    return store
+
+
+async def _trim_histories(config: Config, store: Store) -> None:
+    """Keep the `before-OFFSET` directories within what the log leaves of the retention; until cancelled."""
+    assert config.log.retention_bytes is not None
+    while True:
+        used = store.statistics()
+        left = config.log.retention_bytes - used.log_bytes - used.snapshot_bytes
+        try:
+            directory.trim_histories(config.node.data, left, time.time() - config.log.retention_ms / 1000)
+        except OSError as exc:
+            logger.warning("an earlier history cannot be deleted", path=exc.filename, reason=exc.strerror)
+        await trio.sleep(TRIM_S)

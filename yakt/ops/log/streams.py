@@ -1,0 +1,74 @@
+"""Paths that are no regular files: `-`, /dev/stdin, pipes. They can be read once, from their start to their end."""
+
+import contextlib
+import os
+import shutil
+import stat
+import tempfile
+from collections.abc import Iterator
+from pathlib import Path
+from typing import BinaryIO
+
+from yakt.ops.log.files import OpenFile, UnreadableError, open_file
+
+STDIN, STDOUT = Path("/dev/stdin"), Path("/dev/stdout")
+_MAGIC_AT, _MAGIC = 16, b"\x02"
+"""Every record batch has this byte, and so has every file of a log."""
+_GZIP = b"\x1f\x8b"
+
+
+def input_path(text: str) -> Path:
+    """The path that an argument names; `-` is standard input, and `./-` a file."""
+    return STDIN if text == "-" else Path(text)
+
+
+def output_path(text: str) -> Path:
+    """The same for standard output."""
+    return STDOUT if text == "-" else Path(text)
+
+
+def is_stream(path: Path) -> bool:
+    """Whether the path stands for an open descriptor, a pipe or a device, and not for a name in a directory."""
+    if path in (STDIN, STDOUT) or path.parent in (Path("/dev/fd"), Path("/proc/self/fd")):
+        return True
+    try:
+        mode = path.stat().st_mode
+    except OSError:
+        return False  # whoever opens it says what is wrong
+    return not (stat.S_ISREG(mode) or stat.S_ISDIR(mode))
+
+
+@contextlib.contextmanager
+def open_input(path: Path) -> Iterator[OpenFile]:
+    """Open a file of a log for reading; of a stream, a copy that has no name. Raises as `open_file` does."""
+    if not is_stream(path):
+        with open_file(path) as file:
+            yield file
+        return
+    with tempfile.TemporaryFile() as copy:
+        copy_stream(path, copy)
+        yield OpenFile(str(path), copy.tell(), copy.fileno())
+
+
+def copy_stream(path: Path, copy: BinaryIO) -> None:
+    """Read a stream to its end, unless its first bytes are not those of a log's file. Raises UnreadableError."""
+    try:
+        # Standard input is not opened by its name: that fails if it is a socket, or a pipe of another user's.
+        with open(os.dup(0) if path == STDIN else path, "rb") as stream:
+            if stream.isatty():
+                raise UnreadableError(f"{path}: this is a terminal: name a file, or send one through a pipe")
+            head = stream.read(_MAGIC_AT + 1)
+            if head[_MAGIC_AT:] != _MAGIC and head:
+                raise UnreadableError(f"{path}: {not_a_log(head)}")
+            copy.write(head)
+            shutil.copyfileobj(stream, copy)
+            copy.flush()
+    except OSError as exc:
+        raise UnreadableError(f"{path}: it could not be copied to a temporary file: {exc.strerror}") from exc
+
+
+def not_a_log(head: bytes) -> str:
+    """What to say of a file that begins with these bytes, and not with a record batch."""
+    if head.startswith(_GZIP):
+        return "this is compressed with gzip: send it through gunzip, and name - as the file"
+    return "this is no snapshot and no log, or it is damaged"

@@ -1,0 +1,214 @@
+"""`yakt open PATH`: one command, the shell, or a server, on files that stay as they are.
+
+For a command and for the shell, the node runs in a thread and listens on a free port of 127.0.0.1. So they are the
+usual clients, with the same output and exit status. That port refuses all other processes, whose users may have no
+permission to read the files.
+"""
+
+import argparse
+import gc
+import os
+import sys
+import threading
+import time
+from collections.abc import Callable, Iterator, Sequence
+from concurrent.futures import Future
+from contextlib import ExitStack, contextmanager, suppress
+from functools import partial
+from pathlib import Path
+
+import msgspec
+import trio
+
+from yakt.client import one_shot
+from yakt.client.exit_status import DONE, USAGE
+from yakt.client.output import Progress, complain
+from yakt.errors import YaktError
+from yakt.logger import logger
+from yakt.metadata.printable import printable
+from yakt.net.address import Address
+from yakt.node.source import doubts_about
+from yakt.ops.log.streams import input_path
+from yakt.ops.open import node
+from yakt.ops.open.node import OpenedPath, open_path
+from yakt.server import open_files, reading
+from yakt.server.http_packages import install_command
+from yakt.server.log_lines import LogLines
+from yakt.server.signals import handle_signals
+
+PROGRESS_S = 0.3
+"""How long a load takes before it shows its progress, and how often that is renewed."""
+CLUSTER_VARIABLES = ("YAKT_USER", "YAKT_CA", "YAKT_CERT", "YAKT_KEY")
+"""These say how to log in at a running cluster, and do not apply to files."""
+CLUSTER_OPTIONS = ("--server", "--user", "--ca", "--cert", "--key")
+
+
+def add_arguments(parser: argparse.ArgumentParser) -> None:
+    """Declare the arguments of `yakt open`."""
+    parser.formatter_class = argparse.RawDescriptionHelpFormatter
+    parser.usage = "yakt open PATH [COMMAND …] [--json]\n       yakt open PATH [--line HOST:PORT] [--http HOST:PORT]"
+    parser.epilog = """\
+examples:
+  yakt open /var/lib/kafka topic list
+  yakt open /var/lib/kafka history orders:0 say=true
+  yakt open /var/lib/kafka snapshot save metadata.backup
+  yakt open metadata.backup                          the shell, or a script on standard input
+  yakt open metadata.backup --http 127.0.0.1:7301    the page, until Ctrl-C or SIGTERM
+
+Nothing in PATH is written or locked, and its server may be running. Commands that change something are refused."""
+    parser.add_argument(
+        "path",
+        type=input_path,
+        metavar="PATH",
+        help="the data directory of a controller, a broker or a node; its __cluster_metadata-0; a snapshot or a "
+        "backup, - for one on standard input; or a .log file, for the log up to its end",
+    )
+    parser.add_argument(
+        "command", nargs=argparse.REMAINDER, metavar="COMMAND", help="any command that reads; yakt help lists them"
+    )
+    _add_options(parser)
+    parser.set_defaults(print_help=parser.print_help)
+
+
+def _add_options(parser: argparse.ArgumentParser) -> None:
+    parser.add_argument("--json", action="store_true", help="print replies as JSON objects, one a line")
+    parser.add_argument("--line", type=_address, metavar="HOST:PORT", help="serve the line protocol at this address")
+    parser.add_argument("--http", type=_address, metavar="HOST:PORT", help="serve HTTP and the page at this address")
+
+
+def _address(text: str) -> Address:
+    try:
+        return Address.parse(text)
+    except ValueError as exc:
+        raise argparse.ArgumentTypeError(str(exc)) from None
+
+
+def run(arguments: argparse.Namespace) -> int:
+    """Carry out the command, run the shell, or serve; the exit status. Raises YaktError."""
+    after_path = argparse.ArgumentParser(prog="yakt open", usage=argparse.SUPPRESS, add_help=False, allow_abbrev=False)
+    _add_options(after_path)
+    _, words = after_path.parse_known_args(arguments.command, arguments)
+    if words in (["-h"], ["--help"]):
+        arguments.print_help()
+        return DONE
+    serves = arguments.line is not None or arguments.http is not None
+    if (fault := _usage_fault(words, serves=serves)) is not None:
+        complain(f"yakt open: {fault}")
+        return USAGE
+    with ExitStack() as closing:
+        if serves:
+            with _plain_errors():
+                trio.run(_serve, arguments.path, arguments.line or reading.ANY_PORT, arguments.http, closing)
+            return DONE
+        ask = _client(words, as_json=arguments.json)
+        opened = _load(arguments.path, closing)
+        for warning in (*opened.troubles(), *doubts_about(opened.image)):
+            complain(f"yakt: warning: {printable(warning)}")
+        for name in CLUSTER_VARIABLES:
+            os.environ.pop(name, None)
+        with _serving_in_thread(opened, arguments.path) as address:
+            return ask(str(address))
+
+
+def _usage_fault(words: Sequence[str], *, serves: bool) -> str | None:
+    if serves and words:
+        return f"with --line or --http it serves, and takes no command: leave out either that or {' '.join(words)}"
+    for word in words:
+        if (option := word.partition("=")[0]) in CLUSTER_OPTIONS:
+            return f"{option} is for a running cluster, and this reads files: leave it out"
+    return None
+
+
+def _client(words: Sequence[str], *, as_json: bool) -> Callable[[str], int]:
+    """What sends these words, or what is typed, to the node at an address, and returns the exit status."""
+    options = ["--json"] if as_json else []
+    if not words:
+        from yakt.client.shell import command as shell
+
+        return lambda server: shell.main(["--server", server, *options])
+    if [word.lower() for word in words[:2]] == ["snapshot", "save"]:
+        from yakt.ops.backup import command as backup
+
+        parser = argparse.ArgumentParser(prog="yakt open PATH snapshot")
+        backup.add_arguments(parser)
+        saving = parser.parse_args(["save", *words[2:], *options])
+        return lambda server: backup.run(argparse.Namespace(**{**vars(saving), "server": server}))
+    return lambda server: one_shot.run([words[0], "--server", server, *options, *words[1:]])
+
+
+def _load(path: Path, closing: ExitStack) -> OpenedPath:
+    progress, shown_at = Progress(), time.monotonic()
+
+    def report(what: str, share: float) -> None:
+        nonlocal shown_at
+        if time.monotonic() - shown_at >= PROGRESS_S:
+            shown_at = time.monotonic()
+            progress.show(f"{what}: {share:.0%}")
+
+    open_files.raise_limit()
+    gc.disable()  # until the node serves: nearly all that it makes before then stays
+    try:
+        return open_path(path, closing, report)
+    except BaseException:
+        gc.enable()
+        raise
+    finally:
+        progress.clear()
+
+
+async def _serve(path: Path, line: Address, http: Address | None, closing: ExitStack) -> None:
+    """Serve until SIGTERM or Ctrl-C."""
+    if http is not None and (install := install_command()):
+        raise YaktError(f"--http needs further packages: {install}")
+    config = reading.reading_config("", path, line, http)
+    listeners = await reading.open_client_listeners(config)  # first, so that a port in use costs no long load
+    opened = _load(path, closing)
+    logger.write = LogLines(sys.stderr.fileno(), "text", "info", colors=sys.stderr.isatty())
+    for warning in opened.troubles():
+        logger.warning(warning)
+    stop = trio.Event()
+    async with trio.open_nursery() as nursery:
+        await nursery.start(handle_signals, stop)
+        await node.serve(opened, config, listeners, stop, announce=True)
+        nursery.cancel_scope.cancel()
+
+
+@contextmanager
+def _serving_in_thread(opened: OpenedPath, path: Path) -> Iterator[Address]:
+    """The address of a node that serves until the block ends. Raises what has ended the node before that."""
+    started: Future[tuple[Address, Callable[[], None]]] = Future()
+    ended: Future[None] = Future()
+
+    async def serve() -> None:
+        config, stop = reading.reading_config("", path, reading.ANY_PORT, None), trio.Event()
+        line = msgspec.structs.replace((await reading.open_client_listeners(config))["line"], is_private=True)
+        token = trio.lowlevel.current_trio_token()
+        started.set_result((line.address, partial(token.run_sync_soon, stop.set)))
+        await node.serve(opened, config, {"line": line}, stop, announce=False)
+
+    def run_node() -> None:
+        try:
+            with _plain_errors():
+                ended.set_result(trio.run(serve))
+        except BaseException as exc:
+            (ended if started.done() else started).set_exception(exc)
+
+    threading.Thread(target=run_node, name="node", daemon=True).start()
+    address, stop_node = started.result()
+    try:
+        yield address
+    finally:
+        with suppress(trio.RunFinishedError):
+            stop_node()
+        ended.result()
+
+
+@contextmanager
+def _plain_errors() -> Iterator[None]:
+    """Take the error that ended a node out of its group."""
+    try:
+        yield
+    except BaseExceptionGroup as group:
+        from yakt.server.node import cause_of
+
+        raise cause_of(group) from None

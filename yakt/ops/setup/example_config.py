@@ -1,0 +1,106 @@
+"""`yakt example-config`. With `--from-kafka`, it writes the file of a node in place of Kafka's controller."""
+
+import argparse
+import codecs
+import json
+import shlex
+from collections.abc import Mapping
+from pathlib import Path
+
+from yakt.config import example
+from yakt.config.file import MAX_FILE_BYTES, load_config
+from yakt.errors import CodecError, ConfigError
+from yakt.metadata.printable import printable
+from yakt.net.address import Address
+from yakt.ops.log.files import UnreadableError, find_logs
+from yakt.ops.log.log_reader import LogFileError
+from yakt.ops.log.replay import load_image
+from yakt.ops.setup.kafka_properties import Setting, Stored, Translation
+from yakt.storage import format as fmt
+
+
+def add_arguments(parser: argparse.ArgumentParser) -> None:
+    """Declare the arguments of `yakt example-config`."""
+    example.add_arguments(parser).add_argument(
+        "--from-kafka", type=Path, metavar="FILE",
+        help="a node in place of the Kafka controller with these properties; the directory may then be left out",
+    )  # fmt: skip
+
+
+def run(arguments: argparse.Namespace) -> int:
+    """Write the files, and print what to do next. Raises ConfigError."""
+    if arguments.from_kafka is None:
+        if arguments.directory is None:
+            raise ConfigError(["name the directory for the files: yakt example-config DIRECTORY"])
+        return example.run(arguments)
+    if arguments.id is not None or arguments.host is not None:
+        raise ConfigError(["--id and --host belong to --join; --from-kafka takes both from the properties"])
+    source: Path = arguments.from_kafka
+    properties = _read_properties(source)
+    translation = Translation(properties, str(source))
+    translation.translate(_read_directory(Path(translation.data), translation.node_id))
+    file = (arguments.directory or Path()) / f"node{translation.node_id}.toml"
+    heading = "# A node in place of a controller of Kafka's. docs/configuration.md has all settings.\n"
+    example.write_new(file, heading + "".join(_format_table(*table) for table in translation.tables.items()))
+    carried = len(translation.taken - translation.left.keys())
+    lines = [f"{file}: written; {carried} of the {len(properties)} properties carry over."]
+    if translation.left:
+        lines += [
+            "These do not, or not by themselves:",
+            *(f"  {key}: {what}" for key, what in translation.left.items()),
+        ]
+    if translation.steps:
+        lines += ["Before the move:", *(f"  {step}" for step in translation.steps)]
+    try:
+        load_config(file)
+    except ConfigError as exc:
+        lines += ["The node cannot start with the file yet:", *(f"  {problem}" for problem in exc.problems)]
+    lines += ["Check it, and start the node once all controllers are stopped, as docs/kafka.md says:"]
+    lines += [f"  yakt {command} {shlex.quote(str(file))}" for command in ("check-config", "serve")]
+    print("\n".join(map(printable, lines)))
+    return 0
+
+
+def _read_properties(path: Path) -> dict[str, str]:
+    """As Java reads them, in ISO-8859-1. What an editor has saved with a byte order mark is read as it was meant."""
+    try:
+        with path.open("rb") as file:
+            data = file.read(MAX_FILE_BYTES + 1)
+        if len(data) > MAX_FILE_BYTES:
+            raise ValueError(f"it is longer than {MAX_FILE_BYTES} bytes")
+        if (encoding := json.detect_encoding(data)) != "utf-8":
+            data = data.decode(encoding).encode()
+        pairs = fmt.parse_properties(data.removeprefix(codecs.BOM_UTF8))
+        return {key: value.encode("utf-16", "surrogatepass").decode("utf-16") for key, value in pairs.items()}
+    except OSError as exc:
+        raise ConfigError([f"{path}: cannot be read: {exc.strerror}"]) from None
+    except (CodecError, ValueError) as exc:
+        raise ConfigError([f"{path}: is no file of Java properties: {exc}"]) from None
+
+
+def _read_directory(data: Path, node_id: int) -> Stored:
+    """Nothing if the directory is not on this machine. It is only read, so the controller may be running."""
+    try:
+        identity = fmt.parse_meta_properties((data / fmt.META_PROPERTIES).read_bytes())
+        if identity.node_id != node_id:
+            raise ConfigError([f"{data}: belongs to node {identity.node_id}, but node.id is {node_id}"])
+        in_log = load_image(find_logs([data])[0]).voters if any(data.glob(f"{fmt.LOG_DIRECTORY}/0*")) else None
+    except (FileNotFoundError, NotADirectoryError):
+        return Stored()
+    except (OSError, CodecError, LogFileError, UnreadableError) as exc:
+        raise ConfigError([f"the controller's directory {data} cannot be read: {exc}"]) from None
+    voters = () if in_log is None else in_log.voters
+    listeners = {int(one.id): Address(at.host, at.port) for one in voters for at in one.endpoints[:1]}
+    return Stored(identity.cluster_id, listeners)
+
+
+def _format_table(name: str, table: Mapping[str, Setting]) -> str:
+    return f"\n[{name}]\n" + "".join(f"{key} = {_format(value)}\n" for key, value in table.items())
+
+
+def _format(value: Setting) -> str:
+    if isinstance(value, bool | int | str):
+        return json.dumps(value, ensure_ascii=False).replace("\x7f", "\\u007f")
+    if isinstance(value, Mapping):
+        return "{ " + ", ".join(f"{key} = {_format(one)}" for key, one in value.items()) + " }"
+    return f"[{', '.join(map(_format, value))}]"

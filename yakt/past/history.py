@@ -1,0 +1,381 @@
+"""Past states: the metadata as it was at an offset, and all changes since an offset, from the kept snapshots and log.
+
+Both are made by replaying the log on a scratch image: only the records that the index finds for a question about a few
+things, and all of them otherwise. There is one reader at a time, and it lets other tasks run every few milliseconds, so
+that commits are not delayed. A whole scratch image is kept for a while, because the next query is often about a later
+offset and can go on from there.
+"""
+
+import time
+from collections.abc import AsyncGenerator, AsyncIterator, Sequence
+from contextlib import aclosing, asynccontextmanager
+from typing import Protocol
+from weakref import ref
+
+import attrs
+import trio
+
+from yakt.batch import SnapshotHeader
+from yakt.errors import RefusedError
+from yakt.ids import Offset, OffsetAndEpoch
+from yakt.image.from_log import SnapshotImage
+from yakt.image.image import MetadataImage
+from yakt.image.old_images import OldImages
+from yakt.image.tables import Change
+from yakt.logger import logger
+from yakt.metadata import errors
+from yakt.metadata.codec import decode_pieces
+from yakt.metadata.moments import Moment, Time
+from yakt.metadata.tags import OriginReader
+from yakt.past.index import PastIndex
+from yakt.past.record_times import first_at
+from yakt.past.selected import SelectedReader, Step
+from yakt.past.service_store import ServiceStore
+from yakt.queries.selection import Selection
+from yakt.wire.batch import timestamp_ms
+
+READ_BYTES = 64 * 1024
+PIECE_RECORDS = 100
+"""How many records are replayed between two looks at the clock: about a millisecond of work."""
+SLICE_S = 0.002
+"""How long this works before other tasks run."""
+CHUNK_CHANGES = 20_000
+"""How many changes are read for a watcher before another reader may go on."""
+IDLE_S = 30.0
+"""How long the scratch image is kept for the next query."""
+QUIET_S = 2.0
+QUIET_RECORDS = 1000
+"""The index grows by itself only while fewer than so many records are applied in QUIET_S, so it slows no busy node."""
+INDEX_PACE = 2.0
+"""It then pauses for this many times as long as it has worked."""
+RETRY_S = 600.0
+"""How long it waits after an error."""
+
+
+class Present(Protocol):
+    """The latest state, of which the past is the past."""
+
+    @property
+    def image(self) -> MetadataImage:
+        """All that is committed and applied."""
+
+    @property
+    def end_offset(self) -> Offset:
+        """Everything below is applied."""
+
+    @property
+    def old_images(self) -> OldImages:
+        """Frees images that are no longer needed."""
+
+
+class History:
+    """Past states of one node. It reads only what is committed and applied."""
+
+    def __init__(self, store: ServiceStore, loader: Present) -> None:
+        self._store = store
+        self._loader = loader
+        self._turn = trio.CapacityLimiter(1)
+        self._kept: MetadataImage | None = None
+        """The scratch image that the last reader left. It ends with a whole operation; see `_keep`."""
+        self._index: tuple[ref[MetadataImage], PastIndex] | None = None
+        self._used = trio.Event()
+        self._slice_began = 0.0
+
+    @property
+    def end_offset(self) -> Offset:
+        """One past the last record that is applied."""
+        return self._loader.end_offset
+
+    @property
+    def start_offset(self) -> Offset:
+        """The first offset that the log still has."""
+        return self._store.start_offset
+
+    @property
+    def present(self) -> MetadataImage:
+        """The image as it is now. It changes in place, so it must not be used across an await."""
+        return self._loader.image
+
+    async def run(self) -> None:
+        """Keep the index up to date, and drop a scratch image that is not used; until cancelled."""
+        async with trio.open_nursery() as nursery:
+            nursery.start_soon(self._index_while_quiet)
+            await self._drop_unused()
+
+    async def _index_while_quiet(self) -> None:
+        is_quiet = False
+        while True:
+            before, until = self.end_offset, trio.current_time() + QUIET_S
+            try:
+                async with self._turn:
+                    self._reader().index.trim()
+                while is_quiet and (started := trio.current_time()) < until:
+                    if not await self.grow_index():
+                        break
+                    await _give_way(min((trio.current_time() - started) * INDEX_PACE, QUIET_S))
+            except (RefusedError, LookupError):
+                pass  # what was being indexed has been deleted
+            except Exception as exc:
+                logger.warning("the history cannot be indexed, so questions about it may be slow", reason=str(exc))
+                until += RETRY_S
+            await trio.sleep_until(until)
+            is_quiet = self.end_offset - before < QUIET_RECORDS
+
+    async def grow_index(self) -> bool:
+        """Index for some milliseconds. Returns whether more is left."""
+        async with self._turn:
+            index, until = self._reader().index, time.perf_counter() + 5 * SLICE_S
+            while await index.grow(self.end_offset):
+                if time.perf_counter() >= until:
+                    return True
+            return False
+
+    def _reader(self) -> SelectedReader:
+        """For whoever has the turn. If a snapshot has replaced the log and the image, the index begins anew."""
+        is_lenient = self.present.is_lenient
+        if self._index is None or self._index[0]() is not self.present:
+            self._index = ref(self.present), PastIndex(self._store, self.pause, lenient=is_lenient)
+        return SelectedReader(self._store, self._index[1], self.pause, is_lenient)
+
+    async def _drop_unused(self) -> None:
+        while True:
+            await self._used.wait()
+            self._used = trio.Event()
+            with trio.move_on_after(IDLE_S):
+                await self._used.wait()
+                continue
+            self._kept = None
+
+    def offset_of(self, moment: Moment | None, key: str) -> int:
+        """The offset of a moment that can be read; None is now. Raises as `check` does."""
+        offset = self.end_offset if moment is None else self.locate(moment)
+        if isinstance(moment, Time) and offset < self.start_offset:
+            refusal = self.compacted(key)
+            message = f"the log no longer reaches back to {moment}: {refusal.message}"
+            raise RefusedError(refusal.code, message, hint=refusal.hint, details=refusal.details)
+        self.check(offset, key)
+        return offset
+
+    def locate(self, moment: Moment) -> int:
+        """The offset of a moment. For a time whose records are no longer kept, it is -1."""
+        if not isinstance(moment, Time):
+            return moment
+        offset = first_at(self._store, moment.ms, self.end_offset)
+        if offset == self.start_offset > 0 and (base := self._base(offset)) is not None:
+            header = next(self._store.snapshot_batches(base)).control[0]
+            if isinstance(header, SnapshotHeader) and header.last_contained_log_timestamp >= moment.ms:
+                return -1
+        return offset
+
+    def check(self, offset: int, key: str) -> None:
+        """Raise RefusedError for an offset that cannot be read: BAD_ARGUMENT past the end, OFFSET_COMPACTED if it is no
+        longer kept. `key` names the option or argument that has the offset."""
+        if offset > self.end_offset:
+            raise RefusedError(
+                "BAD_ARGUMENT",
+                f"offset {offset} is past the end, {self.end_offset}",
+                details={"key": key},
+                hint="STATUS",
+            )
+        if offset < self.start_offset:
+            raise self.compacted(key)
+
+    def compacted(self, key: str) -> RefusedError:
+        """The refusal for an offset that is no longer kept; `key` as in `check`."""
+        hint = f"FETCH since={self.start_offset}" if key == "since" else f"{key}={self.start_offset}"
+        return errors.offset_compacted(self.start_offset, hint)
+
+    def start_of_span(self, end_offset: int) -> int:
+        """The offset of the last snapshot below `end_offset`, or else the first that is kept."""
+        base = self._base(end_offset - 1)
+        return max(self.start_offset, 0 if base is None else base.offset)
+
+    @asynccontextmanager
+    async def state_at(self, end_offset: int, selection: Selection | None = None) -> AsyncIterator[MetadataImage]:
+        """The state after everything below `end_offset`. It must not be used across an await. With a `selection`, it
+        may lack all else. Raises as `check` does."""
+        self.check(end_offset, "at")
+        if end_offset == self.end_offset:
+            yield self.present
+            return
+        async with self._turn:
+            self.check(end_offset, "at")  # the log may have been trimmed while another reader was at work
+            if selection is not None:
+                reader = self._reader()
+                image = await reader.load(self._base(end_offset), selection)
+                async for _ in reader.replay(image, end_offset, selection):
+                    pass
+                yield image
+                return
+            image = await self._scratch(end_offset)
+            is_whole = image.end_offset == end_offset
+            async for _ in self._replay(image, end_offset):
+                pass
+            if is_whole:
+                self._keep(image)
+            yield image
+
+    async def steps(
+        self, since: int, end_offset: int, selection: Selection | None = None, *, for_words: bool = False
+    ) -> AsyncGenerator[Step, None]:
+        """What the records in `[since, end_offset)` changed: everything, or at least what is selected. To be closed.
+
+        `for_words` replays the rest of the last batch too, which may explain its beginning; implied changes may be
+        missing then. Other readers wait meanwhile, so the caller must not wait for anything while it iterates. Raises
+        RefusedError (OFFSET_COMPACTED).
+        """
+        if since >= end_offset:
+            return
+        async with self._turn:
+            reader = self._reader()
+            batch_end = reader.batch_at(end_offset - 1).end_offset
+            stop = batch_end if for_words else end_offset
+            if selection is None and (keys := await reader.keys_between(since, end_offset)) is not None:
+                selection = Selection(keys)
+            if selection is None:
+                image = await self._scratch(since)
+                replayed = self._replay(image, stop)
+            else:
+                self.check(since, "since")
+                image = await reader.load(self._base(since), selection)
+                replayed = reader.replay(image, stop, selection)
+            async with aclosing(replayed):
+                async for step in replayed:
+                    yield _between(step, since, end_offset)
+            if selection is None and stop == batch_end:
+                self._keep(image)
+
+    async def start_of_last(self, count: int, end_offset: int) -> int:
+        """An offset after which about `count` records below `end_offset` changed something; or the first that is
+        kept."""
+        async with self._turn:
+            index = self._reader().index
+            while end_offset > self.start_offset:
+                start = self.start_of_span(end_offset)
+                for piece in reversed([piece async for piece in index.log_pieces(start, end_offset)]):
+                    count -= min(piece.count, end_offset - piece.start)
+                    if count <= 0:
+                        return max(piece.start, start)
+                end_offset = start
+        return self.start_offset
+
+    async def ranges_with_changes(self, start: int, end_offset: int) -> list[tuple[int, int]]:
+        """The parts of the kept log in `[start, end_offset)` that are not runs of NoOps. Raises as `steps`."""
+        async with self._turn:
+            pieces = self._reader().index.log_pieces(max(start, self.start_offset), end_offset)
+            return [(piece.start, piece.end) async for piece in pieces]
+
+    async def chunks(self, since: int, end_offset: int) -> AsyncGenerator[tuple[Sequence[Change], int], None]:
+        """What the records in `[since, end_offset)` changed, in parts, each with the offset at which the next begins.
+
+        Between two parts other readers may go on, so the caller may take its time. Raises RefusedError
+        (OFFSET_COMPACTED), also if the log is trimmed meanwhile.
+        """
+        at = since
+        while at < end_offset:
+            found: list[Change] = []
+            async with self._turn:
+                image = await self._scratch(at)
+                async with aclosing(self._replay(image, end_offset)) as replayed:
+                    async for step in replayed:
+                        found += _between(step, since, end_offset).changes
+                        if step.ends_batch and len(found) >= CHUNK_CHANGES:
+                            break
+                at = image.end_offset
+                self._keep(image)
+            yield found, at
+
+    # --- the scratch image --------------------------------------------------------------------------------------------
+
+    def _keep(self, image: MetadataImage) -> None:
+        self._kept = image
+        self._used.set()
+
+    async def _scratch(self, at: int) -> MetadataImage:
+        """An image that ends at `at`, or with the last batch before it; the caller may change it."""
+        self._slice_began = time.perf_counter()
+        base = self._base(at)
+        kept, self._kept = self._kept, None
+        lowest = max(self.start_offset, 0 if base is None else base.offset)
+        if kept is not None and lowest <= kept.end_offset <= at:
+            image = kept
+        else:
+            del kept
+            if base is None:
+                image = MetadataImage(lenient=self.present.is_lenient)
+                self._loader.old_images.add(image)
+            else:
+                image = await self._load(base)
+            image.recent_changes.recording = False
+        async for _ in self._replay(image, at, whole=True):
+            pass
+        return image
+
+    def _base(self, at: int) -> OffsetAndEpoch | None:
+        """The newest kept snapshot at or below `at`."""
+        ids = [snapshot_id for snapshot_id, _ in self._store.snapshots if snapshot_id.offset <= at]
+        return max(ids, default=None, key=lambda snapshot_id: snapshot_id.offset)
+
+    async def _load(self, snapshot_id: OffsetAndEpoch) -> MetadataImage:
+        """The image of a snapshot. Raises StorageError if the snapshot is damaged."""
+        batches = self._store.snapshot_batches(snapshot_id)
+        loading = SnapshotImage(snapshot_id, batches, self._loader.old_images, lenient=self.present.is_lenient)
+        while loading.load_slice():
+            await self.pause()
+        return loading.image
+
+    async def _replay(
+        self, image: MetadataImage, end_offset: int, *, whole: bool = False
+    ) -> AsyncGenerator[Step, None]:
+        """Replay up to `end_offset`. A batch that goes beyond is replayed in part, or with `whole` not at all.
+
+        The steps of a batch come when all of it is replayed, because its later records may explain the earlier ones.
+        """
+        while image.end_offset < end_offset:
+            if image.end_offset < self.start_offset:  # trimmed meanwhile, or before this reader had its turn
+                raise self.compacted("since")
+            for batch in self._store.read(Offset(image.end_offset), self.end_offset, READ_BYTES):
+                if batch.base_offset >= end_offset or (whole and batch.end_offset > end_offset):
+                    return
+                if batch.control:
+                    image.skip(batch.end_offset, batch.leader_epoch, batch.control)
+                    continue
+                origins, at, time_ms = OriginReader(), int(batch.base_offset), timestamp_ms(batch.body)
+                image.batch_offset, steps = at, []
+                for records, values in decode_pieces(batch.body, PIECE_RECORDS, lenient=image.is_lenient):
+                    if at >= end_offset:
+                        break
+                    whose = [origins.next(record) for record in records]
+                    del records[max(0, end_offset - at) :]
+                    changes = image.replay(
+                        at, batch.leader_epoch, time_ms, records, values, goes_on=at != batch.base_offset
+                    )
+                    steps.append(Step(at, time_ms, changes, whose, image.end_offset == batch.end_offset))
+                    at += len(records)
+                    await self.pause()
+                for step in steps:
+                    yield step
+                    await self.pause()
+
+    async def pause(self) -> None:
+        """Let other tasks run if this one has worked for SLICE_S."""
+        if time.perf_counter() - self._slice_began >= SLICE_S:
+            await trio.lowlevel.checkpoint()
+            self._slice_began = time.perf_counter()
+
+
+async def _give_way(seconds: float) -> None:
+    """Pause, and go on pausing while other work, such as reads or fetches, takes more than half of the time."""
+    until = trio.current_time() + QUIET_S
+    while True:
+        before = time.process_time()
+        await trio.sleep(seconds)
+        if not seconds or time.process_time() - before < seconds / 2 or trio.current_time() >= until:
+            return
+
+
+def _between(step: Step, since: int, end_offset: int) -> Step:
+    """The step with only the changes in `[since, end_offset)`."""
+    if since <= step.base_offset and step.base_offset + len(step.origins) <= end_offset:
+        return step
+    return attrs.evolve(step, changes=[change for change in step.changes if since <= change.offset < end_offset])
