@@ -1,7 +1,9 @@
-"""Makes the metadata image of a snapshot, a slice at a time: a large one takes seconds, and other events go on
-meanwhile."""
+"""The way from record batches to an image: `replay` for those of a log, and `SnapshotImage` for those of a snapshot.
 
-from collections.abc import Iterable, Iterator
+A snapshot is loaded a slice at a time: a large one takes seconds, and other events go on meanwhile.
+"""
+
+from collections.abc import Iterable, Iterator, Sequence
 
 from yakt.batch import RecordBatch, SnapshotHeader
 from yakt.errors import CodecError, ReplayError, StorageError
@@ -9,11 +11,36 @@ from yakt.ids import OffsetAndEpoch
 from yakt.image.image import MetadataImage
 from yakt.image.old_images import OldImages
 from yakt.image.snapshot import SnapshotLoader
-from yakt.metadata.codec import decode_pieces
+from yakt.image.tables import Change
+from yakt.metadata.codec import decode_pieces, decode_values
 from yakt.metadata.records import Record
+from yakt.wire.batch import timestamp_ms
 
 SLICE_RECORDS = 250
 """How many records are loaded at a time: some milliseconds of work."""
+
+
+def replay(image: MetadataImage, batch: RecordBatch, end_offset: int | None = None) -> Sequence[Change]:
+    """Apply the records of a batch from the end of `image` on, or only those below `end_offset`; returns what they
+    changed. A snapshot may end within a batch. Raises CodecError and ReplayError, unless the image is lenient."""
+    base_offset = batch.base_offset
+    start = max(base_offset, image.end_offset)
+    end = batch.end_offset if end_offset is None else min(end_offset, batch.end_offset)
+    if end <= start:
+        return ()
+    if batch.control:
+        image.skip(end, batch.leader_epoch, batch.control)
+        return ()
+    try:
+        records, values = decode_values(batch.body, batch.count)
+    except CodecError:
+        if not image.is_lenient:
+            raise
+        records, values = next(decode_pieces(batch.body, batch.count, lenient=True))
+    if end - start < batch.count:
+        part = slice(start - base_offset, end - base_offset)
+        records, values = records[part], values[part]
+    return image.replay(start, batch.leader_epoch, timestamp_ms(batch.body), records, values)
 
 
 class SnapshotImage:

@@ -9,13 +9,14 @@ from yakt.batch import RecordBatch
 from yakt.errors import ReplayError, StorageError
 from yakt.ids import Offset, Uuid
 from yakt.image import snapshot
+from yakt.image.from_log import replay
 from yakt.image.image import MetadataImage
 from yakt.image.row_records import HASH_FORM
 from yakt.lab.bench.scaled_cluster import MemoryLog
 from yakt.metadata import records as r
 from yakt.metadata.codec import encode
 from yakt.metadata.tags import ImageHashTag, OriginTag, encode_origin, image_hash_record
-from yakt.node.replica.loader import SLICE_RECORDS, WHOLE_RECORDS_MAX, Loader, replay
+from yakt.node.replica.loader import SLICE_RECORDS, WHOLE_RECORDS_MAX, Loader
 
 ID = Uuid(b"t" * 16)
 ORIGIN = encode_origin(OriginTag(WHOLE_RECORDS_MAX + 1, "tool", "", "request-1", "", "", 7, {}))

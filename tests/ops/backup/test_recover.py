@@ -15,11 +15,10 @@ from tests.storage.fake_files import FakeFiles, PowerCut
 from yakt import cli
 from yakt.batch import Endpoint, KRaftVersion, LeaderChange, RecordBatch, Voter, Voters
 from yakt.ids import ZERO_UUID, Epoch, NodeId, Offset, ReplicaKey, Uuid
-from yakt.image.from_log import load_image
+from yakt.image.from_log import load_image, replay
 from yakt.image.image import MetadataImage
 from yakt.metadata.codec import encode
 from yakt.metadata.records import ControllerEndpoint, FeatureLevelRecord, ProducerIdsRecord, RegisterControllerRecord
-from yakt.node.replica.loader import replay
 from yakt.ops.backup.only_voter import recovered_state
 from yakt.ops.backup.recover import OLD_LOG, install_recovery
 from yakt.ops.backup.restored_state import EPOCH_JUMP, OFFSET_JUMP, PRODUCER_ID_JUMP, RestoredState

@@ -10,7 +10,7 @@ from tests.ops.follow.scripted_controller import log_of, scripted
 from tests.support.cluster import ask, ok
 from tests.support.follower import following
 from yakt.ids import ZERO_UUID
-from yakt.ops.follow.connection import SENDABLE
+from yakt.kafka.client import READING
 
 pytestmark = [pytest.mark.processes, pytest.mark.slow]
 
@@ -30,7 +30,7 @@ async def test_it_sends_only_requests_that_read_and_never_a_replica_id(tmp_path:
     names = [name for name, _ in kafka.requests]
     reading = {"ApiVersions", "Fetch", "FetchSnapshot", "DescribeQuorum", "DescribeCluster"}
     assert set(names) == reading
-    assert {api.name for api in SENDABLE} == reading | {"SaslHandshake", "SaslAuthenticate"}
+    assert {api.name for api in READING} == reading | {"SaslHandshake", "SaslAuthenticate"}
     assert (names.count("DescribeCluster"), names.count("DescribeQuorum")) == (1, 1)
     for name, body in kafka.requests[names.index("DescribeCluster") :]:
         if name.startswith("Fetch"):

@@ -7,7 +7,8 @@ import pytest
 
 from yakt import cli
 from yakt.errors import YaktError
-from yakt.ops.follow.client_settings import SaslUser, load_client_settings
+from yakt.kafka.client import SaslUser
+from yakt.ops.follow.client_settings import load_client_settings
 from yakt.ops.follow.node_settings import load_node_settings
 
 

@@ -1,26 +1,28 @@
 """The brokers' side of the nodes' Kafka listener: one metadata image for all, and requests to the controller."""
 
 from collections.abc import Callable, Sequence
+from contextlib import closing
 from itertools import cycle
+from math import inf
 from typing import Any
 
 import trio
 
-from yakt.batch import RecordBatch, SnapshotHeader
+from yakt.batch import RecordBatch
 from yakt.errors import CodecError, RemoteProtocolError
+from yakt.ids import Epoch, Offset, OffsetAndEpoch
+from yakt.image.from_log import load_image, replay
 from yakt.image.image import MetadataImage
-from yakt.image.snapshot import SnapshotLoader
 from yakt.image.tables import Change
 from yakt.kafka import apis, codec
 from yakt.kafka.apis import Api
+from yakt.kafka.client import ClientSettings, Connection, KafkaError, open_connection
 from yakt.kafka.error_codes import ErrorCode
 from yakt.kafka.fetch import METADATA_TOPIC, METADATA_TOPIC_ID
 from yakt.kafka.messages import cluster, connections, fetch
-from yakt.metadata.codec import decode_values
 from yakt.net.address import Address
-from yakt.wire.batch import split, timestamp_ms
+from yakt.wire.batch import split
 from yakt.wire.codec import codec_of
-from yakt.wire.frame import FrameDecoder, encode_frame
 from yakt.wire.schema import schema_of
 
 CLIENT_ID = "simulated-brokers"
@@ -30,35 +32,11 @@ FETCH_S = 2.5
 RETRY_S = 0.05
 REQUESTS_MAX = 32
 """Requests to the controller at one time. Each has a connection to itself."""
-RESPONSE_SIZE_MAX = 100 * 1024 * 1024
 
-_LOST = (OSError, trio.BrokenResourceError, trio.TooSlowError, RemoteProtocolError)
+_SETTINGS = ClientSettings(client_id=CLIENT_ID, sendable=tuple(apis.APIS.values()), silence_s=inf)
+_LOST = (KafkaError, trio.TooSlowError, RemoteProtocolError)
 _ANONYMOUS = bytes(2) + codec_of(schema_of(connections.Principal)).encode(connections.Principal("User", "ANONYMOUS"))
 _LOOPBACK = bytes((127, 0, 0, 1))
-
-
-class _Connection:
-    """A connection to one node, which is opened by its first request. After an exception it must be closed."""
-
-    def __init__(self, address: Address) -> None:
-        self.address = address
-        self._stream: trio.SocketStream | None = None
-        self._frames = FrameDecoder(RESPONSE_SIZE_MAX)
-
-    async def ask(self, api: Api, body: Any) -> Any:
-        """The response to a request of the highest version. Raises one of `_LOST`."""
-        if self._stream is None:
-            self._stream = await trio.open_tcp_stream(self.address.host, self.address.port)
-        request = codec.encode_request(api, api.max_version, 0, CLIENT_ID, body)
-        await self._stream.send_all(b"".join(encode_frame((request,))))
-        while data := await self._stream.receive_some():
-            for frame in self._frames.feed(bytes(data)):
-                return codec.decode_response(api, api.max_version, frame)[1]
-        raise ConnectionResetError(f"{self.address} has closed the connection")
-
-    def close(self) -> None:
-        if self._stream is not None:
-            self._stream.socket.close()
 
 
 class Controller:
@@ -74,7 +52,7 @@ class Controller:
         self._high_watermark = -1
         self._uncommitted: list[RecordBatch] = []
         self._advanced = trio.Event()
-        self._idle: list[_Connection] = []
+        self._idle: list[Connection] = []
         self._requests: set[trio.CancelScope] = set()
         self._limiter = trio.Semaphore(REQUESTS_MAX)
 
@@ -84,19 +62,20 @@ class Controller:
         """The active controller's response, for an API whose responses have an error code as a whole."""
         async with self._limiter:
             while True:
-                connection = self._idle.pop() if self._idle else _Connection(self._leader)
+                connection = self._idle.pop() if self._idle else None
                 response = None
                 with trio.CancelScope() as scope:
                     self._requests.add(scope)
                     try:
+                        connection = connection or await open_connection(self._leader, _SETTINGS)
                         response = await connection.ask(api, body)
                     except _LOST:
                         pass
                     finally:
                         self._requests.remove(scope)
-                        if response is not None and connection.address == self._leader:
+                        if connection is not None and response is not None and connection.address == self._leader:
                             self._idle.append(connection)
-                        else:
+                        elif connection is not None:
                             connection.close()
                 if response is not None and response.error_code != ErrorCode.NOT_CONTROLLER:
                     return response
@@ -135,15 +114,15 @@ class Controller:
         """Keep `image` up to date until cancelled. `on_change` gets what has changed, or None after a snapshot."""
         try:
             while True:
-                connection = _Connection(self._leader)
                 try:
-                    while connection.address == self._leader:
-                        await self._fetch(connection, on_change)
+                    with trio.fail_after(FETCH_S):
+                        connection = await open_connection(self._leader, _SETTINGS)
+                    with closing(connection):
+                        while connection.address == self._leader:
+                            await self._fetch(connection, on_change)
                 except _LOST:
                     self._turn_to(next(self._nodes))
                     await trio.sleep(RETRY_S)
-                finally:
-                    connection.close()
         finally:
             self._close_idle()
 
@@ -159,7 +138,7 @@ class Controller:
         while self._idle:
             self._idle.pop().close()
 
-    async def _fetch(self, connection: _Connection, on_change: Callable[[Sequence[Change] | None], None]) -> None:
+    async def _fetch(self, connection: Connection, on_change: Callable[[Sequence[Change] | None], None]) -> None:
         last = self._uncommitted[-1] if self._uncommitted else None
         position = fetch.FetchPartition(
             current_leader_epoch=self._epoch,
@@ -195,20 +174,9 @@ class Controller:
         """Apply the batches that the high watermark has passed."""
         committed = [batch for batch in self._uncommitted if batch.end_offset <= self._high_watermark]
         del self._uncommitted[: len(committed)]
-        changes: list[Change] = []
-        for batch in committed:
-            if batch.control:
-                self.image.skip(batch.end_offset, batch.leader_epoch, batch.control)
-            else:
-                records, values = decode_values(batch.body)
-                skipped = self.image.end_offset - batch.base_offset  # a snapshot may end within a batch
-                time_ms = timestamp_ms(batch.body)
-                changes += self.image.replay(
-                    self.image.end_offset, batch.leader_epoch, time_ms, records[skipped:], values[skipped:]
-                )
-        return changes
+        return [change for batch in committed for change in replay(self.image, batch)]
 
-    async def _fetch_snapshot(self, connection: _Connection, named: fetch.FetchSnapshotReference) -> MetadataImage:
+    async def _fetch_snapshot(self, connection: Connection, named: fetch.FetchSnapshotReference) -> MetadataImage:
         snapshot_id = fetch.FetchedSnapshotId(named.end_offset, named.epoch)
         data, size = bytearray(), 1
         while len(data) < size:
@@ -222,11 +190,4 @@ class Controller:
                 raise RemoteProtocolError(f"{connection.address} no longer offers the snapshot")
             data += piece.unaligned_records
             size = piece.size
-        first, *batches = split(bytes(data))
-        header = first.control[0]
-        assert isinstance(header, SnapshotHeader)
-        loader = SnapshotLoader(named.end_offset, named.epoch, header.last_contained_log_timestamp, first.control)
-        for batch in batches:
-            if not batch.control:
-                loader.add(*decode_values(batch.body))
-        return loader.finish()
+        return load_image(OffsetAndEpoch(Epoch(named.epoch), Offset(named.end_offset)), split(bytes(data)))

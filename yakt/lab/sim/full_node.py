@@ -14,7 +14,7 @@ from yakt.controller.active import SLICE_RECORDS, ActiveController
 from yakt.errors import RefusedError, ReplayError
 from yakt.ids import Epoch, Instant, NodeId, Offset, OffsetAndEpoch, ReplicaKey, Uuid
 from yakt.image import snapshot
-from yakt.image.from_log import load_image
+from yakt.image.from_log import load_image, replay
 from yakt.image.image import MetadataImage
 from yakt.lab.sim import network
 from yakt.lab.sim.disk import SimulatedDisk, StoredSnapshot
@@ -40,7 +40,7 @@ from yakt.metadata.settings import ControllerSettings
 from yakt.node.quorum.voter_plans import VoterPlanner
 from yakt.node.replica.driver import Driver
 from yakt.node.replica.environment import Flush
-from yakt.node.replica.loader import Loader, replay
+from yakt.node.replica.loader import Loader
 from yakt.node.replica.request_groups import ReadGroup, WriteGroup
 from yakt.ops.backup.restored_state import RestoredState
 from yakt.raft import effects as do

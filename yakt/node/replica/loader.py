@@ -14,12 +14,12 @@ from yakt.controller.active import ActiveController
 from yakt.controller.delta import MetadataDelta
 from yakt.errors import CodecError, ReplayError, StorageError
 from yakt.ids import Epoch, Instant, Offset, OffsetAndEpoch
-from yakt.image.from_log import SnapshotImage
+from yakt.image.from_log import SnapshotImage, replay
 from yakt.image.image import MetadataImage
 from yakt.image.old_images import OldImages
 from yakt.image.replay.deletions import count_deleted, divide_deletions
 from yakt.image.unsupported_features import feature_levels, unsupported_features
-from yakt.metadata.codec import decode_pieces, decode_values, deletions_in, feature_levels_in
+from yakt.metadata.codec import decode_pieces, deletions_in, feature_levels_in
 from yakt.metadata.features import KRAFT_VERSION
 from yakt.metadata.rows import FeatureRow
 from yakt.wire.batch import timestamp_ms
@@ -211,19 +211,3 @@ def _check_levels(levels: Mapping[str, int]) -> None:
     problems = list(unsupported_features(levels))
     if problems:
         raise StorageError("\n".join(problems))
-
-
-def replay(image: MetadataImage, batch: RecordBatch, end_offset: int | None = None) -> None:
-    """Apply a batch to `image`, or only its records below `end_offset`. Raises ReplayError."""
-    if batch.control:
-        image.skip(batch.end_offset, batch.leader_epoch, batch.control)
-        return
-    try:
-        records, values = decode_values(batch.body, batch.count)
-    except CodecError:
-        if not image.is_lenient:
-            raise
-        records, values = next(decode_pieces(batch.body, batch.count, lenient=True))
-    if end_offset is not None and end_offset < batch.end_offset:
-        records = records[: end_offset - batch.base_offset]
-    image.replay(batch.base_offset, batch.leader_epoch, timestamp_ms(batch.body), records, values)

@@ -1,13 +1,11 @@
 """Reads the file that Kafka's tools take as --command-config: whether to use TLS, and as whom to log in."""
 
 import re
-import ssl
 from collections.abc import Mapping
 from pathlib import Path
 
-import attrs
-
 from yakt.errors import CodecError, YaktError
+from yakt.kafka.client import ClientSettings, SaslUser
 from yakt.kafka.sasl import PLAIN
 from yakt.metadata.rows import PROTOCOLS
 from yakt.metadata.scram import SCRAM_MECHANISMS
@@ -17,28 +15,6 @@ from yakt.storage.format import parse_properties
 
 MECHANISMS = (PLAIN, *SCRAM_MECHANISMS.values())
 _JAAS_OPTION = re.compile(r"""([\w.-]+)\s*=\s*(?:"((?:[^"\\]|\\.)*)"|'((?:[^'\\]|\\.)*)'|([^\s;]+))""")
-
-
-@attrs.frozen
-class SaslUser:
-    """Who logs in, and with which of `MECHANISMS`."""
-
-    mechanism: str
-    name: str
-    password: str = attrs.field(repr=False)
-
-
-@attrs.frozen
-class ClientSettings:
-    """How to connect to Kafka. The default is PLAINTEXT."""
-
-    tls: ssl.SSLContext | None = None
-    user: SaslUser | None = None
-
-    @property
-    def protocol(self) -> str:
-        """Kafka's `security.protocol`."""
-        return ("" if self.user is None else "SASL_") + ("PLAINTEXT" if self.tls is None else "SSL")
 
 
 def load_client_settings(path: Path) -> ClientSettings:

@@ -14,8 +14,8 @@ from msgspec.structs import replace
 from yakt.batch import LeaderChange, RecordBatch
 from yakt.errors import YaktError
 from yakt.ids import Epoch, NodeId, Offset, OffsetAndEpoch
+from yakt.kafka.client import KafkaError
 from yakt.kafka.messages.fetch import FetchPartitionResult
-from yakt.ops.follow.connection import KafkaError
 from yakt.ops.follow.requests import PAST_THE_END, Leader, batches_of, offered_snapshot
 from yakt.raft.messages import FetchRequest, FetchResponse
 from yakt.storage.store import Store

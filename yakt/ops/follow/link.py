@@ -13,6 +13,7 @@ from typing import Generic, Literal, TypeVar
 import trio
 
 from yakt.ids import ZERO_UUID, Epoch, Instant, NodeId, ReplicaKey
+from yakt.kafka.client import KafkaError, KafkaRefusalError, connect
 from yakt.logger import logger
 from yakt.metadata.answers import Answer
 from yakt.net.address import Address
@@ -21,7 +22,6 @@ from yakt.node.replica.driver import Driver
 from yakt.node.replica.environment import Flush
 from yakt.node.replica.request_groups import WriteGroup
 from yakt.ops.follow import directory
-from yakt.ops.follow.connection import KafkaError, KafkaRefusalError, connect
 from yakt.ops.follow.fetching import ContradictionError, Fetcher, check_history
 from yakt.ops.follow.quorum_rows import quorum_answer
 from yakt.ops.follow.requests import Leader

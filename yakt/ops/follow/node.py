@@ -10,13 +10,13 @@ import trio
 from yakt import __version__
 from yakt.config.settings import Config
 from yakt.errors import DamagedDirectoryError, StorageError, YaktError
+from yakt.kafka.client import connect
 from yakt.logger import logger
 from yakt.node.assembly import build_driver, build_service
 from yakt.node.figures import disk_bytes
 from yakt.node.observers import Observers
 from yakt.node.source import READER_ID
 from yakt.ops.follow import directory
-from yakt.ops.follow.connection import connect
 from yakt.ops.follow.fetching import ContradictionError
 from yakt.ops.follow.link import KafkaLink
 from yakt.ops.follow.requests import Leader

@@ -12,12 +12,12 @@ from yakt.batch import RecordBatch
 from yakt.errors import CodecError
 from yakt.ids import Epoch, NodeId, Offset, OffsetAndEpoch
 from yakt.kafka import apis
+from yakt.kafka.client import Connection, KafkaError, KafkaRefusalError
 from yakt.kafka.error_codes import ErrorCode
 from yakt.kafka.fetch import METADATA_TOPIC, METADATA_TOPIC_ID, UNKNOWN_HIGH_WATERMARK
 from yakt.kafka.messages import cluster
 from yakt.kafka.messages import fetch as wire
 from yakt.net.address import Address
-from yakt.ops.follow.connection import Connection, KafkaError, KafkaRefusalError
 from yakt.wire.batch import read_batch
 
 PAST_THE_END = 2**62

@@ -10,11 +10,10 @@ import attrs
 import trio
 
 from yakt.ids import Epoch, NodeId
+from yakt.kafka.client import ClientSettings, Connection, KafkaError, KafkaRefusalError, connect
 from yakt.kafka.messages.fetch import FetchPartition
 from yakt.net.address import Address
 from yakt.ops.follow import requests
-from yakt.ops.follow.client_settings import ClientSettings
-from yakt.ops.follow.connection import Connection, KafkaError, KafkaRefusalError, connect
 from yakt.ops.follow.requests import PAST_THE_END, Leader
 
 ELECTION_S = 6.0

@@ -4,13 +4,12 @@ from collections.abc import Callable
 
 from yakt.batch import RecordBatch
 from yakt.errors import CodecError, ReplayError
+from yakt.image.from_log import replay
 from yakt.image.image import MetadataImage
 from yakt.image.unsupported_features import feature_levels, unsupported_features
-from yakt.metadata.codec import decode_values
 from yakt.ops.log.files import LogFiles
 from yakt.ops.log.log_reader import LogFileError, LogFileReader, TornEndError
 from yakt.ops.log.snapshot_file import load_snapshot
-from yakt.wire.batch import timestamp_ms
 
 
 def load_image(files: LogFiles, note: Callable[[str], None] = lambda text: None) -> MetadataImage:
@@ -64,22 +63,9 @@ def _go_on(image: MetadataImage, path: str, batch: RecordBatch) -> bool:
             f"{image.end_offset} on: the .checkpoint files of its directory are needed too"
         )
     try:
-        apply(image, batch, batch.end_offset)
+        replay(image, batch)
     except (CodecError, ReplayError) as exc:
         if any(unsupported_features(feature_levels(image))):
             return False  # which explains why the record is unknown
         raise LogFileError(f"{path}: the batch at offset {batch.base_offset}: {exc}") from None
     return True
-
-
-def apply(image: MetadataImage, batch: RecordBatch, end_offset: int) -> None:
-    """Apply the records of a batch, from the end of the image up to `end_offset`."""
-    if end_offset <= image.end_offset:
-        return
-    if batch.control:
-        image.skip(end_offset, batch.leader_epoch, batch.control)
-        return
-    records, values = decode_values(batch.body)
-    start = max(image.end_offset, batch.base_offset)
-    part = slice(start - batch.base_offset, end_offset - batch.base_offset)
-    image.replay(start, batch.leader_epoch, timestamp_ms(batch.body), records[part], values[part])

@@ -17,6 +17,7 @@ from yakt.batch import RecordBatch, Voters
 from yakt.errors import CodecError, ReplayError
 from yakt.ids import Offset, OffsetAndEpoch
 from yakt.image import snapshot
+from yakt.image.from_log import replay
 from yakt.image.image import MetadataImage
 from yakt.image.row_records import with_sorted_end_points
 from yakt.image.unsupported_features import feature_levels, obstacles_in, unsupported_features
@@ -26,7 +27,6 @@ from yakt.metadata.records import NoOpRecord, Record, ZkMigrationStateRecord
 from yakt.metadata.tags import state_tag_of
 from yakt.ops.log.files import LogFiles
 from yakt.ops.log.log_reader import LogFileError, LogFileReader
-from yakt.ops.log.replay import apply
 from yakt.ops.log.snapshot_file import YAKT_TAGS, LoadedSnapshot, load_snapshot
 from yakt.storage import format as fmt
 
@@ -149,9 +149,9 @@ class _Rebuild:
         agreed = image.hash_agreed_offset
         try:
             for snapshot_id in borders:
-                apply(image, batch, snapshot_id.offset)
+                replay(image, batch, snapshot_id.offset)
                 yield from self._compare(snapshot_id, batch, image)
-            apply(image, batch, batch.end_offset)
+            replay(image, batch)
         except (CodecError, ReplayError) as exc:
             self.failed = True
             self.image = None

@@ -17,14 +17,14 @@ from yakt import __version__
 from yakt.batch import RecordBatch
 from yakt.config.settings import Config, LogConfig
 from yakt.ids import ZERO_UUID, Epoch, Instant, NodeId, Offset, format_uuid
-from yakt.image.from_log import load_image
+from yakt.image.from_log import load_image, replay
 from yakt.image.image import MetadataImage
 from yakt.metadata.answers import Answer, Pairs, Row
 from yakt.metadata.settings import ControllerSettings
 from yakt.node.assembly import build_driver, build_service
 from yakt.node.observers import Observers
 from yakt.node.replica.environment import Disk, Environment
-from yakt.node.replica.loader import READ_BYTES, replay
+from yakt.node.replica.loader import READ_BYTES
 from yakt.node.service import NodeService
 from yakt.node.source import READER_ID
 from yakt.ops.open.held_files import hold_files

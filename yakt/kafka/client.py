@@ -4,34 +4,57 @@ import hmac
 import secrets
 import ssl
 from collections.abc import AsyncIterator, Callable
-from contextlib import asynccontextmanager
+from contextlib import asynccontextmanager, closing
 from typing import Any
 
+import attrs
 import trio
 
 from yakt import __version__
 from yakt.errors import CodecError, RemoteProtocolError, YaktError
-from yakt.kafka import apis, codec
+from yakt.kafka import apis, codec, scram_client
 from yakt.kafka.apis import Api
 from yakt.kafka.messages import connections as wire
 from yakt.kafka.sasl import PLAIN
 from yakt.metadata.printable import printable
 from yakt.net.address import Address
 from yakt.net.connect_errors import connect_error
-from yakt.ops.follow import scram
-from yakt.ops.follow.client_settings import ClientSettings, SaslUser
 from yakt.wire.frame import FrameDecoder, encode_frame
 
-SENDABLE = (*apis.BEFORE_LOGIN, apis.FETCH, apis.FETCH_SNAPSHOT, apis.DESCRIBE_QUORUM, apis.DESCRIBE_CLUSTER)
-"""All that a follower ever sends. None of these changes the cluster."""
-CLIENT_ID = "yakt-follow"
+READING = (*apis.BEFORE_LOGIN, apis.FETCH, apis.FETCH_SNAPSHOT, apis.DESCRIBE_QUORUM, apis.DESCRIBE_CLUSTER)
+"""All that it takes to follow the log. None of these changes the cluster."""
 API_VERSIONS_VERSION = 3
 """Every release with KRaft knows it."""
 RESPONSE_SIZE_MAX = 64 << 20
 """Kafka 3.9 sends 8 MiB of records, however few were asked for."""
-SILENCE_S = 8.0
-"""How long a controller may take to accept a connection, and to send the next bytes of a response."""
 _RECEIVE_SIZE = 1 << 18
+
+
+@attrs.frozen
+class SaslUser:
+    """Who logs in, and with which mechanism: PLAIN, or one of SCRAM's."""
+
+    mechanism: str
+    name: str
+    password: str = attrs.field(repr=False)
+
+
+@attrs.frozen
+class ClientSettings:
+    """How to connect to Kafka. The default is PLAINTEXT, for a client that cannot change the cluster."""
+
+    tls: ssl.SSLContext | None = None
+    user: SaslUser | None = None
+    client_id: str = "yakt-follow"
+    sendable: tuple[Api, ...] = READING
+    """All that this client ever sends."""
+    silence_s: float = 8.0
+    """How long a controller may take to accept a connection, and to send the next bytes of a response."""
+
+    @property
+    def protocol(self) -> str:
+        """Kafka's `security.protocol`."""
+        return ("" if self.user is None else "SASL_") + ("PLAINTEXT" if self.tls is None else "SSL")
 
 
 class KafkaError(YaktError):
@@ -43,17 +66,24 @@ class KafkaRefusalError(KafkaError):
 
 
 class Connection:
-    """Made by `connect`. After an error or a cancellation it cannot be used again."""
+    """Made by `connect` or `open_connection`. After an error or a cancellation it cannot be used again."""
 
-    def __init__(self, stream: trio.abc.Stream, address: Address, settings: ClientSettings) -> None:
+    def __init__(self, stream: trio.SocketStream, address: Address, settings: ClientSettings) -> None:
         self.address = address
         self.settings = settings
-        self._stream = stream
+        self._socket = stream.socket
+        self._stream: trio.abc.Stream = stream
+        if settings.tls is not None:
+            self._stream = trio.SSLStream(stream, settings.tls, server_hostname=address.host, https_compatible=True)
         self._frames = FrameDecoder(RESPONSE_SIZE_MAX)
         self._correlation = 0
         self._versions = {apis.API_VERSIONS.key: API_VERSIONS_VERSION}
         self.on_bytes: Callable[[], None] = lambda: None
         """Called when a part of a response has arrived, and more is to come."""
+
+    def close(self) -> None:
+        """End the connection at once."""
+        self._socket.close()
 
     def offers(self, api: Api) -> bool:
         """Whether both sides know a version of this API."""
@@ -61,7 +91,7 @@ class Connection:
 
     async def ask(self, api: Api, body: Any) -> Any:
         """The response, in the newest version that both sides know. Raises KafkaError."""
-        assert api in SENDABLE, f"a follower never sends {api.name}"
+        assert api in self.settings.sendable, f"{self.settings.client_id} never sends {api.name}"
         if not self.offers(api):
             raise KafkaRefusalError(
                 f"{self.address} offers no known version of {api.name}: Kafka 3.3 or later is needed"
@@ -69,13 +99,16 @@ class Connection:
         version = self._versions[api.key]
         self._correlation = self._correlation % (2**31 - 1) + 1
         body = codec.at_version(api.request, body, version)
+        request = codec.encode_request(api, version, self._correlation, self.settings.client_id, body)
         try:
-            frame = await self._exchange(codec.encode_request(api, version, self._correlation, CLIENT_ID, body))
+            frame = await self._exchange(request)
             correlation, response = codec.decode_response(api, version, frame)
             if correlation != self._correlation:
                 raise RemoteProtocolError("it has answered another request")
         except trio.TooSlowError:
-            raise KafkaError(f"{self.address} has not answered for {SILENCE_S:g} s: {self._advice}") from None
+            raise KafkaError(
+                f"{self.address} has not answered for {self.settings.silence_s:g} s: {self._advice}"
+            ) from None
         except trio.BrokenResourceError as exc:
             raise self._explain_end(exc.__cause__) from None
         except (RemoteProtocolError, CodecError) as exc:
@@ -83,13 +116,13 @@ class Connection:
         return response
 
     async def _exchange(self, request: bytes) -> bytes:
-        with trio.fail_after(SILENCE_S) as limit:
+        with trio.fail_after(self.settings.silence_s) as limit:
             await self._stream.send_all(b"".join(encode_frame((request,))))
             while data := await self._stream.receive_some(_RECEIVE_SIZE):
                 if frames := self._frames.feed(bytes(data)):
                     return frames[0]
                 self.on_bytes()
-                limit.deadline = trio.current_time() + SILENCE_S
+                limit.deadline = trio.current_time() + self.settings.silence_s
         raise trio.BrokenResourceError
 
     @property
@@ -114,7 +147,7 @@ class Connection:
         """Agree on versions, and log in. Raises KafkaError."""
         offered = await self.ask(apis.API_VERSIONS, wire.ApiVersionsRequest("yakt", __version__))
         theirs = {one.api_key: one for one in offered.api_keys}
-        for api in SENDABLE:
+        for api in self.settings.sendable:
             one = theirs.get(api.key)
             if one is not None and one.min_version <= api.max_version and api.min_version <= one.max_version:
                 self._versions.setdefault(api.key, min(one.max_version, api.max_version))
@@ -139,10 +172,10 @@ class Connection:
         if user.mechanism == PLAIN:
             await self._authenticate(user, f"\0{user.name}\0{user.password}".encode())
             return
-        first = scram.first_message(user.name, secrets.token_hex(16))
+        first = scram_client.first_message(user.name, secrets.token_hex(16))
         challenge = await self._authenticate(user, first)
         try:
-            proof, expected = scram.final_messages(user.mechanism, user.password, first, challenge)
+            proof, expected = scram_client.final_messages(user.mechanism, user.password, first, challenge)
             if not hmac.compare_digest(await self._authenticate(user, proof), expected):
                 raise ValueError("it does not know the password")
         except ValueError as exc:
@@ -159,21 +192,25 @@ class Connection:
         return response.auth_bytes
 
 
-@asynccontextmanager
-async def connect(address: Address, settings: ClientSettings) -> AsyncIterator[Connection]:
-    """A connection that is ready for requests. Raises KafkaError."""
-    stream: trio.abc.Stream
+async def open_connection(address: Address, settings: ClientSettings) -> Connection:
+    """A connection that is ready for requests, and that the caller closes. Raises KafkaError."""
     try:
-        with trio.fail_after(SILENCE_S):
+        with trio.fail_after(settings.silence_s):
             stream = await trio.open_tcp_stream(address.host, address.port)
     except (OSError, UnicodeError, trio.TooSlowError) as exc:
         reason = connect_error(exc).strerror if isinstance(exc, OSError) else "no answer"
         raise KafkaError(f"{address} cannot be reached ({reason}): check that a controller listens there") from None
     try:
-        if settings.tls is not None:
-            stream = trio.SSLStream(stream, settings.tls, server_hostname=address.host, https_compatible=True)
         connection = Connection(stream, address, settings)
         await connection.greet()
+    except BaseException:
+        stream.socket.close()
+        raise
+    return connection
+
+
+@asynccontextmanager
+async def connect(address: Address, settings: ClientSettings) -> AsyncIterator[Connection]:
+    """The same, closed at the end of the block."""
+    with closing(await open_connection(address, settings)) as connection:
         yield connection
-    finally:
-        await trio.aclose_forcefully(stream)
