@@ -2,18 +2,20 @@
 
 from collections.abc import Iterator, Sequence
 from io import BytesIO
-from typing import TYPE_CHECKING
+from typing import Protocol
 
 from yakt.batch import ControlRecord, RecordBatch
 from yakt.errors import ViolationError
 from yakt.ids import ZERO_UUID, Epoch, NodeId, Offset, OffsetAndEpoch, ReplicaKey, Uuid
+from yakt.lab.sim.checker import Checker
 from yakt.lab.sim.disk import SavedElection, StoredSnapshot
-from yakt.lab.sim.network import batch_bytes
+from yakt.lab.sim.histories import History
+from yakt.lab.sim.message_checks import CheckedNode
+from yakt.lab.sim.network import Network, batch_bytes
+from yakt.lab.sim.parameters import Parameters
+from yakt.lab.sim.scheduler import Scheduler
 from yakt.node.replica.environment import Flush
 from yakt.wire.batch import read_batches
-
-if TYPE_CHECKING:
-    from yakt.lab.sim.node import SimulatedNode
 
 REPLACE_SYNCS = 2
 """It takes so many syncs to replace a file: one for it, and one for its directory."""
@@ -28,10 +30,22 @@ class SimulatedFlush:
         raise AssertionError("simulated flushes are not run")
 
 
+class StoringNode(CheckedNode, Protocol):
+    """The part of a node that its storage uses."""
+
+    checker: Checker
+    history: History
+    network: Network
+    parameters: Parameters
+    scheduler: Scheduler
+
+    def sync(self, count: int) -> None: ...
+
+
 class NodeStorage:
     """Implements `yakt.node.replica.environment.Disk` for one start of a node."""
 
-    def __init__(self, node: "SimulatedNode") -> None:
+    def __init__(self, node: StoringNode) -> None:
         self._node = node
         self.disk = node.disk
         self._offered: RecordBatch | None = None
