@@ -6,10 +6,8 @@ from typing import Any
 import attrs
 
 from yakt.ids import Epoch, NodeId, Offset, Uuid
-from yakt.peer.links import (
-    Dial,
-    Links,
-)
+from yakt.peer.dial import Dial
+from yakt.peer.links import Links
 from yakt.peer.messages import (
     ForwardRequest,
     ForwardResponse,

@@ -14,19 +14,13 @@ from tests.logs import capture_logs
 from tests.peer.nodes import ANSWER, ASK, Node, identity
 from yakt.errors import StorageError
 from yakt.ids import Epoch, NodeId, Offset, Uuid
-from yakt.peer import codec, links
+from yakt.peer import addresses, codec, dialling
+from yakt.peer.accepting import HANDSHAKES_MAX, HANDSHAKES_PER_HOST_MAX
 from yakt.peer.codec import PeerApi
 from yakt.peer.connection import receive_hello, receive_welcome, send_hello
-from yakt.peer.dial import Dial, dial_tcp
-from yakt.peer.links import (
-    BACK_OFF_MAX_S,
-    BACK_OFF_MIN_S,
-    HANDSHAKES_MAX,
-    HANDSHAKES_PER_HOST_MAX,
-    Links,
-    back_off,
-    dial_text,
-)
+from yakt.peer.dial import Dial, dial_tcp, dial_text
+from yakt.peer.dialling import BACK_OFF_MAX_S, BACK_OFF_MIN_S, back_off
+from yakt.peer.links import Links
 from yakt.peer.messages import (
     Addresses,
     ForwardRequest,
@@ -383,8 +377,8 @@ async def test_garbage_after_the_hello_ends_only_that_connection(autojump_clock:
 async def test_the_number_of_connections_without_a_hello_is_limited(
     in_all: int, per_host: int, autojump_clock: trio.testing.MockClock, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr("yakt.peer.links.HANDSHAKES_MAX", in_all)
-    monkeypatch.setattr("yakt.peer.links.HANDSHAKES_PER_HOST_MAX", per_host)
+    monkeypatch.setattr("yakt.peer.accepting.HANDSHAKES_MAX", in_all)
+    monkeypatch.setattr("yakt.peer.accepting.HANDSHAKES_PER_HOST_MAX", per_host)
     network = Network()
     node = Node(identity(1), {2: network.dial(2)})
     async with trio.open_nursery() as nursery:
@@ -580,7 +574,7 @@ async def test_a_node_that_only_others_name_is_forgotten_when_it_is_gone(
     autojump_clock: trio.testing.MockClock, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     network = Network()
-    monkeypatch.setattr(links, "dial_text", lambda address: network.dial(int(address)))
+    monkeypatch.setattr(addresses, "dial_text", lambda address: network.dial(int(address)))
     node = Node(identity(1), {2: network.dial(2)})
     async with trio.open_nursery() as nursery:
         start(nursery, network, node)
@@ -591,7 +585,7 @@ async def test_a_node_that_only_others_name_is_forgotten_when_it_is_gone(
         await send_hello(stream, Welcome(protocol=1, identity=identity(2), others=others))
         await trio.sleep(BACK_OFF_MAX_S * 10)
         assert [link.peer for link in node.links.statistics()] == [2, 3]
-        await trio.sleep(BACK_OFF_MAX_S * links.TOLD_FAILURES_MAX)
+        await trio.sleep(BACK_OFF_MAX_S * dialling.TOLD_FAILURES_MAX)
         assert [link.peer for link in node.links.statistics()] == [2]
         nursery.cancel_scope.cancel()
 
@@ -628,10 +622,10 @@ async def test_a_leader_that_removed_itself_did_not_answer_what_was_forwarded_to
             for node, listener in ((one, listeners[1]), (two, listeners[2])):
                 nursery.start_soon(node.links.run, [listener])
             await trio.testing.wait_all_tasks_blocked()
-            one.links.name_voters({NodeId(2): f"127.0.0.1:{listeners[2].socket.getsockname()[1]}"})
+            one.links.members.name_voters({NodeId(2): f"127.0.0.1:{listeners[2].socket.getsockname()[1]}"})
             while not one.links.forward(NodeId(2), request, 1):
                 await trio.lowlevel.checkpoint()
-            one.links.name_voters({})
+            one.links.members.name_voters({})
             while not two.replies:
                 await trio.lowlevel.checkpoint()
             two.replies[0](response)

@@ -65,7 +65,7 @@ class ServerEnvironment:
         assert self.links is not None
         assert self.voters is not None
         record = self.voters.record
-        self.links.name_voters({} if record is None else {one.id: one.peer_address for one in record.voters})
+        self.links.members.name_voters({} if record is None else {one.id: one.peer_address for one in record.voters})
 
     def disconnect(self, peer: NodeId) -> None:
         assert self.links is not None
@@ -96,9 +96,9 @@ class ServerEnvironment:
         for link in self.links.statistics():
             if link.peer == node:
                 return None if link.dialled else link.trouble or "not tried yet"
-        return self.links.certificate_refusal(node)
+        return self.links.members.certificate_refusal(node)
 
     def expect_peer(self, node: NodeId, address: str) -> None:
-        """See `Links.expect`."""
+        """See `Members.expect`."""
         assert self.links is not None
-        self.links.expect(node, address)
+        self.links.members.expect(node, address)

@@ -129,5 +129,5 @@ def assemble(
     )
     environment.voters_changed()
     if keeper is not None:
-        keeper.logged_hosts = environment.links.logged_hosts
+        keeper.logged_hosts = environment.links.members.logged_hosts
     return service, environment

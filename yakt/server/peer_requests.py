@@ -18,7 +18,7 @@ from yakt.server.registration import differences, peer_met_event, registration_o
 
 @attrs.define(eq=False)
 class PeerEventHandler:
-    """Implements `yakt.peer.links.PeerEvents`: passes messages on to the driver, and commands to the service."""
+    """Implements `yakt.peer.local_end.PeerEvents`: passes messages on to the driver, and commands to the service."""
 
     me: Identity
     driver: Driver

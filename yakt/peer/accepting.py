@@ -1,0 +1,122 @@
+"""Greets a node that has connected to this one, refuses or accepts it, and serves its connection."""
+
+from collections import Counter
+from collections.abc import Iterator
+from contextlib import AsyncExitStack, contextmanager
+
+import trio
+
+from yakt.errors import RemoteProtocolError
+from yakt.logger import logger
+from yakt.peer.addresses import Member
+from yakt.peer.connection import (
+    PeerConnection,
+    receive_hello,
+    send_hello,
+)
+from yakt.peer.direct import keep_alive, remote_address
+from yakt.peer.hello import check_hello
+from yakt.peer.local_end import LocalEnd, describe
+from yakt.peer.messages import (
+    Refusal,
+    Welcome,
+)
+
+HANDSHAKES_MAX = 64
+"""Accepted connections that have not finished their hello, in all."""
+HANDSHAKES_PER_HOST_MAX = 16
+"""The same, from one host."""
+
+
+class Handshakes:
+    """Counts the accepted connections that have not finished their hello, by host."""
+
+    def __init__(self) -> None:
+        self._by_host: Counter[str] = Counter()
+
+    @contextmanager
+    def one_more(self, host: str) -> Iterator[None]:
+        """Count one while its hello is awaited. Raises RemoteProtocolError if there are too many already."""
+        if self._by_host.total() >= HANDSHAKES_MAX or self._by_host[host] >= HANDSHAKES_PER_HOST_MAX:
+            raise RemoteProtocolError("too many connections wait for a hello")
+        self._by_host[host] += 1
+        try:
+            yield
+        finally:
+            self._by_host[host] -= 1
+            if not self._by_host[host]:
+                del self._by_host[host]
+
+
+async def serve_accepted(end: LocalEnd, handshakes: Handshakes, stream: trio.abc.Stream) -> None:
+    """Exchange hellos on an accepted connection, and serve it if it comes from a member."""
+    host, address = remote_address(stream)
+    keep_alive(stream)
+    async with AsyncExitStack() as closing:
+        closing.push_async_exit(stream)
+        try:
+            with handshakes.one_more(host):
+                connection = await _greet(end, stream, closing)
+        except trio.TooSlowError:
+            _refuse(end, host, address, f"no hello within {end.limits.hello_timeout_s:g} s")
+        except (trio.BrokenResourceError, RemoteProtocolError) as exc:
+            _refuse(end, host, address, describe(exc))
+        else:
+            why = await connection.run()
+            member = end.members.get(connection.node)
+            if member is not None and member.accepted is connection:
+                member.accepted = None
+            end.members.forget_observers()
+            end.log(logger.info, f"left {connection.node}", "peer disconnected", peer=connection.node, reason=why)
+
+
+async def _greet(end: LocalEnd, stream: trio.abc.Stream, closing: AsyncExitStack) -> PeerConnection:
+    """Exchange hellos as the accepting node. Raises RemoteProtocolError for a node that is refused, and
+    told so, unless its certificate is wrong. `closing` closes the connection."""
+    recognizes = False
+    with trio.fail_after(end.limits.hello_timeout_s):
+        if end.security is not None:
+            stream = await end.security.accept(stream)
+            closing.push_async_exit(stream)
+        hello = await receive_hello(stream)
+        member = end.members.get(hello.node_id)
+        if end.security is not None:
+            end.members.check_certificate(end.security, stream, hello.node_id)
+        has_place = member is not None or end.members.has_place
+        connected = None if member is None else member.counted
+        me = end.hello()
+        verdict = check_hello(me, hello, connected, has_place=has_place)
+        if verdict.refusal is Refusal.HISTORY:
+            end.meet_stranger(hello)
+        if verdict.refusal is Refusal.NONE:
+            member = end.members.setdefault(hello.node_id, Member())
+            recognizes = end.meet(member, hello)
+        await send_hello(
+            stream,
+            Welcome(
+                refusal=verdict.refusal,
+                message=verdict.message,
+                protocol=verdict.protocol,
+                recognized_as_voter=recognizes,
+                identity=me,
+                others=() if verdict.refusal is not Refusal.NONE else end.members.addresses_for(hello.node_id),
+            ),
+        )
+    if member is None or verdict.refusal is not Refusal.NONE:
+        raise RemoteProtocolError(verdict.message)
+    end.check_still_true(me)
+    member = end.members.setdefault(hello.node_id, member)
+    connection = end.connection(stream, hello, verdict.protocol, dialled=False, recognizes_peer=recognizes)
+    if member.accepted is not None:
+        member.accepted.close("the peer opened a new connection")
+    member.accepted = connection
+    if not member.is_named and not any(other.dialled for other in end.members.values()):
+        # This node reaches nobody that it knows. Whoever dials it has its name from the log.
+        member.told_address = hello.peer
+        end.members.dial_if_named(hello.node_id, member)
+    member.reached_us.set()
+    return connection
+
+
+def _refuse(end: LocalEnd, host: str, address: str, why: str) -> None:
+    end.log(logger.warning, host, "peer connection refused", address=address, reason=why)
