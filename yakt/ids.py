@@ -17,6 +17,8 @@ Instant = NewType("Instant", float)
 Uuid = NewType("Uuid", bytes)
 """16 bytes. Text shows them as Kafka does, in 22 characters of base64url."""
 
+NEVER = Instant(float("inf"))
+"""The deadline of something that is not due."""
 ZERO_UUID = Uuid(bytes(16))
 METADATA_TOPIC_ID = Uuid(bytes(15) + b"\x01")
 

@@ -69,7 +69,7 @@ import msgspec
 from msgspec.structs import replace
 
 from yakt.batch import ControlRecord, Endpoint, KRaftVersion, LeaderChange, RecordBatch, Voter, Voters
-from yakt.ids import ZERO_UUID, Epoch, Instant, NodeId, Offset, OffsetAndEpoch, ReplicaKey, Uuid
+from yakt.ids import NEVER, ZERO_UUID, Epoch, Instant, NodeId, Offset, OffsetAndEpoch, ReplicaKey, Uuid
 from yakt.raft import invariants, messages, voter_changes
 from yakt.raft.core import KRAFT_VERSIONS, ElectionState, LogState, RaftConfig, RaftCore
 from yakt.raft.effects import (
@@ -122,7 +122,6 @@ from yakt.raft.messages import (
     Message,
     SnapshotRange,
 )
-from yakt.raft.roles import NEVER
 
 CLUSTER_ID = "scripted"
 SNAPSHOT_SIZE = 100

@@ -16,10 +16,11 @@ from typing import cast
 import trio
 
 from yakt.errors import RefusedError
+from yakt.ids import NEVER
 from yakt.node.fetch_rounds import FetchRounds, Request, WaitingFetch
 from yakt.node.interface import Shared
 from yakt.node.leadership import Leadership
-from yakt.node.replica.driver import NEVER, Driver
+from yakt.node.replica.driver import Driver
 from yakt.raft.events import ObserverId, Received
 from yakt.raft.messages import FetchRequest, FetchResponse, FetchSnapshotRequest, FetchSnapshotResponse, Message
 

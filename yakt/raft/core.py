@@ -28,7 +28,7 @@ from collections.abc import Callable, Mapping
 from typing import assert_never
 
 from yakt.batch import Endpoint, RecordBatch
-from yakt.ids import Epoch, Instant, NodeId, Offset, ReplicaKey, Uuid
+from yakt.ids import NEVER, Epoch, Instant, NodeId, Offset, ReplicaKey, Uuid
 from yakt.raft import (
     fetch,
     fetch_snapshot,
@@ -92,7 +92,6 @@ from yakt.raft.pace import Pace
 from yakt.raft.peers import Distrust
 from yakt.raft.quorum import EPOCH_MAX, ElectionState, Quorum, RaftConfig, ReadTickets, SealControl, VoterInfo
 from yakt.raft.roles import (
-    NEVER,
     Candidate,
     Follower,
     Leader,

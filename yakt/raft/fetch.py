@@ -12,7 +12,7 @@ arrive show the follower that the leader is alive, and it sends requests that on
 from collections.abc import Sequence
 
 from yakt.batch import LeaderChange, RecordBatch, Voters
-from yakt.ids import Instant, NodeId, Offset, OffsetAndEpoch, ReplicaKey
+from yakt.ids import NEVER, Instant, NodeId, Offset, OffsetAndEpoch, ReplicaKey
 from yakt.raft import parked_fetches, reads, transitions, trust
 from yakt.raft.effects import Append, Disconnect, Effects, Send, Truncate
 from yakt.raft.events import ObserverId, Source
@@ -21,7 +21,6 @@ from yakt.raft.messages import Error, FetcherState, FetchRequest, FetchResponse,
 from yakt.raft.peers import Distrust
 from yakt.raft.quorum import Quorum
 from yakt.raft.roles import (
-    NEVER,
     Follower,
     InflightFetch,
     Leader,

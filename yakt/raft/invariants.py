@@ -3,10 +3,10 @@
 from itertools import pairwise
 
 from yakt.batch import Voters
-from yakt.ids import Offset
+from yakt.ids import NEVER, Offset
 from yakt.raft.messages import FetchRequest
 from yakt.raft.quorum import Quorum
-from yakt.raft.roles import NEVER, Candidate, Follower, Leader, Prospective, Resigned, Unattached
+from yakt.raft.roles import Candidate, Follower, Leader, Prospective, Resigned, Unattached
 
 
 def check(quorum: Quorum) -> None:

@@ -5,11 +5,11 @@ leader goes on accepting writes meanwhile. Under constant load no voter ever has
 time it is enough to have all committed records.
 """
 
-from yakt.ids import Instant, NodeId
+from yakt.ids import NEVER, Instant, NodeId
 from yakt.raft import transitions
 from yakt.raft.effects import Effects
 from yakt.raft.quorum import Quorum
-from yakt.raft.roles import NEVER, Leader, LeadershipTransfer
+from yakt.raft.roles import Leader, LeadershipTransfer
 
 
 def begin(quorum: Quorum, effects: Effects, leader: Leader, to: NodeId | None) -> None:

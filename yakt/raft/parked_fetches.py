@@ -7,12 +7,12 @@ Only the fetches of nodes are parked here. Those of observers outside the cluste
 they reach the core (`yakt.node.observers`).
 """
 
-from yakt.ids import Instant, Offset
+from yakt.ids import NEVER, Instant, Offset
 from yakt.raft.effects import Effects, Send
 from yakt.raft.events import Source
 from yakt.raft.messages import Error, FetchRequest, FetchResponse, LogRange
 from yakt.raft.quorum import Quorum
-from yakt.raft.roles import NEVER, Leader, ParkedFetch
+from yakt.raft.roles import Leader, ParkedFetch
 
 
 def respond_or_park(

@@ -14,13 +14,13 @@ This is the ReadIndex of Ongaro's Raft dissertation (6.4), with Fetch in place o
   confirmation of one confirms all before it. Reads with tickets in (`ReadTickets.confirmed`, `ReadTickets.asked`] wait.
 """
 
-from yakt.ids import Instant
+from yakt.ids import NEVER, Instant
 from yakt.raft import parked_fetches, transitions
 from yakt.raft.effects import ConfirmReads, Effects, Send
 from yakt.raft.events import Source
 from yakt.raft.messages import Error, ReadIndexRequest, ReadIndexResponse
 from yakt.raft.quorum import Quorum
-from yakt.raft.roles import NEVER, Follower, InflightReadIndex, Leader, ReadRound
+from yakt.raft.roles import Follower, InflightReadIndex, Leader, ReadRound
 
 
 def on_read_requested(quorum: Quorum, effects: Effects, ticket: int) -> None:

@@ -11,11 +11,9 @@ from typing import ClassVar, TypeAlias
 import attrs
 import msgspec
 
-from yakt.ids import Epoch, Instant, NodeId, Offset, OffsetAndEpoch, ReplicaKey
+from yakt.ids import NEVER, Epoch, Instant, NodeId, Offset, OffsetAndEpoch, ReplicaKey
 from yakt.raft.events import Source
 from yakt.raft.messages import FetcherState, FetchRequest, FetchSnapshotRequest
-
-NEVER = Instant(inf)
 
 
 class InflightFetch(msgspec.Struct, frozen=True, gc=False):

@@ -5,13 +5,13 @@ the others could do better without it. A node whose disk hangs also **sits out**
 it altogether, and it could not even say what is wrong.
 """
 
-from yakt.ids import Instant
+from yakt.ids import NEVER, Instant
 from yakt.raft import transitions
 from yakt.raft.effects import Effects
 from yakt.raft.messages import FetcherState, Message, VoteRequest, VoteResponse
 from yakt.raft.pace import BLOCKS_IN_A_ROW
 from yakt.raft.quorum import Quorum
-from yakt.raft.roles import NEVER, Leader
+from yakt.raft.roles import Leader
 
 
 def sits_out(quorum: Quorum, message: Message) -> bool:

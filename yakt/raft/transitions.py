@@ -18,12 +18,11 @@ the end of the step.
 """
 
 from yakt.batch import ControlRecord, KRaftVersion, LeaderChange, RecordBatch
-from yakt.ids import Epoch, NodeId, ReplicaKey
+from yakt.ids import NEVER, Epoch, NodeId, ReplicaKey
 from yakt.raft import first_disks, trust
 from yakt.raft.effects import Append, ChangeLeader, Effects, SaveElection
 from yakt.raft.quorum import ElectionState, Quorum
 from yakt.raft.roles import (
-    NEVER,
     Candidate,
     Follower,
     Leader,

@@ -2,9 +2,8 @@
 
 import attrs
 
-from yakt.ids import Instant
+from yakt.ids import NEVER, Instant
 from yakt.lab.sessions.broker import BrokerPhase, SimulatedBroker
-from yakt.lab.sessions.settings import NEVER
 from yakt.metadata.answers import Result
 from yakt.net.address import Address
 

@@ -10,8 +10,8 @@ from enum import Enum
 import attrs
 
 from yakt.errors import RefusedError
-from yakt.ids import Instant, Uuid, format_uuid
-from yakt.lab.sessions.settings import NEVER, BrokerStep, RandomFloat, SwarmRequest, SwarmSettings
+from yakt.ids import NEVER, Instant, Uuid, format_uuid
+from yakt.lab.sessions.settings import BrokerStep, RandomFloat, SwarmRequest, SwarmSettings
 from yakt.metadata.answers import Answer, Result
 
 TIMEOUT_MS = 3000

@@ -1,15 +1,12 @@
 """The settings of a swarm, and the values that its parts exchange. Pure."""
 
 from collections.abc import Callable
-from math import inf
 from typing import Literal, TypeAlias
 
 import attrs
 
-from yakt.ids import Instant
 from yakt.metadata.answers import Pairs, Result
 
-NEVER = Instant(inf)
 RandomFloat: TypeAlias = Callable[[], float]
 """Returns a number from 0, inclusive, to 1, exclusive."""
 RandomByName: TypeAlias = Callable[[str], RandomFloat]

@@ -17,7 +17,7 @@ import attrs
 
 from yakt.batch import Endpoint, Voters
 from yakt.errors import ViolationError
-from yakt.ids import Epoch, Instant, NodeId, Offset, OffsetAndEpoch, ReplicaKey, Uuid
+from yakt.ids import NEVER, Epoch, Instant, NodeId, Offset, OffsetAndEpoch, ReplicaKey, Uuid
 from yakt.image.image import MetadataImage
 from yakt.lab.sim.disk import SimulatedDisk, StoredSnapshot
 from yakt.lab.sim.histories import Histories, History
@@ -52,7 +52,6 @@ from yakt.raft.roles import Leader, Role
 CLUSTER_ID = "c2ltdWxhdGVkLWNsdXN0ZQ"
 START_MS = 1_700_000_000_000
 """The wall clock at the start of a run."""
-NEVER = float("inf")
 DEFERRED_MAX = 2000
 """How many events wait for a paused node; further ones are lost."""
 CHECK_EVERY = 5
@@ -239,7 +238,7 @@ class SimulatedNode(ABC):
         self.vote_requests: dict[tuple[Source, int], VoteRequest] = {}
         """By sender and correlation number, so that the checker knows what a VoteResponse answers."""
         self._deferred: list[tuple[Callable[..., None], tuple[object, ...]]] = []
-        self._timer = NEVER
+        self._timer: float = NEVER
         self._has_flushed = False
         """Whether a flush has begun since a probe was last due."""
         newest = self.disk.newest_snapshot

@@ -11,9 +11,9 @@ from collections.abc import Iterator, Mapping
 import attrs
 
 from yakt.errors import RefusedError
-from yakt.ids import Instant
+from yakt.ids import NEVER, Instant
 from yakt.lab.sessions.broker import SimulatedBroker
-from yakt.lab.sessions.settings import NEVER, RandomFloat, SwarmRequest, WantedIsr
+from yakt.lab.sessions.settings import RandomFloat, SwarmRequest, WantedIsr
 from yakt.metadata.answers import Answer, Pairs, Result
 
 REACT_S = (0.5, 3.0)

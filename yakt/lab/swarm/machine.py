@@ -14,11 +14,10 @@ from typing import TypeAlias, assert_never
 import attrs
 
 from yakt.client.replies import Event
-from yakt.ids import Instant
+from yakt.ids import NEVER, Instant
 from yakt.lab.sessions.broker import BrokerPhase, SimulatedBroker
 from yakt.lab.sessions.orders import Action, Order
 from yakt.lab.sessions.settings import (
-    NEVER,
     BrokerStep,
     Completed,
     Notice,

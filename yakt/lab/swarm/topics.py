@@ -9,8 +9,8 @@ from collections.abc import Iterator, Sequence
 from itertools import chain
 
 from yakt.errors import RefusedError
-from yakt.ids import Instant
-from yakt.lab.sessions.settings import NEVER, RandomFloat, SwarmRequest, SwarmSettings, TopicChange
+from yakt.ids import NEVER, Instant
+from yakt.lab.sessions.settings import RandomFloat, SwarmRequest, SwarmSettings, TopicChange
 from yakt.metadata.answers import Result
 
 CREATED_TOGETHER_MAX = 1000

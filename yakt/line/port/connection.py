@@ -8,7 +8,7 @@ from typing import TypeAlias
 import msgspec
 import trio
 
-from yakt.line.port.poller import NEVER
+from yakt.ids import NEVER
 from yakt.line.port.request_reader import RequestReader
 from yakt.line.port.submission import LineSubmission
 from yakt.line.replies import ReplyFormat
@@ -111,11 +111,11 @@ class LineConnection:
         """Tells the service that the client is no longer logged in with a password."""
         self.mask = 0
         """What the poller reports about this connection."""
-        self.deadline = NEVER
+        self.deadline: float = NEVER
         """When the client must have read more of its replies, or have closed the connection."""
-        self.line_deadline = NEVER
+        self.line_deadline: float = NEVER
         """When the end of a line must have arrived."""
-        self.rows_deadline = NEVER
+        self.rows_deadline: float = NEVER
         """When its submission must leave the row budget, or the queue before it."""
         self.discarded = 0
         """Bytes that were discarded while draining."""

@@ -25,14 +25,14 @@ from time import monotonic
 import trio
 
 from yakt.errors import RefusedError
-from yakt.ids import Instant
+from yakt.ids import NEVER, Instant
 from yakt.line.port.accept import Acceptor, ClientLimits, ListeningSocket
 from yakt.line.port.commands import ConnectionCommands
 from yakt.line.port.commands import ServerInfo as ServerInfo
 from yakt.line.port.connection import CLOSED, DRAINING, OPEN, ClientSocket, LineConnection
 from yakt.line.port.handshakes import Handshakes
 from yakt.line.port.logins import LineLogins
-from yakt.line.port.poller import AGAIN, DUE, NEVER, READ, WRITE, Poller
+from yakt.line.port.poller import AGAIN, DUE, READ, WRITE, Poller
 from yakt.line.port.row_budget import LARGE, RowBudget
 from yakt.line.port.submission import PIECE_SIZE, LineSubmission, Reply, format_few, format_pieces, take_requests
 from yakt.line.port.watches import Watches

@@ -11,12 +11,12 @@ from time import monotonic
 
 import trio
 
+from yakt.ids import NEVER
 from yakt.line.port import readiness
 from yakt.line.port.readiness import READ as READ
 from yakt.line.port.readiness import WRITE as WRITE
 
 AGAIN, DUE = 1 << 16, 1 << 17
-NEVER = float("inf")
 
 
 class Poller:

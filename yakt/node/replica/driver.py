@@ -20,7 +20,7 @@ from msgspec.structs import replace
 
 from yakt.controller.active import ActiveController
 from yakt.errors import RefusedError
-from yakt.ids import Epoch, Instant, NodeId, Offset, OffsetAndEpoch
+from yakt.ids import NEVER, Epoch, Instant, NodeId, Offset, OffsetAndEpoch
 from yakt.metadata.answers import Result
 from yakt.metadata.records import RegisterControllerRecord
 from yakt.node.errors import changed_before_confirmed, no_leader, not_leader_any_more, timed_out
@@ -42,7 +42,6 @@ QUEUE_MAX = 20_000
 """Commands that may wait to be decided; more are refused as OVERLOADED."""
 TURN_RECORDS = 2000
 """No further command is decided in a turn that has made so many records: that takes some 50 ms."""
-NEVER = Instant(float("inf"))
 
 
 class FlushState(Enum):
