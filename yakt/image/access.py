@@ -50,7 +50,7 @@ UNRESTRICTED = Viewer()
 """A super user, a node itself, and everybody where no permission is needed."""
 
 
-class _User(Viewer):
+class _UserViewer(Viewer):
     """Decides by the rules of Kafka's StandardAuthorizer. Without a principal, nothing is allowed."""
 
     def __init__(
@@ -92,7 +92,7 @@ class _User(Viewer):
         return self._principal in (owner, token["requester"], *renewers) or self.may(on_tokens_of(owner))
 
 
-NOBODY: Viewer = _User(MetadataImage, "", "", allow_without_acl=False)
+NOBODY: Viewer = _UserViewer(MetadataImage, "", "", allow_without_acl=False)
 """A client that has not said who it is."""
 
 
@@ -128,7 +128,7 @@ class AccessRules(msgspec.Struct, frozen=True):
         """What this principal may do from this address. `image` returns the one whose ACLs count."""
         if principal in self.super_users:
             return UNRESTRICTED
-        return _User(image, principal, host_of(address), allow_without_acl=self.allow_without_acl)
+        return _UserViewer(image, principal, host_of(address), allow_without_acl=self.allow_without_acl)
 
     def sender(self, image: Callable[[], MetadataImage], origin: Origin) -> Viewer:
         """The same for the sender of a request, who may be a node."""

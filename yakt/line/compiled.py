@@ -34,7 +34,7 @@ UNUSUAL = (AttributeError, LookupError, TypeError, ValueError, RecursionError, m
 @cache
 def line_reader(spec: CommandSpec) -> LineReader:
     """The compiled function for any line of this command."""
-    reader: LineReader = _ReaderSource(spec, is_plain=False).compile()
+    reader: LineReader = _LineReaderSource(spec, is_plain=False).compile()
     return reader
 
 
@@ -43,7 +43,7 @@ def plain_reader(spec: CommandSpec) -> PlainReader | None:
     """The compiled function for plain lines of this command; None if they may have different numbers of words."""
     if any(not one.required or one.repeated or accepts(one.type, "") for one in spec.arguments):
         return None
-    reader: PlainReader = _ReaderSource(spec, is_plain=True).compile()
+    reader: PlainReader = _LineReaderSource(spec, is_plain=True).compile()
     return reader
 
 
@@ -56,7 +56,7 @@ def accepts(kind: ArgumentType, value: str) -> bool:
     return True
 
 
-class _ReaderSource:
+class _LineReaderSource:
     """The lines of one function, and the objects that they name.
 
     Each field of the command has a local variable, `of_…`, which is None until an argument gives it a value. The parts

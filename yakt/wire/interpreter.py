@@ -67,7 +67,7 @@ def read(
 ) -> tuple[T, int]:
     """Decode the value at `position`. Returns it, and the position after it, at most `end`. Raises CodecError."""
     element_limit = None if elements_max is None else ElementLimit(elements_max)
-    reading = _Reading(data, end, version, flexible, element_limit)
+    reading = _FieldReading(data, end, version, flexible, element_limit)
     return reading.struct(declared, position, declared.cls.__name__)
 
 
@@ -207,7 +207,7 @@ def is_counted(kind: Array) -> bool:
     return kind.of is UUID or not isinstance(kind.of, Fixed)
 
 
-class _Reading:
+class _FieldReading:
     """Decodes one value."""
 
     def __init__(self, data: bytes, end: int, version: int, flexible: bool, element_limit: ElementLimit | None) -> None:
@@ -234,7 +234,7 @@ class _Reading:
                 self._cut_short(path, position)
             for tag, start, end in found:
                 if known := tagged.get(tag):
-                    inner = _Reading(self.data, end, self.version, self.flexible, self.element_limit)
+                    inner = _FieldReading(self.data, end, self.version, self.flexible, self.element_limit)
                     values[known.name], after = inner.value(known.type, start, f"{path}.{known.name}")
                     if after != end:
                         raise CodecError(f"{path}.{known.name}: {end - after} bytes after the value", after)

@@ -66,7 +66,7 @@ class Measured:
 
 
 @attrs.define(eq=False)
-class _Client:
+class _LoadClient:
     sock: socket.socket
     sent: deque[tuple[float, int]] = attrs.Factory(deque)
     """When lines were sent, and how many at once; the oldest first."""
@@ -87,7 +87,7 @@ class Load:
         self._shape = shape
         self._make = make
         self._selector = selectors.DefaultSelector()
-        self._clients: dict[int, _Client] = {}
+        self._clients: dict[int, _LoadClient] = {}
         self._latencies: list[tuple[float, int]] = []
         self._errors: list[str] = []
         self._error_count = 0
@@ -97,7 +97,7 @@ class Load:
             for number in range(shape.connections):
                 address = addresses[number % len(addresses)]
                 sock = connect(address).socket
-                self._clients[sock.fileno()] = _Client(sock)
+                self._clients[sock.fileno()] = _LoadClient(sock)
                 sock.setblocking(False)
                 self._selector.register(sock, selectors.EVENT_READ)
         except BaseException:
@@ -168,7 +168,7 @@ class Load:
                 if event & selectors.EVENT_READ:
                     self._receive(client)
 
-    def _receive(self, client: _Client) -> None:
+    def _receive(self, client: _LoadClient) -> None:
         try:
             data = client.sock.recv(RECEIVE_BYTES)
         except ssl.SSLWantReadError:  # the record is not complete
@@ -212,7 +212,7 @@ class Load:
             found = [line for line in lines.split(b"\n") if line.startswith(b"ERR")]
             self._errors += [line.decode("utf-8", "replace") for line in found[: ERRORS_KEPT - len(self._errors)]]
 
-    def _send(self, client: _Client, count: int) -> None:
+    def _send(self, client: _LoadClient, count: int) -> None:
         data = self._make(count)
         client.sent.append((time.perf_counter(), count))
         if client.unsent:
@@ -221,7 +221,7 @@ class Load:
         client.unsent = memoryview(data)
         self._flush(client)
 
-    def _flush(self, client: _Client) -> None:
+    def _flush(self, client: _LoadClient) -> None:
         try:
             sent = client.sock.send(client.unsent)
         except (BlockingIOError, ssl.SSLWantWriteError):

@@ -34,7 +34,7 @@ committed, and who led and got votes in each epoch. The cost of a check depends 
 **A disk that is rolled back** forgets votes and records that others rely on. No Raft can prevent that it then helps to
 elect a second leader of an epoch, or one that lacks committed records. So after a rollback, the first such violation
 marks the history as split, and ends these checks. What `yakt.lab.sim.node` checks is still demanded: no node truncates
-below the high watermark that it knows, histories never mix, and no node ends (but see `History.has_twin_records`).
+below the high watermark that it knows, histories never mix, and no node ends (but see `has_twin_records`).
 """
 
 from collections.abc import Callable, Collection, Iterable, Mapping

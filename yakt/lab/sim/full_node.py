@@ -282,7 +282,7 @@ class FullNode(SimulatedNode):
         source: NodeId,
         message: Message | ForwardedWrites | ForwardedResults,
         correlation: int,
-        origin: network.Origin,
+        origin: network.SenderFacts,
     ) -> None:
         if not isinstance(message, ForwardedWrites | ForwardedResults):
             super().receive(source, message, correlation, origin)

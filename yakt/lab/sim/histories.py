@@ -17,7 +17,7 @@ from yakt.lab.sim.disk import StoredSnapshot
 
 
 @attrs.frozen(eq=False)
-class History:
+class SimulatedHistory:
     """What its nodes have done, and what they have told their clients."""
 
     checker: Checker
@@ -44,7 +44,9 @@ class Histories:
         self.main = self.begin(voters)
         """The one that the operator means. Clients write to it, and it must make progress in the end."""
 
-    def begin(self, voters: Collection[NodeId], start: OffsetAndEpoch = BEGINNING, log_hash: int = 0) -> History:
+    def begin(
+        self, voters: Collection[NodeId], start: OffsetAndEpoch = BEGINNING, log_hash: int = 0
+    ) -> SimulatedHistory:
         """A new history without nodes. Its log starts at `start`, and `log_hash` stands for all that is below."""
         checker = Checker(voters, self._writes_of, start, log_hash)
-        return History(checker, ClientHistory(checker))
+        return SimulatedHistory(checker, ClientHistory(checker))

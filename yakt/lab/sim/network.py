@@ -13,7 +13,7 @@ from typing import NamedTuple, Protocol, TypeAlias
 
 from yakt.batch import RecordBatch
 from yakt.ids import NodeId, ReplicaKey
-from yakt.lab.sim.histories import History
+from yakt.lab.sim.histories import SimulatedHistory
 from yakt.lab.sim.parameters import Parameters
 from yakt.lab.sim.scheduler import Scheduler
 from yakt.raft.events import BytesArrived, Event, PeerMet, StrangerMet
@@ -53,10 +53,10 @@ SMALL_BYTES = 100
 """The size of a message without records, and of a control batch."""
 
 
-class Origin(NamedTuple):
+class SenderFacts(NamedTuple):
     """What the simulator knows of the sender of a message, and the receiver does not."""
 
-    history: History
+    history: SimulatedHistory
     has_log: bool
     """Whether any node of that history had a log. Until then, it has no epoch of its own to hand on."""
     empty_disk: ReplicaKey | None
@@ -69,7 +69,7 @@ class NetworkNode(Protocol):
     blocked_until: float
 
     @property
-    def origin(self) -> Origin: ...
+    def origin(self) -> SenderFacts: ...
 
     @property
     def hello(self) -> PeerMet: ...
@@ -80,7 +80,7 @@ class NetworkNode(Protocol):
     @property
     def is_responsive(self) -> bool: ...
 
-    def receive(self, source: NodeId, message: Message, correlation: int, origin: Origin) -> None: ...
+    def receive(self, source: NodeId, message: Message, correlation: int, origin: SenderFacts) -> None: ...
 
     def handle(self, event: Event) -> None: ...
 
@@ -122,7 +122,7 @@ class SimulatedConnection:
         """When the last message of each side arrives. With tcp, later ones arrive after it."""
         self.busy_until = dict(self.latest)
         """On a slow link: when the last byte that each side has sent so far will have left."""
-        self.held: list[tuple[NodeId, Message, int, Origin]] = []
+        self.held: list[tuple[NodeId, Message, int, SenderFacts]] = []
         """Messages that wait, in order, until their direction is no longer blocked, each after its sender."""
 
 
@@ -198,7 +198,7 @@ class Network:
         source: NodeId,
         message: Message,
         correlation: int,
-        origin: Origin,
+        origin: SenderFacts,
     ) -> None:
         target = link.acceptor if source == link.dialler else link.dialler
         # A response is lost with its connection. A request may wait in the receiver's kernel, and be read after the

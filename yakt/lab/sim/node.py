@@ -20,8 +20,8 @@ from yakt.errors import ViolationError
 from yakt.ids import NEVER, Epoch, Instant, NodeId, Offset, OffsetAndEpoch, ReplicaKey, Uuid
 from yakt.image.image import MetadataImage
 from yakt.lab.sim.disk import SimulatedDisk, StoredSnapshot
-from yakt.lab.sim.histories import Histories, History
-from yakt.lab.sim.network import Network, Origin
+from yakt.lab.sim.histories import Histories, SimulatedHistory
+from yakt.lab.sim.network import Network, SenderFacts
 from yakt.lab.sim.node_storage import NodeStorage
 from yakt.lab.sim.parameters import Parameters
 from yakt.lab.sim.requests import ClientRead, ClientWrites
@@ -122,9 +122,9 @@ class SimulatedNode(ABC):
         self.high_watermark = Offset(0)
         self.changes_asked: list[float] = []
         """When it got each request to change the voters that it has not answered."""
-        self._founded: dict[ReplicaKey, History] = {}
+        self._founded: dict[ReplicaKey, SimulatedHistory] = {}
         """The history in which each of its disks has last stood for election without a log."""
-        self._sender: Origin | None = None
+        self._sender: SenderFacts | None = None
         """Of the message that the next step handles."""
 
     def _new_key(self) -> ReplicaKey:
@@ -168,9 +168,9 @@ class SimulatedNode(ABC):
         return min(self.changes_asked, default=0.0)
 
     @property
-    def origin(self) -> Origin:
+    def origin(self) -> SenderFacts:
         is_empty = not self.disk.end_offset
-        return Origin(self.history, not is_empty or bool(self.checker.hashes), self.key if is_empty else None)
+        return SenderFacts(self.history, not is_empty or bool(self.checker.hashes), self.key if is_empty else None)
 
     @staticmethod
     def can_repeat(write: WriteId) -> bool:
@@ -306,14 +306,16 @@ class SimulatedNode(ABC):
         self.log(f"crashes {reason}; {lost} batches that were not flushed are lost")
         self.on_crash(self)
 
-    def replace_disk(self, history: History | None = None, disk: SimulatedDisk | None = None) -> None:
+    def replace_disk(self, history: SimulatedHistory | None = None, disk: SimulatedDisk | None = None) -> None:
         """Give a node that is down another disk, by default an empty one, and with it a new directory id."""
         assert self.core is None
         self.disks += 1
         self.move_to(history or self.histories.begin(self.voters), disk or SimulatedDisk(), self._new_key())
         self.log("has a new disk")
 
-    def move_to(self, history: History, disk: SimulatedDisk | None = None, key: ReplicaKey | None = None) -> None:
+    def move_to(
+        self, history: SimulatedHistory, disk: SimulatedDisk | None = None, key: ReplicaKey | None = None
+    ) -> None:
         """Leave one history for another, perhaps with another disk and directory id."""
         self.checker.left(self, self.scheduler.now)
         if disk is not None:
@@ -391,7 +393,7 @@ class SimulatedNode(ABC):
         """Where brokers reach this node. The port changes with every third start."""
         return (Endpoint("CONTROLLER", "127.0.0.1", 7400 + self.id + 10 * (self.incarnation // 3)),)
 
-    def receive(self, source: NodeId, message: Message, correlation: int, origin: Origin) -> None:
+    def receive(self, source: NodeId, message: Message, correlation: int, origin: SenderFacts) -> None:
         """A message of a peer has arrived."""
         if not self.can_run_now(self.receive, source, message, correlation, origin):
             return
@@ -470,7 +472,7 @@ class SimulatedNode(ABC):
                 return int(self.scheduler.random.random() * len(effects))
         return -1
 
-    def _is_own_voters_vote(self, sender: Origin, effect: do.Effect) -> bool:
+    def _is_own_voters_vote(self, sender: SenderFacts, effect: do.Effect) -> bool:
         """A voter without a log may have heard another history's epoch. Its vote in this history's own still counts."""
         is_own_election = (
             type(effect) is do.SaveElection and effect.voted == self.key and effect.leader_id in (None, self.id)

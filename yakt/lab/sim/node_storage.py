@@ -9,7 +9,7 @@ from yakt.errors import ViolationError
 from yakt.ids import ZERO_UUID, Epoch, NodeId, Offset, OffsetAndEpoch, ReplicaKey, Uuid
 from yakt.lab.sim.checker import Checker
 from yakt.lab.sim.disk import SavedElection, StoredSnapshot
-from yakt.lab.sim.histories import History
+from yakt.lab.sim.histories import SimulatedHistory
 from yakt.lab.sim.message_checks import CheckedNode
 from yakt.lab.sim.network import Network, batch_bytes
 from yakt.lab.sim.parameters import Parameters
@@ -34,7 +34,7 @@ class StoringNode(CheckedNode, Protocol):
     """The part of a node that its storage uses."""
 
     checker: Checker
-    history: History
+    history: SimulatedHistory
     network: Network
     parameters: Parameters
     scheduler: Scheduler

@@ -11,7 +11,7 @@ from yakt.errors import ReplayError, ViolationError
 from yakt.ids import Epoch, NodeId, Offset, OffsetAndEpoch, Uuid
 from yakt.image.image import MetadataImage
 from yakt.lab.sim.disk import SavedElection, SimulatedDisk, StoredSnapshot
-from yakt.lab.sim.histories import History
+from yakt.lab.sim.histories import SimulatedHistory
 from yakt.lab.sim.node import START_MS, SimulatedNode
 from yakt.lab.sim.operator import Operator
 from yakt.ops.backup.only_voter import recovered_state
@@ -30,11 +30,11 @@ class Repairs:
         self.histories = operator.histories
         self.nodes = operator.nodes
         self.voters = voters
-        self._backup: tuple[History, SimulatedDisk, Offset] | None = None
+        self._backup: tuple[SimulatedHistory, SimulatedDisk, Offset] | None = None
         """A copy of a disk of that history, and the end of what its node knew to be committed."""
         self._restored: set[Uuid] = set()
         self._has_lost_count = False
-        self._made: dict[History, int] = {}
+        self._made: dict[SimulatedHistory, int] = {}
         """By all restores and recoveries so far, each with the number of jumps that it counts as."""
 
     def repair_at_random(self) -> None:
@@ -90,11 +90,11 @@ class Repairs:
         node.voters = tuple(self.nodes if is_in_log else self.histories.main.checker.first_voters)
         node.replace_disk()
 
-    def _make_main(self, history: History) -> None:
+    def _make_main(self, history: SimulatedHistory) -> None:
         self.scheduler.log("sim", f"goes on with the history that starts at {history.checker.start}")
         self.histories.main = history
 
-    def _recover(self, node: SimulatedNode, *, is_mistake: bool = False) -> History | None:
+    def _recover(self, node: SimulatedNode, *, is_mistake: bool = False) -> SimulatedHistory | None:
         """None if its log cannot be replayed."""
         node.crash("to be recovered")
         old, history_id = node.disk, Uuid(self.scheduler.random.randbytes(16))
@@ -114,7 +114,7 @@ class Repairs:
         node.log(f"is recovered at {state.snapshot_id}")
         return history
 
-    def _restore(self, nodes: Sequence[SimulatedNode], *, is_mistake: bool) -> History | None:
+    def _restore(self, nodes: Sequence[SimulatedNode], *, is_mistake: bool) -> SimulatedHistory | None:
         """None if the backup is of a cluster that had not begun or is in doubt, or if an equal one was restored."""
         assert self._backup is not None
         source, saved, end_offset = self._backup
@@ -136,19 +136,23 @@ class Repairs:
             node.log(f"is restored at {state.snapshot_id}")
         return history
 
-    def _made_since(self, history: History) -> list[History]:
+    def _made_since(self, history: SimulatedHistory) -> list[SimulatedHistory]:
         """A careful operator tells the command how many restores and recoveries there were since its source began."""
         made = list(self._made)
         since = made[made.index(history) + 1 :] if history in made else made
         self._has_lost_count |= self._jumps(since) > AGAIN_MAX
         return [] if self._has_lost_count else since
 
-    def _jumps(self, histories: Sequence[History]) -> int:
+    def _jumps(self, histories: Sequence[SimulatedHistory]) -> int:
         return sum(self._made[history] for history in histories)
 
     def _begin(
-        self, earlier: Sequence[History], voters: Sequence[NodeId], state: RestoredState, snapshot: StoredSnapshot
-    ) -> History:
+        self,
+        earlier: Sequence[SimulatedHistory],
+        voters: Sequence[NodeId],
+        state: RestoredState,
+        snapshot: StoredSnapshot,
+    ) -> SimulatedHistory:
         """`earlier` are the history that the snapshot comes from, and those that were made since."""
         start = state.snapshot_id
         for lost in (history.checker for history in earlier):
