@@ -58,6 +58,8 @@ class MetadataImage(State):
         self.is_lenient = lenient
         self.skipped = 0
         """How many records were skipped. If any were, the image may differ from the cluster's metadata."""
+        self.is_partial = False
+        """Whether records are left out on purpose, so that its hash cannot be that of the leader's image."""
         self.end_offset = 0
         self.epoch = 0
         """The leader epoch of the last record; 0 before the first."""
@@ -299,7 +301,7 @@ class MetadataImage(State):
 
     def _compare_hash(self, state: State, form: int, offset: int, leaders_hash: int) -> None:
         """Compare this image with the leader's hash of the image below `offset`. Raises ReplayError if they differ."""
-        if form != HASH_FORM or self.skipped:
+        if form != HASH_FORM or self.skipped or self.is_partial:
             return  # computed by another release, in a way that this one does not know; or known to differ
         if leaders_hash != state.hash:
             raise ReplayError(

@@ -71,7 +71,7 @@ class SelectedReader:
                 raise errors.offset_compacted(self.store.start_offset) from None
             image = loader.finish()
         image.recent_changes.recording = False
-        image.skipped = 1  # so its hash is not compared with the leader's
+        image.is_partial = True
         return image
 
     async def replay(self, image: MetadataImage, end_offset: int, selection: Selection) -> AsyncGenerator[Step, None]:
