@@ -24,10 +24,6 @@ class Logger:
     def __init__(self) -> None:
         self.write: Write = _print
 
-    def debug(self, event: str, /, **details: object) -> None:
-        """What helps to find a fault."""
-        self.write("debug", event, details)
-
     def info(self, event: str, /, **details: object) -> None:
         """What an operator may want to know."""
         self.write("info", event, details)

@@ -11,7 +11,7 @@ from yakt.kafka import apis
 from yakt.kafka.apis import CREATE_TOPICS
 from yakt.kafka.codec import Header, decode_response, encode_response
 from yakt.kafka.messages import topics as wire
-from yakt.kafka.topics import DETAILS_SINCE, create_topics
+from yakt.kafka.topics import create_topics
 from yakt.metadata import commands as c
 from yakt.metadata.answers import Answer
 from yakt.metadata.request import Request
@@ -62,7 +62,7 @@ def test_topics_with_equal_configs_share_them_in_the_response(version: int) -> N
     header = Header(CREATE_TOPICS, version, 1, None, 0)
     _, told = decode_response(CREATE_TOPICS, version, encode_response(header, response))
     assert [topic.name for topic in told.topics] == [f"t{n}" for n in range(5)]
-    if version < DETAILS_SINCE:
+    if version < 5:  # later responses have the partitions, replication factor and configs
         assert {topic.configs for topic in told.topics} == {None}
         return
     assert [topic.configs for topic in told.topics] == [topic.configs for topic in response.topics]

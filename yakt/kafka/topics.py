@@ -22,8 +22,6 @@ from yakt.metadata.topic_names import METADATA_TOPIC, check_name
 
 DELETION_DISABLED_SINCE = 3
 """The first version of DeleteTopics whose clients know the error TOPIC_DELETION_DISABLED."""
-DETAILS_SINCE = 5
-"""The first version of CreateTopics whose response has the partitions, replication factor and configs of each topic."""
 
 
 def create_topics(request: wire.CreateTopicsRequest, context: RequestContext) -> Plan:

@@ -51,7 +51,7 @@ EVERYBODY = "User:*"
 """In an ACL, the principal that stands for all."""
 LITERAL, PREFIXED = PATTERNS["LITERAL"], PATTERNS["PREFIXED"]
 ALL = OPERATIONS["ALL"]
-DENY, ALLOW = PERMISSIONS["DENY"], PERMISSIONS["ALLOW"]
+ALLOW = PERMISSIONS["ALLOW"]
 
 RESOURCE_TYPE_NAMES = {number: word for word, number in RESOURCE_TYPES.items()}
 PATTERN_NAMES = {number: word for word, number in PATTERNS.items()}

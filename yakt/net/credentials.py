@@ -75,10 +75,6 @@ class Credentials:
         """That the certificate or an authority in its chain is not valid, or expires soon; None while there is time."""
         return time_problem(self.current.chain, time.time())
 
-    def reload(self) -> None:
-        """Read the files again, and use them. Raises CredentialsError, and then nothing has changed."""
-        self.replace(self.files.read())
-
     def replace(self, new: NodeCertificate) -> int:
         """Use this certificate from now on. Returns how many connections were ended, as their authority is gone."""
         old, self.current = self.current, new

@@ -98,7 +98,6 @@ UUID = Fixed("uuid", "16s", 16)
 STRING = String()
 NULLABLE_STRING = String(nullable=True)
 BYTES = Bytes()
-NULLABLE_BYTES = Bytes(nullable=True)
 
 Int8: TypeAlias = Annotated[int, INT8]
 Int16: TypeAlias = Annotated[int, INT16]

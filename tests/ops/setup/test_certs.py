@@ -34,7 +34,7 @@ def test_new_add_and_renew(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -
     assert main(["certs", "add", str(certs), "3=host3"]) == 0
     assert main(["certs", "renew", str(certs)]) == 0
     assert credentials(certs, "node3").trouble() is None
-    before.reload()
+    before.replace(before.files.read())
     assert before.trouble() is None
     assert before.names == ["host1", "10.0.0.1"]
 
