@@ -24,7 +24,7 @@ def test_a_child_imports_nothing_from_the_working_directory(tmp_path: Path) -> N
 
 def test_a_child_finds_the_checkout_that_its_parent_runs_from(tmp_path: Path) -> None:
     (tmp_path / "yakt").mkdir()
-    (tmp_path / "yakt" / "dev").symlink_to(ROOT / "yakt" / "dev")
+    (tmp_path / "yakt" / "lab").symlink_to(ROOT / "yakt" / "lab")
     (tmp_path / "yakt" / "__init__.py").touch()
     (tmp_path / "yakt" / "__main__.py").write_text("print('another checkout')\n")
     done = subprocess.run([sys.executable, "-c", PARENT], cwd=tmp_path, capture_output=True, text=True)
