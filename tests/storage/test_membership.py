@@ -1,11 +1,24 @@
 """What a directory knows of its cluster: the voters, the history, and what is committed; and what it keeps aside."""
 
+import contextlib
+import itertools
 from pathlib import Path
 
 import pytest
 
-from tests.storage.directories import CLUSTER, DIRECTORY_ID, NODE, NOW_MS, replica
-from tests.storage.fake_files import FakeFiles
+from tests.storage.directories import (
+    CLUSTER,
+    DIRECTORY_ID,
+    NODE,
+    NOW_MS,
+    data,
+    flush,
+    read_all,
+    replica,
+    snapshot_bytes,
+    take_snapshot,
+)
+from tests.storage.fake_files import FakeFiles, PowerCut
 from yakt.batch import LeaderChange, RecordBatch
 from yakt.ids import ZERO_UUID
 from yakt.ops.log.files import find_logs
@@ -28,9 +41,7 @@ def lead(store, epoch, records=3, size=1, history_id=ZERO_UUID):
     store.append([RecordBatch(store.end_offset, epoch, 1, *wire.seal_control(control, NOW_MS), control)])
     for _ in range(records - 1):
         store.append([RecordBatch(store.end_offset, epoch, 1, *wire.seal([b"x" * size], NOW_MS))])
-    flush = store.begin_flush()
-    flush.run()
-    store.finish_flush(flush)
+    flush(store)
 
 
 def test_the_specification_quotes_the_files():
@@ -101,12 +112,61 @@ def test_a_probe_makes_it_survive_a_power_failure():
     assert start(files).recovered.committed_offset == 4
 
 
+@pytest.mark.parametrize("flush_ends", [False, True])
+def test_the_stored_high_watermark_covers_only_what_is_durable(flush_ends):
+    """A leader's followers can commit records before its own disk has them."""
+    files = FakeFiles()
+    store = start(files)
+    lead(store, 1, records=3)
+    store.append([data(3, 1)])
+    pending = store.begin_flush()
+    store.append([data(5, 1)])
+    store.note_committed(7)
+    assert stored_high_watermark(files) == 3
+    if flush_ends:
+        pending.run()
+        store.finish_flush(pending)
+        assert stored_high_watermark(files) == 5
+    written = files.content(fmt.HIGH_WATERMARK)
+    files.crash(lambda _count: 0)
+    files.put(fmt.HIGH_WATERMARK, written)  # The disk may write that file before the log.
+    recovered = start(files).recovered
+    assert recovered.committed_offset == (5 if flush_ends else 3)
+
+
+def test_the_stored_high_watermark_follows_the_flush_and_never_falls():
+    files = FakeFiles()
+    store = start(files)
+    lead(store, 1, records=3)
+    store.append([data(3, 1), data(5, 1)])
+    store.note_committed(5)
+    flush(store)
+    assert stored_high_watermark(files) == 5
+    store.note_committed(2)
+    assert stored_high_watermark(files) == 5
+
+
+def test_the_recovery_point_covers_only_what_is_durable():
+    files = FakeFiles()
+    store = start(files)
+    lead(store, 1, records=3)
+    store.append([data(3, 1)])
+    store.begin_flush()
+    store.save_recovery_point()
+    assert fmt.parse_recovery_point(files.content(fmt.RECOVERY_POINT)).flushed == 3
+
+
+def stored_high_watermark(files):
+    return fmt.parse_high_watermark(files.content(fmt.HIGH_WATERMARK)).offset
+
+
 @pytest.mark.parametrize(
     "content", [fmt.format_high_watermark(replica(2, 3)), fmt.format_high_watermark(replica(1, 9)), b"0\n1\n00", b""]
 )
 def test_a_high_watermark_that_does_not_fit_the_log_is_ignored(tmp_path, content):
     store = start(tmp_path)
     lead(store, 1, records=5)
+    lead(store, 2, records=1)
     store.close()
     (tmp_path / fmt.HIGH_WATERMARK).write_bytes(content)
     store = start(tmp_path)
@@ -124,6 +184,40 @@ def test_a_truncation_is_logged_and_its_records_can_be_read(tmp_path, capsys):
     assert f"from_offset=2 end_offset=5 kept_in='{kept}'" in capsys.readouterr().err
     assert wire.split(kept.read_bytes()) == removed
     assert find_logs([kept])[0].segments == ((2, kept),)
+
+
+@pytest.mark.parametrize("own_snapshot", [0, 2])
+def test_records_that_a_downloaded_snapshot_replaces_are_kept_aside(own_snapshot):
+    files = FakeFiles()
+    store = start(files)
+    lead(store, 1, records=5)
+    if own_snapshot:
+        take_snapshot(store, own_snapshot, 1)
+    replaced = store.read(own_snapshot, 5, 1 << 20)
+    store.save_election(2, None, None)
+    store.write_snapshot_part(replica(2, 50), 0, snapshot_bytes(replica(2, 50)))
+    store.install_snapshot(replica(2, 50))
+    files.crash(lambda _count: 0)
+    assert wire.split(files.content(fmt.truncated_name(1, own_snapshot))) == replaced
+
+
+@pytest.mark.parametrize("by_snapshot", [False, True])
+def test_no_power_failure_leaves_removed_records_without_a_copy(by_snapshot):
+    for operations in itertools.count():
+        files = FakeFiles()
+        store = start(files)
+        lead(store, 1, records=5)
+        records = store.read(0, 5, 1 << 20)
+        store.save_election(2, None, None)
+        store.write_snapshot_part(replica(2, 50), 0, snapshot_bytes(replica(2, 50)))
+        files.cut_after = files.operations + operations
+        with contextlib.suppress(PowerCut):
+            store.install_snapshot(replica(2, 50)) if by_snapshot else store.truncate(2)
+            return
+        files.crash(lambda _count: 0)
+        found = read_all(start(files))
+        found += [batch for name in files.names() if "truncated" in name for batch in wire.split(files.content(name))]
+        assert all(batch in found for batch in records), operations
 
 
 @pytest.mark.parametrize(("size", "retention_bytes"), [(1, 1 << 30), (1000, 40_000)])

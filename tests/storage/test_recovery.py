@@ -113,6 +113,60 @@ def test_a_damaged_last_batch_after_the_recovery_point_is_removed(directory: Sim
     assert "CRC" in store.recovered.notes[0]
 
 
+def test_a_torn_end_is_kept_aside(directory: SimulatedDirectory) -> None:
+    spoiled = spoil(directory, flip(-1))
+    name = fmt.truncated_name(1, Offset(9))
+    assert f"a copy is in /disk/{name}" in directory.open().recovered.notes[0]
+    assert directory.content(name) == spoiled[-AFTER[-1].size :]
+
+
+def killed_after_a_commit(batches: list[RecordBatch], limits: LogLimits | None = None) -> SimulatedDirectory:
+    """The batches after FLUSHED are committed, and the node was killed before its recovery point said so."""
+    directory = SimulatedDirectory()
+    store = directory.open(limits=limits)
+    fill(store, FLUSHED)
+    store.save_recovery_point()
+    fill(store, batches)
+    store.note_committed(store.end_offset)
+    directory.kill(store)
+    return directory
+
+
+@pytest.mark.parametrize("last", [data(7, 1), leader_change(7, 2)])
+@pytest.mark.parametrize(
+    "change",
+    [
+        flip(-1),
+        flip(len(raw(FLUSHED)) + 9),
+        lambda content: content[:-1],
+        lambda content: raw(FLUSHED),
+        lambda content: raw(FLUSHED).ljust(len(content), b"\0"),
+    ],
+    ids=["record", "length", "short", "missing", "zeros"],
+)
+def test_an_acknowledged_write_is_not_removed_as_a_torn_end(last, change) -> None:
+    directory = killed_after_a_commit([last])
+    spoil(directory, change)
+    before = {name: directory.content(name) for name in directory.names()}
+    with pytest.raises(StorageError, match=rf"was committed up to offset {last.end_offset} \(/disk/yakt.high-waterm"):
+        directory.open()
+    assert {name: directory.content(name) for name in directory.names()} == before
+
+
+def test_a_lost_last_segment_with_acknowledged_writes_is_refused() -> None:
+    directory = killed_after_a_commit([data(7, 1)], LogLimits(segment_bytes=len(raw(FLUSHED))))
+    directory.remove(fmt.segment_name(Offset(7)))
+    directory.remove(fmt.RECOVERY_POINT)
+    with pytest.raises(StorageError, match="the log ends at offset 7, but it was committed up to offset 9"):
+        directory.open()
+
+
+def test_a_torn_end_after_what_is_committed_is_still_removed() -> None:
+    directory = killed_after_a_commit([data(7, 1)])
+    spoil(directory, lambda content: content + raw([data(9, 1)])[:-1])
+    assert directory.open().recovered.committed_offset == 9
+
+
 @pytest.mark.slow
 @pytest.mark.parametrize("bit", range(0, FLUSHED[-1].size * 8, 3))
 def test_a_flipped_bit_before_the_recovery_point_is_refused(directory: SimulatedDirectory, bit: int) -> None:
@@ -174,7 +228,7 @@ def test_a_log_that_ends_before_the_recovery_point_is_refused(directory: Simulat
         with pytest.raises(StorageError, match="durable up to"):
             directory.open()
     directory.remove(SEGMENT_0)
-    with pytest.raises(StorageError, match="the log ends at offset 0, but it was durable up to 7"):
+    with pytest.raises(StorageError, match="the log ends at offset 0, but it was durable up to offset 7"):
         directory.open()
 
 

@@ -14,26 +14,31 @@ from yakt.storage import format as fmt
 from yakt.storage.disk import FailStopDisk
 
 
+def load_high_watermark(disk: FailStopDisk, notes: list[str]) -> OffsetAndEpoch | None:
+    """What the file says; None if it is missing or damaged."""
+    data = disk.load(fmt.HIGH_WATERMARK)
+    try:
+        return fmt.parse_high_watermark(data) if data else None
+    except CodecError as exc:
+        notes.append(f"{disk.path(fmt.HIGH_WATERMARK)}: {exc}: the leader will tell again what is committed")
+        return None
+
+
 class HighWatermarkFile:
     """The open file. `offset` is what it says, or 0."""
 
     def __init__(
-        self, disk: FailStopDisk, epochs: Sequence[OffsetAndEpoch], end_offset: Offset, notes: list[str]
+        self, disk: FailStopDisk, epochs: Sequence[OffsetAndEpoch], end_offset: Offset, found: OffsetAndEpoch | None
     ) -> None:
-        """Open or create the file of a log that has these epochs and this end. A file that does not fit is ignored."""
+        """Open or create the file of a log that has these epochs and this end. What was `found` in the file is ignored
+        if it does not fit."""
         self.offset = Offset(0)
-        data = disk.load(fmt.HIGH_WATERMARK)
-        try:
-            found = fmt.parse_high_watermark(data) if data else None
-        except CodecError as exc:
-            found = None
-            notes.append(f"{disk.path(fmt.HIGH_WATERMARK)}: {exc}: the leader will tell again what is committed")
         if found is not None and found.offset <= end_offset and found == _point_at(epochs, found.offset):
             self.offset = found.offset
         self._file = disk.open(fmt.HIGH_WATERMARK, create=not self.offset)
         if not self.offset:
             self._file.write(0, (fmt.format_high_watermark(OffsetAndEpoch(Epoch(0), Offset(0))),))
-        if data is None:
+        if found is None:
             disk.sync_directory("")
 
     def save(self, epochs: Sequence[OffsetAndEpoch], offset: Offset) -> None:

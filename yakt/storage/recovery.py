@@ -1,8 +1,9 @@
 """Opens the log after a clean stop, a crash or a power failure, or as Kafka left it.
 
-A crash can damage only what was not synced, which is at the end of the log. So this is removed:
+A crash can damage only what was not synced, which is at the end of the log. So this is removed, and kept aside:
 
-- a last batch that is incomplete or invalid, if it lies at or after the recovery point and no valid batch follows;
+- a last batch that is incomplete or invalid, if it lies at or after both the recovery point and the stored high
+  watermark, and no valid batch follows;
 - without a recovery point, as in a directory of Kafka's, only an incomplete last batch.
 
 Any other damage is an error with file, byte, offset and reason, because records may be lost that this node has
@@ -25,6 +26,7 @@ from yakt.storage.recovery_point import RecoveryPointFile
 from yakt.storage.scan import Damage, finds_valid_batch, walk
 from yakt.storage.segments import Segment, SegmentedLog
 from yakt.storage.tail import Tail
+from yakt.storage.truncated import keep_damaged_end
 
 
 class _Scan(msgspec.Struct):
@@ -68,12 +70,32 @@ class _Scan(msgspec.Struct):
         self.next_offset = batch.end_offset
 
 
+class _Evidence(msgspec.Struct, frozen=True):
+    """What the other files of the directory say of the log."""
+
+    point: RecoveryPointFile | None
+    committed: OffsetAndEpoch | None
+    epoch_max: Epoch
+
+    def against_end(self, disk: FailStopDisk, end_offset: Offset, last_epoch: Epoch | None) -> str | None:
+        """Why the log cannot end there: how far it reached, and which file says so. None if it can."""
+        if self.point is not None and end_offset < self.point.flushed:
+            return f"durable up to offset {self.point.flushed} ({self.point.path})"
+        committed = self.committed
+        # If a later epoch begins below it, another program has rewritten the log, and the file is out of date.
+        if committed is not None and end_offset < committed.offset and (last_epoch or 0) <= committed.epoch:
+            return f"committed up to offset {committed.offset} ({disk.path(fmt.HIGH_WATERMARK)})"
+        return None
+
+
 class RecoveredLog(msgspec.Struct, frozen=True):
     """The log, its KRaftVersion and Voters records, and messages about what was repaired."""
 
     log: SegmentedLog
     control: tuple[tuple[Offset, ControlRecord], ...]
     notes: tuple[str, ...]
+    committed: OffsetAndEpoch | None
+    """The stored high watermark."""
     voters: tuple[NodeId, ...] = ()
     """Those of its last LeaderChange record, if it has one."""
     history_id: Uuid = ZERO_UUID
@@ -81,11 +103,19 @@ class RecoveredLog(msgspec.Struct, frozen=True):
 
 
 def recover_log(
-    disk: FailStopDisk, *, segment_bytes: int, tail_bytes: int, epoch_max: Epoch, snapshots: Sequence[OffsetAndEpoch]
+    disk: FailStopDisk,
+    *,
+    segment_bytes: int,
+    tail_bytes: int,
+    aside_bytes: int,
+    epoch_max: Epoch,
+    committed: OffsetAndEpoch | None,
+    snapshots: Sequence[OffsetAndEpoch],
 ) -> RecoveredLog:
     """Check and repair the log. Raises StorageError if that is not possible.
 
-    `snapshots` are the valid ones, ascending. `epoch_max` is the epoch of quorum-state.
+    `snapshots` are the valid ones, ascending. `epoch_max` is the epoch of quorum-state, and `committed` the stored
+    high watermark. `aside_bytes` limits the copies of what is removed.
     """
     notes: list[str] = []
     segments = _list_segments(disk)
@@ -94,16 +124,17 @@ def recover_log(
         _finish_intent(disk, segments, point, notes)
     first_base = segments[0].base_offset if segments else Offset(0)
     scan = _Scan(next_offset=first_base)
-    for index, segment in enumerate(segments):
-        _scan_segment(disk, segment, scan, epoch_max, point, index == len(segments) - 1, notes)
+    evidence = _Evidence(point, committed, epoch_max)
+    for segment in segments:
+        notes += _scan_segment(disk, segment, scan, evidence, aside_bytes, is_last=segment is segments[-1])
 
     newest = snapshots[-1] if snapshots else None
     end_offset = scan.next_offset
     is_behind = newest is not None and _is_ahead(newest, scan)
-    if point is not None and max(end_offset, newest.offset if newest and is_behind else 0) < point.flushed:
+    reach = (max(end_offset, newest.offset), newest.epoch) if newest and is_behind else (end_offset, scan.last_epoch)
+    if (reached := evidence.against_end(disk, *reach)) is not None:
         raise DamagedDirectoryError(
-            f"{disk.path(fmt.LOG_DIRECTORY)}: the log ends at offset {end_offset}, but it was durable up to "
-            f"{point.flushed} ({point.path})"
+            f"{disk.path(fmt.LOG_DIRECTORY)}: the log ends at offset {end_offset}, but it was {reached}"
         )
     if newest is not None and not is_behind and newest.offset > end_offset:
         raise DamagedDirectoryError(
@@ -131,7 +162,7 @@ def recover_log(
                 f"the log ended at offset {end_offset}, before the newest snapshot: it restarts at {newest.offset}"
             )
         log.restart(newest)
-        return RecoveredLog(log, (), tuple(notes))
+        return RecoveredLog(log, (), tuple(notes), committed)
     if not segments:
         log.restart_files(Offset(0))
     log.raise_first_epoch()
@@ -145,7 +176,7 @@ def recover_log(
     point.save(end_offset, durable=True)
     control = tuple(entry for entry in scan.control if entry[0] >= start_offset)
     voters = () if scan.leader_change is None else scan.leader_change.voters
-    return RecoveredLog(log, control, tuple(notes), voters, scan.history_id)
+    return RecoveredLog(log, control, tuple(notes), committed, voters, scan.history_id)
 
 
 def _list_segments(disk: FailStopDisk) -> list[Segment]:
@@ -172,14 +203,9 @@ def _finish_intent(disk: FailStopDisk, segments: list[Segment], point: RecoveryP
 
 
 def _scan_segment(
-    disk: FailStopDisk,
-    segment: Segment,
-    scan: _Scan,
-    epoch_max: Epoch,
-    point: RecoveryPointFile | None,
-    is_last: bool,
-    notes: list[str],
-) -> None:
+    disk: FailStopDisk, segment: Segment, scan: _Scan, evidence: _Evidence, aside_bytes: int, *, is_last: bool
+) -> list[str]:
+    """Read a segment, and remove an end that a crash has torn. Returns messages about that."""
     file = segment.file or disk.open(segment.name)
     segment.size = file.size
     if segment.base_offset != scan.next_offset:
@@ -189,27 +215,30 @@ def _scan_segment(
         )
     try:
         for position, batch in walk(file):
-            scan.take(batch, position, file.path, epoch_max)
+            scan.take(batch, position, file.path, evidence.epoch_max)
             segment.note(batch.base_offset, position)
     except Damage as damage:
         where = f"{file.path}: byte {damage.position}, offset {scan.next_offset}: {damage.reason}"
         why = "another segment follows" if not is_last else None
         if why is None and finds_valid_batch(file, damage.position, scan.next_offset):
             why = "valid batches follow"
-        if why is None and point is not None and scan.next_offset < point.flushed:
-            why = f"the log was durable up to offset {point.flushed}"
-        if why is None and point is None and not damage.incomplete:
+        if why is None and (reached := evidence.against_end(disk, scan.next_offset, scan.last_epoch)) is not None:
+            why = f"the log was {reached}"
+        if why is None and evidence.point is None and not damage.incomplete:
             why = "there is no record of how far the log was durable"
         if why is not None:
             raise DamagedDirectoryError(f"{where}; {why}") from None
         cut = file.size - damage.position
+        kept = keep_damaged_end(disk, file, damage.position, scan.next_offset, aside_bytes)
         file.truncate(damage.position)
         segment.size = file.size
         segment.cut_index(damage.position)
-        notes.append(f"{where}: removed the last {cut} bytes, which were not completely written")
+        copy = "" if kept is None else f"; a copy is in {kept}"
+        return [f"{where}: removed the last {cut} bytes, which were not completely written{copy}"]
     finally:
         if file is not segment.file:
             file.close()
+    return []
 
 
 def _is_ahead(snapshot: OffsetAndEpoch, scan: _Scan) -> bool:

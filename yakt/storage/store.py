@@ -24,7 +24,7 @@ from yakt.storage.directory import has_records, open_directory, parsed, tidy
 from yakt.storage.disk import FailStopDisk, FileSystem
 from yakt.storage.files import OsFiles
 from yakt.storage.format import QuorumState
-from yakt.storage.high_watermark import HighWatermarkFile
+from yakt.storage.high_watermark import HighWatermarkFile, load_high_watermark
 from yakt.storage.recovery import RecoveredLog, recover_log
 from yakt.storage.segments import PendingFlush, SegmentedLog
 from yakt.storage.snapshots import SnapshotFile, SnapshotFiles, SnapshotWriter
@@ -45,6 +45,11 @@ class LogLimits(msgspec.Struct, frozen=True, kw_only=True):
     retention_ms: int = 7 * 24 * 3600 * 1000
     tail_bytes: int = 16 << 20
     """How much of the end of the log is kept in memory."""
+
+    @property
+    def aside_bytes(self) -> int:
+        """How much is kept of the records that were removed from the log."""
+        return min(truncated.BYTES_MAX, self.retention_bytes // 4)
 
 
 class Recovered(msgspec.Struct, frozen=True, kw_only=True):
@@ -170,7 +175,9 @@ def _open_locked(
         disk,
         segment_bytes=limits.segment_bytes,
         tail_bytes=limits.tail_bytes,
+        aside_bytes=limits.aside_bytes,
         epoch_max=election.epoch,
+        committed=load_high_watermark(disk, notes),
         snapshots=snapshots.ids,
     )
     snapshots.set_aside(notes)
@@ -229,7 +236,7 @@ class Store:
             directory = election.voted_directory_id or membership.directories.get(election.voted_id, ZERO_UUID)
             voted = ReplicaKey(election.voted_id, directory)
         log = self._log
-        self._high_watermark = HighWatermarkFile(disk, log.epochs, log.end_offset, notes)
+        self._high_watermark = HighWatermarkFile(disk, log.epochs, log.end_offset, recovered_log.committed)
         self._committed = max(self._high_watermark.offset, log.start_offset if newest is None else newest.id.offset)
         self.recovered = Recovered(
             directory_id=directory_id,
@@ -322,8 +329,7 @@ class Store:
 
     def _keep_aside(self, start_offset: Offset) -> dict[str, object]:
         """Copy the records that are about to be removed. Returns the details for the node's own log."""
-        bytes_max = min(truncated.BYTES_MAX, self._limits.retention_bytes // 4)
-        path = truncated.keep_aside(self._disk, self._log, start_offset, bytes_max)
+        path = truncated.keep_aside(self._disk, self._log, start_offset, self._limits.aside_bytes)
         return {"from_offset": start_offset, "end_offset": self.end_offset, "kept_in": path}
 
     def save_recovery_point(self) -> None:

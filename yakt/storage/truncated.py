@@ -1,12 +1,12 @@
 """Keeps the records that are removed from the log in files of their own, which `yakt log` reads.
 
-Such records were never committed, unless the disks of other voters were lost or rolled back. Then these files may be
-the only copy.
+Such records were never committed, unless the disks of other voters were lost or rolled back, or this disk damaged them
+right after a power failure. Then these files may be the only copy.
 """
 
 from yakt.ids import Offset
 from yakt.storage import format as fmt
-from yakt.storage.disk import FailStopDisk
+from yakt.storage.disk import FailStopDisk, File
 from yakt.storage.segments import SegmentedLog
 from yakt.wire import batch as wire
 
@@ -28,6 +28,17 @@ def keep_aside(disk: FailStopDisk, log: SegmentedLog, start_offset: Offset, byte
             if batch.base_offset < log.end_offset:
                 pieces += (wire.head(batch), batch.body)
                 size, at = size + batch.size, batch.end_offset
+    return _keep(disk, b"".join(pieces), start_offset, bytes_max)
+
+
+def keep_damaged_end(disk: FailStopDisk, file: File, position: int, start_offset: Offset, bytes_max: int) -> str | None:
+    """The same for the bytes of a segment from `position` on, which are no valid batch. None if they are all zeros."""
+    data = file.read(position, min(file.size - position, bytes_max // 2))
+    return _keep(disk, data, start_offset, bytes_max) if data.strip(b"\0") else None
+
+
+def _keep(disk: FailStopDisk, data: bytes, start_offset: Offset, bytes_max: int) -> str:
+    size = len(data)
     older = sorted((parsed[0], name) for name in disk.list("") if (parsed := fmt.parse_truncated_name(name)))
     for count, (_, name) in enumerate(reversed(older), start=2):
         file = disk.open(name)
@@ -36,5 +47,5 @@ def keep_aside(disk: FailStopDisk, log: SegmentedLog, start_offset: Offset, byte
         if count > FILES_MAX or size > bytes_max:
             disk.unlink(name)
     name = fmt.truncated_name(older[-1][0] + 1 if older else 1, start_offset)
-    disk.replace(name, b"".join(pieces))
+    disk.replace(name, data)
     return disk.path(name)
