@@ -115,6 +115,19 @@ async def test_a_follower_whose_disk_hangs_is_not_counted_even_without_a_write(t
         await health(leader, tolerates=1, reasons=[])
 
 
+async def test_a_voter_whose_disk_is_full_is_not_counted_even_without_a_write(tmp_path):
+    async with three_nodes(tmp_path, steady) as cluster:
+        leader, follower, other = await roles(cluster)
+        for full, others in ((follower, (leader, other)), (leader, (follower, other))):
+            set_fault(full, "free", 1)
+            for node in others:
+                said = await health(node, ready=True, tolerates=0, reason="has no room on its disk")
+                assert said["reasons"][0].startswith(f"node {full.id} ")
+            await health(full, ready=False, reason="has no room for a new file")
+            set_fault(full, "free", 0)
+            await health(other, tolerates=1, reasons=[])
+
+
 async def test_a_leader_is_elected_although_every_sync_takes_300_ms(tmp_path):
     async with three_nodes(tmp_path) as cluster:
         leader, follower, _ = await roles(cluster)

@@ -116,6 +116,10 @@ SAMPLES: dict[str, tuple[PeerApi, PeerMessage]] = {
             read_round=4,
         ),
     ),
+    "Fetch request, without room": (
+        PeerApi.FETCH,
+        FetchRequest(key(2), Epoch(3), Offset(10), Epoch(3), max_wait_ms=150, max_bytes=1_048_576, lacks_room=True),
+    ),
     "Fetch response": (
         PeerApi.FETCH,
         FetchResponse(

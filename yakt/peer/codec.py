@@ -165,6 +165,7 @@ FETCH_REQUEST = struct_of(
     state=field(MAPPED(INT16, int, FetcherState), tag=0),
     unlinked=field(ARRAY(INT32), tag=1),
     abstains=field(BOOL, tag=2),
+    lacks_room=field(BOOL, tag=3),
 )
 FETCH_RESPONSE = struct_of(
     FetchResponse,

@@ -62,6 +62,7 @@ from yakt.raft.events import (
     ReadRequested,
     Received,
     RemoveVoterRequested,
+    RoomChanged,
     ShutdownRequested,
     SnapshotChecked,
     SnapshotCreated,
@@ -252,6 +253,8 @@ class RaftCore:
                     fetch.on_bytes_arrived(quorum, effects, peer)
             case ProbeStarted():
                 quorum.pace.is_probing = True
+            case RoomChanged(has_room=has_room):
+                quorum.lacks_room = not has_room
             case Blocked(seconds=seconds):
                 slow_disk.on_blocked(quorum, effects, seconds)
             case VoterRecordsRequested(kraft_version=kraft_version):

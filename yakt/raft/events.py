@@ -80,6 +80,12 @@ class ProbeStarted(msgspec.Struct, frozen=True):
     """There is nothing to flush, so a sync has started that shows whether the disk works. `Flushed` will follow."""
 
 
+class RoomChanged(msgspec.Struct, frozen=True):
+    """The disk has no more room for a vote and new records, or it has room again."""
+
+    has_room: bool
+
+
 class Blocked(msgspec.Struct, frozen=True):
     """The effects of the last step have waited for the disk for so many seconds, and nothing else ran meanwhile."""
 
@@ -195,6 +201,7 @@ RareEvent: TypeAlias = (
     | LinkLost
     | BytesArrived
     | ProbeStarted
+    | RoomChanged
     | Blocked
     | PeerMet
     | StrangerMet

@@ -80,6 +80,7 @@ def _request(quorum: Quorum, role: Follower | Unattached, max_wait_ms: int, stat
         cluster_id=quorum.cluster_id,
         state=state,
         unlinked=quorum.unlinked,
+        lacks_room=quorum.lacks_room,
         abstains=quorum.disk_replaced and voters.includes_me and not quorum.is_voter,
     )
 
@@ -388,6 +389,7 @@ def on_request(quorum: Quorum, effects: Effects, source: Source, request: FetchR
     progress = leader.observers.get(request.replica) if voter is None and request.replica is not None else voter
     if progress is not None:
         progress.state, progress.unlinked, progress.abstains = request.state, request.unlinked, request.abstains
+        progress.lacks_room = request.lacks_room
     if request.state is not READY:
         _on_sign_of_life(quorum, effects, leader, source, request, correlation, progress)
         return

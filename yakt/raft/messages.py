@@ -118,8 +118,9 @@ class FetchRequest(msgspec.Struct, frozen=True, gc=False):
     has records, or a high watermark above `high_watermark` (KIP-1166; None: a new high watermark is no reason to
     respond). `read_round` is the last one received from this leader (0: none).
 
-    The last three fields are YAKt's own, and tell the leader how many voters it can count on. `unlinked` are the voters
+    The last four fields are YAKt's own, and tell the leader how many voters it can count on. `unlinked` are the voters
     that the sender has no connection to. `abstains`: it would not vote, because a voter knows it by another disk.
+    `lacks_room`: its disk is full.
     """
 
     replica: ReplicaKey | None
@@ -134,6 +135,7 @@ class FetchRequest(msgspec.Struct, frozen=True, gc=False):
     state: FetcherState = FetcherState.READY
     unlinked: tuple[NodeId, ...] = ()
     abstains: bool = False
+    lacks_room: bool = False
 
 
 @final

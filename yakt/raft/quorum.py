@@ -164,6 +164,8 @@ class Quorum:
     gave_way_in: Epoch | None = None
     """The last epoch in which this node resigned because its disk was slow."""
     is_shutting_down: bool = False
+    lacks_room: bool = False
+    """Its disk is full, so it may end when it stores a vote or records. The others are told not to count on it."""
     linked: set[NodeId] = attrs.Factory(set)
     """Nodes that this one has a connection to, for its requests."""
     unreachable: set[NodeId] = attrs.Factory(set)

@@ -150,7 +150,8 @@ class ReplicaProgress:
     state: FetcherState = FetcherState.READY
     unlinked: tuple[NodeId, ...] = ()
     abstains: bool = False
-    """These three are as its last Fetch said."""
+    lacks_room: bool = False
+    """These four are as its last Fetch said."""
 
 
 class ParkedFetch(msgspec.Struct):

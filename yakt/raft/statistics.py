@@ -16,6 +16,7 @@ class Trouble(StrEnum):
     """Why a replica that fetches cannot be counted on. The values are those of QUORUM SHOW."""
 
     DISK_HANGS = auto()
+    NO_ROOM = auto()
     BEHIND = auto()
     """It has not had the whole log for three fetch timeouts."""
     REFUSES = auto()
@@ -113,7 +114,7 @@ def _voter(quorum: Quorum, leader: Leader | None, voter: NodeId, now: Instant) -
     key = quorum.voters.key(voter)
     directory_id = None if key is None else key.directory_id
     if voter == quorum.me.id:
-        trouble = Trouble.DISK_HANGS if quorum.disk_hangs(now) else None
+        trouble = Trouble.DISK_HANGS if quorum.disk_hangs(now) else Trouble.NO_ROOM if quorum.lacks_room else None
         return ReplicaStatistics(voter, directory_id, quorum.log.flushed_end, now, now, trouble=trouble)
     progress = None if leader is None else leader.followers.get(voter)
     if progress is None:
@@ -128,6 +129,8 @@ def _trouble(quorum: Quorum, progress: ReplicaProgress, now: Instant) -> Trouble
         return Trouble.REFUSES
     if progress.state is FetcherState.DISK_HANGS:
         return Trouble.DISK_HANGS
+    if progress.lacks_room:
+        return Trouble.NO_ROOM
     if progress.abstains:
         return Trouble.ABSTAINS
     is_late = now - progress.last_caught_up > 3 * quorum.config.fetch_timeout + quorum.pace.slack

@@ -24,6 +24,7 @@ from yakt.server.http_packages import install_command
 from yakt.server.listeners import OpenListener
 from yakt.server.moving_in import check_movable
 from yakt.server.parts import Listeners, assemble, identity_of, new_uuid, open_listeners
+from yakt.server.room import watch_room
 from yakt.server.running_node import RunningNode
 from yakt.server.settings import FOUNDING_WAIT_S, log_limits
 from yakt.server.signals import handle_signals
@@ -132,6 +133,7 @@ async def _serve(
     nursery.start_soon(environment.flusher.run)
     driver.start()
     nursery.start_soon(environment.links.run, listeners.peer.sockets)
+    nursery.start_soon(watch_room, node.config.node.data, driver)
     nursery.start_soon(local.snapshots.run)
     nursery.start_soon(local.history.run)
     nursery.start_soon(memory.free_old_images, driver.loader.old_images)

@@ -42,7 +42,7 @@ async def show_health(node: LocalNode, *, as_voter: bool = False) -> Answer:
         ready &= found.can_commit
     elif not quorum.is_voter and not quorum.is_second_cluster:
         reasons.append(node.explainer.no_vote())
-    ready &= not quorum.disk_hangs(node.driver.environment.now())
+    ready &= not quorum.disk_hangs(node.driver.environment.now()) and not quorum.lacks_room
     reasons += node.explainer.troubles()
     reasons += chain.from_iterable(node.differences.values())
     reasons += node.certificate_troubles()

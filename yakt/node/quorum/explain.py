@@ -106,7 +106,12 @@ class Explainer:
             found.append(f"the disk of this node, {quorum.me.id}, does not finish a sync: see the kernel's log (dmesg)")
         total, free = self.disk_bytes() or (0, 0)
         newest = self.store.newest_snapshot
-        if total and free < min(total // 5, ROOM_BYTES) + 2 * (0 if newest is None else newest.size):
+        if quorum.lacks_room:
+            found.append(
+                f"the data directory of this node, {quorum.me.id}, has no room for a new file, and the node ends when "
+                "it needs one: its log says why; make room, but delete nothing in the data directory"
+            )
+        elif total and free < min(total // 5, ROOM_BYTES) + 2 * (0 if newest is None else newest.size):
             found.append(
                 f"the disk of this node, {quorum.me.id}, is nearly full, and the node ends when it is: make room, or "
                 "lower retention_bytes of [log]; delete nothing in the data directory"

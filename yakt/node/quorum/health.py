@@ -16,6 +16,7 @@ from yakt.raft.statistics import ReplicaStatistics, Statistics, Trouble
 
 _TROUBLES: dict[object, str] = {
     Trouble.DISK_HANGS: "has waited too long for a sync: see to its disk",
+    Trouble.NO_ROOM: "has no room on its disk, and would end at the next election or write: make room there",
     Trouble.BEHIND: "is behind, and counts again once it has caught up: QUORUM SHOW tells how far",
     Trouble.REFUSES: "has committed records that the leader lacks, and does not follow it: its own HEALTH says more",
     Trouble.ABSTAINS: "would not vote, because a voter knows it by another disk: QUORUM REMOVE it, then QUORUM ADD it",
@@ -101,7 +102,9 @@ def assess(rows: Sequence[Row], fetch_timeout_ms: float, strangers: Collection[o
         problems.append(f"writes need {majority} of {len(voters)} voters")
     elif problems and len(linked) <= majority:
         problems.append(f"no further voter may be lost: writes need {majority} of {len(voters)} voters")
-    can_commit = len(counting) >= majority and all(voter["role"] != "leader" for voter in missing)
+    # A leader without room ends at the next write, and then the others go on.
+    is_stuck = any(voter["role"] == "leader" and voter.get("trouble") != Trouble.NO_ROOM for voter in missing)
+    can_commit = len(counting) >= majority and not is_stuck
     tolerates = max(0, len(linked) - majority) if can_commit else 0
     followers = [voter for voter in counting if voter["role"] != "leader"]
     dependable = tuple(

@@ -1,0 +1,28 @@
+"""Tells the core when the data directory has no more room, and when it has room again."""
+
+from pathlib import Path
+
+import trio
+
+from yakt.logger import logger
+from yakt.node.replica.driver import Driver
+from yakt.raft.events import RoomChanged
+from yakt.storage.room import why_no_room
+
+CHECK_S = 1.0
+
+
+async def watch_room(directory: Path, driver: Driver) -> None:
+    """Look once a second, until cancelled."""
+    had_room = True
+    while True:
+        reason = await trio.to_thread.run_sync(why_no_room, directory, abandon_on_cancel=True)
+        if (reason is None) != had_room:
+            had_room = reason is None
+            if had_room:
+                logger.info("the data directory has room again")
+            else:
+                logger.warning("the data directory has no room", path=str(directory), reason=reason)
+            driver.take(RoomChanged(had_room))
+            driver.end_turn()
+        await trio.sleep(CHECK_S)
