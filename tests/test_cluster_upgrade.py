@@ -215,8 +215,11 @@ async def check_what_is_said_of_two_releases(cluster: Cluster, release: str) -> 
     """Only node 1 is upgraded, and leads. Starts node 4, which is no voter."""
     first, fourth = cluster.node(1), cluster.node(4)
     with trio.fail_after(HANGS_S):
-        name = "an earlier release" if release == FIRST else "YAKt 0.1.0"
-        assert f"node 2 runs {name}, and node 1 YAKt {__version__}" in str((await ok(first, "HEALTH")).pairs["reasons"])
+        server = str((await ok(cluster.node(2), "HELLO 1")).pairs["server"])
+        version = server.rpartition("/")[2]
+        name = "an earlier release" if release == FIRST else f"YAKt {version}"
+        said = f"node 2 runs {name}, and node 1 YAKt {__version__}"
+        assert (said in str((await ok(first, "HEALTH")).pairs["reasons"])) == (version != __version__), server
         cluster.start(4)
         await cluster.wait_serving(4)
         if release == FIRST:

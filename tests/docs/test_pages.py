@@ -6,14 +6,17 @@ import socket
 from collections.abc import Iterator
 from pathlib import Path
 
+import attrs
 import pytest
 
 from tests.docs.typist import Step, Typist, steps_of
+from tests.support.releases import RELEASES, released_pages
 
 pytestmark = [pytest.mark.processes, pytest.mark.external]
 
 ROOT = Path(__file__).parents[2]
 PAGES = [ROOT / "README.md", *sorted((ROOT / "docs").glob("*.md"))]
+RELEASED_PAGES = released_pages(RELEASES[-1])
 PORTS = [base + node for base in (7100, 7200, 7300, 7400) for node in (1, 2, 3)]
 PROGRAMS = {"nc": "netcat-openbsd", "curl": "curl", "kcat": "kcat", "java": "default-jdk-headless", "mvn": "maven"}
 PATIENCE = {
@@ -59,7 +62,21 @@ def typist(checkout: Path) -> Iterator[Typist]:
 
 @pytest.mark.parametrize("page", PAGES, ids=lambda page: page.name)
 def test_page(page: Path, typist: Typist) -> None:
-    steps = steps_of(page.read_text(encoding="utf-8"))
+    type_all(steps_of(page.read_text(encoding="utf-8")), typist)
+
+
+@pytest.mark.parametrize("name", RELEASED_PAGES)
+def test_page_of_the_last_release(name: str, typist: Typist) -> None:
+    """Its commands still succeed, though they may print other words. What today's manual has is not typed twice."""
+    steps = steps_of(RELEASED_PAGES[name])
+    for page in PAGES:
+        today = iter(step.text for step in steps_of(page.read_text(encoding="utf-8")))
+        if all(step.text in today for step in steps):
+            return
+    type_all([step if step.needs_what_is_shown else attrs.evolve(step, shown=()) for step in steps], typist)
+
+
+def type_all(steps: list[Step], typist: Typist) -> None:
     if not steps:
         return
     words = {word for step in steps for word in step.text.replace("|", " ").split()}

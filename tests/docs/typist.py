@@ -56,6 +56,11 @@ class Step:
         """Whether the command runs on while the page is read."""
         return STAYS in self.text
 
+    @property
+    def needs_what_is_shown(self) -> bool:
+        """Whether the lines below it say when to go on, what else to type, or that it is to be refused."""
+        return self.stays or self.typed_at_last or self.text.startswith("nc ") or "ERR" in "".join(self.shown)
+
 
 def steps_of(page: str) -> list[Step]:
     """All that a reader of the page types, in order."""

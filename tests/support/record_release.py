@@ -72,7 +72,7 @@ async def _record(sources: Path, directory: Path) -> None:
             await read(node, "TOPIC LIST")
             await ok(node, "SNAPSHOT CREATE wait=true timeout=60000")
         (directory / "backup").mkdir()
-        if (sources / "yakt" / "backup").exists():
+        if (sources / "yakt" / "backup").exists() or (sources / "yakt" / "ops").exists():
             save = ("snapshot", "save", str(directory / "backup"), "--server", str(leader.line_address))
             await trio.run_process(run_release(sources, *save), stdout=subprocess.DEVNULL)
         else:  # Before there was a command for it, a backup was a copy of a snapshot.
