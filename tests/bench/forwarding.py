@@ -6,7 +6,6 @@ Each release runs three nodes, and the releases take turns. Not part of the prod
 """
 
 import argparse
-import subprocess
 import tempfile
 from collections.abc import Iterator
 from contextlib import ExitStack, contextmanager
@@ -14,8 +13,8 @@ from pathlib import Path
 from statistics import median
 
 from tests.bench.compare import ROOT
-from tests.support.releases import RELEASES, SOURCES, check_out, format_plain_config, run_release
-from yakt.lab.bench.cluster import REPLY_S, Nodes, cpu_seconds_of, find_leader
+from tests.support.releases import RELEASES, SOURCES, check_out, serve_release
+from yakt.lab.bench.cluster import REPLY_S, Nodes, cpu_seconds_of, find_leader, open_nodes
 from yakt.lab.bench.connections import connect, exchange
 from yakt.lab.bench.workloads import ConfigSet
 from yakt.lab.dev.configs import dev_configs
@@ -26,17 +25,10 @@ LONE_SHARE = 20
 
 @contextmanager
 def cluster(sources: Path, directory: Path) -> Iterator[Nodes]:
-    nodes = Nodes(directory, dev_configs(directory, nodes=3, base_port=0))
-    try:
-        for config in nodes.configs:
-            path = directory / f"node{config.node.id}.toml"
-            path.write_text(format_plain_config(config), encoding="utf-8")
-            command = run_release(sources, "serve", str(path))
-            nodes.processes[config.node.id] = subprocess.Popen(command, stderr=subprocess.DEVNULL)
+    configs = dev_configs(directory, nodes=3, base_port=0)
+    with open_nodes(configs, directory, serve_release(configs, dict.fromkeys((1, 2, 3), sources))) as nodes:
         find_leader(nodes.addresses)
         yield nodes
-    finally:
-        nodes.stop()
 
 
 def microseconds(nodes: Nodes, lines: list[str], in_flight: int) -> tuple[float, float]:

@@ -25,6 +25,7 @@ import attrs
 from tests.bench.compare import ROOT, etcd
 from yakt.lab.bench.cluster import ask, cpu_seconds_of, find_leader, own_cluster, send_all
 from yakt.lab.bench.workloads import ConfigSet
+from yakt.lab.dev.configs import format_config
 
 PUTS_AT_ONCE = 100
 PATIENCE_S = 120
@@ -44,7 +45,8 @@ class Servers(NamedTuple):
 def filled_yakt(scratch: Path, count: int) -> Iterator[Servers]:
     with own_cluster(3, scratch) as nodes:
         send_all(find_leader(nodes.addresses), ConfigSet("filled").lines(count).splitlines(keepends=True))
-        nodes.configs = tuple(attrs.evolve(config, http=None, kafka=None) for config in nodes.configs)
+        for node in nodes.cluster.nodes.values():
+            node.config_path.write_text(format_config(attrs.evolve(node.config, http=None, kafka=None)))
         further = ConfigSet("further")
         yield Servers(
             lambda: list(nodes.processes.values()),

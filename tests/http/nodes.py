@@ -4,11 +4,7 @@ import contextlib
 import http.client
 import json
 import os
-import re
 import signal
-import subprocess
-import sys
-import threading
 import time
 from collections.abc import Iterator, Sequence
 from pathlib import Path
@@ -17,7 +13,9 @@ from typing import Any
 import attrs
 
 from yakt.config.settings import Config
-from yakt.lab.dev.configs import dev_configs, format_config
+from yakt.lab.bench import cluster as bench_cluster
+from yakt.lab.dev.cluster import NodeProcess
+from yakt.lab.dev.configs import dev_configs
 
 START_S = 60.0
 PATIENT = {"fetch_timeout_ms": 4000}
@@ -64,11 +62,7 @@ class Node:
     """One node, which may be running or not."""
 
     config: Config
-    path: Path
-    process: "subprocess.Popen[bytes] | None" = None
-    log: list[str] = attrs.Factory(list)
-    serving: threading.Event = attrs.Factory(threading.Event)
-    """Set when the current process serves or has ended."""
+    children: bench_cluster.Nodes
 
     @property
     def port(self) -> int:
@@ -76,54 +70,36 @@ class Node:
         assert self.config.http is not None
         return self.config.http.listen.port
 
+    @property
+    def child(self) -> NodeProcess:
+        return self.children.cluster.node(self.config.node.id)
+
+    @property
+    def log(self) -> list[str]:
+        """The lines of all its processes."""
+        return self.child.log_path.read_text().splitlines(keepends=True)
+
     def start(self) -> None:
         """Start the node and wait until it serves."""
-        self.begin()
-        self.wait_serving()
-
-    def begin(self) -> None:
-        """Start the node."""
-        self.process = subprocess.Popen(
-            [sys.executable, "-m", "yakt", "serve", str(self.path)], stderr=subprocess.PIPE, stdout=subprocess.DEVNULL
-        )
-        self.serving = threading.Event()
-        threading.Thread(target=self._listen, args=(self.process, self.serving), daemon=True).start()
-
-    def wait_serving(self) -> None:
-        """Wait until the node serves."""
-        assert self.process is not None
-        assert self.serving.wait(START_S), "".join(self.log)
-        assert self.process.poll() is None, "".join(self.log)
-
-    def _listen(self, process: "subprocess.Popen[bytes]", serving: threading.Event) -> None:
-        assert process.stderr is not None
-        with process.stderr:
-            for line in process.stderr:
-                self.log.append(line.decode())
-                if re.search(r"yakt node \d+ serving", self.log[-1]):
-                    serving.set()
-        serving.set()
+        self.children.start(self.child.id)
+        self.children.run(self.children.cluster.wait_serving, self.child.id)
 
     def signal(self, number: signal.Signals) -> None:
         """Send a signal to the process. After SIGSTOP, return once it has stopped."""
-        assert self.process is not None
-        self.process.send_signal(number)
+        self.child.signal(number)
         if number is signal.SIGSTOP:
-            os.waitid(os.P_PID, self.process.pid, os.WSTOPPED)
+            os.waitid(os.P_PID, self.child.process.pid, os.WSTOPPED)
 
     def kill(self) -> None:
         """End the process as a crash would."""
-        if self.process is not None:
-            self.process.kill()
-            self.process.wait()
-            self.process = None
+        if self.child.state != "down":
+            self.children.signal(self.child.id, signal.SIGKILL)
 
     def stop(self) -> int:
         """Stop the node in order, and return its exit status."""
-        assert self.process is not None
-        self.process.terminate()
-        status = self.process.wait(60)
-        self.process = None
+        self.child.signal(signal.SIGTERM)
+        status = self.child.process.wait(60)
+        self.children.run(self.child.wait_until, "down")
         return status
 
     def ask(self, method: str, path: str, body: object = None, **more: Any) -> Answer:
@@ -160,7 +136,7 @@ class Nodes:
     @property
     def up(self) -> list[Node]:
         """The nodes that are running."""
-        return [node for node in self.all if node.process is not None]
+        return [node for node in self.all if node.child.state != "down"]
 
     def leader(self) -> Node:
         """The leader, once a majority confirms it."""
@@ -191,22 +167,22 @@ def until(look: Any, timeout: float = 60) -> Any:
 @contextlib.contextmanager
 def open_nodes(directory: Path, count: int = 3, **changes: Any) -> Iterator[Nodes]:
     """A cluster whose nodes have all reached the leader. `changes` are values of the configuration, by table."""
-    nodes = []
     changes.setdefault("quorum", PATIENT)
-    for config in dev_configs(directory, nodes=count, base_port=0):
-        for table, change in changes.items():
-            config = attrs.evolve(config, **{table: attrs.evolve(getattr(config, table), **change)})
-        path = directory / f"node{config.node.id}.toml"
-        path.write_text(format_config(config))
-        nodes.append(Node(config, path))
-    found = Nodes(nodes)
-    try:
-        for node in nodes:
-            node.begin()
-        for node in nodes:
-            node.wait_serving()
+    configs = [
+        attrs.evolve(one, **{table: attrs.evolve(getattr(one, table), **change) for table, change in changes.items()})
+        for one in dev_configs(directory, nodes=count, base_port=0)
+    ]
+    with run_nodes(configs, directory) as found:
         until(lambda: all(row["role"] for row in found.leader().get("/status").body["quorum"]["replicas"]))
         yield found
-    finally:
-        for node in nodes:
-            node.kill()
+
+
+@contextlib.contextmanager
+def run_nodes(configs: list[Config], directory: Path) -> Iterator[Nodes]:
+    """Nodes that serve. They are killed at the end."""
+    with bench_cluster.open_nodes(configs, directory) as children:
+        try:
+            children.run(children.cluster.wait_serving)
+            yield Nodes([Node(config, children) for config in configs])
+        finally:
+            children.cluster.kill_all()

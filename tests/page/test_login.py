@@ -7,9 +7,9 @@ from typing import Any
 import attrs
 import pytest
 
-from tests.http.nodes import Node, until
+from tests.http.nodes import run_nodes, until
 from yakt.config.settings import AccessConfig
-from yakt.lab.dev.configs import dev_configs, format_config
+from yakt.lab.dev.configs import dev_configs
 
 pytestmark = pytest.mark.processes
 api = pytest.importorskip("playwright.sync_api")
@@ -20,10 +20,9 @@ def test_the_node_did_not_answer_a_page_with_a_password_in_its_url(browser: Any,
     access = AccessConfig(
         required=True, super_users=("User:admin",), first_user="admin", first_password_file=tmp_path / "password"
     )
-    node = Node(attrs.evolve(dev_configs(tmp_path, nodes=1, base_port=0)[0], access=access), tmp_path / "node.toml")
-    node.path.write_text(format_config(node.config))
-    node.start()
-    try:
+    config = attrs.evolve(dev_configs(tmp_path, nodes=1, base_port=0)[0], access=access)
+    with run_nodes([config], tmp_path) as nodes:
+        node = nodes[0]
         login = {"authorization": "Basic " + base64.b64encode(b"admin:apple").decode()}
         until(lambda: node.get("/status", headers=login).status == 200)
         with browser.new_context() as context:
@@ -36,5 +35,3 @@ def test_the_node_did_not_answer_a_page_with_a_password_in_its_url(browser: Any,
             api.expect(page.locator("#past")).to_contain_text("You are looking at the past", timeout=60_000)
             with page.expect_response(lambda response: "/openapi.json" in response.url and response.ok):
                 page.goto(f"http://admin:apple@127.0.0.1:{node.port}/docs")
-    finally:
-        node.kill()

@@ -2,13 +2,14 @@
 
 import socket
 import urllib.request
+from contextlib import ExitStack
 from pathlib import Path
 
 import attrs
 import pytest
 
 from yakt.config.settings import LimitsConfig
-from yakt.lab.bench.cluster import Nodes, find_leader
+from yakt.lab.bench.cluster import find_leader, open_nodes
 from yakt.lab.dev.configs import dev_configs
 
 
@@ -19,22 +20,15 @@ def test_a_client_beyond_a_limit_is_refused_logged_and_counted(tmp_path: Path) -
     assert config.kafka is not None
     assert config.http is not None
     limits = LimitsConfig(kafka_request_bytes=4096, line_connections=12)
-    nodes = Nodes(tmp_path, (attrs.evolve(config, limits=limits),))
-    clients = []
-    nodes.start(1)
-    try:
+    with open_nodes([attrs.evolve(config, limits=limits)], tmp_path) as nodes, ExitStack() as closing:
         find_leader(nodes.addresses, 120)
-        clients = [socket.create_connection(config.line.listen, 120) for _ in range(13)]
+        clients = [closing.enter_context(socket.create_connection(config.line.listen, 120)) for _ in range(13)]
         assert clients[-1].recv(1000).startswith(b"ERR OVERLOADED")
         with socket.create_connection(config.kafka.listen, 120) as broker:
             broker.sendall((4097).to_bytes(4))
             assert broker.recv(1) == b""
         with urllib.request.urlopen(f"http://{config.http.listen}/metrics", timeout=120) as response:
             metrics = response.read().decode()
-    finally:
-        for client in clients:
-            client.close()
-        nodes.stop()
     assert 'yakt_limits_reached_total{limit="kafka_request_bytes"} 1.0' in metrics
     assert 'yakt_limits_reached_total{limit="line_connections"}' in metrics
     log = (tmp_path / "node1.log").read_text()

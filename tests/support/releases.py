@@ -1,9 +1,10 @@
 """Earlier releases of YAKt: their sources, from this repository's history, and clusters that run them."""
 
 import json
+import shutil
 import subprocess
 import sys
-from collections.abc import AsyncIterator
+from collections.abc import AsyncIterator, Callable, Sequence
 from contextlib import asynccontextmanager
 from pathlib import Path
 
@@ -13,7 +14,7 @@ import pytest
 from yakt.config.settings import Config
 from yakt.lab.dev.cluster import Cluster, open_cluster
 
-RELEASES = ("a3a0cb1", "b8c3910")
+RELEASES = ("a3a0cb1", "b8c3910", "0b50071")
 """The commits of the earlier releases, the oldest first."""
 SOURCES = Path(__file__).parents[2]
 """Those of the working tree."""
@@ -29,6 +30,16 @@ def check_out(release: str, directory: Path) -> Path:
         pytest.skip(f"the history of the repository has no {release}: {archive.stderr.decode().strip()}")
     subprocess.run(["tar", "-x", "-C", directory], input=archive.stdout, check=True)
     return directory
+
+
+def released_pages(release: str) -> dict[str, str]:
+    """The text of each page of a release's manual that has commands to type; none if git cannot provide them."""
+
+    def git(*words: str) -> str:
+        return subprocess.run(["git", "-C", SOURCES, *words], capture_output=True, text=True, check=False).stdout
+
+    found = git("grep", "-l", "^```console", release, "--", "README.md", "docs/*.md") if shutil.which("git") else ""
+    return {name.partition(":")[2]: git("show", name) for name in found.splitlines()}
 
 
 def run_release(sources: Path, *arguments: str) -> list[str]:
@@ -67,17 +78,22 @@ fetch_timeout_ms = {config.quorum.fetch_timeout_ms}
 """
 
 
-@asynccontextmanager
-async def cluster_of_releases(
-    configs: list[Config], directory: Path, sources: dict[int, Path]
-) -> AsyncIterator[Cluster]:
-    """Nodes that are not started yet. Each runs what `sources` has for its id at the moment when it is started."""
+def serve_release(configs: Sequence[Config], sources: dict[int, Path]) -> Callable[[Path], list[str]]:
+    """The `command` of a cluster whose nodes each run what `sources` has for their id when they are started."""
 
     def command(config_path: Path) -> list[str]:
         [config] = [config for config in configs if config_path.stem == f"node{config.node.id}"]
         config_path.write_text(format_plain_config(config), encoding="utf-8")
         return run_release(sources[config.node.id], "serve", str(config_path))
 
+    return command
+
+
+@asynccontextmanager
+async def cluster_of_releases(
+    configs: list[Config], directory: Path, sources: dict[int, Path]
+) -> AsyncIterator[Cluster]:
+    """Nodes that are not started yet; see `serve_release`."""
     plain = [attrs.evolve(config, http=None, kafka=None) for config in configs]
-    async with open_cluster(plain, directory, lambda line: None, command=command) as cluster:
+    async with open_cluster(plain, directory, lambda line: None, command=serve_release(configs, sources)) as cluster:
         yield cluster

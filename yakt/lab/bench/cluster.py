@@ -7,17 +7,22 @@ import statistics
 import subprocess
 import sys
 import tempfile
+import threading
 import time
-from collections.abc import Iterator, Sequence
+from collections.abc import Awaitable, Callable, Iterator, Sequence
+from concurrent.futures import Future
 from contextlib import contextmanager
 from pathlib import Path
 
 import attrs
+import trio
 
 from yakt.config.settings import Config
+from yakt.errors import ConfigError
 from yakt.lab.bench.connections import BenchError, connect, exchange
-from yakt.lab.dev.configs import dev_configs, format_config
-from yakt.lab.dev.own_command import yakt_command
+from yakt.lab.dev.cluster import Cluster, open_cluster, serve_command
+from yakt.lab.dev.configs import dev_configs
+from yakt.lab.dev.processes import describe_end
 from yakt.net.address import Address
 from yakt.storage.files import sync_file
 
@@ -68,78 +73,99 @@ def find_leader(addresses: Sequence[Address], timeout: float = START_S) -> Addre
     raise BenchError(f"no leader among {', '.join(map(str, addresses))}: is the cluster running?")
 
 
-@attrs.define(eq=False)
+@attrs.frozen
 class Nodes:
-    """The nodes of a cluster, as child processes."""
+    """The nodes of a `Cluster`, for a caller that does not use Trio. Made by `open_nodes`."""
 
     directory: Path
     configs: tuple[Config, ...]
-    processes: dict[int, "subprocess.Popen[bytes]"] = attrs.Factory(dict)
+    cluster: Cluster
+    _token: trio.lowlevel.TrioToken
 
     @property
     def addresses(self) -> list[Address]:
         """Their listeners for lines."""
         return [config.line.listen for config in self.configs]
 
+    @property
+    def processes(self) -> dict[int, "subprocess.Popen[bytes]"]:
+        """The latest process of each node that has had one."""
+        return {node.id: node.process for node in self.cluster.nodes.values() if node.process is not None}
+
     def number_at(self, address: Address) -> int:
         """The number of the node with that address."""
         return self.addresses.index(address) + 1
 
+    def run(self, action: Callable[..., Awaitable[None]], *arguments: object) -> None:
+        """Do something with the cluster, in the thread that owns it."""
+        trio.from_thread.run(action, *arguments, trio_token=self._token)
+
     def start(self, number: int) -> None:
         """Start a node. Its output goes to a file."""
-        path = self.directory / f"node{number}.toml"
-        path.write_text(format_config(self.configs[number - 1]), encoding="utf-8")
-        with (self.directory / f"node{number}.log").open("ab") as log:
-            self.processes[number] = subprocess.Popen(
-                yakt_command("serve", str(path), "--log-level", "warning"),
-                stdin=subprocess.DEVNULL,
-                stdout=log,
-                stderr=log,
-            )
+        if self.cluster.node(number).state != "down":  # it was ended by a signal, and its log is still being read
+            self.run(self.cluster.node(number).wait_until, "down")
+        trio.from_thread.run_sync(self.cluster.start, number, trio_token=self._token)
 
     def describe(self, number: int) -> str:
         """Whether a node is running, and the end of its log."""
-        text = (self.directory / f"node{number}.log").read_text(encoding="utf-8", errors="replace")
         status = self.processes[number].poll()
-        state = "is running" if status is None else f"has ended with status {status}"
-        return f"node {number} {state}; the end of its log: " + " / ".join(text.splitlines()[-LOG_LINES_SHOWN:])
+        state = "is running" if status is None else describe_end(status)
+        lines = list(self.cluster.node(number).last_lines)[-LOG_LINES_SHOWN:]
+        return f"node {number} {state}; the end of its log: " + " / ".join(lines)
 
     def signal(self, number: int, which: signal.Signals) -> None:
         """Send a signal to a node. After SIGKILL, wait until the process has ended."""
-        process = self.processes[number]
-        process.send_signal(which)
         if which is signal.SIGKILL:
-            process.wait()
+            self.run(self.cluster.kill, number)
+        else:
+            self.cluster.node(number).signal(which)
 
     def cpu_seconds(self) -> float:
         """The CPU time that all nodes have used."""
         return sum(cpu_seconds_of(process.pid) for process in self.processes.values())
 
-    def stop(self) -> None:
-        """End all nodes."""
-        for process in self.processes.values():
-            process.send_signal(signal.SIGCONT)
-            process.terminate()
-        for process in self.processes.values():
-            try:
-                process.wait(5)
-            except subprocess.TimeoutExpired:
-                process.kill()
-                process.wait()
+
+@contextmanager
+def open_nodes(
+    configs: Sequence[Config], directory: Path, command: Callable[[Path], list[str]] = serve_command
+) -> Iterator[Nodes]:
+    """`open_cluster` in a thread of its own, with all nodes started. Raises ConfigError."""
+    opened: Future[tuple[Nodes, Callable[[], None]]] = Future()
+
+    async def keep_open() -> None:
+        token, done = trio.lowlevel.current_trio_token(), trio.Event()
+        async with open_cluster(configs, directory, lambda line: None, command=command) as cluster:
+            opened.set_result((Nodes(directory, tuple(configs), cluster, token), lambda: token.run_sync_soon(done.set)))
+            await done.wait()
+
+    def own() -> None:
+        try:
+            trio.run(keep_open)
+        except ConfigError as exc:
+            opened.set_exception(exc)
+
+    thread = threading.Thread(target=own, daemon=True)
+    thread.start()
+    nodes, close = opened.result(START_S)
+    try:
+        for config in configs:
+            nodes.start(config.node.id)
+        yield nodes
+    finally:
+        close()
+        thread.join()
 
 
 @contextmanager
 def own_cluster(count: int, data: Path | None, *, keep: bool = False) -> Iterator[Nodes]:
     """Run a cluster on free ports. Its directory, below `data`, is removed afterwards unless `keep` is true."""
     directory = Path(tempfile.mkdtemp(prefix="yakt-bench-", dir=data))
-    nodes = Nodes(directory, dev_configs(directory, nodes=count, base_port=0))
     try:
-        for number in range(1, count + 1):
-            nodes.start(number)
-        find_leader(nodes.addresses)
-        yield nodes
+        configs = dev_configs(directory, nodes=count, base_port=0)
+        with open_nodes(configs, directory, lambda path: [*serve_command(path), "--log-level", "warning"]) as nodes:
+            find_leader(nodes.addresses)
+            yield nodes
     finally:
-        nodes.stop()
         if not keep:
             shutil.rmtree(directory, ignore_errors=True)
 
