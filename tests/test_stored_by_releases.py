@@ -16,8 +16,8 @@ from tests.support.releases import RELEASES
 from yakt.config.settings import Config
 from yakt.lab.dev.cluster import NodeProcess, open_cluster
 from yakt.lab.dev.configs import dev_configs
+from yakt.logfiles.files import find_logs
 from yakt.ops.backup.restored_state import EPOCH_JUMP
-from yakt.ops.log.files import find_logs
 from yakt.ops.log.verify import verify
 
 

@@ -21,7 +21,7 @@ from tests.storage.directories import (
 from tests.storage.fake_files import FakeFiles, PowerCut
 from yakt.batch import LeaderChange, RecordBatch
 from yakt.ids import ZERO_UUID
-from yakt.ops.log.files import find_logs
+from yakt.logfiles.files import find_logs
 from yakt.storage import format as fmt
 from yakt.storage import truncated
 from yakt.storage.store import LogLimits, open_store

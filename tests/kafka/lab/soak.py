@@ -40,7 +40,7 @@ from yakt.lab.dev.cluster import Cluster, open_cluster
 from yakt.lab.dev.configs import dev_configs, for_brokers
 from yakt.lab.dev.processes import Process
 from yakt.lab.dev.releases import TRIED, Release, find_release
-from yakt.ops.log.files import find_logs
+from yakt.logfiles.files import find_logs
 from yakt.ops.log.verify import verify
 
 RECOVERY_S = 120.0

@@ -22,9 +22,9 @@ from yakt.lab.dev.brokers import BrokerProcess
 from yakt.lab.dev.cluster import open_cluster
 from yakt.lab.dev.configs import dev_configs, for_brokers
 from yakt.lab.dev.releases import TRIED
+from yakt.logfiles.files import find_logs
+from yakt.logfiles.replay import load_image
 from yakt.metadata.codec import decode, kind_of
-from yakt.ops.log.files import find_logs
-from yakt.ops.log.replay import load_image
 from yakt.ops.log.verify import verify
 
 pytestmark = [pytest.mark.processes, pytest.mark.slow]

@@ -21,6 +21,8 @@ from yakt.kafka.apis import Api
 from yakt.kafka.messages import brokers as broker_wire
 from yakt.kafka.messages import configs as config_wire
 from yakt.kafka.messages import topics as wire
+from yakt.logfiles.files import find_logs
+from yakt.logfiles.replay import load_image
 from yakt.metadata.config_keys import KNOWN_KEYS, TOPIC_KEYS
 from yakt.metadata.records import NO_LEADER
 from yakt.metadata.rows import (
@@ -31,8 +33,6 @@ from yakt.metadata.rows import (
     TOPIC_CONFIG,
     PartitionRow,
 )
-from yakt.ops.log.files import find_logs
-from yakt.ops.log.replay import load_image
 
 pytestmark = [pytest.mark.processes, pytest.mark.slow]
 CONFIG_REQUESTS, QUOTA_REQUESTS, PARTITION_REQUESTS = 300, 60, 250

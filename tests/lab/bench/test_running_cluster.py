@@ -15,8 +15,8 @@ from yakt.lab.bench import cluster, command
 from yakt.lab.bench.cluster import own_cluster
 from yakt.lab.dev.configs import dev_configs
 from yakt.lab.dev.secure import secured
-from yakt.ops.log.files import find_logs
-from yakt.ops.log.replay import load_image
+from yakt.logfiles.files import find_logs
+from yakt.logfiles.replay import load_image
 
 
 class OwnClusterStartedError(Exception):

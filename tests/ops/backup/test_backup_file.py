@@ -9,10 +9,10 @@ from tests.ops.backup.snapshots import NAME, SNAPSHOT_ID, small_image, snapshot_
 from yakt import cli
 from yakt.batch import KRaftVersion, Voter, Voters
 from yakt.ids import NodeId, Uuid
+from yakt.logfiles.log_reader import LogFileError
 from yakt.metadata.tags import BackupTag
 from yakt.ops.backup.backup_file import describe, read_backup
 from yakt.ops.backup.download import mark
-from yakt.ops.log.log_reader import LogFileError
 from yakt.wire import batch as wire
 
 

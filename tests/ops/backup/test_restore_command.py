@@ -12,13 +12,13 @@ from yakt.batch import LeaderChange, RecordBatch
 from yakt.ids import Epoch, NodeId, Offset, OffsetAndEpoch, Uuid
 from yakt.lab.dev.configs import dev_configs, format_config
 from yakt.lab.dev.own_command import yakt_command
+from yakt.logfiles.log_reader import LogFileError
 from yakt.metadata import records as r
 from yakt.metadata.codec import encode
 from yakt.metadata.tags import BackupTag
 from yakt.ops.backup.backup_file import read_backup
 from yakt.ops.backup.download import mark
 from yakt.ops.backup.restored_state import OFFSET_JUMP
-from yakt.ops.log.log_reader import LogFileError
 from yakt.storage import format as fmt
 from yakt.wire import batch as wire
 from yakt.wire.snapshot import SnapshotEncoder

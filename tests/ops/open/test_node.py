@@ -15,15 +15,15 @@ from tests.node.cluster import parse
 from yakt.batch import RecordBatch, UnknownControl
 from yakt.errors import RefusedError
 from yakt.ids import Epoch, Offset, OffsetAndEpoch, Uuid
+from yakt.logfiles.files import UnreadableError, find_logs
+from yakt.logfiles.log_reader import LogFileError
+from yakt.logfiles.replay import load_image
+from yakt.logfiles.snapshot_file import load_snapshot
+from yakt.logfiles.store import HeldStore
 from yakt.metadata import records as r
 from yakt.metadata.codec import encode, encode_version
 from yakt.node.snapshots import CLEAN_S
-from yakt.ops.log.files import UnreadableError, find_logs
-from yakt.ops.log.log_reader import LogFileError
-from yakt.ops.log.replay import load_image
-from yakt.ops.log.snapshot_file import load_snapshot
 from yakt.ops.open.node import OpenedPath, build_reader, open_path
-from yakt.ops.open.store import HeldStore
 from yakt.wire import batch as wire
 
 LOG = "__cluster_metadata-0"

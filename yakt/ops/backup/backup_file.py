@@ -13,14 +13,14 @@ from yakt.errors import CodecError
 from yakt.ids import Epoch, Offset, OffsetAndEpoch
 from yakt.image.image import MetadataImage
 from yakt.image.unsupported_features import feature_levels, obstacles_in, unsupported_features
+from yakt.logfiles.files import LogFiles, UnreadableError, find_logs
+from yakt.logfiles.log_reader import LogFileError
+from yakt.logfiles.replay import load_image
+from yakt.logfiles.snapshot_file import identify, read_snapshot
+from yakt.logfiles.streams import open_input
 from yakt.metadata.answers import Answer
 from yakt.metadata.queries import ShowSummary
 from yakt.metadata.tags import BackupTag
-from yakt.ops.log.files import LogFiles, UnreadableError, find_logs
-from yakt.ops.log.log_reader import LogFileError
-from yakt.ops.log.replay import load_image
-from yakt.ops.log.snapshot_file import identify, read_snapshot
-from yakt.ops.log.streams import open_input
 from yakt.queries.answer import answer
 from yakt.storage.format import META_PROPERTIES, parse_meta_properties, snapshot_name
 

@@ -18,15 +18,15 @@ from yakt.errors import CodecError, RefusedError, StorageError
 from yakt.ids import Epoch, NodeId, Offset, OffsetAndEpoch, ReplicaKey, Uuid, format_uuid
 from yakt.image.image import MetadataImage
 from yakt.image.unsupported_features import feature_levels, unsupported_features
+from yakt.logfiles.files import UnreadableError, find_logs
+from yakt.logfiles.log_reader import LogFileError
+from yakt.logfiles.replay import load_image
 from yakt.ops.backup.arguments import add_shared_arguments
 from yakt.ops.backup.only_voter import Survivor, recovered_state
 from yakt.ops.backup.owner import keeping_owner
 from yakt.ops.backup.restore import snapshot_parts
 from yakt.ops.backup.restored_state import RestoredState
 from yakt.ops.backup.running_voters import Running, check_voters
-from yakt.ops.log.files import UnreadableError, find_logs
-from yakt.ops.log.log_reader import LogFileError
-from yakt.ops.log.replay import load_image
 from yakt.server.moving_in import check_movable
 from yakt.storage import format as fmt
 from yakt.storage.store import Store, open_store

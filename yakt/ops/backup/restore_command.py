@@ -14,6 +14,8 @@ from yakt.config.file import load_config
 from yakt.config.settings import Config
 from yakt.errors import ConfigError, RefusedError
 from yakt.ids import Uuid, format_uuid
+from yakt.logfiles.log_reader import LogFileError
+from yakt.logfiles.streams import input_path
 from yakt.metadata.directories import is_directory_of_broker
 from yakt.ops.backup import for_kafka
 from yakt.ops.backup.arguments import add_shared_arguments
@@ -23,8 +25,6 @@ from yakt.ops.backup.owner import keeping_owner
 from yakt.ops.backup.restore import check_empty, restore
 from yakt.ops.backup.restored_state import RestoredState, restore_state
 from yakt.ops.backup.running_voters import Running, check_voters
-from yakt.ops.log.log_reader import LogFileError
-from yakt.ops.log.streams import input_path
 
 NAMES_SHOWN = 100
 

@@ -15,10 +15,10 @@ from yakt.client.login import Login
 from yakt.client.output import Progress
 from yakt.errors import RefusedError, YaktError
 from yakt.ids import OffsetAndEpoch
+from yakt.logfiles.files import OpenFile
+from yakt.logfiles.streams import STDOUT, is_stream
 from yakt.net.address import Address
 from yakt.ops.backup.download import Downloaded, download
-from yakt.ops.log.files import OpenFile
-from yakt.ops.log.streams import STDOUT, is_stream
 from yakt.storage.files import sync_file, sync_path
 from yakt.storage.format import snapshot_name
 from yakt.storage.snapshots import check_whole

@@ -14,11 +14,11 @@ import msgspec
 from yakt.batch import RecordBatch, SnapshotHeader
 from yakt.errors import CodecError, StorageError
 from yakt.line.replies import format_value
+from yakt.logfiles.files import LogFiles, OpenFile, UnreadableError, find_logs, open_file
+from yakt.logfiles.log_reader import LogFileError, LogFileReader
+from yakt.logfiles.snapshot_file import identify
+from yakt.logfiles.streams import copy_stream, input_path, is_stream
 from yakt.metadata.answers import Row
-from yakt.ops.log.files import LogFiles, OpenFile, UnreadableError, find_logs, open_file
-from yakt.ops.log.log_reader import LogFileError, LogFileReader
-from yakt.ops.log.snapshot_file import identify
-from yakt.ops.log.streams import copy_stream, input_path, is_stream
 from yakt.ops.log.verify import verify
 from yakt.past.log_rows import SAY, WHO, rows_of
 from yakt.storage.format import segment_name, snapshot_name

@@ -22,12 +22,12 @@ from yakt.image.image import MetadataImage
 from yakt.image.row_records import with_sorted_end_points
 from yakt.image.unsupported_features import feature_levels, obstacles_in, unsupported_features
 from yakt.line.replies import format_value
+from yakt.logfiles.files import LogFiles
+from yakt.logfiles.log_reader import LogFileError, LogFileReader
+from yakt.logfiles.snapshot_file import YAKT_TAGS, LoadedSnapshot, load_snapshot
 from yakt.metadata.codec import decode, encode, kind_of, shown_record
 from yakt.metadata.records import NoOpRecord, Record, ZkMigrationStateRecord
 from yakt.metadata.tags import state_tag_of
-from yakt.ops.log.files import LogFiles
-from yakt.ops.log.log_reader import LogFileError, LogFileReader
-from yakt.ops.log.snapshot_file import YAKT_TAGS, LoadedSnapshot, load_snapshot
 from yakt.storage import format as fmt
 
 DIFFERENCES_SHOWN = 3

@@ -24,11 +24,11 @@ from yakt.client import one_shot
 from yakt.client.exit_status import DONE, USAGE
 from yakt.client.output import Progress, complain
 from yakt.errors import YaktError
+from yakt.logfiles.streams import input_path
 from yakt.logger import logger
 from yakt.metadata.printable import printable
 from yakt.net.address import Address
 from yakt.node.source import doubts_about
-from yakt.ops.log.streams import input_path
 from yakt.ops.open import node
 from yakt.ops.open.node import OpenedPath, open_path
 from yakt.server import open_files, reading

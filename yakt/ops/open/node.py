@@ -19,6 +19,8 @@ from yakt.config.settings import Config, LogConfig
 from yakt.ids import ZERO_UUID, Epoch, Instant, NodeId, Offset, format_uuid
 from yakt.image.from_log import load_image, replay
 from yakt.image.image import MetadataImage
+from yakt.logfiles.held_files import hold_files
+from yakt.logfiles.store import HeldStore
 from yakt.metadata.answers import Answer, Pairs, Row
 from yakt.metadata.settings import ControllerSettings
 from yakt.node.assembly import build_driver, build_service
@@ -27,9 +29,7 @@ from yakt.node.replica.environment import Disk, Environment
 from yakt.node.replica.loader import READ_BYTES
 from yakt.node.service import NodeService
 from yakt.node.source import READER_ID
-from yakt.ops.open.held_files import hold_files
-from yakt.ops.open.past import HeldHistory
-from yakt.ops.open.store import HeldStore
+from yakt.past.between_snapshots import HeldHistory
 from yakt.raft.core import RaftConfig
 from yakt.server import reading
 from yakt.server.listeners import OpenListener

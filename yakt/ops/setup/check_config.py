@@ -12,10 +12,10 @@ from yakt.config.password_file import read_password
 from yakt.config.settings import Config
 from yakt.errors import ConfigError
 from yakt.image.unsupported_features import feature_levels, obstacles_in, unsupported_features
+from yakt.logfiles.files import UnreadableError, find_logs
+from yakt.logfiles.log_reader import LogFileError
+from yakt.logfiles.replay import load_image
 from yakt.net.listening import find_address_problem, is_loopback
-from yakt.ops.log.files import UnreadableError, find_logs
-from yakt.ops.log.log_reader import LogFileError
-from yakt.ops.log.replay import load_image
 from yakt.storage.format import LOG_DIRECTORY
 
 FOUND_TROUBLE = 5

@@ -10,11 +10,11 @@ from pathlib import Path
 from yakt.config import example
 from yakt.config.file import MAX_FILE_BYTES, load_config
 from yakt.errors import CodecError, ConfigError
+from yakt.logfiles.files import UnreadableError, find_logs
+from yakt.logfiles.log_reader import LogFileError
+from yakt.logfiles.replay import load_image
 from yakt.metadata.printable import printable
 from yakt.net.address import Address
-from yakt.ops.log.files import UnreadableError, find_logs
-from yakt.ops.log.log_reader import LogFileError
-from yakt.ops.log.replay import load_image
 from yakt.ops.setup.kafka_properties import Setting, Stored, Translation
 from yakt.storage import format as fmt
 

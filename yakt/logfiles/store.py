@@ -15,9 +15,9 @@ import attrs
 from yakt.batch import RecordBatch, SnapshotHeader
 from yakt.errors import StorageError
 from yakt.ids import Offset, OffsetAndEpoch
-from yakt.ops.log.files import OpenFile, UnreadableError
-from yakt.ops.open.held_files import HeldFiles
-from yakt.ops.open.stretches import Break, Stretch, find_stretches
+from yakt.logfiles.files import OpenFile, UnreadableError
+from yakt.logfiles.held_files import HeldFiles
+from yakt.logfiles.stretches import Break, Stretch, find_stretches
 from yakt.storage.snapshots import SnapshotFile, checked_batches
 
 BREAKS_MAX = 3

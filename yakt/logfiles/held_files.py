@@ -15,9 +15,9 @@ import attrs
 from yakt.batch import SnapshotHeader
 from yakt.errors import CodecError
 from yakt.ids import Offset, OffsetAndEpoch
+from yakt.logfiles.files import OpenFile, UnreadableError
+from yakt.logfiles.streams import is_stream, open_input
 from yakt.metadata.tags import BackupTag, backup_tag_of
-from yakt.ops.log.files import OpenFile, UnreadableError
-from yakt.ops.log.streams import is_stream, open_input
 from yakt.storage import format as fmt
 from yakt.storage.scan import Damage, walk
 

@@ -9,11 +9,11 @@ from yakt.errors import CodecError, ReplayError, StorageError
 from yakt.ids import Offset, OffsetAndEpoch
 from yakt.image import snapshot
 from yakt.image.image import MetadataImage
+from yakt.logfiles.files import OpenFile, open_file
+from yakt.logfiles.log_reader import LogFileError
+from yakt.logfiles.streams import not_a_log
 from yakt.metadata.codec import decode_values
 from yakt.metadata.tags import BackupTag, backup_tag_of
-from yakt.ops.log.files import OpenFile, open_file
-from yakt.ops.log.log_reader import LogFileError
-from yakt.ops.log.streams import not_a_log
 from yakt.storage.format import parse_snapshot_name
 from yakt.storage.scan import Damage, walk
 from yakt.storage.snapshots import checked_batches

@@ -10,7 +10,7 @@ import attrs
 from yakt.batch import LeaderChange, RecordBatch
 from yakt.errors import YaktError
 from yakt.ids import Epoch, Offset, OffsetAndEpoch
-from yakt.ops.log.files import LogFiles, OpenFile, open_file
+from yakt.logfiles.files import LogFiles, OpenFile, open_file
 from yakt.storage.scan import Damage, finds_valid_batch, walk
 
 

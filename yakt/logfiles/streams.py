@@ -9,7 +9,7 @@ from collections.abc import Iterator
 from pathlib import Path
 from typing import BinaryIO
 
-from yakt.ops.log.files import OpenFile, UnreadableError, open_file
+from yakt.logfiles.files import OpenFile, UnreadableError, open_file
 
 STDIN, STDOUT = Path("/dev/stdin"), Path("/dev/stdout")
 _MAGIC_AT, _MAGIC = 16, b"\x02"

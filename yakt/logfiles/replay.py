@@ -7,9 +7,9 @@ from yakt.errors import CodecError, ReplayError
 from yakt.image.from_log import replay
 from yakt.image.image import MetadataImage
 from yakt.image.unsupported_features import feature_levels, unsupported_features
-from yakt.ops.log.files import LogFiles
-from yakt.ops.log.log_reader import LogFileError, LogFileReader, TornEndError
-from yakt.ops.log.snapshot_file import load_snapshot
+from yakt.logfiles.files import LogFiles
+from yakt.logfiles.log_reader import LogFileError, LogFileReader, TornEndError
+from yakt.logfiles.snapshot_file import load_snapshot
 
 
 def load_image(files: LogFiles, note: Callable[[str], None] = lambda text: None) -> MetadataImage:

@@ -9,7 +9,7 @@ import msgspec
 from yakt.batch import LeaderChange, RecordBatch
 from yakt.errors import CodecError, StorageError
 from yakt.ids import Offset, OffsetAndEpoch
-from yakt.ops.log.files import OpenFile
+from yakt.logfiles.files import OpenFile
 from yakt.storage.scan import Damage, next_valid_batch, walk
 from yakt.wire.batch import read_batch
 
