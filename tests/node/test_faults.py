@@ -29,12 +29,12 @@ async def client(nursery: trio.Nursery, autojump_clock: trio.testing.MockClock) 
     [
         ("TOPIC LIST", "yakt.node.submissions.answer"),
         ("TOPIC LIST at=2", "yakt.node.submissions.answer"),
-        ("STATUS", "yakt.node.admin.show_status"),
+        ("STATUS", "yakt.node.local_node.LocalNode.status"),
         ("EXPLAIN write", "yakt.node.quorum.explain.Explainer.explain_write"),
         ("HEALTH", "yakt.node.quorum.commands.show_health"),
         ("HISTORY broker/1", "yakt.past.log_queries.answer"),
         ("LOG from=0", "yakt.node.admin.rows_of"),
-        ("FETCH since=0 wait=100", "yakt.node.service.answer"),
+        ("FETCH since=0 wait=100", "yakt.node.reads.answer"),
     ],
 )
 async def test_a_fault_in_answering_is_told_to_that_client_and_logged(

@@ -531,5 +531,5 @@ async def test_the_only_voter_cannot_transfer_the_leadership(client: Client) -> 
 
 
 async def test_too_many_slow_requests_are_refused(client: Client, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("yakt.node.service.SLOW_MAX", 0)
+    monkeypatch.setattr("yakt.node.reads.SLOW_MAX", 0)
     assert (await client.text("HEALTH")).startswith("ERR OVERLOADED")

@@ -69,3 +69,13 @@ async def test_no_snapshot_is_begun_far_behind_the_end_of_the_log(autojump_clock
         with trio.move_on_after(5 * CHECK_S):
             await snapshots.run()
         assert len(node.store.snapshots) == count
+
+
+@pytest.mark.parametrize("skipped", [0, 1])
+async def test_nothing_is_trimmed_after_a_skip(skipped: int, monkeypatch: pytest.MonkeyPatch) -> None:
+    node = Cluster().elect()
+    cleaned_at: list[int] = []
+    monkeypatch.setattr(type(node.store), "clean", lambda _store, now_ms: cleaned_at.append(now_ms))
+    node.driver.loader.image.skipped = skipped
+    Snapshots(node.store, node.driver, LogConfig(), at_once).trim()
+    assert bool(cleaned_at) is not bool(skipped)

@@ -15,7 +15,7 @@ from yakt.metadata.answers import Answer, Value
 from yakt.metadata.commands import Command
 from yakt.metadata.queries import AdminCommand, CheckPermissions, ListFeatures, Query
 from yakt.metadata.request import THIS_NODE, Options, Origin, Request
-from yakt.node.interface import ControllerService
+from yakt.node.interface import MetadataService
 
 ServiceCommand: TypeAlias = Command | Query | AdminCommand
 
@@ -41,7 +41,7 @@ class ApiRequest:
     and mean the same.
     """
 
-    service: ControllerService
+    service: MetadataService
     origin: Origin
     parameters: dict[str, str]
     route_parameters: dict[str, str] = attrs.Factory(dict)

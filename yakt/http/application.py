@@ -32,7 +32,7 @@ from yakt.http.request_input import read_origin, read_parameters, read_text
 from yakt.line.replies import format_json
 from yakt.logger import logger
 from yakt.metadata.request import NO_ORIGIN
-from yakt.node.interface import ControllerService, Traffic
+from yakt.node.interface import MetadataService, Traffic
 
 REQUESTS_MAX = 256
 """Requests under way at once. Event streams have a limit of their own."""
@@ -63,7 +63,7 @@ class Application:
 
     def __init__(
         self,
-        service: ControllerService,
+        service: MetadataService,
         measurements: Measurements,
         host_names: Container[str],
         traffic: Mapping[str, Traffic],

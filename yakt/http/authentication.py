@@ -5,14 +5,14 @@ import base64
 from starlette.requests import Request
 
 from yakt.errors import RefusedError
-from yakt.node.interface import ControllerService
+from yakt.node.interface import MetadataService
 
 CERTIFICATE_PRINCIPAL = "certificate_principal"
 """The key of the connection's state, in the ASGI scope, under which the listener puts whom its certificate names."""
 _HINT = "curl -u USER, or another client with Basic authentication"
 
 
-async def find_principal(request: Request, service: ControllerService) -> str:
+async def find_principal(request: Request, service: MetadataService) -> str:
     """The principal, such as `User:alice`; "" for an unknown client, at a node that serves everybody.
 
     Such a node ignores the header, which may be meant for a proxy in front of it. Raises RefusedError: UNAUTHENTICATED,
@@ -34,7 +34,7 @@ async def find_principal(request: Request, service: ControllerService) -> str:
     return principal
 
 
-def user_with_password(request: Request, service: ControllerService) -> str:
+def user_with_password(request: Request, service: MetadataService) -> str:
     """The user whose password `find_principal` has checked for this request; "" if there was none to check."""
     header = request.headers.get("authorization")
     return _read_basic(header)[0] if header is not None and service.requires_login else ""

@@ -23,7 +23,7 @@ from yakt.line.declarations import COMMANDS
 from yakt.line.replies import format_json
 from yakt.metadata.moments import Moment
 from yakt.metadata.queries import FindTimes
-from yakt.node.interface import ControllerService, Watcher, WatchEvent
+from yakt.node.interface import MetadataService, Watcher, WatchEvent
 
 STREAMS_MAX = 200
 KEEP_ALIVE_S = 15.0
@@ -47,7 +47,7 @@ StreamItem: TypeAlias = WatchEvent | RefusedError
 class EventStreams:
     """Opens the event streams of one node, and limits their number."""
 
-    def __init__(self, service: ControllerService, stopping: trio.Event) -> None:
+    def __init__(self, service: MetadataService, stopping: trio.Event) -> None:
         self.service = service
         self.stopping = stopping
         self.count = 0

@@ -13,7 +13,7 @@ from yakt.line.replies import format_end, format_row
 from yakt.metadata.answers import Answer, Result
 from yakt.metadata.properties import ROWS_MAX
 from yakt.metadata.request import Origin, Request
-from yakt.node.interface import ControllerService
+from yakt.node.interface import MetadataService
 
 MEDIA_TYPE = "application/x-ndjson"
 LINES_MAX = 1024
@@ -41,7 +41,7 @@ def read(body: bytes) -> list[bytes]:
     return lines
 
 
-async def answer(service: ControllerService, lines: Sequence[bytes], origin: Origin) -> AsyncIterator[bytes]:
+async def answer(service: MetadataService, lines: Sequence[bytes], origin: Origin) -> AsyncIterator[bytes]:
     """The replies in the order of the lines, in pieces. A line is parsed when its turn is near."""
     for group in _groups(parsed for line in lines if (parsed := parse(line, origin)) is not None):
         here = [_answer_here(parsed.request) for parsed in group]

@@ -21,7 +21,7 @@ from yakt.logger import logger
 from yakt.net.credentials import Credentials
 from yakt.net.log_limiter import KAFKA_CLIENT_AT_WRONG_PORT, LogLimiter
 from yakt.net.tls_socket import HANDSHAKE_S, TlsStream, accept_tls, comes_with_tls
-from yakt.node.interface import ControllerService, Traffic
+from yakt.node.interface import MetadataService, Traffic
 
 HEADERS_SIZE_MAX = 32 * 1024
 NEEDS_HTTPS = (
@@ -44,7 +44,7 @@ class HttpLimits:
 
 
 async def serve(
-    service: ControllerService,
+    service: MetadataService,
     listeners: Sequence[trio.SocketListener],
     measurements: Measurements,
     host_names: Container[str],
@@ -64,7 +64,7 @@ async def serve(
 class _Server:
     def __init__(
         self,
-        service: ControllerService,
+        service: MetadataService,
         measurements: Measurements,
         host_names: Container[str],
         traffic: Mapping[str, Traffic],

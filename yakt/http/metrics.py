@@ -11,7 +11,7 @@ from prometheus_client.metrics_core import Metric
 from prometheus_client.registry import Collector
 
 from yakt.line.declarations import COMMANDS
-from yakt.node.interface import ControllerService, Traffic
+from yakt.node.interface import MetadataService, Traffic
 
 ROLES = ("unattached", "prospective", "candidate", "leader", "follower", "resigned")
 
@@ -72,7 +72,7 @@ class Measurements(Protocol):
 class MetricsPage:
     """Writes the page that /metrics shows."""
 
-    def __init__(self, service: ControllerService, measurements: Measurements, traffic: Mapping[str, Traffic]) -> None:
+    def __init__(self, service: MetadataService, measurements: Measurements, traffic: Mapping[str, Traffic]) -> None:
         self._service = service
         self._measurements = measurements
         self._traffic = traffic
@@ -105,7 +105,7 @@ class MetricsPage:
         yield from self._listener()
 
     def _quorum(self) -> Iterator[Metric]:
-        statistics = self._service.statistics()
+        statistics = self._service.progress()
         leader = self._service.leader_id
         yield _gauge(
             "yakt_quorum_leader_id", "Id of the leader, or -1 if there is none.", -1 if leader is None else leader

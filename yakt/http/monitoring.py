@@ -8,7 +8,7 @@ from yakt.http.api_request import ApiRequest
 from yakt.http.metrics import Measurements, MetricsPage
 from yakt.metadata.printable import printable
 from yakt.metadata.queries import ShowHealth, ShowQuorum, ShowStatus
-from yakt.node.interface import ControllerService, Traffic
+from yakt.node.interface import MetadataService, Traffic
 
 
 class Monitoring:
@@ -16,7 +16,7 @@ class Monitoring:
 
     def __init__(
         self,
-        service: ControllerService,
+        service: MetadataService,
         measurements: Measurements,
         traffic: Mapping[str, Traffic],
         stopping: trio.Event,

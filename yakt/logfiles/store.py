@@ -16,6 +16,7 @@ from yakt.batch import RecordBatch, SnapshotHeader
 from yakt.errors import StorageError
 from yakt.ids import Offset, OffsetAndEpoch
 from yakt.logfiles.files import OpenFile, UnreadableError
+from yakt.logfiles.findings import Finding
 from yakt.logfiles.held_files import HeldFiles
 from yakt.logfiles.stretches import Break, Stretch, find_stretches
 from yakt.storage.snapshots import SnapshotFile, checked_batches
@@ -25,23 +26,20 @@ BREAKS_MAX = 3
 
 
 class HeldStore:
-    """The log has the offsets `[start_offset, end_offset)`. `warnings` say what is damaged or missing.
+    """The log has the offsets `[start_offset, end_offset)`. `findings` say what is damaged or missing.
 
     `count_bytes` is told of each piece that is checked. Raises UnreadableError if no state can be made of the files.
     """
 
-    bytes_since_snapshot = 0
-    """No snapshot is ever due."""
-
     def __init__(self, files: HeldFiles, closing: ExitStack, count_bytes: Callable[[int], None]) -> None:
         self._closing = closing
-        self.warnings = list(files.warnings)
+        self.findings = [Finding(text, "unsure") for text in files.warnings]
         stretches, breaks = find_stretches(files.segments, count_bytes)
         log_end_offset = stretches[-1].end_offset if stretches else 0
         if files.ends_with_segment and breaks:
             log_end_offset = breaks[0].offset
         self._files: dict[OffsetAndEpoch, OpenFile] = {}
-        damaged: list[str] = []
+        damaged: dict[str, int] = {}
         for snapshot_id, file in files.snapshots:
             # The snapshot at offset 0 is what `kafka-storage format` has written, and no state of the log.
             if snapshot_id.offset > 0 and not (files.ends_with_segment and snapshot_id.offset > log_end_offset):
@@ -50,7 +48,7 @@ class HeldStore:
                         count_bytes(batch.size)
                     self._files[snapshot_id] = file
                 except StorageError as exc:
-                    damaged.append(str(exc))
+                    damaged[str(exc)] = snapshot_id.offset
         self._log = self._choose(files, stretches, [*damaged, *(one.reason for one in breaks if not one.is_torn_end)])
         self.end_offset = self._log.end_offset
         self.start_offset = Offset(0)
@@ -63,8 +61,11 @@ class HeldStore:
         }
         self.leader_change = self._log.leader_change
         """The last one in the log."""
-        self.warnings += [f"{reason}, and is left out" for reason in damaged[:BREAKS_MAX]]
-        self.warnings += [self._describe(one) for one in breaks if not one.is_torn_end][:BREAKS_MAX]
+        self.findings += [
+            Finding(f"{reason}, and is left out", "incomplete" if offset > self.end_offset else "none")
+            for reason, offset in damaged.items()
+        ][-BREAKS_MAX:]
+        self.findings += [self._describe(one) for one in breaks if not one.is_torn_end][-BREAKS_MAX:]
 
     def _choose(self, files: HeldFiles, stretches: list[Stretch], faults: list[str]) -> Stretch:
         """The stretch that leads to the latest state; an empty one if a snapshot alone is that state."""
@@ -73,9 +74,12 @@ class HeldStore:
             following = (stretch for stretch in stretches if stretch.follows(newest))
             chosen = next(following, None) or Stretch(newest.offset, newest.offset)
             if stretches and not faults and stretches[-1].end_offset > chosen.end_offset:
-                self.warnings.append(
-                    f"the log does not fit the snapshot at offset {newest.offset}, so only that is shown: if they are "
-                    "copies, take both from one directory at one time"
+                self.findings.append(
+                    Finding(
+                        f"the log does not fit the snapshot at offset {newest.offset}, so only that is shown: if they "
+                        "are copies, take both from one directory at one time",
+                        "incomplete",
+                    )
                 )
             return chosen
         if stretches and stretches[0].start_offset == 0:
@@ -92,7 +96,7 @@ class HeldStore:
             )
         return Stretch(Offset(0), Offset(0))
 
-    def _describe(self, found: Break) -> str:
+    def _describe(self, found: Break) -> Finding:
         if found.offset >= self.end_offset:
             shown = f"only what lies before offset {self.end_offset} is shown: open another copy to see the rest"
         else:
@@ -100,7 +104,7 @@ class HeldStore:
                 f"the past begins with the snapshot at offset {self.start_offset}: open a .log file instead of the "
                 "directory to see what lies before"
             )
-        return f"{found.reason}; {shown}"
+        return Finding(f"{found.reason}; {shown}", "incomplete" if found.offset >= self.end_offset else "none")
 
     def read(self, start_offset: Offset, end_offset: Offset, max_bytes: int) -> list[RecordBatch]:
         """See `Store.read`."""
@@ -110,14 +114,6 @@ class HeldStore:
     def snapshots(self) -> tuple[tuple[OffsetAndEpoch, int], ...]:
         """Ids and sizes in bytes, oldest first."""
         return tuple(sorted(((one, file.size) for one, file in self._files.items()), key=lambda one: one[0].offset))
-
-    @property
-    def newest_snapshot(self) -> SnapshotFile | None:
-        """See `Store.newest_snapshot`."""
-        if not self._files:
-            return None
-        snapshot_id, _ = self.snapshots[-1]
-        return _described(snapshot_id, self._files[snapshot_id])
 
     def snapshot_batches(self, snapshot_id: OffsetAndEpoch) -> Iterator[RecordBatch]:
         """See `Store.snapshot_batches`."""
@@ -138,12 +134,6 @@ class HeldStore:
             return TemporarySnapshot(snapshot_id, self._files, self._closing.enter_context(tempfile.TemporaryFile()))
         except OSError as exc:
             raise _no_room(exc) from None
-
-    def clean(self, now_ms: int) -> None:
-        """Nothing is ever deleted."""
-
-    def save_recovery_point(self) -> None:
-        """Nothing is ever recovered."""
 
 
 @attrs.define(eq=False)

@@ -15,6 +15,7 @@ from yakt.image.image import MetadataImage
 from yakt.image.recent_changes import CHANGES_MAX
 from yakt.logger import logger
 from yakt.metadata.settings import ControllerSettings
+from yakt.node.figure_history import FigureHistory
 from yakt.node.leadership import Leadership
 from yakt.node.local_node import LocalNode
 from yakt.node.observers import Observers
@@ -24,11 +25,9 @@ from yakt.node.replica.driver import Driver
 from yakt.node.replica.environment import Disk, Environment
 from yakt.node.replica.loader import Loader
 from yakt.node.service import NodeService
-from yakt.node.snapshots import Snapshots, SnapshotSettings
-from yakt.node.source import Source
+from yakt.node.snapshots import OwnStore, Snapshots, SnapshotSettings
 from yakt.node.timer import Timer
 from yakt.past.history import History
-from yakt.past.service_store import ServiceStore
 from yakt.raft.core import ElectionState, LogState, RaftConfig, RaftCore
 from yakt.storage.store import Recovered
 from yakt.wire.batch import seal_control
@@ -49,13 +48,12 @@ def build_driver(
     endpoints: tuple[Endpoint, ...] = (),
     peer_address: str = "",
     lenient: bool = False,
-    image: MetadataImage | None = None,
 ) -> Driver:
     """A driver that begins with what was found on the disk; it is not started.
 
     `voters` are those of the configuration, and `random` returns numbers in [0, 1). `endpoints` are where Kafka's
-    brokers reach this node, and `peer_address` is where the other nodes do. A node that only reads is `lenient`: see
-    `MetadataImage`. `image` is for a caller who has loaded one already.
+    brokers reach this node, and `peer_address` is where the other nodes do. That of `yakt follow` is `lenient`: see
+    `MetadataImage`.
 
     Raises StorageError if the newest snapshot cannot be loaded, or if this release does not support the log.
     """
@@ -100,10 +98,11 @@ def build_driver(
             quorum=VoterPlanner(core),
         )
 
-    if image is None and recovered.snapshots:
+    image = MetadataImage(lenient=lenient)
+    if recovered.snapshots:
         newest = recovered.snapshots[-1][0]
         image = load_image(newest, disk.snapshot_batches(newest), lenient=lenient)
-    loader = Loader(MetadataImage(lenient=lenient) if image is None else image, disk, make_active)
+    loader = Loader(image, disk, make_active)
     if not lenient:
         loader.check_log(recovered.end_offset)
     loader.image.reported_from = recovered.end_offset - CHANGES_MAX  # older changes would be dropped at once
@@ -112,7 +111,7 @@ def build_driver(
 
 def build_service(
     driver: Driver,
-    store: ServiceStore,
+    store: OwnStore,
     settings: ControllerSettings,
     nursery: trio.Nursery,
     *,
@@ -126,46 +125,48 @@ def build_service(
     disk_bytes: Callable[[], tuple[int, int] | None] = lambda: None,
     in_thread: Callable[[Callable[[], None]], Awaitable[None]] = trio.to_thread.run_sync,
     access: AccessRules | None = None,
-    source: Source | None = None,
-    history: History | None = None,
 ) -> NodeService:
     """The service of a driver, whose timer runs in `nursery`. The snapshots' and the history's own tasks are not
     started.
 
     `link_trouble` says why there is no connection to a node, and `disk_bytes` the size of the file system and what is
     free. For `certificate_troubles` and `expect_peer`, see `LocalNode`. `in_thread` runs what waits for the disk.
-    Without `access`, everybody may do everything. With a `source`, the node only reads; it may bring its own `history`.
+    Without `access`, everybody may do everything.
     """
-    can_grow = source is None or source.confirms_reads
     node = LocalNode(
-        node_id=NodeId(settings.node_id),
-        cluster_id=settings.cluster_id,
+        name=f"node {settings.node_id}",
+        role="voter",
+        settings=settings,
+        present=driver.loader,
+        commit_seconds=driver.proposals.commit_seconds,
+        figure_history=FigureHistory(driver),
         version=version,
         driver=driver,
         store=store,
-        history=history or History(store, driver.loader),
-        snapshots=Snapshots(store, driver, snapshots, in_thread, random, can_grow),
-        leadership=Leadership(driver, confirms_reads=can_grow),
+        history=History(store, driver.loader),
+        snapshots=Snapshots(store, driver, snapshots, in_thread, random),
+        leadership=Leadership(driver),
         explainer=Explainer(
             driver=driver,
             store=store,
             settings=settings,
             link_trouble=link_trouble,
             disk_bytes=disk_bytes,
-            only_reads=source is not None,
         ),
-        source=source,
         certificate_troubles=certificate_troubles,
         expect_peer=expect_peer,
     )
-    timer = Timer(driver)
-    driver.on_turn = timer.adjust
-    nursery.start_soon(timer.run)
+    keep_driving(driver, nursery)
     nursery.start_soon(observers.run, driver, node.leadership)
-    failed = trio.Event()
-    driver.on_failure = failed.set
-    nursery.start_soon(_end_after_failure, driver, failed)
     return NodeService(node, nursery, observers, access)
+
+
+def keep_driving(driver: Driver, nursery: trio.Nursery) -> None:
+    """Run the timer of a driver in `nursery`, which ends if the driver fails."""
+    timer, failed = Timer(driver), trio.Event()
+    driver.on_turn, driver.on_failure = timer.adjust, failed.set
+    nursery.start_soon(timer.run)
+    nursery.start_soon(_end_after_failure, driver, failed)
 
 
 async def _end_after_failure(driver: Driver, failed: trio.Event) -> None:

@@ -8,29 +8,27 @@ import attrs
 
 from yakt.node.flusher import Flusher
 from yakt.node.histogram import Histogram
-from yakt.node.replica.driver import Driver
-from yakt.node.source import Source
+from yakt.node.log_view import LogView
 
 
 @attrs.frozen
 class NodeFigures:
     """Each property has the present value."""
 
-    _driver: Driver
+    _view: LogView
     _flusher: Flusher | None
     _data: Path
     _certificate_expires_at: Callable[[], float | None] = lambda: None
-    _source: Source | None = None
 
     @property
     def elections(self) -> int:
         """How many times this node saw a new leader."""
-        return self._driver.elections
+        return self._view.elections
 
     @property
     def commit_seconds(self) -> Histogram:
         """The time from a proposal to its commit, for those that this node made as the leader."""
-        return self._driver.proposals.commit_seconds
+        return self._view.commit_seconds
 
     @property
     def fsync_seconds(self) -> Histogram | None:
@@ -45,7 +43,7 @@ class NodeFigures:
     @property
     def last_fetch_seconds(self) -> float | None:
         """The time since Kafka's leader answered a fetch of `yakt follow`; None at any other node."""
-        return None if self._source is None else self._source.seconds_since_fetch()
+        return self._view.seconds_since_fetch()
 
     @property
     def disk_bytes(self) -> tuple[int, int] | None:

@@ -13,7 +13,7 @@ from yakt.metadata.moments import Moment
 from yakt.metadata.records import UserScramCredentialRecord
 from yakt.metadata.request import Origin, Request
 from yakt.raft.messages import FetchRequest, FetchResponse, FetchSnapshotRequest, FetchSnapshotResponse
-from yakt.raft.statistics import Statistics
+from yakt.raft.statistics import Progress, Statistics
 
 T = TypeVar("T")
 
@@ -126,6 +126,32 @@ class MetadataService(Protocol):
         """Everything below is in the image."""
         ...
 
+    async def submit_all(self, requests: Sequence[Request]) -> Sequence[Result]:
+        """Submit requests and wait for their results, one for each."""
+        ...
+
+    @property
+    def refused_logins(self) -> Mapping[str, int]:
+        """How many logins this node has refused, at all listeners, by reason."""
+        ...
+
+    @property
+    def leader_id(self) -> NodeId | None:
+        """The leader, as far as this node knows."""
+        ...
+
+    @property
+    def image(self) -> MetadataImage:
+        """The metadata as committed and applied at this node. It changes in place: pin it to use it across an await.
+
+        It is not filtered. Kafka's handlers read it after `authorize`; lines and HTTP requests ask queries instead.
+        """
+        ...
+
+    def progress(self) -> Progress:
+        """How far the log has come."""
+        ...
+
 
 class ScramChallenge(msgspec.Struct, frozen=True, gc=False):
     """What a client has to make its proof from: the credential of the user, and a nonce for this login alone."""
@@ -162,10 +188,6 @@ class Observer(Protocol):
 class ControllerService(MetadataService, Protocol):
     """What an adapter uses whose clients take this node for one of Kafka's controllers."""
 
-    async def submit_all(self, requests: Sequence[Request]) -> Sequence[Result]:
-        """Submit requests and wait for their results, one for each."""
-        ...
-
     async def submit_uncommitted(self, requests: Sequence[Request]) -> Sequence[Result]:
         """Submit writes to this node as the leader, and wait only until their records are in its log. They are lost if
         the leader fails before a majority has them."""
@@ -186,11 +208,6 @@ class ControllerService(MetadataService, Protocol):
         """
         ...
 
-    @property
-    def refused_logins(self) -> Mapping[str, int]:
-        """How many logins this node has refused, at all listeners, by reason."""
-        ...
-
     def open_observer(self) -> Observer:
         """A new observer. Raises RefusedError (OVERLOADED) if there are too many."""
         ...
@@ -200,21 +217,8 @@ class ControllerService(MetadataService, Protocol):
         ...
 
     @property
-    def leader_id(self) -> NodeId | None:
-        """The leader, as far as this node knows."""
-        ...
-
-    @property
     def is_controller(self) -> bool:
         """Whether this node is the active controller."""
-        ...
-
-    @property
-    def image(self) -> MetadataImage:
-        """The metadata as committed and applied at this node. It changes in place: pin it to use it across an await.
-
-        It is not filtered. Kafka's handlers read it after `authorize`; lines and HTTP requests ask queries instead.
-        """
         ...
 
     def statistics(self) -> Statistics:

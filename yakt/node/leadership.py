@@ -8,10 +8,9 @@ import trio
 from yakt.errors import NotLeaderError, RefusedError
 from yakt.ids import Instant, NodeId
 from yakt.metadata.answers import Result
-from yakt.metadata.errors import bad_argument
-from yakt.metadata.request import Options, Request
+from yakt.metadata.request import Request
 from yakt.node.replica.driver import Driver
-from yakt.node.replica.request_groups import ReadGroup, WriteGroup
+from yakt.node.replica.request_groups import WriteGroup
 
 RETRY_S = 0.02
 """How long to wait before a node that should lead and does not yet is asked again."""
@@ -31,10 +30,9 @@ class _Forwarded:
 
 
 class Leadership:
-    """There is one for each driver. Without `confirms_reads` there is no leader, and the log never grows."""
+    """There is one for each driver."""
 
-    def __init__(self, driver: Driver, *, confirms_reads: bool = True) -> None:
-        self._confirms_reads = confirms_reads
+    def __init__(self, driver: Driver) -> None:
         self._driver = driver
         self._forwarded: dict[int, _Forwarded] = {}
         """By correlation id."""
@@ -138,39 +136,3 @@ class Leadership:
             if forwarded.leader == peer:
                 forwarded.take(NotLeaderError(None))
         self._wake()
-
-    def submit_reads(self, group: ReadGroup, options: Options) -> None:
-        """Have a group served once queries with these options may be answered from the image."""
-        if options.min_offset is not None:
-            group.wait_end = options.min_offset + 1
-        if self._confirms_reads:
-            self._driver.submit_reads(group, confirm=options.read == "fresh" and options.min_offset is None)
-        elif group.wait_end <= (end := self._driver.loader.end_offset):
-            group.serve(group)
-        else:
-            refusal = bad_argument("min", f"the log ends before offset {end}, and does not grow")
-            group.finish([refusal] * len(group.requests))
-
-    async def confirm(self, options: Options) -> None:
-        """Wait until a query with these options may be answered from the image. Raises RefusedError."""
-        done = trio.Event()
-        refusals: list[Result] = []
-
-        def take(results: Sequence[Result]) -> None:
-            refusals.extend(results)
-            done.set()
-
-        def serve(group: ReadGroup) -> None:
-            group.finish(())
-
-        deadline = Instant(self._driver.environment.now() + options.timeout_ms / 1000)
-        self.submit_reads(ReadGroup((_NOTHING,), deadline, serve, take), options)
-        self._driver.end_turn()
-        await done.wait()
-        if refusals:
-            refusal = refusals[0]
-            assert isinstance(refusal, Exception)
-            raise refusal
-
-
-_NOTHING = Request(command=None)  # type: ignore[arg-type]  # only the confirmation of this read is wanted

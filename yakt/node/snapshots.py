@@ -6,9 +6,8 @@ Afterwards the log is trimmed to its retention limits.
 
 from base64 import b64encode
 from collections.abc import Awaitable, Callable, Sequence
-from typing import Protocol
+from typing import Protocol, TypeAlias
 
-import attrs
 import trio
 
 from yakt.errors import RefusedError, StorageError
@@ -21,9 +20,11 @@ from yakt.logger import logger
 from yakt.metadata.answers import Answer, Pairs, Row
 from yakt.metadata.printable import printable
 from yakt.node.replica.driver import Driver
+from yakt.past.history import Present
 from yakt.past.service_store import ServiceStore
 from yakt.raft import events
 from yakt.storage.format import parse_snapshot_name
+from yakt.storage.snapshots import SnapshotFile
 from yakt.wire.snapshot import SnapshotEncoder
 
 CHECK_S = 1.0
@@ -40,6 +41,7 @@ of 3, so that parts can be put together before they are decoded."""
 GROWTH = 2
 """The next snapshot is due when the log has grown by this many times the last one's size, and by `snapshot_bytes`."""
 
+InThread: TypeAlias = Callable[[Callable[[], None]], Awaitable[None]]
 _EXAMPLE = OffsetAndEpoch(Epoch(4), Offset(1230))
 
 
@@ -52,36 +54,34 @@ class SnapshotSettings(Protocol):
     def snapshot_interval_ms(self) -> int: ...
 
 
-@attrs.define(eq=False)
-class Snapshots:
-    """Writes the snapshots of one node, one at a time."""
+class OwnStore(ServiceStore, Protocol):
+    """A store whose files belong to this node, which deletes what is old."""
 
-    store: ServiceStore
-    driver: Driver
-    settings: SnapshotSettings
-    in_thread: Callable[[Callable[[], None]], Awaitable[None]] = trio.to_thread.run_sync
-    """Runs what waits for the disk off the event loop."""
-    chance: Callable[[], float] = lambda: 0.0
-    """Returns numbers in [0, 1), so that nodes with the same log do not all write their snapshots at the same time."""
-    can_grow: bool = True
-    """False if the log never gets another record, so that waiting for one is of no use."""
-    _last_at: float = attrs.field(init=False)
-    """When the last snapshot was written, by the monotonic clock."""
-    _stagger: float = attrs.field(init=False)
-    _trim_at: float = attrs.field(init=False, default=0.0)
-    _counts: dict[OffsetAndEpoch, int] = attrs.Factory(dict)
-    _turn: trio.Lock = attrs.Factory(trio.Lock)
-    _wanted: trio.Event = attrs.Factory(trio.Event)
-    _promised: dict[OffsetAndEpoch, PinnedImage] = attrs.Factory(dict)
-    """The snapshots that `request` has promised, until `run` has written them."""
-    _kept_promise: trio.Event = attrs.Factory(trio.Event)
-    """Set and replaced when a promised snapshot is written."""
+    @property
+    def newest_snapshot(self) -> SnapshotFile | None: ...
+    @property
+    def bytes_since_snapshot(self) -> int: ...
+    def clean(self, now_ms: int) -> OffsetAndEpoch | None: ...
+    def save_recovery_point(self) -> None: ...
 
-    def __attrs_post_init__(self) -> None:
-        environment, newest = self.driver.environment, self.store.newest_snapshot
-        age_ms = 0 if newest is None else environment.wall_ms() - newest.timestamp_ms
-        self._last_at = environment.now() - min(max(0, age_ms), self.settings.snapshot_interval_ms) / 1000
-        self._stagger = 1 + self.chance() / 2
+
+class SnapshotsOnRequest:
+    """Writes snapshots of the present state, one at a time. `in_thread` runs what waits for the disk."""
+
+    can_grow = False
+    """Whether the log may get another record, so that it is of use to wait for one."""
+
+    def __init__(self, store: ServiceStore, present: Present, in_thread: InThread = trio.to_thread.run_sync) -> None:
+        self.store = store
+        self.in_thread = in_thread
+        self._present = present
+        self._counts: dict[OffsetAndEpoch, int] = {}
+        self._turn = trio.Lock()
+        self._wanted = trio.Event()
+        self._promised: dict[OffsetAndEpoch, PinnedImage] = {}
+        """The snapshots that `request` has promised, until `run` has written them."""
+        self._kept_promise = trio.Event()
+        """Set and replaced when a promised snapshot is written."""
 
     def request(self) -> Row:
         """Have `run` write a snapshot of what is applied now, unless there is one already or one is about to be
@@ -97,7 +97,7 @@ class Snapshots:
                 raise RefusedError(
                     "OVERLOADED", f"{PROMISED_MAX} snapshots wait to be written at this node already", retry=True
                 )
-            self._promised[snapshot_id] = self.driver.loader.image.pin()
+            self._promised[snapshot_id] = self._present.image.pin()
             self._wanted.set()
         return snapshot_row(snapshot_id, size, None if size is None else self._counts.get(snapshot_id))
 
@@ -107,43 +107,18 @@ class Snapshots:
             await self._kept_promise.wait()
 
     async def run(self) -> None:
-        """Write snapshots when they are due or requested, trim the log, and save the recovery point; until
-        cancelled."""
-        self._trim_at = trio.current_time() + CLEAN_S
+        """Write the snapshots that are requested; until cancelled."""
         while True:
-            with trio.move_on_after(CHECK_S):
-                await self._wanted.wait()
+            await self._wanted.wait()
             self._wanted = trio.Event()
-            self.store.save_recovery_point()
-            if self._promised:
-                await self._write_promised()
-            elif self._is_due():
-                await self.take()
-            if trio.current_time() >= self._trim_at:
-                self._trim_at = trio.current_time() + CLEAN_S
-                self.trim()
-
-    def _is_due(self) -> bool:
-        newest = self.store.newest_snapshot
-        end_offset = self.driver.loader.end_offset
-        if self.driver.loader.image.transaction is not None or self.driver.loader.image.skipped:
-            return False
-        if end_offset == 0 or (newest is not None and newest.id.offset >= end_offset):
-            return False
-        if end_offset < self.driver.loader.image.reported_from:
-            return False  # The node has just started. A snapshot would slow down its replay, and be old at once.
-        # Without this a node with a large image would write snapshots most of the time.
-        least = max(self.settings.snapshot_bytes, GROWTH * newest.size if newest is not None else 0)
-        if self.store.bytes_since_snapshot >= least * self._stagger:
-            return True
-        return (self.driver.environment.now() - self._last_at) * 1000 >= self.settings.snapshot_interval_ms
+            await self._write_promised()
 
     async def take(self) -> Row:
         """Write a snapshot of what is applied now, unless there is one already; returns its row in SNAPSHOT LIST."""
         async with self._turn:
             snapshot_id = self._next_id()
             if snapshot_id not in dict(self.store.snapshots):
-                with self.driver.loader.image.pin() as pinned:
+                with self._present.image.pin() as pinned:
                     await self._write(snapshot_id, pinned)
             size = dict(self.store.snapshots)[snapshot_id]
             return snapshot_row(snapshot_id, size, await self.count_records(snapshot_id))
@@ -160,22 +135,22 @@ class Snapshots:
 
     def _next_id(self) -> OffsetAndEpoch:
         """The id of a snapshot of what is applied now. Raises RefusedError while there can be none."""
-        loader = self.driver.loader
-        if loader.end_offset < self.store.start_offset:
+        image = self._present.image
+        if image.end_offset < self.store.start_offset:
             raise RefusedError("CONFLICT", "this node is loading a snapshot of the leader", retry=True)
-        if loader.end_offset == 0:
+        if image.end_offset == 0:
             raise RefusedError(
                 "CONFLICT", "nothing is committed yet, so there is nothing to write", retry=self.can_grow
             )
-        if loader.image.transaction is not None:
+        if image.transaction is not None:
             # The snapshot would lack the records of the transaction so far, and its end would fit nothing.
             message = "the log ends inside a transaction of Kafka's controllers"
             advice = "" if self.can_grow else ": open a later copy, or a .checkpoint file of this one"
             raise RefusedError("CONFLICT", message + advice, retry=self.can_grow)
-        if loader.image.skipped:
+        if image.skipped:
             message = "records were skipped, which a snapshot would lack: use a newer release of YAKt"
-            raise RefusedError("CONFLICT", message, details={"skipped": loader.image.skipped}, hint="HEALTH")
-        return OffsetAndEpoch(loader.epoch, loader.end_offset)
+            raise RefusedError("CONFLICT", message, details={"skipped": image.skipped}, hint="HEALTH")
+        return OffsetAndEpoch(Epoch(image.epoch), Offset(image.end_offset))
 
     async def rows(self) -> list[Row]:
         """The rows of SNAPSHOT LIST, oldest first."""
@@ -212,10 +187,8 @@ class Snapshots:
             writer.write(encoder.footer())
             await self.in_thread(writer.sync)
             taken = writer.finish()
-        except BaseException as exc:
+        except BaseException:
             writer.abort()
-            if isinstance(exc, StorageError):
-                self.driver.fail(exc)
             raise
         logger.info(
             "snapshot written",
@@ -224,11 +197,77 @@ class Snapshots:
             bytes=taken.size,
             ms=int((trio.current_time() - started) * 1000),
         )
+
+
+class Snapshots(SnapshotsOnRequest):
+    """Those of a driver's log, which are also written when they are due.
+
+    `chance` returns numbers in [0, 1), so that nodes with the same log do not all write theirs at the same time.
+    """
+
+    store: OwnStore
+    can_grow = True
+
+    def __init__(
+        self,
+        store: OwnStore,
+        driver: Driver,
+        settings: SnapshotSettings,
+        in_thread: InThread = trio.to_thread.run_sync,
+        chance: Callable[[], float] = lambda: 0.0,
+    ) -> None:
+        super().__init__(store, driver.loader, in_thread)
+        self.driver, self.settings, self.chance = driver, settings, chance
+        self._trim_at = 0.0
+        environment, newest = self.driver.environment, self.store.newest_snapshot
+        age_ms = 0 if newest is None else environment.wall_ms() - newest.timestamp_ms
+        self._last_at = environment.now() - min(max(0, age_ms), self.settings.snapshot_interval_ms) / 1000
+        """When the last snapshot was written, by the monotonic clock."""
+        self._stagger = 1 + self.chance() / 2
+
+    async def run(self) -> None:
+        """Write snapshots when they are due or requested, trim the log, and save the recovery point; until
+        cancelled."""
+        self._trim_at = trio.current_time() + CLEAN_S
+        while True:
+            with trio.move_on_after(CHECK_S):
+                await self._wanted.wait()
+            self._wanted = trio.Event()
+            self.store.save_recovery_point()
+            if self._promised:
+                await self._write_promised()
+            elif self._is_due():
+                await self.take()
+            if trio.current_time() >= self._trim_at:
+                self._trim_at = trio.current_time() + CLEAN_S
+                self.trim()
+
+    def _is_due(self) -> bool:
+        newest = self.store.newest_snapshot
+        end_offset = self.driver.loader.end_offset
+        if self.driver.loader.image.transaction is not None or self.driver.loader.image.skipped:
+            return False
+        if end_offset == 0 or (newest is not None and newest.id.offset >= end_offset):
+            return False
+        if end_offset < self.driver.loader.image.reported_from:
+            return False  # The node has just started. A snapshot would slow down its replay, and be old at once.
+        # Without this a node with a large image would write snapshots most of the time.
+        least = max(self.settings.snapshot_bytes, GROWTH * newest.size if newest is not None else 0)
+        if self.store.bytes_since_snapshot >= least * self._stagger:
+            return True
+        return (self.driver.environment.now() - self._last_at) * 1000 >= self.settings.snapshot_interval_ms
+
+    async def _write(self, snapshot_id: OffsetAndEpoch, pinned: PinnedImage) -> None:
+        try:
+            await super()._write(snapshot_id, pinned)
+        except StorageError as exc:
+            self.driver.fail(exc)
+            raise
         self._last_at = self.driver.environment.now()
         self._stagger = 1 + self.chance() / 2
         self._trim_at = 0.0
         self._wanted.set()
-        self.driver.take(events.SnapshotCreated(snapshot_id, taken.size))
+        self.driver.take(events.SnapshotCreated(snapshot_id, self.store.snapshot_size(snapshot_id)))
         self.driver.end_turn()
 
     def trim(self) -> None:

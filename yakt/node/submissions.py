@@ -19,9 +19,9 @@ from yakt.metadata.answers import Result
 from yakt.metadata.properties import Way
 from yakt.metadata.request import Options, Origin, Request
 from yakt.node import admin
-from yakt.node.errors import failed_to_answer, read_only
+from yakt.node.errors import failed_to_answer
 from yakt.node.interface import Submission
-from yakt.node.local_node import LocalNode
+from yakt.node.log_view import LogView
 from yakt.node.replica.request_groups import (
     QUERIES,
     SLOW_WRITES,
@@ -32,7 +32,6 @@ from yakt.node.replica.request_groups import (
     needs_task,
     next_group,
 )
-from yakt.node.source import drop_write_hint
 from yakt.queries.answer import answer
 
 Deliver: TypeAlias = Callable[[Sequence[Result]], None]
@@ -42,29 +41,28 @@ class Submissions:
     """Without `access`, everybody may do everything. `start_slow` answers requests in a task of their own."""
 
     def __init__(
-        self, node: LocalNode, access: AccessRules | None, start_slow: Callable[[Sequence[Request], Deliver], None]
+        self, view: LogView, access: AccessRules | None, start_slow: Callable[[Sequence[Request], Deliver], None]
     ) -> None:
-        self.node = node
+        self.view = view
         self.access = access
         self.start_slow = start_slow
-        self._driver = node.driver
+        self._present = view.present
         self._turn_reads: _TurnReads | None = None
         """The last group of reads that submissions of one turn have in common."""
-        node.leadership.admit = self.admit
 
     def admit(self, request: Request) -> RefusedError | None:
         """Why a request must not be carried out now; None if it may be."""
         if self.access is None:
             return None
-        loader = self._driver.loader
+        active = self.view.active
         # A write must not follow the deletion of its own user into the log, even if that is not committed yet.
-        decided = loader.active.delta if loader.active is not None and type(request.command) in WRITES else None
-        return self.access.refusal(loader.image, request, decided)
+        decided = active.delta if active is not None and type(request.command) in WRITES else None
+        return self.access.refusal(self._present.image, request, decided)
 
     def count_admitted(self, requests: Sequence[Request]) -> int:
         """How many of the first requests of a group may start."""
         first = requests[0]
-        if type(first.command) in WRITES and self._driver.loader.active is not None and first.origin.principal:
+        if type(first.command) in WRITES and self.view.active is not None and first.origin.principal:
             return len(requests)  # the leader asks `admit` when it decides them
         return next((place for place, one in enumerate(requests) if self.admit(one) is not None), len(requests))
 
@@ -91,13 +89,10 @@ class Submissions:
         deliver: Deliver,
         on_decided: Callable[[WriteGroup], None] | None = None,
     ) -> None:
-        """Hand a group of writes to the driver."""
-        if self.node.source is not None:
-            deliver([read_only(self.node.source.name)] * len(requests))
-            return
-        deadline = Instant(self._driver.environment.now() + timeout_ms / 1000)
+        """Hand a group of writes to the view."""
+        deadline = Instant(self.view.now() + timeout_ms / 1000)
         check = None if self.access is None else self.admit
-        self._driver.submit_writes(WriteGroup(requests, deadline, deliver, on_decided, check))
+        self.view.submit_writes(WriteGroup(requests, deadline, deliver, on_decided, check))
 
     def _join_reads(self, submission: Submission) -> bool:
         """Let queries wait with the others of this turn. False: they need more than a confirmation, or less."""
@@ -111,7 +106,7 @@ class Submissions:
             return True
         self._turn_reads = reads = _TurnReads(self, options, [submission])
         reads.group = ReadGroup(submission.requests, self.deadline_of(options), reads.serve, reads.refuse)
-        self.node.leadership.submit_reads(reads.group, options)
+        self.view.submit_reads(reads.group, options)
         return True
 
     # --- from other nodes ------------------------------------------------------------------------------------------
@@ -122,8 +117,8 @@ class Submissions:
         """Take what another node forwarded to this one as the leader: writes, or one command about the quorum."""
         if all(type(request.command) in WRITES for request in requests):
             self.submit_writes(requests, timeout_ms, on_answer, on_decided)
-        elif not self.node.leadership.is_ours:
-            on_answer([NotLeaderError(self._driver.leader_id)] * len(requests))
+        elif self.view.active is None:
+            on_answer([NotLeaderError(self.view.leader_id)] * len(requests))
         elif len(requests) > 1:
             on_answer([RefusedError("INVALID_REQUEST", "only writes are forwarded together", kafka=42)] * len(requests))
         elif (refusal := self.admit(requests[0])) is not None:
@@ -139,17 +134,15 @@ class Submissions:
 
     def shown(self, requests: Sequence[Request], results: Sequence[Result]) -> Sequence[Result]:
         """The parts of these results that the senders of the requests may see, by the ACLs of now."""
-        if self.node.source is not None:
-            for result in results:
-                drop_write_hint(result)
+        self.view.fit_hints(requests, results)
         if self.access is None:
             return results
-        image, access = self._driver.loader.image, self.access
+        image, access = self._present.image, self.access
         return [access.shown(image, request, result) for request, result in zip(requests, results, strict=True)]
 
     def serve(self, group: ReadGroup) -> None:
         """Answer a group of queries from the image as it is now."""
-        group.finish(self.answers(self._driver.loader.image, group.requests))
+        group.finish(self.answers(self._present.image, group.requests))
 
     def answers(self, image: MetadataImage, requests: Sequence[Request]) -> list[Result]:
         """The answers to queries from this image, with a refusal for each that cannot be answered."""
@@ -170,16 +163,16 @@ class Submissions:
 
     def viewer(self, origin: Origin) -> Viewer:
         """What the sender of a request may see. The present ACLs count, also for a state of the past."""
-        return UNRESTRICTED if self.access is None else self.access.sender(lambda: self._driver.loader.image, origin)
+        return UNRESTRICTED if self.access is None else self.access.sender(lambda: self._present.image, origin)
 
     def deadline_of(self, options: Options) -> Instant:
         """When the time of a group that starts now is over."""
-        return Instant(self._driver.environment.now() + options.timeout_ms / 1000)
+        return Instant(self.view.now() + options.timeout_ms / 1000)
 
     @property
     def oldest_in_memory(self) -> int:
         """Changes from this offset on are in the image; older ones must be read from the log."""
-        return self._driver.loader.image.recent_changes.start_offset
+        return self._present.image.recent_changes.start_offset
 
 
 def _deliver(submission: Submission, results: Sequence[Result]) -> None:
@@ -210,13 +203,13 @@ class _TurnReads:
     def is_open(self) -> bool:
         """Whether further reads may still join: the confirmation was not asked for yet."""
         group = self.group
-        return group.state is GroupState.QUEUED and group.ticket > self.owner.node.driver.core.read_tickets.asked
+        return group.state is GroupState.QUEUED and self.owner.view.may_join(group)
 
     def serve(self, group: ReadGroup) -> None:
         """Answer all from the image as it is now."""
         group.state = GroupState.ANSWERED
         owner = self.owner
-        image = owner.node.driver.loader.image
+        image = owner.view.present.image
         for submission in self._take_submissions():
             owner.deliver(submission, owner.answers(image, submission.requests))
 
@@ -288,8 +281,8 @@ class _Progress:
             owner.submit_writes(requests, first.options.timeout_ms, self.take)
         elif self._kind == "query" and not needs_task(first, oldest):
             group = ReadGroup(requests, owner.deadline_of(first.options), owner.serve, self.take)
-            owner.node.leadership.submit_reads(group, first.options)
-        elif (result := admin.answer_at_once(owner.node, first, owner.viewer(first.origin))) is not None:
+            owner.view.submit_reads(group, first.options)
+        elif (result := admin.answer_at_once(owner.view, first, owner.viewer(first.origin))) is not None:
             self.take([result])
         else:
             owner.start_slow(requests, self.take)
@@ -313,4 +306,4 @@ class _Progress:
         group = ReadGroup(
             (request,), self.owner.deadline_of(request.options), lambda group: group.finish(()), look_again
         )
-        self.owner.node.leadership.submit_reads(group, Options())
+        self.owner.view.submit_reads(group, Options())

@@ -5,9 +5,13 @@ from itertools import chain, islice
 from typing import cast
 
 from yakt.batch import RecordBatch
+from yakt.ids import Offset
+from yakt.image.image import MetadataImage
 from yakt.metadata.answers import Pairs, Row
 from yakt.metadata.codec import decode_pieces, kind_of, shown_record
 from yakt.metadata.tags import OriginReader, OriginTag, plain_tags
+from yakt.past.service_store import ServiceStore
+from yakt.queries.explain import duration
 from yakt.wire.batch import timestamp_ms
 from yakt.wire.control import describe_control, kind_of_control, plain_control
 
@@ -66,3 +70,19 @@ def _row(batch: RecordBatch, i: int, kind: str, time_ms: int, asked: Pairs, fiel
     pairs.update(asked)
     pairs["fields"] = cast(Pairs, fields)
     return Row(kind="record", pairs=pairs)
+
+
+def describe_offset(store: ServiceStore, image: MetadataImage, wall_ms: int, offset: int) -> str:
+    """When the record at an offset that `image` names was written, by whom and why."""
+    kept = max(image.exact_from, min(store.start_offset, image.end_offset))
+    if offset < kept:
+        is_first = kept == store.start_offset
+        return f"before offset {kept}" + (", the first one that this node still has" if is_first else "")
+    origin = origin_pairs(store.read(Offset(offset), Offset(offset + 1), 1)[0], offset)
+    ago = duration((wall_ms - int(str(origin["time"]))) / 1000)
+    text = f"at offset {offset}, {ago} ago"
+    for key, word in (("by", "by"), ("client", "by client"), ("address", "from")):
+        if key in origin:
+            text += f", {word} {origin[key]}"
+            break
+    return f"{text} ({origin['reason']})" if "reason" in origin else text

@@ -21,6 +21,7 @@ from yakt.image.lookups import find_partition
 from yakt.image.state import State
 from yakt.metadata import errors
 from yakt.metadata.directories import is_directory_of_broker
+from yakt.metadata.entities import Entity, TopicPartition
 from yakt.metadata.permissions import DESCRIBE_CLUSTER, on_topic
 from yakt.metadata.printable import as_word
 from yakt.metadata.records import NO_LEADER
@@ -74,15 +75,14 @@ class ExplainContext(msgspec.Struct, frozen=True, kw_only=True):
     """Partitions of hidden topics are only counted. No sentence depends on a config that is hidden."""
     at: int | None = None
     """The end offset of the state, if it is a past one."""
-    only_reads: bool = False
-    """The node is no part of the quorum: it knows no sessions or settings of the controllers, and takes no writes."""
 
     def repair(self, command: str, tool: str | None = None) -> Iterator[str]:
-        """The line that offers a write; at a node that only reads, the one that names Kafka's tool, if there is one."""
-        if not self.only_reads:
-            yield type_(command)
-        elif tool is not None:
-            yield f"With Kafka's tools: {tool}"
+        """The line that offers a write. `tool` is how Kafka's tools do the same."""
+        yield type_(command)
+
+    def session(self, row: BrokerRow) -> Iterator[str]:
+        """What is known of the session of a broker."""
+        return _session(self, row)
 
     @property
     def sees_brokers(self) -> bool:
@@ -92,6 +92,24 @@ class ExplainContext(msgspec.Struct, frozen=True, kw_only=True):
     def sees_configs(self, topic: str) -> bool:
         """Whether the viewer may know the configs of a topic."""
         return self.viewer.may(on_topic("DESCRIBE_CONFIGS", topic))
+
+
+class OutsideContext(ExplainContext, frozen=True, kw_only=True):
+    """That of somebody who is no part of the quorum, and so knows no sessions and takes no writes."""
+
+    def repair(self, command: str, tool: str | None = None) -> Iterator[str]:
+        if tool is not None:
+            yield f"With Kafka's tools: {tool}"
+
+    def session(self, row: BrokerRow) -> Iterator[str]:
+        return iter(())
+
+
+def entity(state: State, context: ExplainContext, subject: Entity | TopicPartition) -> list[str]:
+    """EXPLAIN of a partition or a broker. Raises RefusedError if there is none."""
+    if isinstance(subject, TopicPartition):
+        return partition(state, context, subject.topic, subject.partition)
+    return broker(state, context, int(subject.name))
 
 
 def new_cluster_waits(missing: str) -> str:
@@ -301,7 +319,7 @@ def _led(state: State, context: ExplainContext, row: PartitionRow) -> Iterator[s
     if preferred == row.leader:
         return
     interval_s = context.settings.preferred_election_interval_s
-    if preferred in successors and interval_s < float("inf") and not context.only_reads:
+    if preferred in successors and interval_s < float("inf"):
         yield f"Broker {preferred} is the preferred leader. It leads again within {duration(interval_s)}, or at once:"
         yield type_(f"PARTITION LEADER {row.name}")
     elif preferred in successors:
@@ -332,13 +350,15 @@ def _out_of_sync(state: State, context: ExplainContext, row: PartitionRow, out: 
         f"{brokers(ready).capitalize()} {is_are} alive. The leader, broker {row.leader}, adds {it} to the ISR again "
         "after it has caught up."
     )
-    if context.sees_brokers and not context.only_reads and is_simulated(leader, context.settings):
+    offered: list[str] = []
+    if context.sees_brokers and is_simulated(leader, context.settings):
         isr = [member for member in row.replicas if member in row.isr or member in ready]
-        yield type_(
+        offered += context.repair(
             f"PARTITION ISR {row.name} broker={row.leader} epoch={leader.epoch} leader-epoch={row.leader_epoch} "
             f"partition-epoch={row.partition_epoch} isr=[{','.join(map(str, isr))}]"
         )
-    else:
+    yield from offered
+    if not offered:
         yield "If that takes long, the log of that broker, or the log of the leader, says why."
         yield type_(f"EXPLAIN broker/{ready[0]}")
 
@@ -428,8 +448,7 @@ def _broker(state: State, context: ExplainContext, row: BrokerRow) -> Iterator[s
         yield f"It last changed {changed}."
     if row.is_cordoned:
         yield "It gets no new replicas: all its log directories are cordoned (cordoned.log.dirs)."
-    if not context.only_reads:
-        yield from _session(context, row)
+    yield from context.session(row)
     yield from _replicas(state, context, row.id)
     if not row.fenced:
         yield type_(f"PARTITION LIST broker={row.id}")

@@ -42,13 +42,22 @@ class ReplicaStatistics(msgspec.Struct, frozen=True):
     unlinked: tuple[NodeId, ...] = ()
 
 
-class Statistics(msgspec.Struct, frozen=True, kw_only=True):
-    """A replica's own view. Only the leader knows the state of the other voters, and the observers."""
+class Progress(msgspec.Struct, frozen=True, kw_only=True):
+    """How far a log has come. Whoever only reads its files knows that too."""
 
     now: Instant
-    me: ReplicaKey
     role: str
     epoch: Epoch
+    high_watermark: Offset
+    log_start_offset: Offset
+    log_end_offset: Offset
+    voters: tuple[ReplicaStatistics, ...]
+
+
+class Statistics(Progress, frozen=True, kw_only=True):
+    """A replica's own view. Only the leader knows the state of the other voters, and the observers."""
+
+    me: ReplicaKey
     leader_id: NodeId | None
     hears_leader: bool
     """On a follower: the leader answers its fetches."""
@@ -58,14 +67,10 @@ class Statistics(msgspec.Struct, frozen=True, kw_only=True):
     kraft_version: int
     kraft_version_waits_for: tuple[NodeId, ...]
     """On the leader: the voters that are not ready for the configured kraft.version."""
-    high_watermark: Offset
     is_high_watermark_current: bool
     """On the leader: it has committed a record of its own epoch."""
-    log_start_offset: Offset
-    log_end_offset: Offset
     durable_end_offset: Offset
     newest_snapshot: OffsetAndEpoch | None
-    voters: tuple[ReplicaStatistics, ...]
     observers: tuple[ReplicaStatistics, ...]
     parked_fetches: int
     are_reads_waiting: bool

@@ -18,11 +18,10 @@ async def serve(node: RunningNode, listener: OpenListener, connections: int) -> 
     config, credentials = node.config, node.credentials
     assert config.http is not None
     figures = NodeFigures(
-        node.service.node.driver,
+        node.service.view,
         node.flusher,
         config.node.data,
         lambda: None if credentials is None else credentials.expires_at,
-        node.service.node.source,
     )
     await http.serve(
         node.service,

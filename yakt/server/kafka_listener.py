@@ -5,6 +5,7 @@ from yakt.kafka import listener as kafka
 from yakt.kafka.authorization import Authorizer
 from yakt.kafka.dispatch import DispatcherSettings
 from yakt.net.address import Address
+from yakt.node.service import NodeService
 from yakt.server.listeners import OpenListener
 from yakt.server.running_node import RunningNode
 from yakt.server.settings import access_rules
@@ -28,6 +29,7 @@ async def serve(node: RunningNode, listener: OpenListener, connections: int) -> 
         topic_deletion=config.controller.topic_deletion,
         has_sasl=config.kafka.has_sasl,
     )
+    assert isinstance(node.service, NodeService), "only a node of the quorum has this listener"
     await kafka.serve(
         node.service,
         listener.sockets,

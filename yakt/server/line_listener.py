@@ -8,11 +8,11 @@ from yakt.server.running_node import RunningNode
 
 async def serve(node: RunningNode, listener: OpenListener, connections: int) -> None:
     """See `ClientListener`."""
-    local = node.service.node
+    local = node.service.view
     await lines.serve(
         node.service,
         [each.socket for each in listener.sockets],
-        lines.ServerInfo(node=local.node_id, cluster=local.cluster_id, server=f"yakt/{local.version}"),
+        lines.ServerInfo(node=local.node_id, cluster=local.settings.cluster_id, server=f"yakt/{local.version}"),
         ClientLimits(
             connections=connections,
             connections_an_address=max(connections * 11 // 12, 1),

@@ -14,6 +14,7 @@ from yakt.node.interface import Traffic
 from yakt.node.leadership import Leadership
 from yakt.node.quorum.leader_log import LeaderLog
 from yakt.node.replica.driver import Driver
+from yakt.node.service import NodeService
 from yakt.raft import events
 from yakt.server import memory, service_manager
 from yakt.server.certificates import CertificateKeeper, load_credentials
@@ -101,7 +102,7 @@ async def _run(config: Config, store: Store, stop: trio.Event) -> None:
             stop=stop,
             kafka_address=environment.kafka_address,
         )
-        await _serve(node, environment, listeners, nursery)
+        await _serve(node, service, environment, listeners, nursery)
         nursery.cancel_scope.cancel()
 
 
@@ -122,10 +123,10 @@ async def _open_unless_stopped(config: Config, stop: trio.Event) -> Listeners | 
 
 
 async def _serve(
-    node: RunningNode, environment: ServerEnvironment, listeners: Listeners, nursery: trio.Nursery
+    node: RunningNode, service: NodeService, environment: ServerEnvironment, listeners: Listeners, nursery: trio.Nursery
 ) -> None:
     """Start all tasks, and return when the node has been stopped and has handed over."""
-    local = node.service.node
+    local = service.node
     driver = local.driver
     assert environment.flusher is not None
     assert environment.links is not None
@@ -142,7 +143,7 @@ async def _serve(
         with trio.move_on_after(2 * FOUNDING_WAIT_S):  # A single voter leads when its first client is served.
             await local.leadership.wait_change()
     nursery.start_soon(LeaderLog(driver, local.explainer).run)
-    nursery.start_soon(set_first_password, node.config, node.service)
+    nursery.start_soon(set_first_password, node.config, service)
     done = start_listeners(node, clients, listeners.clients, nursery)
     memory.begin_serving()
     _announce(node.config, listeners.clients)

@@ -9,14 +9,15 @@ import trio
 
 from yakt.config.settings import AccessConfig, ClusterConfig, Config, Listener, LogConfig, NodeConfig, TlsConfig
 from yakt.errors import ConfigError, YaktError
+from yakt.logfiles.findings import doubts_about
 from yakt.logger import logger
 from yakt.net.address import Address
 from yakt.net.credentials import Credentials
 from yakt.net.listening import is_loopback
 from yakt.node.flusher import Flusher
 from yakt.node.interface import Traffic
-from yakt.node.service import NodeService
-from yakt.node.source import READER_ID, doubts_about
+from yakt.node.log_view import READER_ID
+from yakt.node.reads import ReadService
 from yakt.server import memory
 from yakt.server.client_listeners import client_listeners, start_listeners
 from yakt.server.listeners import OpenListener, open_listener
@@ -63,7 +64,7 @@ async def open_client_listeners(config: Config) -> Mapping[str, OpenListener]:
 
 async def serve(
     config: Config,
-    service: NodeService,
+    service: ReadService,
     listeners: Mapping[str, OpenListener],
     nursery: trio.Nursery,
     stop: trio.Event,
@@ -73,14 +74,13 @@ async def serve(
     announce: bool = True,
 ) -> None:
     """Start the tasks that serve clients, say where, and return after `stop`. The caller then cancels the nursery."""
-    local = service.node
-    assert local.source is not None
+    view = service.view
     traffic = {name: Traffic() for name in listeners}
     node = RunningNode(
         config=config, service=service, flusher=flusher, credentials=credentials, traffic=traffic, stop=stop
     )
-    nursery.start_soon(local.history.run)
-    nursery.start_soon(memory.free_old_images, local.driver.loader.old_images)
+    nursery.start_soon(view.history.run)
+    nursery.start_soon(memory.free_old_images, view.present.old_images)
     done = start_listeners(node, client_listeners(config), listeners, nursery)
     memory.begin_serving()
     if announce:
@@ -88,21 +88,21 @@ async def serve(
         _warn_if_exposed(config)
         where = " ".join(f"{name} {one.address}" for name, one in listeners.items())
         with suppress(OSError):  # as for log lines, see `yakt.server.log_lines`
-            print(f"yakt {local.source.role} of {local.source.name} serving: {where}", file=sys.stderr, flush=True)
+            print(f"yakt {view.role} of {view.name} serving: {where}", file=sys.stderr, flush=True)
     await stop.wait()
     if "http" in done:  # It ends its streams of events in order; the other listener is cancelled.
         with trio.move_on_after(STOP_S):
             await done["http"].wait()
 
 
-async def _warn_of_doubts(service: NodeService) -> None:
+async def _warn_of_doubts(service: ReadService) -> None:
     """Log the reasons to doubt the image when there is a new one; until cancelled."""
     told = 0
     while True:
         doubts = doubts_about(service.image)
         if len(doubts) > told:
             for doubt in doubts:
-                logger.warning(doubt)
+                logger.warning(doubt.text)
         told = len(doubts)
         await trio.sleep(DOUBTS_S)
 

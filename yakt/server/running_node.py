@@ -11,14 +11,14 @@ from yakt.net.address import Address
 from yakt.net.credentials import Credentials
 from yakt.node.flusher import Flusher
 from yakt.node.interface import Traffic
-from yakt.node.service import NodeService
+from yakt.node.reads import ReadService
 
 
 class RunningNode(msgspec.Struct, frozen=True, kw_only=True):
     """`stop` is set when the node is about to end. `kafka_address` says where Kafka's clients reach another node."""
 
     config: Config
-    service: NodeService
+    service: ReadService
     flusher: Flusher | None
     credentials: Credentials | None
     traffic: Mapping[str, Traffic]

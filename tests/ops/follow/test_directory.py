@@ -7,7 +7,7 @@ import pytest
 
 from yakt.errors import StorageError
 from yakt.ids import NodeId
-from yakt.node.source import READER_ID
+from yakt.node.log_view import READER_ID
 from yakt.ops.follow.directory import keep_history, stored_cluster_id, trim_histories
 from yakt.server.parts import new_uuid
 from yakt.storage.store import open_store

@@ -19,10 +19,8 @@ from yakt.logfiles.files import UnreadableError, find_logs
 from yakt.logfiles.log_reader import LogFileError
 from yakt.logfiles.replay import load_image
 from yakt.logfiles.snapshot_file import load_snapshot
-from yakt.logfiles.store import HeldStore
 from yakt.metadata import records as r
 from yakt.metadata.codec import encode, encode_version
-from yakt.node.snapshots import CLEAN_S
 from yakt.ops.open.node import OpenedPath, build_reader, open_path
 from yakt.wire import batch as wire
 
@@ -173,18 +171,6 @@ def test_an_unknown_control_record_in_a_snapshot_is_skipped(rich: Path, tmp_path
         load_snapshot(tmp_path / whole.name, OffsetAndEpoch(Epoch(2), Offset(503)))
 
 
-@pytest.mark.parametrize(("value", "is_trimmed"), [(encode(r.NoOpRecord()), True), (b"\x01\x63\x00", False)])
-async def test_nothing_is_trimmed_after_a_skip(
-    rich: Path, autojump_clock: trio.testing.MockClock, monkeypatch: pytest.MonkeyPatch, value: bytes, is_trimmed: bool
-) -> None:
-    cleaned_at: list[int] = []
-    monkeypatch.setattr(HeldStore, "clean", lambda _store, now_ms: cleaned_at.append(now_ms))
-    append(rich, value)
-    async with reading(rich):
-        await trio.sleep(2 * CLEAN_S)
-    assert bool(cleaned_at) is is_trimmed
-
-
 async def test_an_open_transaction_has_no_effect_and_no_snapshot_and_secrets_are_hidden(rich: Path) -> None:
     secret = r.ConfigRecord(4, "1", "rsm.config.s3.secret.access.key", "hunter2")
     append(rich, *map(encode, (secret, r.BeginTransactionRecord(), r.TopicRecord("later", Uuid(b"y" * 16)))))
@@ -240,7 +226,7 @@ def test_a_migration_from_zookeeper_is_read(rich: Path) -> None:
     )
     append(rich, encode_version(r.ZkMigrationStateRecord(1), 0), *map(encode, migrated))
     found = opened(rich)
-    assert (found.image.skipped, found.troubles()) == (0, [])
+    assert (found.image.skipped, found.findings()) == (0, [])
     assert found.image.topics.get("old") is not None
 
 
@@ -255,7 +241,7 @@ def test_a_torn_end_is_ignored(rich: Path) -> None:
     (rich / LAST_SEGMENT).write_bytes((rich / LAST_SEGMENT).read_bytes()[:-3])
     found = opened(rich)
     assert 505 < found.image.end_offset < 555
-    assert found.troubles() == []
+    assert found.findings() == []
 
 
 @pytest.mark.parametrize("position", [7, 15, 30], ids=["offset", "epoch", "records"])
@@ -264,7 +250,7 @@ def test_what_lies_before_damage_is_served_with_a_warning(rich: Path, position: 
     flip(rich / LAST_SEGMENT, first.size + position)
     found = opened(rich)
     assert found.image.end_offset == second.base_offset
-    assert f"before offset {second.base_offset}" in found.troubles()[0]
+    assert f"before offset {second.base_offset}" in found.findings()[0].text
 
 
 def test_a_snapshot_makes_up_for_damage_and_the_log_for_a_snapshot(rich: Path) -> None:
@@ -272,7 +258,7 @@ def test_a_snapshot_makes_up_for_damage_and_the_log_for_a_snapshot(rich: Path) -
     flip(rich / LOG / f"{140:020}.log", 30)
     flip(rich / LOG / f"{503:020}-{2:010}.checkpoint", 2000)
     found = opened(rich)
-    assert (found.image.hash, found.store.start_offset, len(found.troubles())) == (whole, 166, 2)
+    assert (found.image.hash, found.store.start_offset, len(found.findings())) == (whole, 166, 2)
     assert opened(rich / LOG / f"{140:020}.log").image.end_offset == 140
 
 
@@ -283,13 +269,13 @@ def test_a_snapshot_opens_under_any_name(rich: Path, tmp_path: Path) -> None:
     assert opened(shutil.copy(snapshot, tmp_path / f"old {snapshot.name}.deleted")).image.end_offset == 503
     odd = opened(shutil.copy(snapshot, tmp_path / "caf\udce9"))
     assert odd.image.hash == own.image.hash
-    assert "caf\\xe9: only the name" in odd.troubles()[0]
+    assert "caf\\xe9: only the name" in odd.findings()[0].text
 
 
 @pytest.mark.parametrize("name", ["3.9.1-trimmed", "3.9.1-kraft1", "4.3.1-kraft1", "4.3.1-level21"])
 def test_nothing_of_kafka_is_skipped(kafka_logs: Path, name: str) -> None:
     found = opened(kafka_logs / name)
-    assert (found.image.skipped, found.troubles()) == (0, [])
+    assert (found.image.skipped, found.findings()) == (0, [])
     assert found.voter_ids()
 
 

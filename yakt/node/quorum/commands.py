@@ -1,4 +1,4 @@
-"""The commands about the quorum: HEALTH, EXPLAIN write, QUORUM SHOW, QUORUM FIGURES and QUORUM TRANSFER."""
+"""The commands about the quorum: HEALTH, EXPLAIN write, QUORUM SHOW and QUORUM TRANSFER."""
 
 from collections.abc import Sequence
 from itertools import chain
@@ -10,13 +10,11 @@ from yakt.ids import NodeId
 from yakt.metadata.answers import Answer, Pairs, Result, Row
 from yakt.metadata.queries import ShowQuorum
 from yakt.metadata.request import THIS_NODE, Options, Request
+from yakt.node.admin import HEALTH_S
 from yakt.node.local_node import LocalNode
 from yakt.node.quorum import conflicts, health
 from yakt.node.quorum.health import QuorumHealth
 from yakt.raft import events
-
-HEALTH_S = 1.0
-"""How long these commands wait for the leader."""
 
 
 async def show_health(node: LocalNode, *, as_voter: bool = False) -> Answer:
@@ -24,7 +22,7 @@ async def show_health(node: LocalNode, *, as_voter: bool = False) -> Answer:
     began = trio.current_time()
     ready, reasons = True, list[str]()
     try:
-        await node.leadership.confirm(Options(timeout_ms=int(HEALTH_S * 1000)))
+        await node.confirm(Options(timeout_ms=int(HEALTH_S * 1000)))
     except RefusedError as refusal:
         ready = False
         leader = node.driver.leader_id
@@ -111,25 +109,6 @@ async def show_quorum(node: LocalNode, request: Request) -> Result:
             **({"hint": f"QUORUM REPLACE id={found.to_replace[0]}"} if found.to_replace else {}),
         },
         rows=rows,
-    )
-
-
-def show_figures(node: LocalNode, history: bool) -> Answer:
-    """QUORUM FIGURES, at the leader."""
-    driver = node.driver
-    seconds = driver.proposals.commit_seconds
-    return Answer(
-        pairs={
-            "node": node.node_id,
-            "leader": driver.leader_id,
-            "epoch": driver.core.epoch,
-            "elections": driver.elections,
-            "commits": sum(seconds.counts),
-            "commit_ms": round(seconds.total * 1000, 3),
-            "bounds_ms": [bound * 1000 for bound in seconds.bounds],
-            "counts": list(seconds.counts),
-        },
-        rows=node.figure_history.rows() if history else (),
     )
 
 

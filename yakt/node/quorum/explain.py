@@ -7,9 +7,8 @@ from collections.abc import Callable, Collection, Iterator
 from functools import partial
 
 import attrs
-from msgspec.structs import replace
 
-from yakt.ids import NodeId, Offset
+from yakt.ids import NodeId
 from yakt.image.access import UNRESTRICTED, Viewer
 from yakt.image.image import MetadataImage
 from yakt.metadata.entities import Entity, TopicPartition
@@ -17,8 +16,8 @@ from yakt.metadata.settings import ControllerSettings
 from yakt.node.quorum import conflicts
 from yakt.node.quorum.health import QuorumHealth, name_of, other_directory
 from yakt.node.replica.driver import Driver
-from yakt.past.log_rows import origin_pairs
-from yakt.past.service_store import ServiceStore
+from yakt.node.snapshots import OwnStore
+from yakt.past.log_rows import describe_offset
 from yakt.queries import explain
 from yakt.queries.explain import ExplainContext, duration, type_
 from yakt.queries.in_words import numbers
@@ -35,57 +34,31 @@ class Explainer:
     """`link_trouble` returns why there is no connection to another node, or None while there is one."""
 
     driver: Driver
-    store: ServiceStore
+    store: OwnStore
     settings: ControllerSettings
     link_trouble: Callable[[NodeId], str | None] = lambda _node: None
     disk_bytes: Callable[[], tuple[int, int] | None] = lambda: None
     """Returns the size of the file system with the data directory, and what is free."""
-    only_reads: bool = False
 
     def explain(
         self, subject: Entity | TopicPartition, viewer: Viewer = UNRESTRICTED, past: MetadataImage | None = None
     ) -> list[str]:
         """EXPLAIN of a partition or a broker, now or in a past state. Raises RefusedError if there is none."""
-        image, context = self.driver.loader.image, self._context(viewer)
-        if past is not None:
-            describe_offset = partial(self._describe_offset, image=past)
-            image = past
-            context = replace(context, sessions=None, at=past.end_offset, describe_offset=describe_offset)
-        if isinstance(subject, TopicPartition):
-            return explain.partition(image, context, subject.topic, subject.partition)
-        return explain.broker(image, context, int(subject.name))
-
-    def _context(self, viewer: Viewer = UNRESTRICTED) -> ExplainContext:
         driver, leader = self.driver, self.driver.leader_id
-        active = driver.loader.active
-        return ExplainContext(
+        image, active = past or driver.loader.image, driver.loader.active
+        context = ExplainContext(
             settings=self.settings if leader is None else attrs.evolve(self.settings, node_id=leader),
-            sessions=None if active is None else active.sessions,
+            sessions=None if active is None or past is not None else active.sessions,
             now=driver.environment.now(),
             leader="no leader is known here" if leader is None else self._name(leader),
-            describe_offset=self._describe_offset,
+            describe_offset=partial(describe_offset, self.store, image, driver.environment.wall_ms()),
             viewer=viewer,
-            only_reads=self.only_reads,
+            at=None if past is None else past.end_offset,
         )
+        return explain.entity(image, context, subject)
 
     def _name(self, node: NodeId) -> str:
         return name_of(node, self.driver.environment.line_address(node))
-
-    def _describe_offset(self, offset: int, image: MetadataImage | None = None) -> str:
-        """When the record at an offset was written, by whom and why. The offset is from `image`, or the present one."""
-        image = image or self.driver.loader.image
-        kept = max(image.exact_from, min(self.store.start_offset, image.end_offset))
-        if offset < kept:
-            is_first = kept == self.store.start_offset
-            return f"before offset {kept}" + (", the first one that this node still has" if is_first else "")
-        origin = origin_pairs(self.store.read(Offset(offset), Offset(offset + 1), 1)[0], offset)
-        ago = duration((self.driver.environment.wall_ms() - int(str(origin["time"]))) / 1000)
-        text = f"at offset {offset}, {ago} ago"
-        for key, word in (("by", "by"), ("client", "by client"), ("address", "from")):
-            if key in origin:
-                text += f", {word} {origin[key]}"
-                break
-        return f"{text} ({origin['reason']})" if "reason" in origin else text
 
     # --- writes and the quorum ---------------------------------------------------------------------------------------
 
@@ -97,26 +70,7 @@ class Explainer:
     def troubles(self) -> list[str]:
         """What an operator has to see to at this node, whether or not the quorum works."""
         quorum, now = self.driver.core.quorum, self.driver.environment.now()
-        return conflicts.describe(quorum, now) + self.disk_troubles()
-
-    def disk_troubles(self) -> list[str]:
-        """Those of the troubles that concern the disk."""
-        quorum, now, found = self.driver.core.quorum, self.driver.environment.now(), []
-        if quorum.disk_hangs(now):
-            found.append(f"the disk of this node, {quorum.me.id}, does not finish a sync: see the kernel's log (dmesg)")
-        total, free = self.disk_bytes() or (0, 0)
-        newest = self.store.newest_snapshot
-        if quorum.lacks_room:
-            found.append(
-                f"the data directory of this node, {quorum.me.id}, has no room for a new file, and the node ends when "
-                "it needs one: its log says why; make room, but delete nothing in the data directory"
-            )
-        elif total and free < min(total // 5, ROOM_BYTES) + 2 * (0 if newest is None else newest.size):
-            found.append(
-                f"the disk of this node, {quorum.me.id}, is nearly full, and the node ends when it is: make room, or "
-                "lower retention_bytes of [log]; delete nothing in the data directory"
-            )
-        return found
+        return conflicts.describe(quorum, now) + disk_troubles(self.driver, self.store, self.disk_bytes())
 
     def no_leader(self) -> str:
         """Why there is no leader: which voters cannot be reached, and what to do."""
@@ -300,6 +254,26 @@ class Explainer:
         else:
             yield f"{needed} of {count} voters must elect a leader, and {left} are connected: that takes a moment."
         yield type_("STATUS")
+
+
+def disk_troubles(driver: Driver, store: OwnStore, disk_bytes: tuple[int, int] | None) -> list[str]:
+    """What an operator has to see to at the disk of a node. `disk_bytes` are its size, and what is free."""
+    quorum, now, found = driver.core.quorum, driver.environment.now(), []
+    if quorum.disk_hangs(now):
+        found.append(f"the disk of this node, {quorum.me.id}, does not finish a sync: see the kernel's log (dmesg)")
+    total, free = disk_bytes or (0, 0)
+    newest = store.newest_snapshot
+    if quorum.lacks_room:
+        found.append(
+            f"the data directory of this node, {quorum.me.id}, has no room for a new file, and the node ends when "
+            "it needs one: its log says why; make room, but delete nothing in the data directory"
+        )
+    elif total and free < min(total // 5, ROOM_BYTES) + 2 * (0 if newest is None else newest.size):
+        found.append(
+            f"the disk of this node, {quorum.me.id}, is nearly full, and the node ends when it is: make room, or "
+            "lower retention_bytes of [log]; delete nothing in the data directory"
+        )
+    return found
 
 
 def _capitalized(text: str) -> str:

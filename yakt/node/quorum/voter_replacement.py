@@ -17,9 +17,10 @@ from yakt.metadata import errors
 from yakt.metadata.answers import Answer, Result, Value
 from yakt.metadata.commands import AddVoter, RemoveVoter
 from yakt.metadata.request import Request
+from yakt.node.admin import HEALTH_S
 from yakt.node.errors import timed_out
 from yakt.node.local_node import LocalNode
-from yakt.node.quorum.commands import HEALTH_S, leader_rows
+from yakt.node.quorum.commands import leader_rows
 
 PAUSE_S = 0.05
 """How long to wait before a step is tried again."""

@@ -27,7 +27,7 @@ async def ensure_voter(node: LocalNode, request: Request, wanted: EnsureVoter) -
         if isinstance(result, Answer):
             return Answer({**result.pairs, "changed": True}, result.rows)
         if result.code == ("DUPLICATE_VOTER" if wanted.votes else "VOTER_NOT_FOUND"):
-            await node.leadership.confirm(_until(deadline, Options()))
+            await node.confirm(_until(deadline, Options()))
             driver = node.driver
             return Answer({"offset": driver.loader.end_offset, "voters": list(driver.core.voter_ids), "changed": False})
         may_come = result.code == "VOTER_NOT_READY" and not request.options.check

@@ -2,5 +2,5 @@
 
 It is an ordinary node with the id -1, whose `link` to Kafka's leader takes the place of the links to peers.
 `requests` has all that it sends. `search` finds the leader, `fetching` gets its oldest history,
-and `directory` keeps what a gap would delete. `node` puts them together.
+and `directory` keeps what a gap would delete. `view` answers reads, and `node` puts them together.
 """

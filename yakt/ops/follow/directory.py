@@ -13,7 +13,7 @@ from pathlib import Path
 
 from yakt.errors import CodecError, StorageError
 from yakt.logger import logger
-from yakt.node.source import READER_ID
+from yakt.node.log_view import READER_ID
 from yakt.storage import format as fmt
 from yakt.storage.files import sync_file, sync_path
 

@@ -1,4 +1,4 @@
-"""The link to Kafka's leader: the environment of a follower's driver, and the source of its service.
+"""The link to Kafka's leader: the environment of a follower's driver.
 
 Theory of operation. `run` looks for the leader, checks that its log continues this one, and only then names it to the
 core: so the core never learns an epoch from a controller that cannot win. Then one connection answers the core's Fetch
@@ -8,7 +8,7 @@ of each kind in flight, so only the last is kept. Any error ends both connection
 
 import time
 from pathlib import Path
-from typing import Generic, Literal, TypeVar
+from typing import Generic, TypeVar
 
 import trio
 
@@ -64,10 +64,8 @@ class _LastRequest(Generic[_T]):
 
 
 class KafkaLink:
-    """Implements the driver's `Environment` and `yakt.node.source.Source`. Call `attach` before `run`."""
+    """Implements the driver's `Environment`. Call `attach` before `run`."""
 
-    role: Literal["observer"] = "observer"
-    confirms_reads = True
     _driver: Driver
     flusher: Flusher
 
@@ -79,7 +77,8 @@ class KafkaLink:
         self._fetches = _LastRequest[messages.FetchRequest | messages.FetchSnapshotRequest]()
         self._reads = _LastRequest[messages.ReadIndexRequest]()
         self._leader: Leader | None = None
-        self._trouble: str | None = None
+        self.trouble: str | None = None
+        """Why Kafka cannot be followed now."""
         self._fetched_at = trio.current_time()
         self._pause_s = PAUSE_MIN_S
         self._old_leader_since: dict[Epoch, float] = {}
@@ -104,9 +103,9 @@ class KafkaLink:
                 cause = errors.exceptions[0]
                 if isinstance(cause, KafkaRefusalError):
                     longest = REFUSED_PAUSE_MAX_S
-                if not is_first and str(cause) != self._trouble:  # the first error is usually a change of the leader
-                    self._trouble = str(cause)
-                    logger.warning("cannot follow Kafka; trying again", reason=self._trouble)
+                if not is_first and str(cause) != self.trouble:  # the first error is usually a change of the leader
+                    self.trouble = str(cause)
+                    logger.warning("cannot follow Kafka; trying again", reason=self.trouble)
             await trio.sleep(min(self._pause_s, longest))
             self._pause_s = min(2 * self._pause_s, longest)
 
@@ -130,7 +129,7 @@ class KafkaLink:
                     nursery.start_soon(self._fetch, leader)
                     nursery.start_soon(self._confirm_reads, Leader(second, cluster_id, leader_id, epoch))
                     if not isinstance(self._description, KafkaRefusalError):
-                        nursery.start_soon(self._describe)
+                        nursery.start_soon(self.describe)
             finally:
                 self._leader = None
 
@@ -169,7 +168,7 @@ class KafkaLink:
                 self._tell(events.Received(to, response, correlation))
             if leader.id in core.quorum.distrusted:
                 raise ContradictionError(f"it lacks records below offset {core.high_watermark}")
-            self._fetched_at, self._pause_s, self._trouble = trio.current_time(), PAUSE_MIN_S, None
+            self._fetched_at, self._pause_s, self.trouble = trio.current_time(), PAUSE_MIN_S, None
 
     async def _download(self, leader: Leader, request: messages.FetchSnapshotRequest) -> messages.Message:
         part = await leader.fetch_snapshot(request.snapshot_id, request.position, request.max_bytes)
@@ -204,7 +203,7 @@ class KafkaLink:
                 response = messages.ReadIndexResponse(leader_id=leader.id, epoch=leader.epoch, offset=offset)
                 self._tell(events.Received(leader.id, response, taken[2]))
 
-    async def _describe(self) -> Answer | None:
+    async def describe(self) -> Answer | None:
         """DescribeQuorum, on a connection of its own, since it may be refused or cancelled; None if that fails."""
         with trio.move_on_after(DESCRIBE_S):
             async with self._describing:
@@ -225,33 +224,18 @@ class KafkaLink:
                     return self._description
         return None
 
-    # --- as a source
+    # --- for the view
 
     def seconds_since_fetch(self) -> float:
         """The time since Kafka's leader last answered a fetch, or since the start."""
         return trio.current_time() - self._fetched_at
 
     def voter_ids(self) -> tuple[int, ...] | None:
+        """Kafka's voters; None if they are not known."""
         voters = self._driver.core.voters
         if isinstance(self._description, Answer) and not voters.is_in_log:
             return tuple(sorted(int(str(row.pairs["id"])) for row in self._description.rows if row.kind == "voter"))
         return voters.ids or None
-
-    def troubles(self) -> list[str]:
-        return [] if self._trouble is None else [self._trouble]
-
-    async def show_quorum(self) -> Answer:
-        driver = self._driver
-        return await self._describe() or Answer(
-            {
-                "leader": driver.leader_id,
-                "epoch": driver.core.epoch,
-                "high_watermark": driver.high_watermark,
-                "time": self.wall_ms(),
-                "tolerates": None,
-                "kraft_version": driver.core.voters.kraft_version,
-            }
-        )
 
     # --- as an environment
 

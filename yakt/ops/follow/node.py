@@ -12,15 +12,19 @@ from yakt.config.settings import Config
 from yakt.errors import DamagedDirectoryError, StorageError, YaktError
 from yakt.kafka.client import connect
 from yakt.logger import logger
-from yakt.node.assembly import build_driver, build_service
+from yakt.node.assembly import build_driver, keep_driving
 from yakt.node.figures import disk_bytes
-from yakt.node.observers import Observers
-from yakt.node.source import READER_ID
+from yakt.node.log_view import READER_ID
+from yakt.node.quorum.explain import disk_troubles
+from yakt.node.reads import ReadService
+from yakt.node.snapshots import Snapshots
 from yakt.ops.follow import directory
 from yakt.ops.follow.fetching import ContradictionError
 from yakt.ops.follow.link import KafkaLink
 from yakt.ops.follow.requests import Leader
 from yakt.ops.follow.search import LeaderSearch
+from yakt.ops.follow.view import FollowerView
+from yakt.past.history import History
 from yakt.raft.core import RaftConfig
 from yakt.server import reading
 from yakt.server.certificates import CertificateKeeper, load_credentials
@@ -103,21 +107,24 @@ async def _follow_one_history(
                 voters=(), raft=RAFT, new_uuid=new_uuid, random=random.random, lenient=True,
             )  # fmt: skip
             link.attach(driver)
-            service = build_service(
-                driver,
-                store,
-                settings,
-                nursery,
+            view = FollowerView(
+                name=link.name,
+                role="observer",
                 version=__version__,
-                snapshots=log_settings(config),
-                observers=Observers(),
-                link_trouble=lambda _node: None,
-                random=random.random,
-                certificate_troubles=list if keeper is None else keeper.troubles,
-                access=access_rules(config) if config.access.required else None,
-                disk_bytes=lambda: disk_bytes(data),
-                source=link,
+                settings=settings,
+                store=store,
+                present=driver.loader,
+                history=History(store, driver.loader),
+                snapshots=Snapshots(store, driver, log_settings(config), chance=random.random),
+                driver=driver,
+                link=link,
+                own_troubles=lambda: (
+                    disk_troubles(driver, store, disk_bytes(data)) + (keeper.troubles() if keeper else [])
+                ),
             )
+            service = ReadService(view, nursery, access_rules(config) if config.access.required else None)
+            driver.loader.on_applied = service.note_applied
+            keep_driving(driver, nursery)
 
             async def follow() -> None:
                 nonlocal contradiction
@@ -130,7 +137,7 @@ async def _follow_one_history(
             nursery.start_soon(link.flusher.run)
             driver.start()
             nursery.start_soon(follow)
-            nursery.start_soon(service.node.snapshots.run)
+            nursery.start_soon(view.snapshots.run)
             nursery.start_soon(_trim_histories, config, store)
             credentials = None if keeper is None else keeper.credentials
             await reading.serve(

@@ -24,11 +24,11 @@ from yakt.client import one_shot
 from yakt.client.exit_status import DONE, USAGE
 from yakt.client.output import Progress, complain
 from yakt.errors import YaktError
+from yakt.logfiles.findings import doubts_about
 from yakt.logfiles.streams import input_path
 from yakt.logger import logger
 from yakt.metadata.printable import printable
 from yakt.net.address import Address
-from yakt.node.source import doubts_about
 from yakt.ops.open import node
 from yakt.ops.open.node import OpenedPath, open_path
 from yakt.server import open_files, reading
@@ -102,8 +102,8 @@ def run(arguments: argparse.Namespace) -> int:
             return DONE
         ask = _client(words, as_json=arguments.json)
         opened = _load(arguments.path, closing)
-        for warning in (*opened.troubles(), *doubts_about(opened.image)):
-            complain(f"yakt: warning: {printable(warning)}")
+        for finding in (*opened.findings(), *doubts_about(opened.image)):
+            complain(f"yakt: warning: {printable(finding.text)}")
         for name in CLUSTER_VARIABLES:
             os.environ.pop(name, None)
         with _serving_in_thread(opened, arguments.path) as address:
@@ -164,8 +164,8 @@ async def _serve(path: Path, line: Address, http: Address | None, closing: ExitS
     listeners = await reading.open_client_listeners(config)  # first, so that a port in use costs no long load
     opened = _load(path, closing)
     logger.write = LogLines(sys.stderr.fileno(), "text", "info", colors=sys.stderr.isatty())
-    for warning in opened.troubles():
-        logger.warning(warning)
+    for finding in opened.findings():
+        logger.warning(finding.text)
     stop = trio.Event()
     async with trio.open_nursery() as nursery:
         await nursery.start(handle_signals, stop)

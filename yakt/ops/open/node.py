@@ -1,56 +1,55 @@
-"""Makes a node of held files. Its core is never started, so time stands still: no election, session or retention.
-
-The whole log counts as committed, and reads need no confirmation.
-"""
+"""The view of held files. Their log never grows: all of it counts as committed, and reads need no confirmation."""
 
 import os
-import time
 from collections.abc import Callable, Iterator, Mapping
 from contextlib import ExitStack
 from pathlib import Path
-from typing import Literal, NoReturn, cast
 
 import attrs
 import trio
 
 from yakt import __version__
 from yakt.batch import RecordBatch
-from yakt.config.settings import Config, LogConfig
-from yakt.ids import ZERO_UUID, Epoch, Instant, NodeId, Offset, format_uuid
+from yakt.config.settings import Config
+from yakt.ids import Epoch, NodeId, Offset, format_uuid
 from yakt.image.from_log import load_image, replay
 from yakt.image.image import MetadataImage
+from yakt.image.old_images import OldImages
+from yakt.logfiles.findings import Finding
 from yakt.logfiles.held_files import hold_files
 from yakt.logfiles.store import HeldStore
 from yakt.metadata.answers import Answer, Pairs, Row
+from yakt.metadata.errors import bad_argument
+from yakt.metadata.request import Options
 from yakt.metadata.settings import ControllerSettings
-from yakt.node.assembly import build_driver, build_service
-from yakt.node.observers import Observers
-from yakt.node.replica.environment import Disk, Environment
+from yakt.node.log_view import READER_ID, LogView
+from yakt.node.reads import ReadService
 from yakt.node.replica.loader import READ_BYTES
-from yakt.node.service import NodeService
-from yakt.node.source import READER_ID
+from yakt.node.replica.request_groups import ReadGroup
+from yakt.node.snapshots import SnapshotsOnRequest
 from yakt.past.between_snapshots import HeldHistory
-from yakt.raft.core import RaftConfig
+from yakt.raft.statistics import Progress, ReplicaStatistics
 from yakt.server import reading
 from yakt.server.listeners import OpenListener
-from yakt.storage.store import Recovered
 
 Report = Callable[[str, float], None]
 """Is told what is being done, and which share of that is done."""
-_NEVER_DUE = LogConfig(snapshot_bytes=2**63 - 1, snapshot_interval_ms=2**63 - 1)
 
 
 @attrs.frozen
 class OpenedPath:
-    """What a path holds. Implements `yakt.node.source.Source`."""
+    """What a path holds. Implements `yakt.past.history.Present`."""
 
     name: str
     cluster_id: str
     store: HeldStore
     image: MetadataImage
     _backup_voter_ids: tuple[int, ...]
-    role: Literal["reader"] = "reader"
-    confirms_reads: bool = False
+    old_images: OldImages = attrs.Factory(OldImages)
+
+    @property
+    def end_offset(self) -> Offset:
+        return self.store.end_offset
 
     def voter_ids(self) -> tuple[int, ...] | None:
         """At kraft.version 0, a snapshot does not name the voters, but each leader's first record does."""
@@ -59,38 +58,16 @@ class OpenedPath:
         change = self.store.leader_change
         return tuple(sorted(self._backup_voter_ids if change is None else change.voters)) or None
 
-    def seconds_since_fetch(self) -> None:
-        return None
-
-    def troubles(self) -> list[str]:
-        """See `Source.troubles`."""
-        found = [_as_text(warning) for warning in self.store.warnings]
+    def findings(self) -> list[Finding]:
+        """What is damaged or missing."""
+        found = [Finding(_as_text(one.text), one.harm) for one in self.store.findings]
         if self.image.transaction is not None:
-            found.append(
+            text = (
                 "the log ends inside a transaction of Kafka's controllers, whose records have no effect here: "
                 "open a later copy to see what became of it"
             )
+            found.append(Finding(text, "unsure"))
         return found
-
-    async def show_quorum(self) -> Answer:
-        """What the log says of the quorum. Nobody leads here; `last_leader` led when the log ended."""
-        change, image = self.store.leader_change, self.image
-        directories = {voter.id: voter.directory_id for voter in image.voters.voters} if image.voters else {}
-        unknown: Pairs = dict.fromkeys(("role", "end", "lag", "last_fetch_ms", "address"))
-        rows = [
-            Row("voter", {"id": one, **unknown, "directory": format_uuid(directories[one]) if directories else None})
-            for one in map(NodeId, self.voter_ids() or ())
-        ]
-        pairs: Pairs = {
-            "leader": None,
-            "epoch": image.epoch,
-            "high_watermark": image.end_offset,
-            "time": image.timestamp_ms,
-            "tolerates": None,
-            "kraft_version": image.kraft_version,
-            "last_leader": None if change is None else change.leader_id,
-        }
-        return Answer(pairs, rows)
 
 
 def open_path(path: Path, closing: ExitStack, report: Report = lambda _what, _share: None) -> OpenedPath:
@@ -136,57 +113,77 @@ def _as_text(text: str) -> str:
     return os.fsencode(text).decode(errors="backslashreplace")
 
 
-class _Alone:
-    """The part of an `Environment` that a driver uses whose core is never started."""
+@attrs.define(eq=False, kw_only=True)
+class FilesView(LogView):
+    """Answers from what was opened."""
 
-    def now(self) -> Instant:
-        return Instant(trio.current_time())
+    opened: OpenedPath
 
-    def wall_ms(self) -> int:
-        return time.time_ns() // 1_000_000
+    def submit_reads(self, group: ReadGroup, options: Options) -> None:
+        end = self.present.end_offset
+        if options.min_offset is None or options.min_offset < end:
+            group.serve(group)
+        else:
+            refusal = bad_argument("min", f"the log ends before offset {end}, and does not grow")
+            group.finish([refusal] * len(group.requests))
+
+    def end_turn(self) -> None:
+        """Everything is answered when it is submitted."""
+
+    def voter_ids(self) -> tuple[int, ...] | None:
+        return self.opened.voter_ids()
+
+    def progress(self) -> Progress:
+        return Progress(
+            now=self.now(),
+            role="unattached",
+            epoch=Epoch(self.present.image.epoch),
+            high_watermark=self.present.end_offset,
+            log_start_offset=self.store.start_offset,
+            log_end_offset=self.present.end_offset,
+            voters=tuple(ReplicaStatistics(NodeId(one), None, None, None, None) for one in self.voter_ids() or ()),
+        )
+
+    def findings(self) -> list[Finding]:
+        return [*self.opened.findings(), *super().findings()]
+
+    async def show_quorum(self) -> Answer:
+        """What the log says of the quorum. Nobody leads here; `last_leader` led when the log ended."""
+        change, image = self.opened.store.leader_change, self.opened.image
+        directories = {voter.id: voter.directory_id for voter in image.voters.voters} if image.voters else {}
+        unknown: Pairs = dict.fromkeys(("role", "end", "lag", "last_fetch_ms", "address"))
+        rows = [
+            Row("voter", {"id": one, **unknown, "directory": format_uuid(directories[one]) if directories else None})
+            for one in map(NodeId, self.voter_ids() or ())
+        ]
+        pairs: Pairs = {
+            "leader": None,
+            "epoch": image.epoch,
+            "high_watermark": image.end_offset,
+            "time": image.timestamp_ms,
+            "tolerates": None,
+            "kraft_version": image.kraft_version,
+            "last_leader": None if change is None else change.leader_id,
+        }
+        return Answer(pairs, rows)
 
 
-def _no_uuid() -> NoReturn:
-    raise AssertionError("a node that only reads decides nothing")
-
-
-def build_reader(opened: OpenedPath, nursery: trio.Nursery) -> NodeService:
+def build_reader(opened: OpenedPath, nursery: trio.Nursery) -> ReadService:
     """The service that answers from what was opened."""
-    store, settings = opened.store, ControllerSettings(node_id=READER_ID, cluster_id=opened.cluster_id)
-    recovered = Recovered(
-        directory_id=ZERO_UUID,
-        epoch=Epoch(opened.image.epoch),
-        start_offset=store.start_offset,
-        end_offset=store.end_offset,
-        committed_offset=store.end_offset,
-    )
-    driver = build_driver(
-        cast(Environment, _Alone()),
-        cast(Disk, store),  # the core has no effects, so nothing is written
-        recovered,
-        settings,
-        voters=[NodeId(voter) for voter in opened.voter_ids() or ()],
-        raft=RaftConfig(),
-        new_uuid=_no_uuid,
-        random=lambda: 0.0,
-        lenient=True,
-        image=opened.image,
-    )
-    service = build_service(
-        driver,
-        store,
-        settings,
-        nursery,
+    store = opened.store
+    view = FilesView(
+        name=opened.name,
+        role="reader",
         version=__version__,
-        snapshots=_NEVER_DUE,
-        observers=Observers(),
-        link_trouble=lambda _node: None,
-        random=lambda: 0.0,
-        source=opened,
-        history=HeldHistory(store, driver.loader),
+        settings=ControllerSettings(node_id=READER_ID, cluster_id=opened.cluster_id),
+        store=store,
+        present=opened,
+        history=HeldHistory(store, opened),
+        snapshots=SnapshotsOnRequest(store, opened),
+        opened=opened,
     )
-    nursery.start_soon(service.node.snapshots.run)
-    return service
+    nursery.start_soon(view.snapshots.run)
+    return ReadService(view, nursery)
 
 
 async def serve(

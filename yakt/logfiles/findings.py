@@ -1,0 +1,43 @@
+"""What a reader of a log says beside the state: what is damaged, missing or unknown."""
+
+from typing import Literal
+
+import msgspec
+
+from yakt.image.image import MetadataImage
+from yakt.image.unsupported_features import feature_levels
+from yakt.metadata.features import OFF, SUPPORTED
+
+
+class Finding(msgspec.Struct, frozen=True):
+    """`text` says what was found, and what to do. `harm` says what that means for the latest state:
+
+    - `incomplete`: the state lacks records that the cluster has written, or may lack them. Nothing that rests on it
+      may be called safe or complete.
+    - `unsure`: the state has all records, but may be misread.
+    - `none`: the state is the latest one. A part of the past may be missing.
+    """
+
+    text: str
+    harm: Literal["incomplete", "unsure", "none"]
+
+
+def doubts_about(image: MetadataImage) -> list[Finding]:
+    """Why the answers from a lenient image may be wrong."""
+    found = [
+        Finding(
+            f"{name} is at level {level}, which this release of YAKt does not know: use a newer release if answers "
+            "look wrong",
+            "unsure",
+        )
+        for name, level in sorted(feature_levels(image).items())
+        if level > SUPPORTED.get(name, OFF).most
+    ]
+    if image.skipped:
+        records = "1 record was" if image.skipped == 1 else f"{image.skipped} records were"
+        text = (
+            f"{records} skipped as unknown or not fitting, so answers may be wrong, no snapshot is written and nothing "
+            "is trimmed: use a newer release of YAKt"
+        )
+        found.append(Finding(text, "incomplete"))
+    return found

@@ -1,0 +1,205 @@
+"""A log and the state that it has led to: all that reads are answered from.
+
+`yakt open` has a view of files, `yakt follow` one of Kafka's quorum, and a voter one of its own replica (`LocalNode`).
+A view by itself is no part of the quorum that writes the log, and takes no writes: `LocalNode` adds that.
+"""
+
+import time
+from abc import ABC, abstractmethod
+from collections.abc import Sequence
+from functools import partial
+from math import inf
+
+import attrs
+import trio
+
+from yakt.controller.active import ActiveController
+from yakt.errors import RefusedError
+from yakt.ids import Instant, NodeId
+from yakt.image.access import Viewer
+from yakt.image.image import MetadataImage
+from yakt.logfiles.findings import Finding, doubts_about
+from yakt.metadata.answers import Answer, Pairs, Result
+from yakt.metadata.entities import Entity, TopicPartition
+from yakt.metadata.queries import ListFeatures
+from yakt.metadata.request import Options, Request
+from yakt.metadata.settings import ControllerSettings
+from yakt.node.errors import read_only
+from yakt.node.histogram import Histogram
+from yakt.node.replica.request_groups import ReadGroup, WriteGroup
+from yakt.node.snapshots import SnapshotsOnRequest
+from yakt.past.history import History, Present
+from yakt.past.log_rows import describe_offset
+from yakt.past.record_times import RecordTimes
+from yakt.past.service_store import ServiceStore
+from yakt.past.timeline import Timeline
+from yakt.queries import explain
+from yakt.raft.statistics import Progress
+
+READER_ID = NodeId(-1)
+"""The id of `yakt open` and `yakt follow`."""
+_READS_INSTEAD = {"UNKNOWN_BROKER": "BROKER LIST", "FORBIDDEN": None}
+"""The codes of the refusals of reads whose hint is a write, and what to hint at without writes."""
+
+
+@attrs.define(eq=False, kw_only=True)
+class LogView(ABC):
+    """`name` says where the log comes from, and `role` is that of STATUS. `version` is the release of YAKt."""
+
+    name: str
+    role: str
+    version: str
+    settings: ControllerSettings
+    store: ServiceStore
+    present: Present
+    history: History
+    snapshots: SnapshotsOnRequest
+    commit_seconds: Histogram = attrs.Factory(Histogram)
+    """The time from a proposal to its commit, for those that this node made as the leader."""
+    started_at: float = attrs.Factory(trio.current_time)
+    times: RecordTimes = attrs.field(init=False)
+    timeline: Timeline = attrs.field(init=False)
+
+    def __attrs_post_init__(self) -> None:
+        self.times, self.timeline = RecordTimes(self.store), Timeline(self.store, self.history)
+
+    # --- reads
+
+    @abstractmethod
+    def submit_reads(self, group: ReadGroup, options: Options) -> None:
+        """Have a group served once queries with these options may be answered from the image."""
+
+    @abstractmethod
+    def end_turn(self) -> None:
+        """Handle what was submitted."""
+
+    async def confirm(self, options: Options) -> None:
+        """Wait until a query with these options may be answered from the image. Raises RefusedError."""
+        refusals, done = list[Result](), trio.Event()
+
+        def take(results: Sequence[Result]) -> None:
+            refusals.extend(results)
+            done.set()
+
+        deadline = Instant(self.now() + options.timeout_ms / 1000)
+        self.submit_reads(ReadGroup((Request(ListFeatures()),), deadline, lambda one: one.finish(()), take), options)
+        self.end_turn()
+        await done.wait()
+        if refusals:
+            assert isinstance(refusals[0], RefusedError)
+            raise refusals[0]
+
+    def may_join(self, group: ReadGroup) -> bool:
+        """Whether further reads may share the confirmation that a group waits for: it was not asked for yet."""
+        return False
+
+    def now(self) -> Instant:
+        """The monotonic clock, in seconds."""
+        return Instant(trio.current_time())
+
+    def check_failure(self) -> None:
+        """Raise what has gone wrong in deciding, replaying or storing, if the node must end."""
+        return
+
+    # --- what is known of the log and its quorum
+
+    @property
+    def node_id(self) -> NodeId:
+        """The id of this node."""
+        return NodeId(self.settings.node_id)
+
+    @property
+    def leader_id(self) -> NodeId | None:
+        """The leader, as far as this node knows."""
+        return None
+
+    @property
+    def elections(self) -> int:
+        """How many times this node saw a new leader."""
+        return 0
+
+    def seconds_since_fetch(self) -> float | None:
+        """The time since Kafka's leader last answered a fetch, or since the start; None if nothing is followed."""
+        return None
+
+    @abstractmethod
+    def voter_ids(self) -> tuple[int, ...] | None:
+        """The voters of the quorum that writes the log; None if they are not known."""
+
+    @abstractmethod
+    def progress(self) -> Progress:
+        """How far the log has come."""
+
+    def findings(self) -> list[Finding]:
+        """What is wrong with the log, or with the way in which it is read."""
+        return doubts_about(self.present.image)
+
+    def status(self) -> Pairs:
+        """The pairs of STATUS."""
+        progress = self.progress()
+        return {
+            "node": self.node_id,
+            "role": self.role,
+            "leader": self.leader_id,
+            "epoch": progress.epoch,
+            "log_end": progress.log_end_offset,
+            "high_watermark": progress.high_watermark,
+            "applied": self.present.end_offset,
+            "cluster": self.settings.cluster_id or None,
+            "uptime_ms": int((trio.current_time() - self.started_at) * 1000),
+            "voter": False,
+            "log_start": self.store.start_offset,
+            "version": self.version,
+            "skipped": self.present.image.skipped,
+            "read_only": True,
+            "source": self.name,
+        }
+
+    async def show_quorum(self) -> Answer:
+        """QUORUM SHOW, as far as it is known without asking anybody."""
+        progress = self.progress()
+        return Answer(
+            {
+                "leader": self.leader_id,
+                "epoch": progress.epoch,
+                "high_watermark": progress.high_watermark,
+                "time": time.time_ns() // 1_000_000,
+                "tolerates": None,
+                "kraft_version": self.present.image.kraft_version,
+            }
+        )
+
+    def explain(self, subject: Entity | TopicPartition, viewer: Viewer, past: MetadataImage | None = None) -> list[str]:
+        """EXPLAIN of a partition or a broker, now or in a past state. Raises RefusedError if there is none."""
+        image, leader = past or self.present.image, self.leader_id
+        context = explain.OutsideContext(
+            settings=attrs.evolve(
+                self.settings, node_id=self.node_id if leader is None else leader, preferred_election_interval_s=inf
+            ),
+            sessions=None,
+            now=self.now(),
+            leader="",
+            describe_offset=partial(describe_offset, self.store, image, time.time_ns() // 1_000_000),
+            viewer=viewer,
+            at=None if past is None else past.end_offset,
+        )
+        return explain.entity(image, context, subject)
+
+    # --- writes
+
+    @property
+    def active(self) -> ActiveController | None:
+        """The active controller, while this node is it."""
+        return None
+
+    def submit_writes(self, group: WriteGroup) -> None:
+        """Have commands decided."""
+        group.finish([read_only(self.name)] * len(group.requests))
+
+    def fit_hints(self, requests: Sequence[Request], results: Sequence[Result]) -> None:
+        """Let the results suggest no command that would be refused here."""
+        for request, result in zip(requests, results, strict=True):
+            if isinstance(result, RefusedError):
+                result.hint = _READS_INSTEAD.get(result.code, result.hint)
+            elif isinstance(request.command, ListFeatures):
+                result.pairs.pop("hint", None)

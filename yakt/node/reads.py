@@ -1,0 +1,228 @@
+"""The service of a `LogView`: queries, the past, watches and permissions, and the requests that need a task.
+
+It knows no text, socket or frame: adapters bring `Request` values and take `Result` values away.
+"""
+
+from collections.abc import Callable, Mapping, Sequence
+
+import attrs
+import msgspec
+import trio
+
+from yakt.errors import RefusedError
+from yakt.ids import NodeId, Offset
+from yakt.image.access import AccessRules, Viewer, login_of, login_refusal
+from yakt.image.image import MetadataImage
+from yakt.metadata import commands, queries
+from yakt.metadata.answers import Answer, Result
+from yakt.metadata.moments import Moment
+from yakt.metadata.properties import PROPERTIES
+from yakt.metadata.request import NO_ORIGIN, Options, Origin, Request
+from yakt.node import admin
+from yakt.node.errors import failed_to_answer, no_leader, timed_out
+from yakt.node.forecasts import Forecasts
+from yakt.node.interface import Submission, Watcher
+from yakt.node.log_view import LogView
+from yakt.node.login.logins import Logins
+from yakt.node.login.passwords import Passwords
+from yakt.node.submissions import Submissions
+from yakt.node.watch import WatchHub
+from yakt.past import log_queries
+from yakt.queries.answer import answer
+from yakt.raft.statistics import Progress
+
+SLOW_MAX = 1000
+"""How many requests may have a task of their own: those that wait, transfer the leadership, or read the past."""
+
+
+class ReadService:
+    """Implements `yakt.node.interface.MetadataService`. Without `access`, everybody may do everything.
+
+    Whoever applies records to the view's image calls `note_applied`.
+    """
+
+    def __init__(self, view: LogView, nursery: trio.Nursery, access: AccessRules | None = None) -> None:
+        self.view = view
+        self._hub = WatchHub(view.history)
+        self._forecasts = Forecasts(view)
+        self._nursery = nursery
+        self._slow_count = 0
+        self._is_turn_ending = False
+        self.submissions = Submissions(view, access, self._start_slow)
+        self._passwords = Passwords(self)
+        self._logins = Logins(self)
+
+    def note_applied(self) -> None:
+        """The image has changed."""
+        self._logins.review()  # first, so that no watch shows more to somebody who is logged out
+        self._hub.wake()
+
+    def submit_nowait(self, submission: Submission) -> None:
+        """See `MetadataService.submit_nowait`."""
+        self.submissions.submit(submission)
+
+    def end_turn(self) -> None:
+        """See `MetadataService.end_turn`."""
+        self.view.end_turn()
+
+    async def submit(self, request: Request) -> Result:
+        """Submit one request and wait for its result."""
+        return (await self.submit_all((request,)))[0]
+
+    async def submit_all(self, requests: Sequence[Request]) -> Sequence[Result]:
+        """See `MetadataService.submit_all`."""
+        submission = AwaitedSubmission(requests)
+        self.submit_nowait(submission)
+        await self._share_turn()
+        await submission.done.wait()
+        assert submission.results is not None
+        return submission.results
+
+    async def _share_turn(self) -> None:
+        """The first task that submits in a pass of the event loop ends the turn for all of them, in the next pass. So
+        their writes share a batch and a sync, and their reads a confirmation."""
+        if not self._is_turn_ending:
+            self._is_turn_ending = True
+            await trio.lowlevel.cancel_shielded_checkpoint()
+            self._is_turn_ending = False
+            self.end_turn()
+
+    def watch(self, since: Moment | None, kind: str | None, match: str | None, origin: Origin = NO_ORIGIN) -> Watcher:
+        """See `MetadataService.watch`."""
+        if self.requires_login and (refusal := login_refusal(self.image, origin)) is not None:
+            raise refusal
+        return self._hub.watch(since, kind, match, self.submissions.viewer(origin).sees)
+
+    async def authenticate(self, user: str, password: str, address: str) -> str:
+        """See `MetadataService.authenticate`."""
+        return await self._passwords.check(user, password, address)
+
+    @property
+    def refused_logins(self) -> Mapping[str, int]:
+        """See `MetadataService.refused_logins`."""
+        return self._passwords.refused
+
+    def login_of(self, user: str) -> bytes:
+        """See `MetadataService.login_of`."""
+        return login_of(self.image, user)
+
+    def open_login(self, user: str, end: Callable[[], None]) -> Callable[[], None]:
+        """See `MetadataService.open_login`."""
+        return self._logins.open(user, end)
+
+    @property
+    def requires_login(self) -> bool:
+        """See `MetadataService.requires_login`."""
+        return self.submissions.access is not None
+
+    async def read_barrier(self) -> None:
+        """See `MetadataService.read_barrier`."""
+        await self.view.confirm(Options())
+
+    @property
+    def applied_end_offset(self) -> Offset:
+        """See `MetadataService.applied_end_offset`."""
+        return self.view.present.end_offset
+
+    @property
+    def leader_id(self) -> NodeId | None:
+        """See `MetadataService.leader_id`."""
+        return self.view.leader_id
+
+    @property
+    def image(self) -> MetadataImage:
+        """See `MetadataService.image`."""
+        return self.view.present.image
+
+    def progress(self) -> Progress:
+        """See `MetadataService.progress`."""
+        return self.view.progress()
+
+    # --- requests that need a task ---------------------------------------------------------------------------------
+
+    def _start_slow(self, requests: Sequence[Request], deliver: Callable[[Sequence[Result]], None]) -> None:
+        """Answer in a task of its own: one request, or queries about the same offset in the past."""
+        if self._slow_count >= SLOW_MAX:
+            refusal = RefusedError("OVERLOADED", "too many long requests wait at this node", retry=True)
+            deliver([refusal] * len(requests))
+            return
+        self._slow_count += 1
+        self._nursery.start_soon(self._run_slow, requests, deliver)
+
+    async def _run_slow(self, requests: Sequence[Request], deliver: Callable[[Sequence[Result]], None]) -> None:
+        results: Sequence[Result]
+        try:
+            with trio.move_on_after(requests[0].options.timeout_ms / 1000) as scope:
+                try:
+                    results = await self._slow_results(requests)
+                except RefusedError as refusal:
+                    results = [refusal] * len(requests)
+                except Exception as exc:
+                    self.view.check_failure()
+                    results = [failed_to_answer(exc, requests[0].command)] * len(requests)
+            if scope.cancelled_caught:
+                properties = PROPERTIES[type(requests[0].command)]
+                is_leaderless = self.view.leader_id is None and properties.way != "write"  # a write may be in a log
+                late = no_leader() if is_leaderless else timed_out(properties.changes, "not answered in time")
+                results = [late] * len(requests)
+        finally:
+            self._slow_count -= 1
+        deliver(results)
+        self.end_turn()
+
+    async def _slow_results(self, requests: Sequence[Request]) -> Sequence[Result]:
+        first = requests[0]
+        command, viewer = first.command, self.submissions.viewer(first.origin)
+        if PROPERTIES[type(command)].way != "query":
+            return [await self._answer_admin(first, viewer)]
+        if first.options.at_offset is not None:
+            await self.view.confirm(first.options)
+            return await log_queries.answers_at(self.view.history, requests, viewer, self.submissions.answers)
+        assert isinstance(command, queries.FetchChanges)
+        return [await self._fetch(first, command, viewer)]
+
+    async def _answer_admin(self, request: Request, viewer: Viewer) -> Result:
+        if isinstance(request.command, queries.WhatIfDown | queries.WhatIfEach):
+            return await self._forecasts.answer(request.command, request.options, viewer)
+        return await admin.answer(self.view, request, viewer)
+
+    async def _fetch(self, request: Request, fetch: queries.FetchChanges, viewer: Viewer) -> Result:
+        """FETCH that waits for a change, reads the log, or is a broker's heartbeat too."""
+        if fetch.broker is not None:
+            seen = None if fetch.since is None else max(self.view.history.locate(fetch.since), 0) - 1
+            heartbeat = commands.HeartbeatBroker(id=fetch.broker, epoch=fetch.epoch, at=seen)
+            options = Options(timeout_ms=request.options.timeout_ms, forward=request.options.forward)
+            result = await self.submit(Request(heartbeat, request.origin, options))
+            if not isinstance(result, Answer):
+                return result
+        await self.view.confirm(request.options)
+        since = None if fetch.since is None else self.view.history.locate(fetch.since)
+        fetch = msgspec.structs.replace(fetch, since=since)
+        if since is not None and since < self.submissions.oldest_in_memory:
+            found = await log_queries.fetch(self.view.history, fetch, self.view.present.end_offset, viewer)
+            if found.rows or fetch.wait_ms == 0:
+                return found
+            fetch = msgspec.structs.replace(fetch, since=found.pairs["next"])
+        with trio.move_on_after(fetch.wait_ms / 1000):
+            while (refusal := self.submissions.admit(request)) is None:
+                found = answer(self.image, fetch, viewer)
+                if found.rows or fetch.wait_ms == 0:
+                    return found
+                if "snapshot" not in found.pairs:  # changes that are hidden are not looked through again
+                    fetch = msgspec.structs.replace(fetch, since=found.pairs["next"])
+                await self._hub.wait_applied()
+            return refusal
+        return answer(self.image, fetch, viewer)
+
+
+@attrs.define(eq=False)
+class AwaitedSubmission:
+    """A submission whose results a task awaits."""
+
+    requests: Sequence[Request]
+    done: trio.Event = attrs.Factory(trio.Event)
+    results: Sequence[Result] | None = None
+
+    def answer(self, results: Sequence[Result]) -> None:
+        self.results = results
+        self.done.set()

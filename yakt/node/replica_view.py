@@ -1,0 +1,49 @@
+"""The view of a log that a driver replicates: at a voter, and at `yakt follow`."""
+
+import attrs
+
+from yakt.ids import Instant, NodeId
+from yakt.metadata.request import Options
+from yakt.node.log_view import LogView
+from yakt.node.replica.driver import Driver
+from yakt.node.replica.request_groups import ReadGroup
+from yakt.raft.statistics import Statistics
+
+
+@attrs.define(eq=False, kw_only=True)
+class ReplicaView(LogView):
+    """The leader confirms its reads."""
+
+    driver: Driver
+
+    def submit_reads(self, group: ReadGroup, options: Options) -> None:
+        if options.min_offset is not None:
+            group.wait_end = options.min_offset + 1
+        self.driver.submit_reads(group, confirm=options.read == "fresh" and options.min_offset is None)
+
+    def end_turn(self) -> None:
+        self.driver.end_turn()
+
+    def may_join(self, group: ReadGroup) -> bool:
+        return group.ticket > self.driver.core.read_tickets.asked
+
+    def now(self) -> Instant:
+        return self.driver.environment.now()
+
+    def check_failure(self) -> None:
+        if self.driver.failure is not None:
+            raise self.driver.failure
+
+    @property
+    def leader_id(self) -> NodeId | None:
+        return self.driver.leader_id
+
+    @property
+    def elections(self) -> int:
+        return self.driver.elections
+
+    def voter_ids(self) -> tuple[int, ...] | None:
+        return self.driver.core.voter_ids or None
+
+    def progress(self) -> Statistics:
+        return self.driver.core.statistics(self.now())

@@ -1,0 +1,32 @@
+"""A follower's view of the log: its own replica, and what Kafka's leader says of the quorum."""
+
+from collections.abc import Callable
+
+import attrs
+
+from yakt.logfiles.findings import Finding
+from yakt.metadata.answers import Answer
+from yakt.node.replica_view import ReplicaView
+from yakt.ops.follow.link import KafkaLink
+
+
+@attrs.define(eq=False, kw_only=True)
+class FollowerView(ReplicaView):
+    """`own_troubles` returns what is wrong with the disk and the certificate of this node."""
+
+    link: KafkaLink
+    own_troubles: Callable[[], list[str]]
+
+    def seconds_since_fetch(self) -> float:
+        return self.link.seconds_since_fetch()
+
+    def voter_ids(self) -> tuple[int, ...] | None:
+        return self.link.voter_ids()
+
+    def findings(self) -> list[Finding]:
+        """A lost link does the state no harm: no read is confirmed meanwhile."""
+        lost = [] if self.link.trouble is None else [Finding(self.link.trouble, "none")]
+        return [*lost, *super().findings(), *(Finding(text, "none") for text in self.own_troubles())]
+
+    async def show_quorum(self) -> Answer:
+        return await self.link.describe() or await super().show_quorum()
