@@ -40,11 +40,10 @@ def cluster(monkeypatch: pytest.MonkeyPatch) -> Cluster:
     return cluster
 
 
-def begin(cluster: Cluster, *lines: str) -> tuple[Node, PendingReply]:
-    """A leader with a broker whose session lasts two seconds, and commands of which it has begun to decide a large
-    one."""
+def begin(cluster: Cluster, *lines: str, session_ms: int = 2000) -> tuple[Node, PendingReply]:
+    """A leader with a broker, and commands of which it has begun to decide a large one."""
     leader = cluster.elect()
-    leader.write("BROKER REGISTER 1 host=h port=9092 session=2000", "BROKER HEARTBEAT 1")
+    leader.write(f"BROKER REGISTER 1 host=h port=9092 session={session_ms}", "BROKER HEARTBEAT 1")
     cluster.settle()
     asking = leader.write(*lines, timeout=60)
     assert is_deciding(leader)
@@ -56,7 +55,7 @@ def is_deciding(node: Node) -> bool:
 
 
 def test_a_leader_keeps_its_leadership_while_it_decides_a_large_command(cluster: Cluster) -> None:
-    leader, asking = begin(cluster, LARGE)
+    leader, asking = begin(cluster, LARGE, session_ms=60_000)
     epoch, began = leader.driver.core.epoch, cluster.time
     small = leader.write("CONFIG SET client-metrics/a metrics=1")
     cluster.run(10, until=lambda: asking.results is not None)
@@ -64,7 +63,7 @@ def test_a_leader_keeps_its_leadership_while_it_decides_a_large_command(cluster:
     assert asking.text.startswith("OK offset=")
     assert {node.driver.core.epoch for node in cluster.up()} == {epoch}
     cluster.run(0.1)
-    assert small.answer.pairs["offset"] == asking.answer.pairs["offset"] + 1  # type: ignore[operator]
+    assert small.answer.pairs["offset"] == asking.answer.pairs["offset"] + 2, "the image's hash comes between them"
     start = Offset(int(str(asking.answer.pairs["offset"])) - PARTITIONS)
     batch, *_ = leader.store.read(start, leader.driver.core.log_end_offset, 1 << 24)
     assert (batch.base_offset, batch.count) == (start, PARTITIONS + 1), "one batch; the other command had to wait"
@@ -177,7 +176,7 @@ def begin_many(cluster: Cluster, monkeypatch: pytest.MonkeyPatch) -> tuple[Node,
     """A leader that has begun to decide a hundred commands, which take many turns."""
     monkeypatch.setattr(driver, "TURN_RECORDS", 100)
     leader = cluster.elect()
-    leader.write("BROKER REGISTER 1 host=h port=9092 session=2000", "BROKER HEARTBEAT 1")
+    leader.write("BROKER REGISTER 1 host=h port=9092 session=60000", "BROKER HEARTBEAT 1")
     cluster.settle()
     return leader, leader.write(*[f"TOPIC CREATE topic-{n} partitions=40" for n in range(100)], timeout=60)
 

@@ -1,4 +1,4 @@
-"""Live brokers are not fenced because of a slow disk, a full queue, or a node that was suspended."""
+"""Under any load a dead broker is fenced, and no living one: with a slow disk, a full queue, or after a suspension."""
 
 import pytest
 
@@ -93,3 +93,58 @@ def test_a_node_that_was_suspended_reads_heartbeats_before_it_fences_brokers(sto
     assert fenced(leader) == {1: False, 2: True}
     cluster.run(1.0)
     assert fenced(leader) == {1: True, 2: True}
+
+
+def test_a_dead_broker_is_fenced_while_a_write_waits_behind_every_sync() -> None:
+    cluster = Cluster()
+    leader = cluster.elect()
+    register(cluster, leader, 1, 2)
+    leader.holds_flushes = True
+    for number in range(220):
+        leader.write(f"CONFIG SET client-metrics/a metrics={number}")
+        beat(leader, 1)
+        cluster.run(0.01)
+        flush = leader.held.pop()
+        flush.run()
+        leader.driver.flushed(flush)
+    assert fenced(leader) == {1: False, 2: True}
+
+
+def test_a_dead_broker_is_fenced_between_large_commands(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr("yakt.controller.active.SLICE_RECORDS", 10)
+    cluster = Cluster()
+    leader = cluster.elect()
+    register(cluster, leader, 1, 2)
+    lines = ["TOPIC CREATE t partitions=30 replication=1", "TOPIC DELETE t"] * 100
+    asking = leader.write(*lines, timeout=600)
+    for _ in range(25):
+        beat(leader, 1)
+        cluster.time += 0.1
+        for node in cluster.up():
+            node.driver.on_time()
+        cluster.settle()
+    assert asking.results is None
+    assert fenced(leader) == {1: False, 2: True}
+
+
+def test_commands_are_decided_while_many_partitions_of_a_dead_broker_are_moved(monkeypatch: pytest.MonkeyPatch) -> None:
+    cluster = Cluster()
+    leader = cluster.elect()
+    register(cluster, leader, 1)
+    leader.write("TOPIC CREATE t partitions=500 replication=1")
+    cluster.settle()
+    monkeypatch.setattr("yakt.controller.background.SLICE", 10)
+    monkeypatch.setattr(driver, "TURN_RECORDS", 5)
+    assert leader.driver.loader.active is not None
+    partitions = leader.driver.loader.image.partitions
+    cluster.time += 1.99
+    while all(row.leader == 1 for row in partitions.rows()):
+        cluster.time += 0.01
+        for node in cluster.up():
+            node.driver.on_time()
+        cluster.deliver()
+    asking = leader.write("CONFIG SET client-metrics/a metrics=1")
+    while asking.results is None:
+        cluster.deliver()
+    assert asking.text.startswith("OK")
+    assert any(row.leader == 1 for row in partitions.rows())

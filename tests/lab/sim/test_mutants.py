@@ -683,6 +683,20 @@ MUTANTS = (
         first=35,
         shape={**QUIET, **VOTERS_CHANGE, "wipe_every": 0.2},
     ),
+    Mutant(
+        name="M80-the-leader-does-its-own-work-only-while-no-command-waits",
+        edits=(
+            (
+                "yakt/node/replica/driver.py",
+                "if now >= active.deadline",
+                "if not self._queue.groups and now >= active.deadline",
+            ),
+        ),
+        checks=frozenset({"L12"}),
+        seeds=3,
+        shape={**QUIET, "nodes": 3, "core_only": False},
+        mode="full",
+    ),
 )
 
 

@@ -328,6 +328,11 @@ class FullNode(SimulatedNode):
         requests = tuple(request_of(write, self.parameters.large_write) for write in writes.ids)
         self._run(self._submit_writes, WriteGroup(requests, self._client_deadline(), deliver))
 
+    def submit(self, request: Request) -> None:
+        """Take a command whose result nobody waits for."""
+        if self.core is not None and self.can_run_now(self.submit, request):
+            self._run(self._submit_writes, WriteGroup((request,), self._client_deadline(), lambda _: None))
+
     def _submit_writes(self, group: WriteGroup) -> None:
         self.driver.submit_writes(group)
         self.driver.end_turn()

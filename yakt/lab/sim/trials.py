@@ -1,13 +1,14 @@
-"""What a repaired cluster must bear before a run ends (L9 to L11).
+"""What a repaired cluster must bear before a run ends (L9 to L12).
 
-First, its leader must count on every voter that has its disk. Then the cluster gets the ailment of its seed, which does
-not go away: one disk hangs, one node's link is slow, or every sync of every node takes as long as an election timeout.
-It must commit all the same. At last the leader is asked how many voters may be lost, as HEALTH asks it. So many are
-stopped, the healthiest first, and the rest must commit.
+First, its leader must count on every voter that has its disk, and fence a silent broker (`yakt.lab.sim.fencing`).
+Then the cluster gets the ailment of its seed, which does not go away: one disk hangs, one node's link is slow, or every
+sync of every node takes as long as an election timeout. It must commit all the same. At last the leader is asked how
+many voters may be lost, as HEALTH asks it. So many are stopped, the healthiest first, and the rest must commit.
 """
 
 import attrs
 
+from yakt.lab.sim.fencing import check_fencing
 from yakt.lab.sim.network import batch_bytes
 from yakt.lab.sim.node import SimulatedNode
 from yakt.lab.sim.simulation import Simulation
@@ -43,6 +44,7 @@ def run_trials(simulation: Simulation, late: float, unit: float) -> None:
         simulation, late + limit, lambda: _is_settled(simulation), "L4 ReconfigNotStuck", "a change of the voters waits"
     )
     wait(simulation, late + limit, lambda: _do_all_count(simulation), "L11 IntactVotersCount", "tolerates is too low")
+    check_fencing(simulation, limit)
     writer.resume()
     ailing = _fall_ill(simulation, limit)
     try:

@@ -1,10 +1,10 @@
 """The driver: owns one replica's core, carries out its effects in order, and answers requests.
 
 Theory of operation. Adapters hand in all that one readiness pass brought (`take`, `submit_writes`, `submit_reads`),
-then call `end_turn` once. It decides what is queued, starts a flush, replays up to the high watermark and answers.
-While a flush is running nothing is decided: whatever comes in meanwhile is the next batch (group commit). Nothing here
-awaits, and there is no Trio, clock, socket or file: the simulator drives the same object. The `Environment` says what
-time it is, sends messages and runs flushes.
+then call `end_turn` once. It does the leader's own work that is due, such as fencing a broker; then it decides what is
+queued, starts a flush, replays up to the high watermark and answers. While a flush is running nothing is decided:
+whatever comes in meanwhile is the next batch (group commit). Nothing here awaits, and there is no Trio, clock, socket
+or file: the simulator drives the same object. The `Environment` says what time it is, sends messages and runs flushes.
 
 The log on this node's disk is in one of these states (`FlushState`):
 
@@ -200,12 +200,9 @@ class Driver:
         if now >= self.core.deadline:
             self.take(events.TimerFired())
         active = self.loader.active
-        if active is not None and self._flush is None and now >= active.deadline:
+        if active is not None and self._flush is None and active.is_deciding:
             try:
-                if active.is_deciding:
-                    self._decide_queue(active)
-                else:
-                    active.on_deadline(now, self.environment.wall_ms())
+                self._decide_queue(active)
             except BaseException as exc:
                 self.fail(exc)
                 raise
@@ -395,17 +392,23 @@ class Driver:
         return active is not None and not active.is_deciding and self.core.are_voter_records_due
 
     def _propose(self) -> None:
-        """Decide what is queued, or forward it."""
+        """Do the leader's own work and decide what is queued, or forward it."""
         self._queue.has_new = False
         active = self.loader.active
         if active is None:
             if self._queue.groups:
                 self.forwarding.send_queued(self.leader_id)
-        elif self._flush is None and not active.is_deciding:
-            if self._queue.groups:
-                self._decide_queue(active)
-            else:
-                self.proposals.append_turn(active, self.environment.wall_ms())
+            return
+        now = self.environment.now()
+        if self._flush is not None or active.is_deciding:
+            active.sessions.check(now)  # Heartbeats are counted as they arrive, so this time counts for the sessions.
+            return
+        if now >= active.deadline:
+            active.on_deadline(now, self.environment.wall_ms())
+        if self._queue.groups:
+            self._decide_queue(active)
+        else:
+            self.proposals.append_turn(active, self.environment.wall_ms())
 
     def _decide_queue(self, active: ActiveController) -> None:
         """Decide what is queued, in order, and append it. A large command takes several turns, and so do many commands
@@ -414,7 +417,8 @@ class Driver:
         queue, groups = self._queue, self._queue.groups
         decided: list[WriteGroup] = []
         was_deciding, epoch = active.is_deciding, self.core.epoch
-        stop_at = self.core.log_end_offset + TURN_RECORDS
+        # A turn that ends a large command begins no other one, so that the leader's own work can come between them.
+        stop_at = 0 if was_deciding else active.end_offset + TURN_RECORDS
         self._roll_calls.wait_until = Instant(0.0)
         while groups:
             group = groups[0]
@@ -451,8 +455,7 @@ class Driver:
     ) -> bool:
         """Decide what is left of a group; False if that takes another turn, as it does from `stop_at` on."""
         ends, results = group.ends, group.results
-        # A large command that was begun goes on, however many records it has.
-        end_offset = 0 if active.is_deciding else active.end_offset
+        end_offset: int = active.end_offset
         for request in group.requests[len(results) :]:
             refusal = group.check(request) if group.check is not None and not active.is_deciding else None
             if refusal is None and type(request.command) in VOTER_CHANGES:
@@ -461,7 +464,7 @@ class Driver:
                 results.append(refusal)
                 ends.append(0)
                 continue
-            is_due = end_offset < stop_at and not self._roll_calls.wait_until
+            is_due = (end_offset < stop_at or active.is_deciding) and not self._roll_calls.wait_until
             decision = active.submit(request, now, now_ms) if is_due else None
             if decision is None:
                 if group.state is not ANSWERED:
