@@ -1,0 +1,31 @@
+"""Measures the passes of the event loop on Trio's clock: a voter's fetch waits for as long as one takes."""
+
+from contextlib import asynccontextmanager
+
+import trio
+
+
+class LongestPass(trio.abc.Instrument):
+    def __init__(self) -> None:
+        self.seconds = 0.0
+        self._began_at = trio.current_time()
+
+    def before_task_step(self, task) -> None:
+        if self._began_at is None:
+            self._began_at = trio.current_time()
+
+    def before_io_wait(self, timeout) -> None:
+        if self._began_at is not None:
+            self.seconds, self._began_at = max(self.seconds, trio.current_time() - self._began_at), None
+
+
+@asynccontextmanager
+async def longest_pass():
+    """Afterwards, `seconds` of what this yields is how long the longest pass in the block took."""
+    passes = LongestPass()
+    trio.lowlevel.add_instrument(passes)
+    try:
+        yield passes
+        await trio.lowlevel.checkpoint()
+    finally:
+        trio.lowlevel.remove_instrument(passes)

@@ -1,0 +1,115 @@
+"""The budget is kept. Work takes time on a virtual clock, and a task that never asks stands for a voter's fetch."""
+
+from collections import Counter
+from itertools import pairwise
+
+import pytest
+import trio
+import trio.testing
+
+from tests.support.passes import longest_pass
+from yakt import budget
+
+
+@pytest.fixture
+def clock(autojump_clock):
+    return autojump_clock
+
+
+async def work(clock, kind, seconds, done, name=None, pieces=1):
+    for _ in range(pieces):
+        await budget.wait(kind)
+        clock.jump(seconds)
+        done.append(name)
+
+
+async def test_crowds_of_every_kind_leave_each_pass_short(clock) -> None:
+    done = []
+    async with longest_pass() as passes, trio.open_nursery() as nursery:
+        for kind in budget.KINDS:
+            for _ in range(300):
+                nursery.start_soon(work, clock, kind, 0.001, done, kind.name, 2)
+    assert Counter(done) == {kind.name: 600 for kind in budget.KINDS}
+    assert passes.seconds <= sum(2 * kind.slice_s + 0.001 for kind in budget.KINDS) + 1e-6 < 0.15
+
+
+async def test_a_heartbeat_does_not_stand_behind_bulk(clock) -> None:
+    async with trio.open_nursery() as nursery:
+        for _ in range(1000):
+            nursery.start_soon(work, clock, budget.BULK, 0.01, [])
+        await trio.sleep(1)
+        assert await budget.wait(budget.HEARTBEATS) == 0
+        assert await budget.wait(budget.BULK, is_begun=True) < 0.5
+        await trio.sleep(0.1)
+        assert await budget.wait(budget.BULK) > 5
+
+
+async def test_tasks_that_come_again_and_again_take_turns(clock) -> None:
+    done = []
+    async with trio.open_nursery() as nursery:
+        for name in range(100):
+            nursery.start_soon(work, clock, budget.REQUESTS, 0.03, done, name, 30)
+    assert len(set(done[:1000])) == 100
+
+
+async def test_a_task_goes_on_while_the_slice_lasts(clock) -> None:
+    done = []
+    async with trio.open_nursery() as nursery:
+        for name in "ab":
+            nursery.start_soon(work, clock, budget.BULK, budget.BULK.slice_s / 10, done, name, 100)
+    assert sum(one != other for one, other in pairwise(done)) <= 30
+
+
+async def test_background_work_rests_most_of_the_time(clock) -> None:
+    began = trio.current_time()
+    await work(clock, budget.BACKGROUND, 0.001, [], pieces=1000)
+    assert trio.current_time() - began == pytest.approx(1 + budget.BACKGROUND.rest, rel=0.05)
+
+
+async def test_a_kind_that_is_late_does_not_rest(clock) -> None:
+    began = trio.current_time()
+    async with trio.open_nursery() as nursery:
+        for _ in range(2000):
+            nursery.start_soon(work, clock, budget.FETCHES, 0.001, [])
+    assert trio.current_time() - began < 2 + 2 * budget.LATE_S
+
+
+async def test_what_waits_is_told_and_those_who_gave_up_do_not_count(clock) -> None:
+    done = []
+    async with trio.open_nursery() as nursery:
+        for _ in range(1000):
+            nursery.start_soon(work, clock, budget.CONNECTIONS, 0.01, done)
+        await trio.sleep(2)
+        [backlog] = [one for one in budget.backlogs() if one.waiting]
+        assert backlog == ("connections", 1000 - len(done), pytest.approx(2, abs=0.1))
+        nursery.cancel_scope.cancel()
+    assert len(done) < 300
+    assert not any(one.waiting or one.seconds for one in budget.backlogs())
+
+
+async def test_a_ticket_waits_until_it_is_put_in_line(clock) -> None:
+    tickets, served = [], []
+
+    async def wait_for_event():
+        tickets.append(ticket := budget.Ticket(budget.FETCHES))
+        await ticket.wait()
+        served.append(ticket)
+
+    async with trio.open_nursery() as nursery:
+        nursery.start_soon(wait_for_event)
+        nursery.start_soon(wait_for_event)
+        await trio.sleep(10)
+        assert not served
+        tickets[0].line_up()
+        await trio.testing.wait_all_tasks_blocked()
+        nursery.cancel_scope.cancel()
+    tickets[1].line_up()
+    assert served == tickets[:1]
+    assert not any(one.waiting for one in budget.backlogs())
+
+
+async def test_a_loop_that_has_time_can_be_cancelled(clock) -> None:
+    with trio.CancelScope() as scope:
+        scope.cancel()
+        await budget.wait(budget.BULK)
+    assert scope.cancelled_caught

@@ -1,0 +1,228 @@
+"""The one budget for all that a node does for its clients: who may use the event loop, and for how long.
+
+Trio runs every task that is ready before it looks at a socket again. That is a *pass*. If thousands of clients each
+have a millisecond of work, a pass takes seconds, the fetches of the voters wait as long, and the quorum takes its busy
+leader for dead. So work for clients is done in pieces, and asks before each piece:
+
+    await budget.wait(budget.BULK)
+
+Each kind of work has a slice of every pass, which begins when that kind first asks. While the slice lasts, `wait`
+returns at once. Afterwards tasks stand in the line of their kind, first in, first out, for a later pass. So a pass
+takes no longer than all slices and one piece of each, and no crowd delays another kind of work: heartbeats never stand
+behind lists. Votes, the fetches of voters, syncs and replay do not ask.
+
+Ask *after* each wait for a socket or an event. Tasks that ask before it are all woken together, and escape the budget.
+
+The budget belongs to the running event loop. Its clock is Trio's, so that a test can set it.
+"""
+
+import math
+from collections import deque
+from typing import NamedTuple
+
+import trio
+from trio.lowlevel import Abort, RaiseCancelT, Task
+
+
+class Work:
+    """A kind of work. After a slice it rests for `rest` times as long as it has worked, so that a write, which needs
+    several passes, does not meet such a slice in each of them."""
+
+    def __init__(self, name: str, *, slice_s: float, rest: float = 0.0) -> None:
+        self.name, self.slice_s, self.rest = name, slice_s, rest
+
+
+OWN_WORK = Work("own work", slice_s=0.010)
+"""The leader fences brokers and elects leaders of partitions. It shares its slice with no client."""
+HEARTBEATS = Work("heartbeats", slice_s=0.005)
+REQUESTS = Work("requests", slice_s=0.010)
+"""Small requests are read and answered."""
+COMMANDS = Work("commands", slice_s=0.020)
+"""The leader decides the commands in its queue."""
+FETCHES = Work("fetches", slice_s=0.003, rest=1.5)
+"""Brokers that have caught up get new records."""
+CATCHING_UP = Work("downloads", slice_s=0.005)
+"""Brokers that are behind get a large piece of the log, or of a snapshot."""
+CONNECTIONS = Work("connections", slice_s=0.005)
+"""Clients are accepted, shake hands for TLS, and log in."""
+BULK = Work("bulk", slice_s=0.003)
+"""Large requests and replies, lists, watches, questions about the past, WHATIF."""
+BACKGROUND = Work("background", slice_s=0.002, rest=4.0)
+"""What nobody waits for: snapshots, the index of the past, freeing memory."""
+KINDS = (OWN_WORK, HEARTBEATS, REQUESTS, COMMANDS, FETCHES, CATCHING_UP, CONNECTIONS, BULK, BACKGROUND)
+
+LATE_S = 0.25
+"""A kind whose first task has waited for so long does not rest, and gets two slices in a pass."""
+WOKEN_MIN, WOKEN_MAX = 4, 256
+"""How many tasks of a line are woken for a pass. Between these bounds, it is a quarter more than have fitted lately."""
+
+
+class Backlog(NamedTuple):
+    """How many of a kind wait, and for how long the first of them has waited."""
+
+    work: str
+    waiting: int
+    seconds: float
+
+
+async def wait(work: Work, *, is_begun: bool = False) -> float:
+    """Wait until a piece of this work may be done; returns how many seconds that took. It may be cancelled, but lets
+    other tasks run only if it has to wait. Work that `is_begun` goes before that which is not."""
+    line, task = _line_of(work), trio.lowlevel.current_task()
+    if (is_begun or not line.count or line.last_task is task) and line.has_time():
+        line.last_task = task
+        await trio.lowlevel.checkpoint_if_cancelled()
+        return 0.0
+    ticket = Ticket(work)
+    ticket.line_up(at_front=is_begun)
+    return await ticket.wait()
+
+
+def has_time(work: Work) -> bool:
+    """Whether a further piece fits into this pass. For code that cannot wait, and comes back in the next pass."""
+    return _line_of(work).has_time()
+
+
+def backlogs() -> list[Backlog]:
+    """What waits now, for each kind of work."""
+    now, found = trio.current_time(), []
+    for work in KINDS:
+        line = _line_of(work)
+        since = min((ticket.since for ticket in line.tickets if ticket.task is not None), default=now)
+        found.append(Backlog(work.name, line.count, now - since))
+    return found
+
+
+class Ticket:
+    """A task's place in a line. A task that waits for an event and then for its turn can `wait` for both at once, if
+    whoever sees the event calls `line_up`: thousands are then not woken only to stand in line."""
+
+    __slots__ = ("_line", "since", "task")
+
+    def __init__(self, work: Work) -> None:
+        self._line = _line_of(work)
+        self.since = math.inf
+        """When it was put in line."""
+        self.task: Task | None = trio.lowlevel.current_task()
+        """None once the task has been cancelled."""
+
+    def line_up(self, *, at_front: bool = False) -> None:
+        """Put the task in line, once."""
+        if self.task is not None:
+            self.since = trio.current_time()
+            self._line.count += 1
+            self._line.add(self, at_front)
+
+    async def wait(self) -> float:
+        """Wait until the task has been put in line and has its turn; returns the seconds that it has stood in line."""
+        line = self._line
+        while True:
+            await trio.lowlevel.wait_task_rescheduled(self._leave)
+            if line.has_time():
+                line.count -= 1
+                line.last_task, line.woken = self.task, min(line.woken + 0.25, WOKEN_MAX)
+                return line.asked_at - self.since
+            line.woken = max(line.woken - 1, WOKEN_MIN)
+            line.add(self, at_front=True)
+
+    def _leave(self, _raise_cancel: RaiseCancelT) -> Abort:
+        self.task = None
+        self._line.count -= self.since != math.inf
+        return Abort.SUCCEEDED
+
+
+class _Line:
+    """The slice of one kind of work, and the tasks that wait for the next."""
+
+    def __init__(self, work: Work, budget: "_Budget") -> None:
+        self.tickets: deque[Ticket] = deque()
+        self.count = 0
+        """Tasks that wait, with those that are woken and have not run yet."""
+        self.woken: float = WOKEN_MAX
+        self.last_task: Task | None = None
+        """The task that has its turn. It need not stand in line again while the slice lasts."""
+        self.asked_at = 0.0
+        self._work = work
+        self._budget = budget
+        self._pass = -1
+        """The pass of the last slice, which began at `_began_at`."""
+        self._began_at = self._ends_at = self._rests_until = self._late_at = -math.inf
+
+    def has_time(self) -> bool:
+        self.asked_at = now = trio.current_time()
+        if self._pass != self._budget.passes:
+            if now < self.next_slice_at:
+                return False
+            slices = 2 if self.count and now >= self._late_at else 1
+            self._pass, self._began_at, self._ends_at = self._budget.passes, now, now + slices * self._work.slice_s
+            self._rests_until = now
+            return True
+        if self._ends_at == -math.inf:
+            return False
+        self._rests_until = now + (now - self._began_at) * self._work.rest
+        if now >= self._ends_at:
+            self._ends_at = -math.inf
+        return now < self._ends_at
+
+    @property
+    def next_slice_at(self) -> float:
+        return min(self._rests_until, self._late_at) if self.count else self._rests_until
+
+    def add(self, ticket: Ticket, at_front: bool) -> None:
+        if not self.tickets:
+            self._late_at = ticket.since + LATE_S
+            self._budget.alarm.cancel()
+        if at_front:
+            self.tickets.appendleft(ticket)
+        else:
+            self.tickets.append(ticket)
+
+    def wake_some(self) -> None:
+        """Wake about as many tasks as fit into the next slice. Those that do not fit come back to the front."""
+        left, first_since = self.woken, math.inf
+        while self.tickets and left > 0:
+            ticket = self.tickets.popleft()
+            if ticket.task is not None:
+                trio.lowlevel.reschedule(ticket.task)
+                left, first_since = left - 1, min(first_since, ticket.since)
+        self._late_at = first_since + LATE_S
+
+
+class _Budget(trio.abc.Instrument):
+    """Counts the passes of one event loop, and wakes tasks for each."""
+
+    def __init__(self) -> None:
+        self.passes = 0
+        self.lines = {work: _Line(work, self) for work in KINDS}
+        self.alarm = trio.CancelScope()
+
+    def before_io_wait(self, timeout: float) -> None:
+        self.passes += 1
+
+    async def run(self) -> None:
+        while True:
+            now, until = trio.current_time(), math.inf
+            for line in self.lines.values():
+                if line.tickets and line.next_slice_at <= now:
+                    line.wake_some()
+                if line.tickets:
+                    until = min(until, line.next_slice_at)
+            if until <= now:
+                await trio.lowlevel.checkpoint()
+            else:
+                with trio.CancelScope(deadline=until) as self.alarm:
+                    await trio.sleep_forever()
+
+
+_budget = trio.lowlevel.RunVar[_Budget]("budget")
+
+
+def _line_of(work: Work) -> _Line:
+    try:
+        return _budget.get().lines[work]
+    except LookupError:
+        made = _Budget()
+        _budget.set(made)
+        trio.lowlevel.add_instrument(made)
+        trio.lowlevel.spawn_system_task(made.run, name="budget")
+        return made.lines[work]
