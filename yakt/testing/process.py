@@ -21,11 +21,11 @@ import trio
 from yakt.ids import NodeId
 from yakt.lab.broker.call import HOST
 from yakt.lab.broker.cluster import SimulatedBrokers, open_brokers
-from yakt.lab.broker.orders import Action, Order, fail_order
+from yakt.lab.broker.orders import fail_order
 from yakt.lab.dev.cluster import Cluster, open_cluster
 from yakt.lab.dev.configs import dev_configs, for_brokers
 from yakt.lab.dev.processes import ProcessError
-from yakt.lab.sessions.orders import OrderError
+from yakt.lab.sessions.orders import Action, Order, OrderError
 from yakt.metadata.rows import PartitionRow
 from yakt.terminal import open_ending_signals
 

@@ -5,8 +5,8 @@ import pytest
 from yakt.kafka.error_codes import ErrorCode
 from yakt.lab.broker import apis
 from yakt.lab.broker.limits import memory_size
-from yakt.lab.broker.orders import FailOrder, Failures, Order, read_order
-from yakt.lab.sessions.orders import OrderError
+from yakt.lab.broker.orders import FailOrder, Failures, read_order
+from yakt.lab.sessions.orders import Order, OrderError
 from yakt.lab.sessions.settings import SwarmSettings
 
 SETTINGS = SwarmSettings(

@@ -24,12 +24,12 @@ from yakt.lab.broker.controller import Controller
 from yakt.lab.broker.coordinator import OFFSETS_TOPIC
 from yakt.lab.broker.isr_changes import request_isr_changes
 from yakt.lab.broker.listener import Port
-from yakt.lab.broker.orders import FailOrder, Failures, Order
+from yakt.lab.broker.orders import FailOrder, Failures
 from yakt.lab.broker.replicas import Replicas
 from yakt.lab.broker.session import Session
 from yakt.lab.sessions.broker import BrokerPhase
 from yakt.lab.sessions.cluster_connection import ClusterConnection
-from yakt.lab.sessions.orders import OrderError
+from yakt.lab.sessions.orders import Order, OrderError
 from yakt.lab.sessions.settings import BrokerStep, Completed, SwarmRequest, SwarmSettings, rack_of
 from yakt.metadata.features import ELR_VERSION, METADATA_VERSION, SUPPORTED
 from yakt.metadata.rows import BROKER_CONFIG, TOPIC_CONFIG, PartitionKey
@@ -152,24 +152,8 @@ class SimulatedBrokers:
                 session = self.brokers[order.ids[0]].session
                 advice = f"; `start {session.id}` starts it" if session.phase is BrokerPhase.DOWN else ""
                 raise OrderError(f"broker {session.id} is {session.state}{advice}")
-        now = _now()
         for broker in brokers:
-            session = broker.session
-            match order.action:
-                case "kill":
-                    session.kill()
-                case "stop":
-                    session.stop(now)
-                case "start":
-                    session.start(now)
-                case "pause":
-                    session.pause()
-                case "resume":
-                    session.resume(now)
-                case "lag":
-                    session.lag(self.image.end_offset)
-            if order.for_s is not None and order.action not in ("start", "resume"):
-                session.recovers_at = Instant(now + order.for_s)
+            broker.session.obey(order, _now(), self.image.end_offset)
         self._take_sessions(brokers)
 
     async def wait_visible(self, order: Order) -> None:

@@ -3,18 +3,17 @@
 import difflib
 from collections.abc import Callable, Iterable, Sequence
 from math import inf
-from typing import Final, Literal, TypeAlias, get_args
+from typing import Final, Literal, TypeAlias
 
 import attrs
 
 from yakt.kafka.apis import Api
 from yakt.kafka.error_codes import ErrorCode
 from yakt.lab.broker.apis import APIS
-from yakt.lab.sessions.orders import OrderError, read_brokers
+from yakt.lab.sessions.orders import Action, Order, OrderError, read_brokers
 from yakt.lab.sessions.settings import RandomFloat, SwarmSettings
 
-Action: TypeAlias = Literal["kill", "stop", "start", "pause", "resume", "lag"]
-ACTIONS: tuple[Action, ...] = get_args(Action)
+ACTIONS: tuple[Action, ...] = ("kill", "stop", "start", "pause", "resume", "lag")
 DISCONNECT: Final = "disconnect"
 Failure: TypeAlias = ErrorCode | Literal["disconnect"]
 FAILURES_MAX = 1000
@@ -30,15 +29,6 @@ fail WHO api=Produce error=NOT_ENOUGH_REPLICAS count=2
 
 WHO is one or more of: an id (11), a range (11-13), all, rack=r2, any=2 (two random ones).
 With for=SECONDS after it, the order ends after that time."""
-
-
-@attrs.frozen
-class Order:
-    """Do this to these brokers, for `for_s` seconds if that is given."""
-
-    action: Action
-    ids: tuple[int, ...]
-    for_s: float | None = None
 
 
 @attrs.frozen

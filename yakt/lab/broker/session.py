@@ -41,18 +41,6 @@ class Session(SimulatedBroker):
         super().stop(now)
         self.is_lagging = is_lagging
 
-    def pause(self) -> None:
-        """Send nothing more. Whether it is fenced is unknown until it sends a heartbeat again."""
-        self.is_silent = self.is_fenced = True
-        self.generation += 1
-        self.due = NEVER
-
-    def resume(self, now: Instant) -> None:
-        """End its pause, but not its lag."""
-        is_lagging = self.is_lagging
-        self.start(now)
-        self.is_lagging = is_lagging
-
     def complete(self, now: Instant, result: Result | None) -> None:
         """Take the result of the last request, and note an orderly end."""
         phase, epoch = self.phase, self.epoch

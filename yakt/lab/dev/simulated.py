@@ -10,8 +10,7 @@ from yakt.lab.broker.cluster import SimulatedBrokers
 from yakt.lab.broker.orders import FailOrder, read_order
 from yakt.lab.dev.brokers import describe_clients
 from yakt.lab.dev.processes import ProcessError, Report
-from yakt.lab.sessions.orders import OrderError
-from yakt.lab.swarm.machine import named
+from yakt.lab.sessions.orders import OrderError, named
 
 START_S = 120.0
 LISTED_MAX = 9

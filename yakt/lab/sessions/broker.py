@@ -11,6 +11,7 @@ import attrs
 
 from yakt.errors import RefusedError
 from yakt.ids import NEVER, Instant, Uuid, format_uuid
+from yakt.lab.sessions.orders import Order
 from yakt.lab.sessions.settings import BrokerStep, RandomFloat, SwarmRequest, SwarmSettings
 from yakt.metadata.answers import Answer, Result
 
@@ -56,7 +57,7 @@ class SimulatedBroker:
     is_lagging: bool = False
     is_flapping: bool = False
     is_silent: bool = False
-    """It is flapping and sends nothing at the moment."""
+    """It is paused or flapping, and sends nothing at the moment."""
     recovers_at: Instant = NEVER
     """When it is started again, if the last order was limited in time."""
     generation: int = 0
@@ -94,6 +95,31 @@ class SimulatedBroker:
 
     # --- orders -------------------------------------------------------------------------------------------------------
 
+    def obey(self, order: Order, now: Instant, seen_offset: int) -> None:
+        """Carry out an order. `seen_offset` is how far the log has been read, where a broker that lags stays."""
+        match order.action:
+            case "kill":
+                self.kill()
+            case "stop":
+                self.stop(now)
+            case "start":
+                self.start(now)
+            case "lag":  # it heartbeats, but reads the log no further: its replicas leave the ISRs
+                self.is_lagging, self.seen_offset = True, seen_offset
+            case "flap":  # it is silent until it is fenced, comes back, and repeats this
+                self.is_flapping, self.is_silent = True, False
+                self._flaps_at, self.due = now, min(self.due, now)
+            case "pause":  # whether it is fenced is unknown until it sends a heartbeat again
+                self.is_silent = self.is_fenced = True
+                self.generation += 1
+                self.due = NEVER
+            case "resume":  # this ends a pause, but not a lag
+                is_lagging = self.is_lagging
+                self.start(now)
+                self.is_lagging = is_lagging
+        if order.for_s is not None and order.action not in ("start", "resume"):
+            self.recovers_at = Instant(now + order.for_s)
+
     def start(self, now: Instant) -> None:
         """Start it; a running one returns to normal."""
         self.recovers_at = NEVER
@@ -119,16 +145,6 @@ class SimulatedBroker:
         """Unregister it. It must be down."""
         if self.phase is not BrokerPhase.GONE:
             self._become(BrokerPhase.LEAVING, now)
-
-    def lag(self, seen_offset: int) -> None:
-        """Heartbeat, but read the log no further than `seen_offset`: its replicas leave the ISRs."""
-        self.is_lagging, self.seen_offset = True, seen_offset
-
-    def flap(self, now: Instant) -> None:
-        """Be silent until it is fenced, come back, and repeat this."""
-        self.is_flapping, self.is_silent = True, False
-        self._flaps_at = now
-        self.due = min(self.due, now)
 
     def _become(self, phase: BrokerPhase, due: Instant) -> None:
         self.phase, self.due = phase, due

@@ -1,4 +1,4 @@
-"""Reads the orders that a running swarm accepts, such as `kill 3 5-9 for=10`. Pure."""
+"""Orders for brokers as values, and those that a running swarm accepts, such as `kill 3 5-9 for=10`. Pure."""
 
 import re
 from collections.abc import Sequence
@@ -9,10 +9,13 @@ import attrs
 from yakt.errors import YaktError
 from yakt.lab.sessions.settings import RandomFloat, SwarmSettings, rack_of
 
-Action: TypeAlias = Literal["kill", "start", "stop", "lag", "flap"]
+Action: TypeAlias = Literal["kill", "start", "stop", "lag", "flap", "pause", "resume"]
 Question: TypeAlias = Literal["status", "wait", "help", "quit"]
-ACTIONS: tuple[str, ...] = get_args(Action)
+ACTIONS: tuple[Action, ...] = ("kill", "start", "stop", "lag", "flap")
+"""Those of a swarm."""
 QUESTIONS: tuple[str, ...] = get_args(Question)
+NAMED_MAX = 8
+"""Brokers that one line names; further ones are counted."""
 
 HELP = """\
 kill WHO     crash: the broker sends no more heartbeats and is fenced when its session times out
@@ -54,7 +57,7 @@ def read_order(text: str, settings: SwarmSettings, random: RandomFloat) -> Order
     for question in get_args(Question):
         if verb == question:
             return question  # type: ignore[no-any-return]  # get_args has no better type
-    for action in get_args(Action):
+    for action in ACTIONS:
         if verb == action:
             return Order(action, *read_brokers(action, rest, settings, random))
     raise OrderError(f"there is no order {first}; the orders are {', '.join((*ACTIONS, *QUESTIONS))}")
@@ -130,3 +133,10 @@ def _seconds(value: str) -> float:
     if not re.fullmatch(r"\d{1,6}(\.\d{1,3})?s?", value) or not float(value.rstrip("s")) > 0:
         raise OrderError(f"for={value}: a number of seconds is needed, for instance for=10")
     return float(value.rstrip("s"))
+
+
+def named(ids: Sequence[int]) -> str:
+    """Brokers for people: the first few by id, the others by their number."""
+    shown = ", ".join(str(number) for number in ids[:NAMED_MAX])
+    more = len(ids) - NAMED_MAX
+    return f"broker{'s' if len(ids) != 1 else ''} {shown}{f' and {more} more' if more > 0 else ''}"

@@ -16,7 +16,7 @@ import attrs
 from yakt.client.replies import Event
 from yakt.ids import NEVER, Instant
 from yakt.lab.sessions.broker import BrokerPhase, SimulatedBroker
-from yakt.lab.sessions.orders import Action, Order
+from yakt.lab.sessions.orders import Action, Order, named
 from yakt.lab.sessions.settings import (
     BrokerStep,
     Completed,
@@ -35,8 +35,6 @@ from yakt.metadata.answers import Answer, Pairs, Result, Value
 
 LEAVING_S = 15.0
 """If no topic is deleted and no broker unregistered for so long, the swarm ends and names what is left."""
-NAMED_MAX = 8
-"""Brokers that one line names; further ones are counted."""
 FAILURES: tuple[tuple[Action, float, float], ...] = (("lag", 6.0, 20.0), ("flap", 15.0, 40.0), ("kill", 5.0, 25.0))
 """The random failures of `--chaos`, and how many seconds they last, from and to."""
 
@@ -232,20 +230,9 @@ class Swarm:
         for number in order.ids:
             broker = self.brokers[number]
             was_in_sync = broker.is_in_sync
-            match order.action:
-                case "kill":
-                    broker.kill()
-                case "stop":
-                    broker.stop(now)
-                case "start":
-                    broker.start(now)
-                case "lag":
-                    broker.lag(self.seen_offset)
-                    self._list_partitions(f"broker={number}")
-                case "flap":
-                    broker.flap(now)
-            if order.for_s is not None and order.action != "start":
-                broker.recovers_at = Instant(now + order.for_s)
+            broker.obey(order, now, self.seen_offset)
+            if order.action == "lag":
+                self._list_partitions(f"broker={number}")
             self._broker_changed(now, broker, was_in_sync)
 
     def _leave(self, now: Instant) -> None:
@@ -356,10 +343,3 @@ class Swarm:
             return
         self._notify("chaos", f"chaos: {action} {number} for={for_s:g}", id=number, deed=action, seconds=for_s)
         self._obey(now, Order(action, (number,), for_s))
-
-
-def named(ids: Sequence[int]) -> str:
-    """Brokers for people: the first few by id, the others by their number."""
-    shown = ", ".join(str(number) for number in ids[:NAMED_MAX])
-    more = len(ids) - NAMED_MAX
-    return f"broker{'s' if len(ids) != 1 else ''} {shown}{f' and {more} more' if more > 0 else ''}"

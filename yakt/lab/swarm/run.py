@@ -15,7 +15,7 @@ from yakt.client.trio_client import open_client
 from yakt.errors import ConfigError, RefusedError
 from yakt.ids import Instant
 from yakt.lab.sessions.cluster_connection import ClusterConnection
-from yakt.lab.sessions.orders import HELP, Order, OrderError, Question, read_order
+from yakt.lab.sessions.orders import HELP, Order, OrderError, Question, named, read_order
 from yakt.lab.sessions.settings import Notice, SwarmRequest, SwarmSettings
 from yakt.lab.swarm.listener import open_control
 from yakt.lab.swarm.machine import (
@@ -26,7 +26,6 @@ from yakt.lab.swarm.machine import (
     Swarm,
     SwarmEvent,
     SwarmTimerFired,
-    named,
 )
 from yakt.metadata.answers import Pairs
 from yakt.metadata.printable import printable
