@@ -9,6 +9,7 @@ from typing import Any
 import pytest
 
 import yakt.client
+import yakt.testing
 
 CLIENT = "servers *name *timeout *ca *cert *key *user *password"
 METHODS = {
@@ -36,6 +37,18 @@ PUBLIC: dict[str, str | None] = {
         f"errors:{name}Error": None
         for name in ("Yakt", "NotReached", "RemoteProtocol", "Storage", "DamagedDirectory", "Replay")
     },
+    "testing:KafkaCluster": "brokers nodes *memory *timeout",
+    "testing:KafkaCluster.address": "self broker_id",
+    "testing:KafkaCluster.create_topic": "self name partitions *replication *assignment *configs",
+    "testing:KafkaCluster.partition": "self topic partition *until",
+    "testing:KafkaCluster.kill": "self ids *wait",
+    **{f"testing:KafkaCluster.{name}": "self ids" for name in ("stop", "start", "pause", "resume", "lag")},
+    "testing:KafkaCluster.fail": "self ids *api *error *count",
+    "testing:KafkaCluster.logs": "self lines",
+    **{f"testing:KafkaCluster.{name}": "self" for name in ("open", "close")},
+    **{f"testing:KafkaCluster.{name}": None for name in ("bootstrap_servers", "broker_ids", "client")},
+    "testing:KafkaClusterError": None,
+    "testing:PartitionState": "leader leader_epoch replicas isr epoch",
     "address:Address": "host port",
     "address:Address.parse": "text",
     "address:Address.is_wildcard": None,
@@ -74,7 +87,9 @@ def test_the_manual_lists_the_public_names() -> None:
     rows = re.findall(r"^\| `yakt\.(\w+)` \|(.*)", page, re.MULTILINE)
     listed = {f"{module}:{name}" for module, names in rows for name in re.findall(r"`(\w+)`", names)}
     assert listed == {place.partition(".")[0] for place in PUBLIC}
-    assert {f"client:{name}" for name in yakt.client.__all__} == {one for one in listed if one.startswith("client:")}
+    for module in ("client", "testing"):
+        offered = {f"{module}:{name}" for name in getattr(yakt, module).__all__}
+        assert offered == {one for one in listed if one.startswith(f"{module}:")}
 
 
 def test_a_program_for_the_first_release_still_imports_what_it_did() -> None:
