@@ -538,7 +538,7 @@ class ScriptedCluster:
     def do_unname(self, number: str) -> None:
         node = self._node(number)
         assert node.core is not None
-        node.disk.history_id = node.core.quorum.history_id = ZERO_UUID
+        node.disk.history_id = node.core.quorum.trust.history_id = ZERO_UUID
 
     def do_trim(self, number: str, offset: str) -> None:
         node = self._node(number)
@@ -596,9 +596,9 @@ class ScriptedCluster:
             "observer": not quorum.is_voter,
             "reads": quorum.reads.confirmed,
             "leader_lost": core.is_leader_lost,
-            "distrusts": ",".join(f"{node}:{why.name}" for node, why in sorted(quorum.distrusted.items())),
+            "distrusts": ",".join(f"{node}:{why.name}" for node, why in sorted(quorum.trust.distrusted.items())),
             "troubles": ",".join(f"{one.id}:{one.trouble}" for one in core.statistics(self.now).voters if one.trouble),
-            "unproven": ",".join(map(str, sorted(quorum.unproven))),
+            "unproven": ",".join(map(str, sorted(quorum.trust.unproven))),
             "fetch_bytes": quorum.fetch_bytes,
         }
         for condition in conditions:

@@ -22,6 +22,7 @@ from yakt.raft.events import (
 )
 from yakt.raft.messages import BeginQuorumEpochRequest, FetchRequest
 from yakt.raft.roles import Candidate, Follower, Leader, Unattached
+from yakt.raft.trust.rules import Finding
 
 LOG = LogState(end_offset=Offset(5), epochs=(OffsetAndEpoch(Epoch(3), Offset(0)),))
 
@@ -162,7 +163,7 @@ def test_a_peer_with_this_nodes_own_id_is_ignored() -> None:
 
 def test_an_observer_whose_leader_is_silent_asks_random_voters() -> None:
     replica = Replica.make(election=ElectionState(Epoch(4), NodeId(3), None))
-    replica.core.quorum.disk_replaced = True
+    replica.core.quorum.trust.note(Finding.KNOWN_BY_OTHER_DISK)
     replica.wait(1.3)
     asked = {effect.to for effect in replica.effects if isinstance(effect, Send)}
     assert asked == {2, 3}
@@ -224,14 +225,14 @@ class TestInvariants:
     def test_an_observer_stands_for_election(self) -> None:
         replica = Replica.make(election=ElectionState(Epoch(4), None, key(1)))
         assert isinstance(replica.core.quorum.role, Candidate)
-        replica.core.quorum.disk_replaced = True
+        replica.core.quorum.trust.note(Finding.KNOWN_BY_OTHER_DISK)
         with pytest.raises(AssertionError, match="an observer stands for election"):
             invariants.check(replica.core.quorum)
 
     def test_an_observer_with_an_election_timer(self) -> None:
         replica = Replica.make()
         assert isinstance(replica.core.quorum.role, Unattached)
-        replica.core.quorum.disk_replaced = True
+        replica.core.quorum.trust.note(Finding.KNOWN_BY_OTHER_DISK)
         with pytest.raises(AssertionError, match="election timer"):
             invariants.check(replica.core.quorum)
 

@@ -18,6 +18,7 @@ from yakt.raft.messages import (
     VoteRequest,
     VoteResponse,
 )
+from yakt.raft.trust.rules import Finding
 
 LOG = LogState(end_offset=Offset(5), epochs=(OffsetAndEpoch(Epoch(1), Offset(0)), OffsetAndEpoch(Epoch(3), Offset(2))))
 """Ends at offset 5, in epoch 3."""
@@ -228,7 +229,7 @@ def test_a_node_whose_disk_was_replaced_votes_if_the_log_names_the_voters() -> N
     """At kraft.version 1, a candidate need not know the newest voter set, and neither need the receiver (KIP-853)."""
     voters = Voters(tuple(Voter(NodeId(node), directory(node), ()) for node in (1, 2, 3)))
     replica = Replica.make(log=LogState(control=((Offset(-1), voters),)))
-    replica.core.quorum.disk_replaced = True
+    replica.core.quorum.trust.note(Finding.KNOWN_BY_OTHER_DISK)
     assert ask(replica, epoch=1, end=(0, 0), pre_vote=False).granted
 
 

@@ -8,7 +8,7 @@ import attrs
 from yakt.errors import RemoteProtocolError
 from yakt.ids import NodeId, ReplicaKey
 from yakt.peer.messages import Identity, Refusal, Welcome
-from yakt.raft.trust import are_strangers
+from yakt.raft.trust.rules import are_strangers
 
 _OTHER_HISTORY = (
     "the two nodes have different histories, after a restore or a recovery, or because the cluster was started anew "
@@ -33,7 +33,8 @@ def negotiate(ours: Identity, theirs: Identity) -> int | None:
 
 def is_stranger(me: Identity, other: Identity) -> bool:
     """Whether the other node has this cluster's id, but another history."""
-    return other.cluster_id == me.cluster_id and are_strangers(me.standing, other.standing)
+    mine = None if me.standing is None else me.standing.history_id
+    return other.cluster_id == me.cluster_id and are_strangers(mine, other.standing)
 
 
 def check_hello(me: Identity, hello: Identity, connected: ReplicaKey | None, *, has_place: bool) -> Verdict:

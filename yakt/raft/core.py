@@ -19,7 +19,7 @@ Where to read on:
 3. One module for each exchange of messages, with both of its ends: `vote`, `quorum_epoch`, `fetch` (with
    `parked_fetches`), `fetch_snapshot`, `reads`. Then `leadership_transfer`, `voter_records` and `voter_changes`.
 4. `quorum`, `log`, `voters`: the state that all of these share.
-5. What Raft does not provide for: `trust` and `first_disks` (restored and lost disks), `slow_disk` and `pace`.
+5. What Raft does not provide for: `trust` (restored and lost disks), `slow_disk` and `pace`.
 
 `tests/raft/testdata` has transcripts of elections, diverging logs and more.
 """
@@ -32,7 +32,6 @@ from yakt.ids import NEVER, Epoch, Instant, NodeId, Offset, ReplicaKey, Uuid
 from yakt.raft import (
     fetch,
     fetch_snapshot,
-    first_disks,
     leadership_transfer,
     parked_fetches,
     quorum_epoch,
@@ -40,7 +39,6 @@ from yakt.raft import (
     slow_disk,
     statistics,
     transitions,
-    trust,
     vote,
     voter_changes,
     voter_records,
@@ -90,7 +88,6 @@ from yakt.raft.messages import (
     VoteResponse,
 )
 from yakt.raft.pace import Pace
-from yakt.raft.peers import Distrust
 from yakt.raft.quorum import EPOCH_MAX, ElectionState, Quorum, RaftConfig, ReadTickets, SealControl, VoterInfo
 from yakt.raft.roles import (
     Candidate,
@@ -102,6 +99,8 @@ from yakt.raft.roles import (
     Role,
     Unattached,
 )
+from yakt.raft.trust.rules import OwnStanding
+from yakt.raft.trust.state import Trust
 from yakt.raft.voters import VoterSet
 
 KRAFT_VERSIONS = (0, 1)
@@ -137,6 +136,7 @@ class RaftCore:
         peer_address: str = "",
         named_in_file: tuple[NodeId, ...] = (),
     ) -> None:
+        self.config = config
         voter_set = VoterSet(me, voters, directories)
         for offset, record in log.control:
             voter_set.read(offset, record)
@@ -155,11 +155,9 @@ class RaftCore:
             role=Unattached(NEVER, NEVER),
             # Snapshots hold committed records only.
             high_watermark=max(log.committed_offset, raft_log.start_offset if newest is None else newest.offset),
-            history_id=log.history_id,
-            disk_replaced=voter_set.replaced_disk is not None,
+            trust=Trust(me, voter_set, raft_log, config.observers_max, log.history_id, tuple(sorted(named_in_file))),
             pace=Pace(unit=config.election_timeout, slack_max=8 * config.fetch_timeout),
             fetch_bytes=config.fetch_bytes,
-            named_in_file=tuple(sorted(named_in_file)),
             correlation=int(random() * 2**30),
             peer_info={me: VoterInfo(endpoints, KRAFT_VERSIONS, peer_address)},
         )
@@ -193,16 +191,8 @@ class RaftCore:
         before, voters_before, had_log = quorum.role, voters.record, log.end_offset > 0
         # Every commit takes several of these three. To compare types is much faster than to match a pattern.
         if type(event) is Received:
-            source = event.source
-            if (
-                quorum.distrusted
-                and isinstance(source, int)
-                and source in quorum.distrusted
-                and trust.ignores(quorum, effects, source, event.message)
-            ):
-                return effects.in_order
-            may_be_news = event.message.epoch != quorum.epoch or quorum.election.leader_id is None
-            if may_be_news and isinstance(source, int) and trust.ignores_epoch(quorum, effects, source, event.message):
+            source, leader_id = event.source, quorum.election.leader_id
+            if isinstance(source, int) and quorum.trust.drops(effects, source, event.message, quorum.epoch, leader_id):
                 return effects.in_order
             if pace.sync_since != NEVER and quorum.disk_hangs(now) and slow_disk.sits_out(quorum, event.message):
                 return effects.in_order
@@ -215,12 +205,12 @@ class RaftCore:
             self._propose(effects, event)
         else:
             self._take_rare(effects, event)
-            if quorum.is_second_cluster:
+            if quorum.trust.own is OwnStanding.SECOND_CLUSTER:
                 transitions.become_observer(quorum, effects)
         if voters.record is not voters_before:
             effects.add(ChangeVoters())
         if voters.record is not voters_before or had_log != (log.end_offset > 0):
-            trust.judge_peers(quorum)
+            quorum.trust.judge_peers()
         if log.flushed_end < log.end_offset or pace.is_probing:
             if pace.sync_since == NEVER:
                 pace.sync_since = now
@@ -247,9 +237,9 @@ class RaftCore:
             case PeerMet():
                 self._on_peer_met(effects, event)
             case StrangerMet(peer=replica, standing=standing):
-                trust.on_stranger_met(quorum, effects, replica, standing)
+                quorum.trust.on_stranger_met(effects, replica, standing)
             case BytesArrived(source=peer):
-                if peer not in quorum.distrusted:
+                if peer not in quorum.trust.distrusted:
                     fetch.on_bytes_arrived(quorum, effects, peer)
             case ProbeStarted():
                 quorum.pace.is_probing = True
@@ -427,15 +417,11 @@ class RaftCore:
         quorum, replica = self.quorum, event.peer
         if replica.id == quorum.me.id:
             return
-        trust.on_peer_met(quorum, effects, replica, event.standing)
-        if quorum.distrusted.get(replica.id) is Distrust.OTHER_HISTORY:
+        quorum.trust.on_peer_met(effects, replica, event.standing, quorum.epoch, is_leader=self.is_leader)
+        if quorum.trust.is_stranger(replica.id):
             return
-        if event.standing is not None and event.standing.history_id and trust.is_founder(quorum, replica):
-            first_disks.take_from_founder(quorum, effects, event.standing)
-            if isinstance(quorum.role, Unattached) and quorum.role.deadline == NEVER and quorum.may_stand:
-                quorum.role.deadline = quorum.election_deadline(effects.now)  # It is a voter after all.
-        first_disks.on_peer_met(quorum, effects, replica, event.standing)
-        trust.judge_peers(quorum)
+        if isinstance(quorum.role, Unattached) and quorum.role.deadline == NEVER and quorum.may_stand:
+            quorum.role.deadline = quorum.election_deadline(effects.now)  # This node is a voter after all.
         voter_records.on_peer_info(
             quorum, replica, VoterInfo(event.endpoints, event.kraft_versions, event.peer_address)
         )
@@ -450,7 +436,7 @@ class RaftCore:
         quorum.unreachable.discard(peer)
         quorum.linked.add(peer)
         if not recognized_as_voter and quorum.is_voter:
-            trust.on_not_recognized(quorum, effects, peer)
+            quorum.trust.on_not_recognized(effects, peer)
             if not self.is_voter:
                 transitions.become_observer(quorum, effects)
         match quorum.role:
@@ -525,16 +511,12 @@ class RaftCore:
 
     def recognizes_voter(self, replica: ReplicaKey) -> bool:
         """Whether this node counts `replica` as a voter. A voter's id with another directory id is an observer."""
-        return self.quorum.voters.includes(replica) and not self.is_of_other_history(replica.id)
-
-    def is_of_other_history(self, node: NodeId) -> bool:
-        """Whether the last hello of this node showed that it has to be ignored altogether."""
-        return self.quorum.distrusted.get(node) is Distrust.OTHER_HISTORY
+        return self.quorum.voters.includes(replica) and not self.quorum.trust.is_stranger(replica.id)
 
     @property
     def standing(self) -> Standing:
         """What this node says in its hello."""
-        return trust.standing(self.quorum)
+        return self.quorum.trust.standing
 
     @property
     def me(self) -> ReplicaKey:
@@ -568,7 +550,7 @@ class RaftCore:
         role = self.quorum.role
         if isinstance(role, Follower):
             is_silent = role.leader_contact in (LeaderContact.LOST, LeaderContact.SEARCHING)
-            return is_silent or role.leader_id in self.quorum.distrusted
+            return is_silent or role.leader_id in self.quorum.trust.distrusted
         return isinstance(role, Prospective)
 
     @property

@@ -13,12 +13,11 @@ from collections.abc import Sequence
 
 from yakt.batch import LeaderChange, RecordBatch, Voters
 from yakt.ids import NEVER, Instant, NodeId, Offset, OffsetAndEpoch, ReplicaKey
-from yakt.raft import parked_fetches, reads, transitions, trust
+from yakt.raft import parked_fetches, reads, transitions
 from yakt.raft.effects import Append, Disconnect, Effects, Send, Truncate
 from yakt.raft.events import ObserverId, Source
 from yakt.raft.log import Diverges, Mismatch
 from yakt.raft.messages import Error, FetcherState, FetchRequest, FetchResponse, FetchSnapshotRequest, LogRange
-from yakt.raft.peers import Distrust
 from yakt.raft.quorum import Quorum
 from yakt.raft.roles import (
     Follower,
@@ -29,6 +28,7 @@ from yakt.raft.roles import (
     SnapshotDownload,
     Unattached,
 )
+from yakt.raft.trust.rules import Sender
 
 READY = FetcherState.READY  # An Enum's members are slow to look up.
 _OUTSIDE = ObserverId(0)
@@ -81,12 +81,12 @@ def _request(quorum: Quorum, role: Follower | Unattached, max_wait_ms: int, stat
         state=state,
         unlinked=quorum.unlinked,
         lacks_room=quorum.lacks_room,
-        abstains=quorum.disk_replaced and voters.includes_me and not quorum.is_voter,
+        abstains=voters.includes_me and not quorum.trust.may_vote,
     )
 
 
 def _state(quorum: Quorum, now: Instant, to: NodeId) -> FetcherState:
-    if quorum.distrusted and quorum.distrusted.get(to) is Distrust.LACKS_COMMITTED:
+    if quorum.trust.distrusted and quorum.trust.distrusted.get(to) is Sender.LACKS_COMMITTED:
         return FetcherState.REFUSING
     if quorum.pace.sync_since != NEVER and quorum.disk_hangs(now):
         return FetcherState.DISK_HANGS
@@ -218,7 +218,7 @@ def _begin_download(quorum: Quorum, effects: Effects, role: Follower, snapshot_i
         _refuse(quorum, effects, role, snapshot_id.offset)
     elif not 0 <= snapshot_id.epoch <= quorum.epoch or (damaged and is_damaged and effects.now < damaged.retry_at):
         role.request_at = Instant(effects.now + quorum.config.request_timeout)
-    elif trust.must_meet_again(quorum, role.leader_id):
+    elif quorum.trust.must_meet_again(role.leader_id):
         effects.add(Disconnect(role.leader_id))
         role.request_at = Instant(effects.now + quorum.config.request_timeout)
     else:
@@ -230,7 +230,7 @@ def _begin_download(quorum: Quorum, effects: Effects, role: Follower, snapshot_i
 
 def _refuse(quorum: Quorum, effects: Effects, role: Follower, offset: Offset) -> None:
     """Keep the log as it is, and tell the leader so. The fetch timer will end, and another node may be elected."""
-    trust.refuse(quorum, effects, role.leader_id, Offset(max(0, offset)))
+    quorum.trust.refuse(effects, role.leader_id, quorum.epoch, Offset(max(0, offset)))
     role.leader_contact, role.is_log_prefix = LeaderContact.LOST, False
     role.request_at = Instant(effects.now + quorum.config.retry_backoff)
 
@@ -256,10 +256,10 @@ def _append(quorum: Quorum, effects: Effects, role: Follower, batches: Sequence[
         if (batch.control or batch.leader_epoch != log.last_epoch) and not _is_well_formed(quorum, batch):
             break
         if log.end_offset == 0:
-            first = batch.control[0] if batch.control else None
-            trust.join(quorum, effects, role.leader_id, first if isinstance(first, LeaderChange) else None)
+            first = batch.control[0] if batch.control and isinstance(batch.control[0], LeaderChange) else None
+            quorum.trust.join(effects, role.leader_id, quorum.linked, first, quorum.election.voted)
         if batch.control and batch.leader_epoch == quorum.epoch and isinstance(batch.control[0], LeaderChange):
-            trust.take_voters(quorum, effects, batch.control[0].voters)
+            quorum.trust.take_voters(effects, batch.control[0].voters)
         quorum.append(batch)
         appended.append(batch)
     if appended:
@@ -314,7 +314,7 @@ def find_voter(
     if (
         isinstance(source, int)
         and replica is not None
-        and (voters.includes(replica) or quorum.admit_voter(effects, replica))
+        and (voters.includes(replica) or quorum.trust.admit_voter(effects, replica, quorum.epoch))
     ):
         if type(request) is not FetchRequest or request.state is not FetcherState.REFUSING:
             leader.fetched.add(source)

@@ -1,7 +1,7 @@
 """FetchSnapshot (KIP-630): a follower downloads a snapshot if the leader's log no longer has the records it needs."""
 
 from yakt.ids import Instant
-from yakt.raft import fetch, transitions, trust
+from yakt.raft import fetch, transitions
 from yakt.raft.effects import CheckSnapshot, Effects, InstallSnapshot, Send, WriteSnapshot
 from yakt.raft.events import Source
 from yakt.raft.messages import Error, FetcherState, FetchSnapshotRequest, FetchSnapshotResponse, SnapshotRange
@@ -86,7 +86,7 @@ def on_checked(quorum: Quorum, effects: Effects, *, is_intact: bool) -> None:
         fetch.send_request(quorum, effects, role)
         return
     if quorum.log.end_offset == 0:
-        trust.join(quorum, effects, role.leader_id)
+        quorum.trust.join(effects, role.leader_id, quorum.linked)
     quorum.log.restart_at(snapshot_id, size)
     quorum.voters.truncate(quorum.high_watermark)
     effects.add(InstallSnapshot(snapshot_id))

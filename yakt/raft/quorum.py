@@ -8,12 +8,12 @@ import attrs
 import msgspec
 
 from yakt.batch import ControlRecord, Endpoint, RecordBatch
-from yakt.ids import Epoch, Instant, NodeId, Offset, ReplicaKey, Uuid
-from yakt.raft.effects import Commit, Effects, RememberVoter
+from yakt.ids import Epoch, Instant, NodeId, Offset, ReplicaKey
+from yakt.raft.effects import Commit, Effects
 from yakt.raft.log import RaftLog
 from yakt.raft.pace import Pace
-from yakt.raft.peers import Distrust, Peer
 from yakt.raft.roles import DamagedDownload, Follower, Leader, Role, SnapshotDownload
+from yakt.raft.trust.state import Trust
 from yakt.raft.voters import VoterSet
 
 SealControl: TypeAlias = Callable[[tuple[ControlRecord, ...]], tuple[int, bytes]]
@@ -132,8 +132,7 @@ class Quorum:
     role: Role
     high_watermark: Offset
     """This node knows that all records below are committed. It never decreases."""
-    history_id: Uuid
-    """Which history the log belongs to; while it is empty, the epoch (see `yakt.raft.trust`)."""
+    trust: Trust
     pace: Pace
     fetch_bytes: int
     """How much to ask for in the next Fetch or FetchSnapshot."""
@@ -142,25 +141,10 @@ class Quorum:
     damaged_download: DamagedDownload | None = None
     """Unless a snapshot was installed since."""
     reads: ReadTickets = attrs.Factory(ReadTickets)
-    peers: dict[NodeId, Peer] = attrs.Factory(dict)
-    distrusted: dict[NodeId, Distrust] = attrs.Factory(dict)
-    strangers: dict[NodeId, Peer] = attrs.Factory(dict)
-    """Nodes whose last hello was of another history."""
-    named_in_file: tuple[NodeId, ...] = ()
-    """The voters of the configuration, ascending. They are only told to others, who compare."""
     peer_info: dict[ReplicaKey, VoterInfo]
     """Of this node, and of the nodes that have connected since it started."""
     listener_names: tuple[str, ...] = ()
     """Those of the last VoterRecordsRequested, which begins every leadership."""
-    disk_replaced: bool = False
-    """Another voter knows this node by another directory id, so this node's disk was replaced since it last voted.
-
-    The old disk held votes and acknowledged records that this node cannot know. See `is_voter`.
-    """
-    unproven: set[NodeId] = attrs.Factory(set)
-    """Voters whose votes count only together with those of all others (see `yakt.raft.first_disks`)."""
-    is_second_cluster: bool = False
-    """This node takes itself for the only voter, but other nodes know it as one of their voters, by another disk."""
     gave_way_in: Epoch | None = None
     """The last epoch in which this node resigned because its disk was slow."""
     is_shutting_down: bool = False
@@ -189,8 +173,7 @@ class Quorum:
         At kraft.version 0, a node cannot know from its own disk that this was replaced, so the other voters tell it. At
         1, the log names the directory ids, so a new VotersRecord makes a node with a replaced disk a voter again.
         """
-        voters = self.voters
-        return voters.includes_me and (voters.is_in_log or not self.disk_replaced) and not self.is_second_cluster
+        return self.voters.includes_me and self.trust.may_vote
 
     @property
     def may_stand(self) -> bool:
@@ -274,20 +257,6 @@ class Quorum:
             case _:
                 pass  # The other timers do not measure silence.
 
-    def admit_voter(self, effects: Effects, replica: ReplicaKey) -> bool:
-        """Whether `replica` counts as a voter. If it is a voter's first contact, its directory id is stored.
-
-        Until a new cluster holds its first election, a node may start again with another disk: nothing is lost with it.
-        """
-        if self.voters.includes(replica):
-            return True
-        is_before_first_election = self.epoch == 0 and self.needs_all_votes
-        if not self.voters.can_remember(replica.id, again=is_before_first_election):
-            return False
-        self.voters.remember(replica)
-        effects.add(RememberVoter(replica))
-        return True
-
     def append(self, batch: RecordBatch) -> None:
         """Update log and voter set for a new batch. The caller adds the Append effect."""
         self.log.append(batch.base_offset, batch.leader_epoch, batch.count)
@@ -315,7 +284,7 @@ class Quorum:
     def is_elected_by(self, nodes: Iterable[NodeId]) -> bool:
         """Whether the votes of `nodes` suffice for this node to lead."""
         votes = set(nodes).intersection(self.voters.ids)
-        proven = votes if self.voters.is_in_log else votes - self.unproven
+        proven = votes if self.voters.is_in_log else votes - self.trust.unproven
         return len(votes) == len(self.voters.ids) or len(proven) >= self.votes_needed
 
     def majority_end_offset(self, leader: Leader) -> Offset:

@@ -5,11 +5,16 @@ from math import isinf
 
 import msgspec
 
-from yakt.ids import Epoch, Instant, NodeId, Offset, OffsetAndEpoch, ReplicaKey, Uuid
+from yakt.ids import ZERO_UUID, Epoch, Instant, NodeId, Offset, OffsetAndEpoch, ReplicaKey, Uuid
 from yakt.raft import voter_records
 from yakt.raft.messages import FetcherState
 from yakt.raft.quorum import Quorum
 from yakt.raft.roles import Follower, Leader, LeaderContact, ReplicaProgress, Resigned
+from yakt.raft.trust.rules import OwnStanding, Sender
+from yakt.raft.trust.state import Peer
+
+STRANGER_S = 10.0
+"""A node of another lineage counts as running for so long after its last hello. It dials once a second."""
 
 
 class Trouble(StrEnum):
@@ -40,6 +45,21 @@ class ReplicaStatistics(msgspec.Struct, frozen=True):
     fell_back: bool = False
     trouble: Trouble | None = None
     unlinked: tuple[NodeId, ...] = ()
+
+
+class Verdicts(msgspec.Struct, frozen=True, kw_only=True):
+    """What a replica holds against itself and other nodes (see `yakt.raft.trust`). The defaults say: nothing."""
+
+    own: OwnStanding = OwnStanding.SOUND
+    history_id: Uuid = ZERO_UUID
+    strangers: dict[NodeId, Uuid | None] = {}  # the nodes of other lineages that run now, each with its lineage
+    refused: tuple[Peer, ...] = ()  # leaders that lack committed records
+    other_disks: tuple[Peer, ...] = ()  # nodes with the id of a voter, but not with its disk
+    files: dict[NodeId, tuple[NodeId, ...]] = {}  # the voters in the configuration of each node, if it has said
+    damaged_snapshot: OffsetAndEpoch | None = None  # which the leader of this epoch has sent
+    disk_hangs: bool = False
+    lacks_room: bool = False
+    gave_way_in: Epoch | None = None  # the last epoch in which this node resigned because its disk was slow
 
 
 class Progress(msgspec.Struct, frozen=True, kw_only=True):
@@ -78,6 +98,8 @@ class Statistics(Progress, frozen=True, kw_only=True):
     """The target of a leadership transfer that is in progress."""
     is_handing_over: bool
     """This node has resigned as leader, and some voter has not acknowledged that yet."""
+    are_voters_in_log: bool = False
+    verdicts: Verdicts = msgspec.field(default_factory=Verdicts)
 
 
 def take(quorum: Quorum, now: Instant) -> Statistics:
@@ -107,6 +129,26 @@ def take(quorum: Quorum, now: Instant) -> Statistics:
         are_reads_waiting=quorum.reads.is_waiting,
         transfer_to=None if leader is None or leader.transfer is None else leader.transfer.to,
         is_handing_over=isinstance(role, Resigned) and not role.acknowledged.issuperset(quorum.voters.others),
+        are_voters_in_log=quorum.voters.is_in_log,
+        verdicts=_verdicts(quorum, now),
+    )
+
+
+def _verdicts(quorum: Quorum, now: Instant) -> Verdicts:
+    trust, damaged = quorum.trust, quorum.damaged_download
+    peers = dict(sorted(trust.peers.items()))
+    files = {node: peer.said.named_in_file for node, peer in peers.items() if peer.said is not None}
+    return Verdicts(
+        own=trust.own,
+        history_id=trust.history_id,
+        strangers={node: one.history_id for node, one in trust.strangers.items() if now - one.met_at <= STRANGER_S},
+        refused=tuple(peer for peer in peers.values() if peer.refusal is not None),
+        other_disks=tuple(peer for node, peer in peers.items() if trust.distrusted.get(node) is Sender.OTHER_DISK),
+        files={quorum.me.id: trust.named_in_file} | files,
+        damaged_snapshot=damaged.snapshot_id if damaged is not None and damaged.epoch == quorum.epoch else None,
+        disk_hangs=quorum.disk_hangs(now),
+        lacks_room=quorum.lacks_room,
+        gave_way_in=quorum.gave_way_in,
     )
 
 

@@ -19,7 +19,6 @@ the end of the step.
 
 from yakt.batch import ControlRecord, KRaftVersion, LeaderChange, RecordBatch
 from yakt.ids import NEVER, Epoch, NodeId, ReplicaKey
-from yakt.raft import first_disks, trust
 from yakt.raft.effects import Append, ChangeLeader, Effects, SaveElection
 from yakt.raft.quorum import ElectionState, Quorum
 from yakt.raft.roles import (
@@ -156,12 +155,10 @@ def become_leader(quorum: Quorum, effects: Effects) -> None:
         begin_at=now,
     )
     _enter(quorum, effects, leader, ElectionState(quorum.epoch, quorum.me.id, quorum.me))
-    if start == 0:
-        trust.found(quorum, effects)
-    first_disks.store_unproven(quorum, effects)
+    quorum.trust.on_elected(effects)
     granting = tuple(sorted(candidate.granted.intersection(quorum.voters.ids)))
     records: tuple[ControlRecord, ...] = (
-        LeaderChange(quorum.me.id, quorum.voters.ids, granting, history_id=quorum.history_id),
+        LeaderChange(quorum.me.id, quorum.voters.ids, granting, history_id=quorum.trust.history_id),
     )
     if quorum.voters.record is not None and quorum.voters.record_offset == BOOTSTRAP_OFFSET:
         # The voter set is only in the 0-0 checkpoint of each node, so the first leader copies it into the log
@@ -181,7 +178,7 @@ def become_follower(quorum: Quorum, effects: Effects, epoch: Epoch, leader_id: N
     quorum.fast_election_round = 0
     role = _follower_or_unattached(quorum, effects, leader_id)
     _enter(quorum, effects, role, ElectionState(epoch, leader_id, voted))
-    trust.on_leader_named(quorum, leader_id)
+    quorum.trust.on_leader_named(leader_id, epoch)
 
 
 def become_resigned(quorum: Quorum, effects: Effects, first: NodeId | None = None) -> None:

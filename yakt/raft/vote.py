@@ -18,7 +18,7 @@ the leader refuse the pre-vote.
 """
 
 from yakt.ids import Instant, NodeId, OffsetAndEpoch
-from yakt.raft import transitions, trust
+from yakt.raft import transitions
 from yakt.raft.effects import Effects, Send
 from yakt.raft.events import Source
 from yakt.raft.messages import Error, VoteRequest, VoteResponse
@@ -47,7 +47,7 @@ def on_connected(quorum: Quorum, effects: Effects, role: Prospective | Candidate
 
 
 def _send_request(quorum: Quorum, effects: Effects, role: Prospective | Candidate, voter: NodeId) -> None:
-    if voter in role.granted or voter in role.rejected or trust.keeps_epoch_from(quorum, voter):
+    if voter in role.granted or voter in role.rejected or quorum.trust.keeps_epoch_from(voter):
         return
     key = quorum.voters.key(voter)
     if key is None:
@@ -102,13 +102,13 @@ def _decide(quorum: Quorum, effects: Effects, source: Source, request: VoteReque
         return Error.INVALID_REQUEST, False
     # A candidate that the configuration does not name was added since: it need not be in this voter set (KIP-853).
     is_configured = not quorum.voters.is_in_log and candidate.id in quorum.voters.ids
-    if is_configured and not quorum.admit_voter(effects, candidate):
+    if is_configured and not quorum.trust.admit_voter(effects, candidate, quorum.epoch):
         return Error.NONE, False  # The candidate's disk was replaced. An observer's epoch is not taken over.
     if request.epoch > quorum.epoch:
         transitions.become_unattached(quorum, effects, request.epoch)
     if request.voter is not None and request.voter != quorum.me:
         return Error.INVALID_VOTER_KEY, False
-    if (quorum.disk_replaced and not quorum.voters.is_in_log) or quorum.is_second_cluster:
+    if not quorum.trust.may_vote:
         return Error.NONE, False
     if quorum.log.end_offset == 0 and quorum.voters.ids == (quorum.me.id,):
         return Error.NONE, False  # It is about to begin a cluster by itself, as its configuration says.

@@ -121,7 +121,7 @@ TRUNCATES_ANYTHING: Edit = (
 )
 NO_ROLL_CALL: Edit = ("yakt/raft/voter_changes.py", "    answered = {\n", "    return True\n    answered = {\n")
 KNOWS_NO_HISTORIES: Edit = (
-    "yakt/raft/trust.py",
+    "yakt/raft/trust/rules.py",
     "    return lower != higher and",
     "    return False and",
 )
@@ -599,8 +599,12 @@ MUTANTS = (
         edits=(
             KNOWS_NO_HISTORIES,
             TRUNCATES_ANYTHING,
-            ("yakt/raft/trust.py", "        return Distrust.OTHER_DISK\n", "        return None\n"),
-            ("yakt/raft/trust.py", "    elif said.history_id is not None:\n", "    elif False:\n"),
+            ("yakt/raft/trust/state.py", "        return Sender.OTHER_DISK\n", "        return None\n"),
+            (
+                "yakt/raft/trust/state.py",
+                "        elif said.history_id is not None:\n            self.note(",
+                "        elif False:\n            self.note(",
+            ),
         ),
         checks=frozenset({"S10", "S23"}),
         shape={**QUIET, "nodes": 1, "spares": 2, "change_voters_every": 0.1, "wipe_every": 1.0, "crash_all_every": 1.0},
@@ -636,11 +640,12 @@ MUTANTS = (
         name="M58-a-voter-whose-removal-was-truncated-no-longer-votes",
         edits=(
             (
-                "yakt/raft/trust.py",
-                "    if said is not None and (quorum.me.id not in said.voters or",
+                "yakt/raft/trust/state.py",
+                "    if said is not None and (self.me.id not in said.voters or",
                 "    if False and (",
             ),
-            ("yakt/raft/trust.py", " and quorum.history_id == _name_by(replica)", " and False"),
+            ("yakt/raft/trust/state.py", "if self.history_id == _name_by(replica) and", "if False and"),
+            ("yakt/raft/trust/state.py", "if one.said and self.history_id == _name_by(one.key)]", "if False]"),
             ("yakt/raft/statistics.py", "    if progress.abstains:\n", "    if False:\n"),
         ),
         checks=frozenset({"L1", "L10"}),

@@ -28,7 +28,7 @@ from yakt.raft.messages import (
     ReadIndexRequest,
     VoteRequest,
 )
-from yakt.raft.trust import are_strangers
+from yakt.raft.trust.rules import are_strangers
 
 Direction: TypeAlias = tuple[NodeId, NodeId]
 """From the first node to the second."""
@@ -323,11 +323,7 @@ class Network:
         if not self._is_up(link.dialler):
             return
         hello, welcome = dialler.hello, acceptor.hello
-        if (
-            hello.standing is not None
-            and welcome.standing is not None
-            and are_strangers(hello.standing, welcome.standing)
-        ):
+        if hello.standing and welcome.standing and are_strangers(hello.standing.history_id, welcome.standing):
             acceptor.handle(StrangerMet(hello.peer, hello.standing))
             dialler.handle(StrangerMet(welcome.peer, welcome.standing))
             self._dial_later(link, STRANGER_TIMEOUTS * self.parameters.election_timeout)

@@ -12,9 +12,10 @@ from yakt.metadata.queries import ShowQuorum
 from yakt.metadata.request import THIS_NODE, Options, Request
 from yakt.node.admin import HEALTH_S
 from yakt.node.local_node import LocalNode
-from yakt.node.quorum import conflicts, health
+from yakt.node.quorum import health
 from yakt.node.quorum.health import QuorumHealth
 from yakt.raft import events
+from yakt.raft.trust.rules import OwnStanding
 
 
 async def show_health(node: LocalNode, *, as_voter: bool = False) -> Answer:
@@ -34,21 +35,21 @@ async def show_health(node: LocalNode, *, as_voter: bool = False) -> Answer:
             reasons.append(f"node {leader} leads, but did not confirm it: {refusal.message}")
     is_known = ready or node.driver.core.is_leader
     found = await quorum_health(node, began + HEALTH_S) if is_known else None
-    quorum = node.driver.core.quorum
+    own = node.explainer.statistics()
     if found is not None:
         reasons += found.problems
         ready &= found.can_commit
-    elif not quorum.is_voter and not quorum.is_second_cluster:
+    elif not own.is_voter and own.verdicts.own is not OwnStanding.SECOND_CLUSTER:
         reasons.append(node.explainer.no_vote())
-    ready &= not quorum.disk_hangs(node.driver.environment.now()) and not quorum.lacks_room
+    ready &= not own.verdicts.disk_hangs and not own.verdicts.lacks_room
     reasons += node.explainer.troubles()
     reasons += chain.from_iterable(node.differences.values())
     reasons += node.certificate_troubles()
     tolerates = None if found is None else found.tolerates
     tolerates = tolerates if ready else 0
-    if as_voter and ready and (found is None or not quorum.is_voter or node.node_id not in found.dependable):
+    if as_voter and ready and (found is None or not own.is_voter or node.node_id not in found.dependable):
         ready = False
-        if node.node_id not in quorum.voters.ids:
+        if node.node_id not in node.driver.core.voter_ids:
             reasons.append(node.explainer.no_vote())
         elif found is None or not found.problems:  # otherwise, they name this node
             reasons.append("the leader has not confirmed that this node counts as a voter")
@@ -119,9 +120,8 @@ def replica_rows(node: LocalNode) -> list[Row]:
 
 
 def _assess(node: LocalNode, rows: Sequence[Row]) -> QuorumHealth:
-    quorum = node.driver.core.quorum
-    strangers = conflicts.strangers(quorum, node.driver.environment.now())
-    return health.assess(rows, quorum.config.fetch_timeout * 1000, strangers)
+    strangers = node.explainer.statistics().verdicts.strangers
+    return health.assess(rows, node.driver.core.config.fetch_timeout * 1000, strangers)
 
 
 async def transfer(node: LocalNode, to: int | None) -> Answer:
@@ -140,7 +140,7 @@ async def transfer(node: LocalNode, to: int | None) -> Answer:
     while True:
         driver.take(events.TransferRequested(None if to is None else NodeId(to)))
         driver.end_turn()
-        with trio.move_on_after(2 * driver.core.quorum.config.fetch_timeout):
+        with trio.move_on_after(2 * driver.core.config.fetch_timeout):
             leader = await node.leadership.wait_for_another()
             pairs: Pairs = {"leader": leader, "epoch": driver.core.epoch}
             if to not in (None, leader):

@@ -21,8 +21,8 @@ from yakt.past.log_rows import describe_offset
 from yakt.queries import explain
 from yakt.queries.explain import ExplainContext, duration, type_
 from yakt.queries.in_words import numbers
-from yakt.raft.peers import Distrust
 from yakt.raft.statistics import ReplicaStatistics, Statistics
+from yakt.raft.trust.rules import OwnStanding
 
 _ROLES = {"prospective": "asks the others for votes", "candidate": "is a candidate"}
 ROOM_BYTES = 64 << 20
@@ -67,26 +67,29 @@ class Explainer:
         answered."""
         return list(self._write(health))
 
+    def statistics(self) -> Statistics:
+        """What the core knows now."""
+        return self.driver.core.statistics(self.driver.environment.now())
+
     def troubles(self) -> list[str]:
         """What an operator has to see to at this node, whether or not the quorum works."""
-        quorum, now = self.driver.core.quorum, self.driver.environment.now()
-        return conflicts.describe(quorum, now) + disk_troubles(self.driver, self.store, self.disk_bytes())
+        return conflicts.describe(self.statistics()) + disk_troubles(self.driver, self.store, self.disk_bytes())
 
     def no_leader(self) -> str:
         """Why there is no leader: which voters cannot be reached, and what to do."""
-        statistics = self.driver.core.statistics(self.driver.environment.now())
+        statistics = self.statistics()
         me, voters = statistics.me.id, [voter.id for voter in statistics.voters]
         lost = [node for node in voters if node != me and self.link_trouble(node) is not None]
         majority = len(voters) // 2 + 1
         needed = len(voters) if statistics.needs_all_votes else majority
-        quorum = self.driver.core.quorum
-        if quorum.is_second_cluster or quorum.disk_hangs(statistics.now):
+        verdicts = statistics.verdicts
+        if verdicts.own is OwnStanding.SECOND_CLUSTER or verdicts.disk_hangs:
             return "no leader is known to this node"
-        if any(peer.refusal is not None for peer in quorum.peers.values()):
+        if verdicts.refused:
             return "this node follows no leader"
         if len(voters) - len(lost) < needed and (refused := [node for node in lost if self.certificate_trouble(node)]):
             return f"no leader: {self._peer_name(refused[0])} runs, but {self.link_trouble(refused[0])}"
-        if strangers := [node for node in conflicts.strangers(quorum, statistics.now) if node in voters]:
+        if strangers := [node for node in sorted(verdicts.strangers) if node in voters]:
             return f"no leader: writes need {majority} of {len(voters)} voters, and {strangers} have another history"
         if (lost_disks := self._lost_disks(statistics, lost)) is not None:
             return f"no leader: {lost_disks}"
@@ -99,9 +102,8 @@ class Explainer:
 
     def _lost_disks(self, statistics: Statistics, unreachable: Collection[NodeId]) -> str | None:
         """What to do if voters that run cannot elect a leader, because they have other disks than those that vote."""
-        quorum, me, voters = self.driver.core.quorum, statistics.me.id, [voter.id for voter in statistics.voters]
-        replaced = {node for node in voters if quorum.distrusted.get(node) is Distrust.OTHER_DISK}
-        replaced -= {*unreachable}
+        me, voters = statistics.me.id, [voter.id for voter in statistics.voters]
+        replaced = {peer.key.id for peer in statistics.verdicts.other_disks} - {*unreachable}
         replaced |= {me} if me in voters and not statistics.is_voter else set()
         majority = len(voters) // 2 + 1
         need = f"writes need {majority} of {len(voters)} voters"
@@ -110,7 +112,7 @@ class Explainer:
                 f"{need}, and {sorted(replaced)} no longer have the disks that vote; start the other voters, or, if "
                 "most disks are lost, use yakt recover on one that is left"
             )
-        if me in replaced and not quorum.voters.is_in_log:
+        if me in replaced and not statistics.are_voters_in_log:
             return f"{need}; this node has lost its vote, and cannot tell who else has: ask a node that kept its disk"
         return None
 
@@ -134,7 +136,7 @@ class Explainer:
 
     def _write(self, health: QuorumHealth | None) -> Iterator[str]:
         core = self.driver.core
-        statistics = core.statistics(self.driver.environment.now())
+        statistics = self.statistics()
         majority = len(core.voter_ids) // 2 + 1
         leader = self.driver.leader_id
         if health is not None and not health.can_commit and not core.is_leader:
@@ -150,7 +152,7 @@ class Explainer:
             if health.tolerates:
                 more = "1 more voter fails" if health.tolerates == 1 else f"{health.tolerates} more voters fail"
                 yield f"Writes go on if {more}."
-        elif not core.is_voter and not core.quorum.is_second_cluster:
+        elif not core.is_voter and statistics.verdicts.own is not OwnStanding.SECOND_CLUSTER:
             yield _sentence(self.no_vote())
         yield from map(_sentence, self.troubles())
         if leader is not None and len(core.voter_ids) > 1:
@@ -160,7 +162,7 @@ class Explainer:
 
     def _write_as_leader(self, statistics: Statistics, majority: int, *, can_commit: bool) -> Iterator[str]:
         driver, count = self.driver, len(statistics.voters)
-        within = driver.core.quorum.config.fetch_timeout
+        within = driver.core.config.fetch_timeout
         others = [replica for replica in statistics.voters if replica.id != statistics.me.id]
         fetching = [one for one in others if one.last_fetch is not None and statistics.now - one.last_fetch <= within]
         if len(fetching) + 1 >= majority and not can_commit:
@@ -258,19 +260,19 @@ class Explainer:
 
 def disk_troubles(driver: Driver, store: OwnStore, disk_bytes: tuple[int, int] | None) -> list[str]:
     """What an operator has to see to at the disk of a node. `disk_bytes` are its size, and what is free."""
-    quorum, now, found = driver.core.quorum, driver.environment.now(), []
-    if quorum.disk_hangs(now):
-        found.append(f"the disk of this node, {quorum.me.id}, does not finish a sync: see the kernel's log (dmesg)")
+    me, verdicts, found = driver.core.me.id, driver.core.statistics(driver.environment.now()).verdicts, []
+    if verdicts.disk_hangs:
+        found.append(f"the disk of this node, {me}, does not finish a sync: see the kernel's log (dmesg)")
     total, free = disk_bytes or (0, 0)
     newest = store.newest_snapshot
-    if quorum.lacks_room:
+    if verdicts.lacks_room:
         found.append(
-            f"the data directory of this node, {quorum.me.id}, has no room for a new file, and the node ends when "
+            f"the data directory of this node, {me}, has no room for a new file, and the node ends when "
             "it needs one: its log says why; make room, but delete nothing in the data directory"
         )
     elif total and free < min(total // 5, ROOM_BYTES) + 2 * (0 if newest is None else newest.size):
         found.append(
-            f"the disk of this node, {quorum.me.id}, is nearly full, and the node ends when it is: make room, or "
+            f"the disk of this node, {me}, is nearly full, and the node ends when it is: make room, or "
             "lower retention_bytes of [log]; delete nothing in the data directory"
         )
     return found

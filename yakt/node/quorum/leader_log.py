@@ -35,7 +35,7 @@ class LeaderLog:
 
     def check(self, now: float) -> None:
         """Log what has changed."""
-        troubles, gave_way_in = self._explainer.troubles(), self._driver.core.quorum.gave_way_in
+        troubles, gave_way_in = self._explainer.troubles(), self._explainer.statistics().verdicts.gave_way_in
         for trouble in troubles:
             if trouble not in self._troubles:
                 logger.warning(trouble)

@@ -56,7 +56,8 @@ class VoterPlanner:
             raise self._refusal(obstacle, voter, now)
         self._check_releases(node)
         voters = tuple(sorted((*core.voter_ids, node)))
-        return VoterChange(voter, True, voters, command.address or "", "; ".join(unsafe_files(core.quorum, voters)))
+        warning = "; ".join(unsafe_files(core.statistics(now), voters))
+        return VoterChange(voter, True, voters, command.address or "", warning)
 
     def _check_releases(self, node: NodeId) -> None:
         """Raise RefusedError if a voter runs a release that refuses all nodes that its configuration does not name.

@@ -166,7 +166,7 @@ class KafkaLink:
                 if request.state is not messages.FetcherState.READY:
                     await trio.sleep(PAUSE_MIN_S)  # The core takes no records while its disk is busy.
                 self._tell(events.Received(to, response, correlation))
-            if leader.id in core.quorum.distrusted:
+            if leader.id in core.quorum.trust.distrusted:
                 raise ContradictionError(f"it lacks records below offset {core.high_watermark}")
             self._fetched_at, self._pause_s, self.trouble = trio.current_time(), PAUSE_MIN_S, None
 

@@ -1,0 +1,107 @@
+"""The rules of trust, as tables. They are YAKt's own: Raft assumes one log, and disks that keep what they have stored.
+
+Operators restore backups, make a survivor the only voter, and replace disks. A first leader, a restore and a recovery
+each begin a **lineage** of the log, and give it a name (`history_id`). Offsets and epochs can be compared only within
+a lineage. A node without a log has none yet, and joins that of its first leader. Until then it talks to all, so it
+stores which lineage its epoch comes from. Each node says in its hello where it stands (`Standing`).
+
+A voter is a node together with its disk. While the log names no voters, as at kraft.version 0, a voter's disk is the
+first that any node of the lineage has known it by; hellos pass that on. If a node with a log first meets a voter that
+has none, that disk is **unproven**: the voter may have lost records that only an absent node still has. So its vote
+counts only together with the votes of all others, until the voter has a log or this node leads.
+"""
+
+from enum import Enum, Flag, auto
+
+from yakt.ids import ZERO_UUID, Uuid
+from yakt.raft.messages import Standing
+
+FOUNDED = b"new-"
+"""The name that a first leader gives to its lineage begins with these bytes."""
+
+
+class This(Enum):
+    """What this node has."""
+
+    NOTHING = auto()  # no log, and no epoch from a lineage with a name
+    EPOCH = auto()  # no log, but an epoch that comes from a lineage with a name
+    LOG = auto()
+
+
+class Sender(Enum):
+    """What the sender of a message has, by its last hello. One of the first five always holds."""
+
+    EARLIER_RELEASE = auto()  # It does not say where it stands.
+    NO_LOG = auto()
+    VOTER_WITHOUT_LOG = auto()  # It has no log, but a disk that this node is sure is a voter's.
+    SAME_HISTORY = auto()
+    OTHER_HISTORY = auto()
+    OTHER_DISK = auto()  # It has a voter's id but not that voter's disk, and no newer voter set explains that.
+    LACKS_COMMITTED = auto()  # As the leader, it has asked this node to remove committed records.
+
+
+class Says(Flag):
+    """What a message says, compared with what this node knows. Every message says `ANYTHING`."""
+
+    ANYTHING = auto()
+    LOWER_EPOCH = auto()  # The answer would tell the sender this node's epoch.
+    HIGHER_EPOCH = auto()
+    WHO_LEADS = auto()  # It names the leader of this node's epoch, which this node does not know.
+    I_LEAD = auto()
+    VOTE_FOR_ME = auto()
+
+
+DROPPED: dict[tuple[This, Sender], Says] = {
+    # An epoch must not pass from one lineage to another through a node without a log: it would depose a leader there.
+    # So such a node tells its epoch only to the lineage that it comes from, and only a voter's epoch is taken over.
+    (This.EPOCH, Sender.NO_LOG): Says.LOWER_EPOCH,  # empty_node_hands_on_the_epoch_of_another_history
+    (This.EPOCH, Sender.VOTER_WITHOUT_LOG): Says.LOWER_EPOCH,  # empty_node_hands_on_the_epoch_of_another_history
+    (This.EPOCH, Sender.OTHER_HISTORY): Says.LOWER_EPOCH,  # empty_node_hands_on_the_epoch_of_another_history
+    (This.LOG, Sender.NO_LOG): Says.HIGHER_EPOCH | Says.WHO_LEADS,  # empty_node_names_the_leader_of_another_history
+    # The higher epoch of another lineage would make this node give up committed records.
+    (This.LOG, Sender.OTHER_HISTORY): Says.ANYTHING,  # recovered_node_beside_a_healthy_majority
+    # The voters cannot have elected a disk that is not one of theirs. It may follow.
+    (This.LOG, Sender.OTHER_DISK): Says.I_LEAD,  # voter_with_another_disk_is_not_believed_as_leader
+    # Only a disk that was rolled back can elect such a leader. It may follow, and counts again once it has caught up.
+    (This.LOG, Sender.LACKS_COMMITTED): Says.I_LEAD | Says.VOTE_FOR_ME,  # refused_leader_gets_no_vote
+}
+"""A message is dropped if it says one of these things. Everything else is believed as Raft believes it. Each row names
+its transcript in tests/raft/testdata."""
+
+
+class OwnStanding(Enum):
+    """What the other nodes have made of this node's own disk. Every start begins with SOUND, or with what is stored."""
+
+    SOUND = auto()
+    OTHER_DISK = auto()  # It cannot know what its earlier disk promised, so it votes only if the log names this one.
+    SECOND_CLUSTER = auto()  # It has begun a cluster beside its own, or was about to. It neither votes nor leads.
+
+
+class Finding(Enum):
+    """What this node can learn about its own disk, each with its transcript."""
+
+    KNOWN_BY_OTHER_DISK = auto()  # from a node of its lineage: replaced_disk_makes_an_observer
+    KNOWN_BY_THIS_DISK = auto()  # from a leader: voter_is_known_by_a_disk_from_before_the_first_election
+    CLUSTER_WAS_THERE = auto()  # before the one that it began alone: first_node_returns_with_an_empty_disk
+    JOINED = auto()  # It had no log, and takes a leader's: first_node_is_told_before_it_begins_a_cluster
+
+
+NEXT_STANDING = {
+    (OwnStanding.SOUND, Finding.KNOWN_BY_OTHER_DISK): OwnStanding.OTHER_DISK,
+    (OwnStanding.OTHER_DISK, Finding.KNOWN_BY_THIS_DISK): OwnStanding.SOUND,
+    (OwnStanding.SOUND, Finding.CLUSTER_WAS_THERE): OwnStanding.SECOND_CLUSTER,
+    (OwnStanding.OTHER_DISK, Finding.CLUSTER_WAS_THERE): OwnStanding.SECOND_CLUSTER,
+    (OwnStanding.SECOND_CLUSTER, Finding.JOINED): OwnStanding.OTHER_DISK,
+}
+"""Any other finding changes nothing."""
+
+
+def are_strangers(one: Uuid | None, other: Standing | None) -> bool:
+    """Whether the node that says `other` is known to be of another lineage than `one`, which is None without a log.
+
+    A node that has joined its cluster with an earlier release has the name zero, even if the first leader gave one.
+    """
+    if one is None or other is None or other.history_id is None:
+        return False
+    lower, higher = sorted((one, other.history_id))
+    return lower != higher and not (lower == ZERO_UUID and higher.startswith(FOUNDED))
