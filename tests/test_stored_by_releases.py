@@ -16,7 +16,6 @@ from tests.support.releases import RELEASES
 from yakt.config.settings import Config
 from yakt.lab.dev.cluster import NodeProcess, open_cluster
 from yakt.lab.dev.configs import dev_configs
-from yakt.logfiles.files import find_logs
 from yakt.ops.backup.restored_state import EPOCH_JUMP
 from yakt.ops.log.verify import verify
 
@@ -47,8 +46,7 @@ async def check_answers(node: NodeProcess, answers: Mapping[str, list[dict[str, 
 
 def test_the_logs_give_the_image_that_their_release_made_of_them(expected: dict[str, Any], tmp_path: Path) -> None:
     for node_id in (1, 2, 3):
-        [files] = find_logs([tmp_path / f"node{node_id}"])
-        findings = {finding.kind: finding for finding in verify(files)}
+        findings = {finding.kind: finding for finding in verify([tmp_path / f"node{node_id}"])}
         assert findings.keys() == {"snapshot", "compared", "log", "image"}
         assert findings["image"].pairs["image_hash"] == expected["image_hash"]
 

@@ -2,6 +2,7 @@
 
 import contextlib
 import itertools
+from contextlib import ExitStack
 from pathlib import Path
 
 import pytest
@@ -21,7 +22,7 @@ from tests.storage.directories import (
 from tests.storage.fake_files import FakeFiles, PowerCut
 from yakt.batch import LeaderChange, RecordBatch
 from yakt.ids import ZERO_UUID
-from yakt.logfiles.files import find_logs
+from yakt.logfiles.held_files import hold_logs
 from yakt.storage import format as fmt
 from yakt.storage import truncated
 from yakt.storage.store import LogLimits, open_store
@@ -183,7 +184,8 @@ def test_a_truncation_is_logged_and_its_records_can_be_read(tmp_path, capsys):
     kept = tmp_path / "yakt.truncated-1-00000000000000000002.log"
     assert f"from_offset=2 end_offset=5 kept_in='{kept}'" in capsys.readouterr().err
     assert wire.split(kept.read_bytes()) == removed
-    assert find_logs([kept])[0].segments == ((2, kept),)
+    with ExitStack() as closing:
+        assert [(base, file.path) for base, file in hold_logs([kept], closing)[0].segments] == [(2, str(kept))]
 
 
 @pytest.mark.parametrize("own_snapshot", [0, 2])

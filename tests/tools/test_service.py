@@ -8,7 +8,7 @@ from pathlib import Path
 
 import pytest
 
-from yakt.server import open_files
+from yakt.net import open_files
 
 UNIT = (Path(__file__).parents[2] / "tools" / "yakt.service").read_text(encoding="utf-8")
 

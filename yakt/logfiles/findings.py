@@ -20,6 +20,8 @@ class Finding(msgspec.Struct, frozen=True):
 
     text: str
     harm: Literal["incomplete", "unsure", "none"]
+    is_last_batch: bool = False
+    """Only the last batch of the log is damaged, as a power failure can leave it."""
 
 
 def doubts_about(image: MetadataImage) -> list[Finding]:

@@ -15,41 +15,37 @@ import attrs
 from yakt.batch import RecordBatch, SnapshotHeader
 from yakt.errors import StorageError
 from yakt.ids import Offset, OffsetAndEpoch
-from yakt.logfiles.files import OpenFile, UnreadableError
+from yakt.logfiles.files import LogFileError, OpenFile
 from yakt.logfiles.findings import Finding
 from yakt.logfiles.held_files import HeldFiles
 from yakt.logfiles.stretches import Break, Stretch, find_stretches
 from yakt.storage.snapshots import SnapshotFile, checked_batches
 
-BREAKS_MAX = 3
-"""How many damaged places get a warning of their own."""
+FINDINGS_MAX = 6
+"""How many damaged places get a warning of their own. The worst come first."""
 
 
 class HeldStore:
     """The log has the offsets `[start_offset, end_offset)`. `findings` say what is damaged or missing.
 
-    `count_bytes` is told of each piece that is checked. Raises UnreadableError if no state can be made of the files.
+    `count_bytes` is told of each piece that is checked. Only `with_past` is anything read that lies before the newest
+    intact snapshot. Raises LogFileError if no state can be made of the files.
     """
 
-    def __init__(self, files: HeldFiles, closing: ExitStack, count_bytes: Callable[[int], None]) -> None:
+    def __init__(
+        self, files: HeldFiles, closing: ExitStack, count_bytes: Callable[[int], None], *, with_past: bool = True
+    ) -> None:
         self._closing = closing
-        self.findings = [Finding(text, "unsure") for text in files.warnings]
-        stretches, breaks = find_stretches(files.segments, count_bytes)
-        log_end_offset = stretches[-1].end_offset if stretches else 0
-        if files.ends_with_segment and breaks:
-            log_end_offset = breaks[0].offset
-        self._files: dict[OffsetAndEpoch, OpenFile] = {}
-        damaged: dict[str, int] = {}
-        for snapshot_id, file in files.snapshots:
-            # The snapshot at offset 0 is what `kafka-storage format` has written, and no state of the log.
-            if snapshot_id.offset > 0 and not (files.ends_with_segment and snapshot_id.offset > log_end_offset):
-                try:
-                    for batch in checked_batches(file, snapshot_id):
-                        count_bytes(batch.size)
-                    self._files[snapshot_id] = file
-                except StorageError as exc:
-                    damaged[str(exc)] = snapshot_id.offset
-        self._log = self._choose(files, stretches, [*damaged, *(one.reason for one in breaks if not one.is_torn_end)])
+        self._files, damaged = _check_snapshots(files, count_bytes, with_past=with_past)
+        segments = files.segments_from(0 if with_past else max((one.offset for one in self._files), default=0))
+        stretches, breaks = find_stretches(segments, count_bytes)
+        self.unfinished = breaks.pop() if breaks and breaks[-1].is_unfinished else None
+        """The batch that was being written. It is no finding, since it is normal."""
+        if files.ends_with_segment:
+            wanted = breaks[0].offset if breaks else stretches[-1].end_offset if stretches else 0
+            self._files = {one: file for one, file in self._files.items() if one.offset <= wanted}
+            damaged = {reason: offset for reason, offset in damaged.items() if offset <= wanted}
+        self._log = self._choose(files, stretches, [*damaged, *(one.reason for one in breaks)])
         self.end_offset = self._log.end_offset
         self.start_offset = Offset(0)
         if self._log.start_offset > 0:
@@ -61,50 +57,57 @@ class HeldStore:
         }
         self.leader_change = self._log.leader_change
         """The last one in the log."""
-        self.findings += [
+        starts = [*(one.start_offset for one in stretches), *(base_offset for base_offset, _ in segments)]
+        found = [
             Finding(f"{reason}, and is left out", "incomplete" if offset > self.end_offset else "none")
             for reason, offset in damaged.items()
-        ][-BREAKS_MAX:]
-        self.findings += [self._describe(one) for one in breaks if not one.is_torn_end][-BREAKS_MAX:]
+        ]
+        found += [self._describe(one, starts) for one in breaks]
+        if self._files and all(one.harm == "none" for one in found):
+            found += self._misfit(files, stretches, starts)
+        found.sort(key=lambda one: (one.harm == "none", one.is_last_batch))
+        self.findings = [*files.findings, *found[:FINDINGS_MAX]]
 
     def _choose(self, files: HeldFiles, stretches: list[Stretch], faults: list[str]) -> Stretch:
         """The stretch that leads to the latest state; an empty one if a snapshot alone is that state."""
         if self._files:
             newest = max(self._files, key=lambda one: one.offset)
             following = (stretch for stretch in stretches if stretch.follows(newest))
-            chosen = next(following, None) or Stretch(newest.offset, newest.offset)
-            if stretches and not faults and stretches[-1].end_offset > chosen.end_offset:
-                self.findings.append(
-                    Finding(
-                        f"the log does not fit the snapshot at offset {newest.offset}, so only that is shown: if they "
-                        "are copies, take both from one directory at one time",
-                        "incomplete",
-                    )
-                )
-            return chosen
+            return next(following, None) or Stretch(newest.offset, newest.offset)
         if stretches and stretches[0].start_offset == 0:
             return stretches[0]
         if faults:
-            raise UnreadableError(
-                f"{faults[0]}, so no metadata can be read: open another backup, or the data directory of another "
+            raise LogFileError(
+                f"{faults[0]}, so no metadata can be read: use another backup, or the data directory of another "
                 "controller or broker"
             )
         if stretches:
-            raise UnreadableError(
-                f"{files.segments[0].path}: the log starts at offset {stretches[0].start_offset}, and no snapshot has "
-                "what came before: copy the .checkpoint files too, or read the records with yakt log"
-            )
+            raise LogFileError(_starts_late(files, stretches[0].start_offset, 0))
         return Stretch(Offset(0), Offset(0))
 
-    def _describe(self, found: Break) -> Finding:
-        if found.offset >= self.end_offset:
-            shown = f"only what lies before offset {self.end_offset} is shown: open another copy to see the rest"
-        else:
-            shown = (
-                f"the past begins with the snapshot at offset {self.start_offset}: open a .log file instead of the "
-                "directory to see what lies before"
+    def _describe(self, found: Break, starts: list[Offset]) -> Finding:
+        """`starts` are the offsets at which the log is known to go on."""
+        if any(found.offset < start <= self.end_offset for start in starts):
+            advice = "open a .log file instead of the directory to see what lies before"
+            return Finding(
+                f"{found.reason}; the past begins with the snapshot at offset {self.start_offset}: {advice}", "none"
             )
-        return Finding(f"{found.reason}; {shown}", "incomplete" if found.offset >= self.end_offset else "none")
+        text = f"{found.reason}; only what lies before offset {self.end_offset} is read, and the rest was left out"
+        return Finding(f"{text}: another copy may have it", "incomplete", found.is_last_batch)
+
+    def _misfit(self, files: HeldFiles, stretches: list[Stretch], starts: list[Offset]) -> Iterator[Finding]:
+        """Say if the log goes on after the newest snapshot, but not from it."""
+        if starts and min(starts) > self.end_offset:
+            yield Finding(_starts_late(files, min(starts), self.end_offset), "incomplete")
+        elif stretches and stretches[-1].end_offset > self.end_offset:
+            newest, _ = self.snapshots[-1]
+            # A node may end after it has received a snapshot from a later leader, and before it has removed its log.
+            is_overtaken = stretches[-1].epoch < newest.epoch
+            yield Finding(
+                f"{self._files[newest].path}: the log does not fit this snapshot, so only that is read: if they are "
+                "copies, take the .log and .checkpoint files from one directory at one time",
+                "none" if is_overtaken else "incomplete",
+            )
 
     def read(self, start_offset: Offset, end_offset: Offset, max_bytes: int) -> list[RecordBatch]:
         """See `Store.read`."""
@@ -134,6 +137,31 @@ class HeldStore:
             return TemporarySnapshot(snapshot_id, self._files, self._closing.enter_context(tempfile.TemporaryFile()))
         except OSError as exc:
             raise _no_room(exc) from None
+
+
+def _starts_late(files: HeldFiles, start_offset: int, known_offset: int) -> str:
+    return (
+        f"{files.name}: the log starts at offset {start_offset}, and no snapshot has the records from offset "
+        f"{known_offset} on: copy the .checkpoint files too, or read the records with yakt log"
+    )
+
+
+def _check_snapshots(
+    files: HeldFiles, count_bytes: Callable[[int], None], *, with_past: bool
+) -> tuple[dict[OffsetAndEpoch, OpenFile], dict[str, int]]:
+    """The intact snapshots, and what is wrong with each of the others, with its offset. The newest come first."""
+    intact: dict[OffsetAndEpoch, OpenFile] = {}
+    damaged: dict[str, int] = {}
+    for snapshot_id, file in reversed(files.snapshots):
+        # The snapshot at offset 0 is what `kafka-storage format` has written, and no state of the log.
+        if snapshot_id.offset > 0 and (with_past or not intact):
+            try:
+                for batch in checked_batches(file, snapshot_id):
+                    count_bytes(batch.size)
+                intact[snapshot_id] = file
+            except StorageError as exc:
+                damaged[str(exc)] = snapshot_id.offset
+    return intact, damaged
 
 
 @attrs.define(eq=False)

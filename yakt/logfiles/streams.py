@@ -1,15 +1,13 @@
 """Paths that are no regular files: `-`, /dev/stdin, pipes. They can be read once, from their start to their end."""
 
-import contextlib
 import os
 import shutil
 import stat
 import tempfile
-from collections.abc import Iterator
+from contextlib import ExitStack
 from pathlib import Path
-from typing import BinaryIO
 
-from yakt.logfiles.files import OpenFile, UnreadableError, open_file
+from yakt.logfiles.files import OpenFile, UnreadableError
 
 STDIN, STDOUT = Path("/dev/stdin"), Path("/dev/stdout")
 _MAGIC_AT, _MAGIC = 16, b"\x02"
@@ -38,21 +36,11 @@ def is_stream(path: Path) -> bool:
     return not (stat.S_ISREG(mode) or stat.S_ISDIR(mode))
 
 
-@contextlib.contextmanager
-def open_input(path: Path) -> Iterator[OpenFile]:
-    """Open a file of a log for reading; of a stream, a copy that has no name. Raises as `open_file` does."""
-    if not is_stream(path):
-        with open_file(path) as file:
-            yield file
-        return
-    with tempfile.TemporaryFile() as copy:
-        copy_stream(path, copy)
-        yield OpenFile(str(path), copy.tell(), copy.fileno())
-
-
-def copy_stream(path: Path, copy: BinaryIO) -> None:
-    """Read a stream to its end, unless its first bytes are not those of a log's file. Raises UnreadableError."""
+def copy_stream(path: Path, closing: ExitStack) -> OpenFile:
+    """A copy of a stream that has no name, unless its first bytes are not those of a log's file. Raises
+    UnreadableError."""
     try:
+        copy = closing.enter_context(tempfile.TemporaryFile())  # noqa: SIM115
         # Standard input is not opened by its name: that fails if it is a socket, or a pipe of another user's.
         with open(os.dup(0) if path == STDIN else path, "rb") as stream:
             if stream.isatty():
@@ -63,6 +51,7 @@ def copy_stream(path: Path, copy: BinaryIO) -> None:
             copy.write(head)
             shutil.copyfileobj(stream, copy)
             copy.flush()
+        return OpenFile(str(path), copy.tell(), copy.fileno())
     except OSError as exc:
         raise UnreadableError(f"{path}: it could not be copied to a temporary file: {exc.strerror}") from exc
 

@@ -1,7 +1,7 @@
-"""Reads segments once from start to end, and finds the stretches of the log in which no batch is damaged or missing."""
+"""The one rule for what is intact in a log (`scan`), and the stretches in which no batch is damaged or missing."""
 
 from bisect import bisect_right
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Iterator, Sequence
 
 import attrs
 import msgspec
@@ -15,6 +15,8 @@ from yakt.wire.batch import read_batch
 
 BLOCK_BYTES = 16 * 1024
 """About so much is read to find one batch."""
+NORMAL = "which is normal after a crash and during a write"
+"""What to say of a batch that is unfinished."""
 END_BYTES = 8 << 20
 """So much of the end of the log is kept in memory, because a running server may truncate what is not committed."""
 
@@ -95,70 +97,74 @@ class Stretch:
 
 @attrs.frozen
 class Break:
-    """Why a stretch ends at `offset`. `is_torn_end`: the last batch was being written, so nothing is lost."""
+    """Why the log does not go on at `offset`. `is_last_batch`: nothing intact follows. `is_unfinished`: that batch was
+    being written, so nothing is lost."""
 
     offset: int
     reason: str
-    is_torn_end: bool = False
+    is_last_batch: bool = False
+    is_unfinished: bool = False
+
+
+def scan(segments: Sequence[tuple[Offset, OpenFile]]) -> Iterator[tuple[OpenFile, int, RecordBatch] | Break]:
+    """Each intact batch with its file and position, and each place where one is damaged or missing."""
+    end_offset, last, is_broken = segments[0][0] if segments else Offset(0), None, False
+    for base_offset, file in segments:
+        if base_offset != end_offset and not is_broken:
+            missing = ": the segment before this one is missing" if base_offset > end_offset else ""
+            where = f"{file.path}: starts at offset {base_offset}"
+            yield Break(end_offset, f"{where}, but the next offset is {end_offset}{missing}")
+        end_offset, is_broken = max(base_offset, end_offset), False
+        start: int | None = 0
+        while start is not None:
+            try:
+                for position, batch in walk(file, start):
+                    if last is None or batch.base_offset != end_offset or batch.leader_epoch != last.leader_epoch:
+                        _check(batch, position, last, batch.base_offset if is_broken else end_offset)
+                    end_offset, last, is_broken = batch.end_offset, batch, False
+                    yield file, position, batch
+                break
+            except Damage as damage:
+                start, is_broken = next_valid_batch(file, damage.position, end_offset), True
+                is_last = start is None and file is segments[-1][1] and not isinstance(damage, _Misplaced)
+                reason = f"{file.path}: byte {damage.position}, offset {end_offset}: {damage.reason}"
+                yield Break(end_offset, reason, is_last, is_last and damage.incomplete)
+
+
+def _check(batch: RecordBatch, position: int, last: RecordBatch | None, next_offset: int) -> None:
+    """Raise Damage unless the offset and the epoch of a batch make sense. The CRC covers neither of them."""
+    if batch.base_offset != next_offset:
+        raise _Misplaced(position, f"a batch has offset {batch.base_offset}, but the next offset is {next_offset}")
+    if last is not None and batch.leader_epoch < last.leader_epoch:
+        raise _Misplaced(position, f"leader epoch {batch.leader_epoch} after {last.leader_epoch}")
+    is_next = batch.base_offset == (0 if last is None else last.end_offset)
+    if is_next and not (batch.control and isinstance(batch.control[0], LeaderChange)):
+        raise _Misplaced(position, f"leader epoch {batch.leader_epoch} does not begin with a LeaderChange")
+
+
+class _Misplaced(Damage):
+    """The batch is whole, so no power failure has torn it."""
 
 
 def find_stretches(
-    segments: Sequence[OpenFile], count_bytes: Callable[[int], None]
+    segments: Sequence[tuple[Offset, OpenFile]], count_bytes: Callable[[int], None]
 ) -> tuple[list[Stretch], list[Break]]:
     """The stretches of a log in the order of their offsets, and the breaks. `count_bytes` is told what is read."""
     stretches: list[Stretch] = []
     breaks: list[Break] = []
-    for file in segments:
-        position: int | None = 0
-        while position is not None:
-            try:
-                _read_on(file, position, stretches, breaks, count_bytes)
-                break
-            except Damage as damage:
-                end_offset = stretches[-1].end_offset if stretches else Offset(0)
-                position = next_valid_batch(file, damage.position, end_offset)
-                is_torn_end = damage.incomplete and position is None and file is segments[-1]
-                breaks.append(Break(end_offset, f"{file.path}: {damage}", is_torn_end))
+    uncounted = 0
+    for found in scan(segments):
+        if isinstance(found, Break):
+            breaks.append(found)
+            continue
+        file, position, batch = found
+        if not stretches or batch.base_offset != stretches[-1].end_offset:
+            stretches.append(Stretch(batch.base_offset, batch.base_offset))
+        stretches[-1].add(file, position, batch)
+        if (uncounted := uncounted + batch.size) >= 1 << 20:
+            count_bytes(uncounted)
+            uncounted = 0
+    count_bytes(uncounted)
     if stretches:
         stretches[-1].keep_end()
     return stretches, breaks
-
-
-def _read_on(
-    file: OpenFile, start: int, stretches: list[Stretch], breaks: list[Break], count_bytes: Callable[[int], None]
-) -> None:
-    """Read a file from `start` to its end. Raises Damage."""
-    stretch = stretches[-1] if stretches else None
-    counted = start
-    for position, batch in walk(file, start):
-        if stretch is None or batch.base_offset != stretch.end_offset or batch.leader_epoch != stretch.epoch:
-            stretch = _stretch_for(batch, file, position, stretches, breaks, may_leap=position == start)
-        stretch.add(file, position, batch)
-        if position - counted >= 1 << 20:
-            count_bytes(position - counted)
-            counted = position
-    count_bytes(file.size - counted)
-
-
-def _stretch_for(
-    batch: RecordBatch, file: OpenFile, position: int, stretches: list[Stretch], breaks: list[Break], *, may_leap: bool
-) -> Stretch:
-    """The stretch of a batch that begins another epoch, or has another offset than the next one. Raises Damage.
-
-    The CRC covers neither of the two, so both must make sense. Offsets may leap where a file begins, and after damage.
-    """
-    last = stretches[-1] if stretches else None
-    is_next = batch.base_offset == (0 if last is None else last.end_offset)
-    if is_next and not (batch.control and isinstance(batch.control[0], LeaderChange)):
-        raise Damage(position, f"leader epoch {batch.leader_epoch} does not begin with a LeaderChange")
-    if last is not None:
-        if batch.leader_epoch < last.epoch:
-            raise Damage(position, f"leader epoch {batch.leader_epoch} follows {last.epoch}")
-        if is_next:
-            return last
-        if batch.base_offset < last.end_offset or not may_leap:
-            raise Damage(position, f"offset {batch.base_offset} stands where {last.end_offset} should")
-        if not breaks or breaks[-1].offset != last.end_offset:
-            breaks.append(Break(last.end_offset, f"{file.path}: the segment before this one is missing"))
-    stretches.append(Stretch(batch.base_offset, batch.base_offset))
-    return stretches[-1]

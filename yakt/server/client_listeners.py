@@ -10,7 +10,8 @@ import trio
 
 from yakt.config.settings import Config
 from yakt.logger import logger
-from yakt.server import line_listener, open_files
+from yakt.net import open_files
+from yakt.server import line_listener
 from yakt.server.listeners import OpenListener
 from yakt.server.running_node import RunningNode
 

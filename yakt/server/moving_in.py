@@ -3,23 +3,22 @@
 It only reads, and leaves whatever it cannot read to the storage, which says what is wrong.
 """
 
-import contextlib
 from collections.abc import Iterator
+from contextlib import ExitStack, suppress
 from itertools import islice
 from pathlib import Path
-from typing import BinaryIO
 
-import attrs
-
-from yakt.batch import RecordBatch
 from yakt.errors import CodecError, StorageError
 from yakt.image.unsupported_features import obstacles_to_moving
+from yakt.logfiles.files import UnreadableError
+from yakt.logfiles.held_files import HeldFiles, hold_files
+from yakt.logfiles.stretches import Break, scan
 from yakt.metadata.codec import decode_values
 from yakt.metadata.features import METADATA_VERSION
 from yakt.metadata.records import FeatureLevelRecord, Record, RegisterBrokerRecord, ZkMigrationStateRecord
 from yakt.metadata.tags import ORIGIN
 from yakt.storage import format as fmt
-from yakt.storage.scan import Damage, walk
+from yakt.storage.snapshots import checked_batches
 
 
 def check_movable(directory: Path) -> None:
@@ -28,8 +27,8 @@ def check_movable(directory: Path) -> None:
     A log that a node of YAKt has written to is not refused, since that would only leave its cluster without a quorum.
     """
     level, migration_state, has_brokers = None, 0, False
-    with contextlib.suppress(OSError, Damage, CodecError):
-        for record in _records(directory / fmt.LOG_DIRECTORY):
+    with ExitStack() as closing, suppress(UnreadableError, StorageError, CodecError):
+        for record in _records(hold_files(directory / fmt.LOG_DIRECTORY, closing)):
             if any(tag >= ORIGIN for tag, _ in record.tags):
                 return
             if isinstance(record, FeatureLevelRecord) and record.name == METADATA_VERSION:
@@ -42,35 +41,16 @@ def check_movable(directory: Path) -> None:
         raise StorageError("\n".join(f"{directory}: {obstacle}. Nothing was changed" for obstacle in obstacles))
 
 
-def _records(log: Path) -> Iterator[Record]:
-    """The first records of the newest snapshot, among which are the levels and the migration, and then the log."""
-    names = sorted(path.name for path in log.iterdir())
-    snapshots = [(one, name) for name in names if (one := fmt.parse_snapshot_name(name)) is not None]
-    segments = [(base, name) for name in names if (base := fmt.parse_segment_name(name)) is not None]
+def _records(files: HeldFiles) -> Iterator[Record]:
+    """The first records of the newest snapshot, among which are the levels and the migration, and then the log up to
+    its first break."""
     start_offset = 0
-    if snapshots:
-        snapshot_id, name = snapshots[-1]
+    for snapshot_id, file in files.snapshots[-1:]:
         start_offset = snapshot_id.offset
-        for batch in islice(_data_batches(log / name), 1):
+        for batch in islice((one for one in checked_batches(file, snapshot_id) if not one.control), 1):
             yield from decode_values(batch.body)[0]
-    first = max((base for base, _ in segments if base <= start_offset), default=0)
-    for name in (name for base, name in segments if base >= first):
-        for batch in _data_batches(log / name):
-            if batch.end_offset > start_offset:
-                yield from decode_values(batch.body)[0]
-
-
-@attrs.frozen
-class _File:
-    path: str
-    size: int
-    file: BinaryIO
-
-    def read(self, position: int, count: int) -> bytes:
-        self.file.seek(position)
-        return self.file.read(count)
-
-
-def _data_batches(path: Path) -> Iterator[RecordBatch]:
-    with path.open("rb") as file:
-        yield from (batch for _, batch in walk(_File(str(path), path.stat().st_size, file)) if not batch.control)
+    for found in scan(files.segments_from(start_offset)):
+        if isinstance(found, Break):
+            return
+        if not (batch := found[2]).control and batch.end_offset > start_offset:
+            yield from decode_values(batch.body)[0]

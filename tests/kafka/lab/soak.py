@@ -40,7 +40,6 @@ from yakt.lab.dev.cluster import Cluster, open_cluster
 from yakt.lab.dev.configs import dev_configs, for_brokers
 from yakt.lab.dev.processes import Process
 from yakt.lab.dev.releases import TRIED, Release, find_release
-from yakt.logfiles.files import find_logs
 from yakt.ops.log.verify import verify
 
 RECOVERY_S = 120.0
@@ -428,7 +427,7 @@ class Soak:
         """Check logs and directories after all processes have stopped. Returns the hash of each node's image."""
         hashes: dict[int, str] = {}
         for node in self.cluster.nodes.values():
-            for finding in verify(find_logs([node.config.node.data])[0]):
+            for finding in verify([node.config.node.data]):
                 if finding.kind == "trouble":
                     self.error(f"node {node.id}: {finding.text}")
                 elif finding.kind == "image":

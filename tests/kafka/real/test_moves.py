@@ -2,6 +2,7 @@
 running. It has the features that its release turns on by default."""
 
 from collections.abc import Callable, Sequence
+from contextlib import ExitStack
 from functools import partial
 from pathlib import Path
 
@@ -22,8 +23,8 @@ from yakt.lab.dev.brokers import BrokerProcess
 from yakt.lab.dev.cluster import open_cluster
 from yakt.lab.dev.configs import dev_configs, for_brokers
 from yakt.lab.dev.releases import TRIED
-from yakt.logfiles.files import find_logs
-from yakt.logfiles.replay import load_image
+from yakt.logfiles.held_files import hold_files
+from yakt.logfiles.state import load_image
 from yakt.metadata.codec import decode, kind_of
 from yakt.ops.log.verify import verify
 
@@ -97,7 +98,8 @@ class KafkaQuorum:
         with trio.fail_after(START_S):
             for controller in self.controllers:
                 while True:
-                    [files] = find_logs([controller.data])
+                    with ExitStack() as closing:
+                        files = hold_files(controller.data, closing)
                     if any(snapshot_id.epoch > epoch for snapshot_id, _ in files.snapshots):
                         break
                     await trio.sleep(0.1)  # no event tells of it
@@ -214,8 +216,7 @@ async def _use(client: Client) -> int:
 
 def _records(config: Config) -> tuple[set[str], int]:
     """What a log holds of KEPT, and the next producer id."""
-    [files] = find_logs([config.node.data])
-    image = load_image(files)
+    image = load_image(config.node.data)
     records = [decode(value) for group in snapshot.values_of(image) for value in group]
     [producer_id] = image.next_producer_id.rows()
     return {str(record) for record in records if kind_of(record) in KEPT}, producer_id.next
@@ -224,8 +225,7 @@ def _records(config: Config) -> tuple[set[str], int]:
 def _check_files(config: Config, epoch: int) -> None:
     """Kafka's controllers have written snapshots after this epoch of YAKt, and all say the same as the log."""
     assert cli.main(["log", str(config.node.data)]) == 0
-    [files] = find_logs([config.node.data])
-    findings = list(verify(files))
+    findings = list(verify([config.node.data]))
     assert not [finding.text for finding in findings if finding.kind == "trouble"]
     assert max(int(str(one.pairs["epoch"])) for one in findings if one.kind == "compared") > epoch
 

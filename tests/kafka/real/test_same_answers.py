@@ -21,8 +21,7 @@ from yakt.kafka.apis import Api
 from yakt.kafka.messages import brokers as broker_wire
 from yakt.kafka.messages import configs as config_wire
 from yakt.kafka.messages import topics as wire
-from yakt.logfiles.files import find_logs
-from yakt.logfiles.replay import load_image
+from yakt.logfiles.state import load_image
 from yakt.metadata.config_keys import KNOWN_KEYS, TOPIC_KEYS
 from yakt.metadata.records import NO_LEADER
 from yakt.metadata.rows import (
@@ -44,7 +43,7 @@ async def test_kafkas_controller_gives_the_same_answers(kafka_tools: Callable[[s
         await _compare_configs(twins, Random(1))
         await _compare_partitions(twins, Random(2))
         await _compare_mutation_quotas(twins, Random(3))
-        theirs, ours = load_image(find_logs([twins.data])[0]), twins.server.service.image
+        theirs, ours = load_image(twins.data), twins.server.service.image
         assert _configs(ours) == _configs(theirs)
         assert _partitions(ours) == _partitions(theirs)
 

@@ -15,8 +15,7 @@ from yakt.lab.bench import cluster, command
 from yakt.lab.bench.cluster import own_cluster
 from yakt.lab.dev.configs import dev_configs
 from yakt.lab.dev.secure import secured
-from yakt.logfiles.files import find_logs
-from yakt.logfiles.replay import load_image
+from yakt.logfiles.state import load_image
 
 
 class OwnClusterStartedError(Exception):
@@ -114,6 +113,5 @@ def test_a_running_cluster_is_named_and_left_as_it_was(tmp_path: Path, capsys: p
     output = capsys.readouterr()
     assert f"loading the cluster at {server}" in output.err
     assert all(run["replies"] > 0 for run in json.loads(output.out)["runs"])
-    [log] = find_logs([nodes.configs[0].node.data])
-    image = load_image(log)
+    image = load_image(nodes.configs[0].node.data)
     assert len(image.configs) == len(image.partitions) == len(image.brokers) == 0

@@ -9,7 +9,7 @@ from tests.ops.backup.snapshots import NAME, SNAPSHOT_ID, small_image, snapshot_
 from yakt import cli
 from yakt.batch import KRaftVersion, Voter, Voters
 from yakt.ids import NodeId, Uuid
-from yakt.logfiles.log_reader import LogFileError
+from yakt.logfiles.files import LogFileError
 from yakt.metadata.tags import BackupTag
 from yakt.ops.backup.backup_file import describe, read_backup
 from yakt.ops.backup.download import mark

@@ -12,7 +12,7 @@ from yakt.batch import LeaderChange, RecordBatch
 from yakt.ids import Epoch, NodeId, Offset, OffsetAndEpoch, Uuid
 from yakt.lab.dev.configs import dev_configs, format_config
 from yakt.lab.dev.own_command import yakt_command
-from yakt.logfiles.log_reader import LogFileError
+from yakt.logfiles.files import LogFileError
 from yakt.metadata import records as r
 from yakt.metadata.codec import encode
 from yakt.metadata.tags import BackupTag

@@ -14,14 +14,12 @@ import trio
 from tests.node.cluster import parse
 from yakt.batch import RecordBatch, UnknownControl
 from yakt.errors import RefusedError
-from yakt.ids import Epoch, Offset, OffsetAndEpoch, Uuid
-from yakt.logfiles.files import UnreadableError, find_logs
-from yakt.logfiles.log_reader import LogFileError
-from yakt.logfiles.replay import load_image
-from yakt.logfiles.snapshot_file import load_snapshot
+from yakt.ids import Epoch, Offset, Uuid
+from yakt.logfiles.files import LogFileError, UnreadableError
+from yakt.logfiles.state import LogState, load_image, open_state
 from yakt.metadata import records as r
 from yakt.metadata.codec import encode, encode_version
-from yakt.ops.open.node import OpenedPath, build_reader, open_path
+from yakt.ops.open.node import build_reader
 from yakt.wire import batch as wire
 
 LOG = "__cluster_metadata-0"
@@ -41,14 +39,14 @@ def rich(kafka_logs: Path, tmp_path: Path) -> Path:
 async def reading(path: Path) -> AsyncIterator[Ask]:
     with ExitStack() as closing:
         async with trio.open_nursery() as nursery:
-            service = build_reader(open_path(path, closing), nursery)
+            service = build_reader(open_state(path, closing), nursery)
             yield lambda line: service.submit(parse(line))
             nursery.cancel_scope.cancel()
 
 
-def opened(path: Path) -> OpenedPath:
+def opened(path: Path) -> LogState:
     with ExitStack() as closing:
-        return open_path(path, closing)
+        return open_state(path, closing)
 
 
 def append(rich: Path, *values: bytes) -> None:
@@ -151,7 +149,7 @@ async def test_an_unknown_control_record_is_skipped_and_no_damage(rich: Path) ->
         assert (await ask("SNAPSHOT CREATE")).code == "CONFLICT"
         assert len((await ask("HEALTH")).pairs["reasons"]) == 1
     with pytest.raises(LogFileError, match="control records of type 99 are unknown"):  # as for a restore
-        load_image(find_logs([rich])[0])
+        load_image(rich)
 
 
 @pytest.mark.parametrize("place", [0, 1], ids=["with the header", "in a batch of its own"])
@@ -168,7 +166,7 @@ def test_an_unknown_control_record_in_a_snapshot_is_skipped(rich: Path, tmp_path
     image = opened(tmp_path / whole.name).image
     assert (image.skipped, image.hash) == (1, opened(whole).image.hash)
     with pytest.raises(LogFileError, match="control records of type 99 are unknown"):
-        load_snapshot(tmp_path / whole.name, OffsetAndEpoch(Epoch(2), Offset(503)))
+        load_image(tmp_path / whole.name)
 
 
 async def test_an_open_transaction_has_no_effect_and_no_snapshot_and_secrets_are_hidden(rich: Path) -> None:
@@ -226,14 +224,14 @@ def test_a_migration_from_zookeeper_is_read(rich: Path) -> None:
     )
     append(rich, encode_version(r.ZkMigrationStateRecord(1), 0), *map(encode, migrated))
     found = opened(rich)
-    assert (found.image.skipped, found.findings()) == (0, [])
+    assert (found.image.skipped, found.findings) == (0, [])
     assert found.image.topics.get("old") is not None
 
 
 def test_progress_is_reported_for_each_step(rich: Path) -> None:
     shares: dict[str, float] = {}
     with ExitStack() as closing:
-        open_path(rich, closing, shares.__setitem__)
+        open_state(rich, closing, shares.__setitem__)
     assert shares == {"checking the files": 1.0, "loading the snapshot": 1.0, "replaying the log": 1.0}
 
 
@@ -241,7 +239,7 @@ def test_a_torn_end_is_ignored(rich: Path) -> None:
     (rich / LAST_SEGMENT).write_bytes((rich / LAST_SEGMENT).read_bytes()[:-3])
     found = opened(rich)
     assert 505 < found.image.end_offset < 555
-    assert found.findings() == []
+    assert found.findings == []
 
 
 @pytest.mark.parametrize("position", [7, 15, 30], ids=["offset", "epoch", "records"])
@@ -250,7 +248,7 @@ def test_what_lies_before_damage_is_served_with_a_warning(rich: Path, position: 
     flip(rich / LAST_SEGMENT, first.size + position)
     found = opened(rich)
     assert found.image.end_offset == second.base_offset
-    assert f"before offset {second.base_offset}" in found.findings()[0].text
+    assert f"before offset {second.base_offset}" in found.findings[0].text
 
 
 def test_a_snapshot_makes_up_for_damage_and_the_log_for_a_snapshot(rich: Path) -> None:
@@ -258,24 +256,24 @@ def test_a_snapshot_makes_up_for_damage_and_the_log_for_a_snapshot(rich: Path) -
     flip(rich / LOG / f"{140:020}.log", 30)
     flip(rich / LOG / f"{503:020}-{2:010}.checkpoint", 2000)
     found = opened(rich)
-    assert (found.image.hash, found.store.start_offset, len(found.findings())) == (whole, 166, 2)
+    assert (found.image.hash, found.store.start_offset, len(found.findings)) == (whole, 166, 2)
     assert opened(rich / LOG / f"{140:020}.log").image.end_offset == 140
 
 
 def test_a_snapshot_opens_under_any_name(rich: Path, tmp_path: Path) -> None:
     snapshot = rich / LOG / f"{503:020}-{2:010}.checkpoint"
     own = opened(snapshot)
-    assert (own.image.end_offset, own.voter_ids(), len(own.cluster_id)) == (503, None, 22)
+    assert (own.image.end_offset, own.voter_ids(), len(own.files.cluster_id)) == (503, None, 22)
     assert opened(shutil.copy(snapshot, tmp_path / f"old {snapshot.name}.deleted")).image.end_offset == 503
     odd = opened(shutil.copy(snapshot, tmp_path / "caf\udce9"))
     assert odd.image.hash == own.image.hash
-    assert "caf\\xe9: only the name" in odd.findings()[0].text
+    assert "caf\\xe9: only the name" in odd.findings[0].text
 
 
 @pytest.mark.parametrize("name", ["3.9.1-trimmed", "3.9.1-kraft1", "4.3.1-kraft1", "4.3.1-level21"])
 def test_nothing_of_kafka_is_skipped(kafka_logs: Path, name: str) -> None:
     found = opened(kafka_logs / name)
-    assert (found.image.skipped, found.findings()) == (0, [])
+    assert (found.image.skipped, found.findings) == (0, [])
     assert found.voter_ids()
 
 

@@ -4,25 +4,24 @@ That is a backup, any other snapshot file of YAKt or Kafka, or the directory of 
 """
 
 from collections.abc import Mapping
+from contextlib import ExitStack
 from datetime import UTC, datetime
 from pathlib import Path
 
 import attrs
 
-from yakt.errors import CodecError
-from yakt.ids import Epoch, Offset, OffsetAndEpoch
+from yakt.ids import Epoch, OffsetAndEpoch
 from yakt.image.image import MetadataImage
 from yakt.image.unsupported_features import feature_levels, obstacles_in, unsupported_features
-from yakt.logfiles.files import LogFiles, UnreadableError, find_logs
-from yakt.logfiles.log_reader import LogFileError
-from yakt.logfiles.replay import load_image
-from yakt.logfiles.snapshot_file import identify, read_snapshot
-from yakt.logfiles.streams import open_input
+from yakt.logfiles.files import LogFileError
+from yakt.logfiles.held_files import hold_alone, hold_files
+from yakt.logfiles.state import LogState, load_snapshot, whole_state
+from yakt.logfiles.stretches import NORMAL
 from yakt.metadata.answers import Answer
 from yakt.metadata.queries import ShowSummary
 from yakt.metadata.tags import BackupTag
 from yakt.queries.answer import answer
-from yakt.storage.format import META_PROPERTIES, parse_meta_properties, snapshot_name
+from yakt.storage.format import snapshot_name
 
 
 @attrs.frozen
@@ -62,40 +61,33 @@ def read_backup(path: Path) -> Backup:
 
     Raises UnreadableError, and LogFileError, which says where and how it is damaged.
     """
-    if path.is_dir():
-        return _read_directory(path)
-    try:
-        with open_input(path) as file:
-            snapshot_id, found = identify(file)
-            loaded = read_snapshot(file, snapshot_id)
-    except FileNotFoundError:
-        raise UnreadableError(f"{path}: no such file") from None
-    image, tag = loaded.image, found or BackupTag(snapshot_id.offset)
-    voters = _voters_of(image) or tuple(sorted(tag.voters))
-    return Backup(path, snapshot_id, image, tag.cluster, voters, file.size, loaded.count, is_saved=found is not None)
+    with ExitStack() as closing:
+        if path.is_dir():
+            return _of_directory(path, whole_state(hold_files(path, closing), closing))
+        files = hold_alone(path, closing)
+        for finding in files.findings:
+            raise LogFileError(finding.text)
+        if not files.snapshots:
+            raise LogFileError(f"{path}: byte 0: this is no snapshot: it does not begin with a header")
+        [(snapshot_id, file)] = files.snapshots
+        loaded = load_snapshot(file, snapshot_id)
+    image, tag = loaded.image, files.backup or BackupTag(snapshot_id.offset)
+    voters, count = _voters_of(image) or tuple(sorted(tag.voters)), loaded.record_count
+    return Backup(path, snapshot_id, image, tag.cluster, voters, file.size, count, is_saved=files.backup is not None)
 
 
-def _read_directory(path: Path) -> Backup:
-    [files] = find_logs([path])
-    notes: list[str] = []
-    image = load_image(files, notes.append)
+def _of_directory(path: Path, state: LogState) -> Backup:
+    image, notes = state.image, [finding.text for finding in state.findings]
     if not image.end_offset or not len(image.features):
         raise LogFileError(f"{path}: its log has no metadata yet: take the directory of another broker or node")
-    end = OffsetAndEpoch(Epoch(image.epoch), Offset(image.end_offset))
-    return Backup(path, end, image, _cluster_of(files), _voters_of(image), notes=tuple(notes))
+    if state.store.unfinished is not None:
+        notes.append(f"{state.store.unfinished.reason}, {NORMAL}: it was left out")
+    end = OffsetAndEpoch(Epoch(image.epoch), state.end_offset)
+    return Backup(path, end, image, state.files.cluster_id, _voters_of(image), notes=tuple(notes))
 
 
 def _voters_of(image: MetadataImage) -> tuple[int, ...]:
     return () if image.voters is None else tuple(sorted(voter.id for voter in image.voters.voters))
-
-
-def _cluster_of(files: LogFiles) -> str:
-    """The cluster that meta.properties names; "" if the log was copied without it, or if it cannot be read."""
-    assert files.directory is not None
-    try:
-        return parse_meta_properties((files.directory.resolve().parent / META_PROPERTIES).read_bytes()).cluster_id
-    except (OSError, CodecError):
-        return ""
 
 
 def describe(backup: Backup) -> Mapping[str, object]:

@@ -12,7 +12,7 @@ from yakt.client.output import complain
 from yakt.client.servers import find_servers
 from yakt.client.tls import add_tls_options, use_tls_options
 from yakt.errors import NotReachedError
-from yakt.logfiles.log_reader import LogFileError
+from yakt.logfiles.files import LogFileError
 from yakt.logfiles.streams import input_path, is_stream, output_path
 from yakt.ops.backup import restore_command
 from yakt.ops.backup.backup_file import describe, read_backup

@@ -6,7 +6,7 @@ import shutil
 import sys
 import uuid
 from collections.abc import Iterator
-from contextlib import contextmanager
+from contextlib import ExitStack, contextmanager
 from datetime import UTC, datetime
 from pathlib import Path
 from typing import NamedTuple
@@ -18,9 +18,9 @@ from yakt.errors import CodecError, RefusedError, StorageError
 from yakt.ids import Epoch, NodeId, Offset, OffsetAndEpoch, ReplicaKey, Uuid, format_uuid
 from yakt.image.image import MetadataImage
 from yakt.image.unsupported_features import feature_levels, unsupported_features
-from yakt.logfiles.files import UnreadableError, find_logs
-from yakt.logfiles.log_reader import LogFileError
-from yakt.logfiles.replay import load_image
+from yakt.logfiles.files import LogFileError, UnreadableError
+from yakt.logfiles.held_files import hold_files
+from yakt.logfiles.state import load_image
 from yakt.ops.backup.arguments import add_shared_arguments
 from yakt.ops.backup.only_voter import Survivor, recovered_state
 from yakt.ops.backup.owner import keeping_owner
@@ -125,13 +125,14 @@ def _check_lost(
 
 def _keep_old_log(directory: Path) -> None:
     """Keep the files of the log, which the new history replaces by a snapshot. Raises StorageError."""
-    [log] = find_logs([directory])
     kept = directory / OLD_LOG
     try:
         if kept.exists():
             shutil.rmtree(kept)
         kept.mkdir(mode=0o700)
-        for _, path in (*log.segments, *log.snapshots):
+        with ExitStack() as closing:
+            log = hold_files(directory, closing)
+        for path in (Path(file.path) for _, file in (*log.segments, *log.snapshots)):
             try:
                 os.link(path, kept / path.name)
             except OSError:  # not every file system has links
@@ -188,8 +189,7 @@ def _opened(directory: Path) -> Iterator[_Opened]:
 
 def _image(directory: Path) -> MetadataImage:
     """The metadata of the whole log. Raises YaktError if there is none, or if this release cannot read it."""
-    [log] = find_logs([directory])
-    image = load_image(log)
+    image = load_image(directory)
     problems = list(unsupported_features(feature_levels(image)))
     if problems:
         raise LogFileError("\n".join(f"{directory}: {problem}" for problem in problems))

@@ -14,7 +14,7 @@ from yakt.config.file import load_config
 from yakt.config.settings import Config
 from yakt.errors import ConfigError, RefusedError
 from yakt.ids import Uuid, format_uuid
-from yakt.logfiles.log_reader import LogFileError
+from yakt.logfiles.files import LogFileError
 from yakt.logfiles.streams import input_path
 from yakt.metadata.directories import is_directory_of_broker
 from yakt.ops.backup import for_kafka

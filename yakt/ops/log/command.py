@@ -2,27 +2,23 @@
 
 import argparse
 import sys
-import tempfile
 from collections.abc import Iterable, Iterator, Sequence
 from contextlib import ExitStack
 from datetime import UTC, datetime
-from itertools import chain
 from pathlib import Path
 
 import msgspec
 
-from yakt.batch import RecordBatch, SnapshotHeader
+from yakt.batch import RecordBatch
 from yakt.errors import CodecError, StorageError
 from yakt.line.replies import format_value
-from yakt.logfiles.files import LogFiles, OpenFile, UnreadableError, find_logs, open_file
-from yakt.logfiles.log_reader import LogFileError, LogFileReader
-from yakt.logfiles.snapshot_file import identify
-from yakt.logfiles.streams import copy_stream, input_path, is_stream
+from yakt.logfiles.files import LogFileError
+from yakt.logfiles.held_files import HeldFiles, hold_logs
+from yakt.logfiles.streams import input_path
+from yakt.logfiles.stretches import NORMAL, Break, scan
 from yakt.metadata.answers import Row
 from yakt.ops.log.verify import verify
 from yakt.past.log_rows import SAY, WHO, rows_of
-from yakt.storage.format import segment_name, snapshot_name
-from yakt.storage.scan import Damage, walk
 from yakt.storage.snapshots import checked_batches
 
 DONE, UNREADABLE, USAGE, FOUND_TROUBLE = 0, 1, 2, 5
@@ -53,27 +49,11 @@ def run(arguments: argparse.Namespace) -> int:
     if arguments.verify and (arguments.start is not None or arguments.end is not None):
         print("yakt log: --verify checks whole logs: omit --from and --to", file=sys.stderr)
         return USAGE
-    with ExitStack() as copies:
-        logs = find_logs([_named_copy(path, copies) if is_stream(path) else path for path in arguments.path])
-        if arguments.verify:
-            return _verify(logs, arguments.json)
-        start = 0 if arguments.start is None else arguments.start
-        return _show(logs, start, sys.maxsize if arguments.end is None else arguments.end, arguments.json)
-
-
-def _named_copy(stream: Path, copies: ExitStack) -> Path:
-    """A temporary file with what a stream has, under the name that it would have in a data directory."""
-    path = Path(copies.enter_context(tempfile.TemporaryDirectory(prefix="yakt-log-"))) / "copy"
-    with path.open("w+b") as copy:
-        copy_stream(stream, copy)
-        file = OpenFile(str(stream), copy.tell(), copy.fileno())
-        try:
-            _, first = next(walk(file))
-        except (StopIteration, Damage):
-            raise UnreadableError(f"{stream}: it ended before the first batch of records was complete") from None
-        is_snapshot = bool(first.control) and isinstance(first.control[0], SnapshotHeader)
-        name = snapshot_name(identify(file)[0]) if is_snapshot else segment_name(first.base_offset)
-    return path.rename(path.with_name(Path(name).name))
+    if arguments.verify:
+        return _verify(arguments.path, arguments.json)
+    with ExitStack() as closing:
+        end = sys.maxsize if arguments.end is None else arguments.end
+        return max(_show(log, arguments.start or 0, end, arguments.json) for log in hold_logs(arguments.path, closing))
 
 
 def _offset(text: str) -> int:
@@ -82,37 +62,28 @@ def _offset(text: str) -> int:
     return int(text)
 
 
-def _verify(logs: Sequence[LogFiles], as_json: bool) -> int:
+def _verify(paths: Sequence[Path], as_json: bool) -> int:
     status = DONE
-    for log in logs:
-        for finding in verify(log):
-            if finding.kind == "trouble":
-                status = FOUND_TROUBLE
-            if as_json:
-                _say(msgspec.json.encode({"_": finding.kind, "log": log.name, **finding.pairs}).decode())
-            else:
-                _say(f"ERROR: {finding.text}" if finding.kind == "trouble" else finding.text)
+    for result in verify(paths):
+        if result.kind == "trouble":
+            status = FOUND_TROUBLE
+        if as_json:
+            _say(msgspec.json.encode({"_": result.kind, **result.pairs}).decode())
+        else:
+            _say(f"ERROR: {result.text}" if result.kind == "trouble" else result.text)
     if not as_json:
         _say("no errors found" if status == DONE else "errors found")
     return status
 
 
-def _show(logs: Sequence[LogFiles], start: int, end: int, as_json: bool) -> int:
-    status = DONE
-    for log in logs:
-        reader = LogFileReader(log)
-        batches: Iterable[tuple[str, RecordBatch]] = reader.batches(start)
-        if log.directory is None:  # the files were named, so their snapshots are printed too
-            batches = chain(_snapshot_batches(log), batches)
-        try:
-            for row in _rows(batches, start, end):
-                _say(_json(row) if as_json else format_record(row))
-        except LogFileError as trouble:
-            print(f"yakt log: {trouble}", file=sys.stderr)
-            status = FOUND_TROUBLE
-        if reader.unfinished is not None:
-            print(f"yakt log: {reader.unfinished}", file=sys.stderr)
-    return status
+def _show(log: HeldFiles, start: int, end: int, as_json: bool) -> int:
+    try:
+        for row in _rows(_batches(log, start), start, end):
+            _say(_json(row) if as_json else format_record(row))
+    except (LogFileError, StorageError) as trouble:
+        print(f"yakt log: {trouble}", file=sys.stderr)
+        return FOUND_TROUBLE
+    return DONE
 
 
 def _rows(batches: Iterable[tuple[str, RecordBatch]], start: int, end: int) -> Iterator[Row]:
@@ -131,16 +102,17 @@ def _rows(batches: Iterable[tuple[str, RecordBatch]], start: int, end: int) -> I
                 yield row
 
 
-def _snapshot_batches(log: LogFiles) -> Iterator[tuple[str, RecordBatch]]:
-    for snapshot_id, path in log.snapshots:
-        try:
-            with open_file(path) as file:
-                for batch in checked_batches(file, snapshot_id):
-                    yield file.path, batch
-        except StorageError as exc:
-            raise LogFileError(str(exc)) from None
-        except FileNotFoundError:
-            raise LogFileError(f"{path}: the file was removed while it was read") from None
+def _batches(log: HeldFiles, start: int) -> Iterator[tuple[str, RecordBatch]]:
+    """The batches up to the first break, with their files. Snapshots are printed only if they were named."""
+    for snapshot_id, file in log.snapshots if log.directory is None else ():
+        yield from ((file.path, batch) for batch in checked_batches(file, snapshot_id))
+    for found in scan(log.segments_from(start)):
+        if not isinstance(found, Break):
+            yield found[0].path, found[2]
+        elif found.is_unfinished:
+            print(f"yakt log: {found.reason}, {NORMAL}", file=sys.stderr)
+        else:
+            raise LogFileError(found.reason)
 
 
 def format_record(row: Row) -> str:

@@ -7,7 +7,8 @@
 """
 
 from collections import Counter
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterator, Mapping, Sequence
+from contextlib import ExitStack
 from pathlib import Path
 
 import attrs
@@ -15,27 +16,29 @@ from msgspec.structs import replace
 
 from yakt.batch import RecordBatch, Voters
 from yakt.errors import CodecError, ReplayError
-from yakt.ids import Offset, OffsetAndEpoch
+from yakt.ids import Epoch, Offset, OffsetAndEpoch
 from yakt.image import snapshot
 from yakt.image.from_log import replay
 from yakt.image.image import MetadataImage
 from yakt.image.row_records import with_sorted_end_points
 from yakt.image.unsupported_features import feature_levels, obstacles_in, unsupported_features
 from yakt.line.replies import format_value
-from yakt.logfiles.files import LogFiles
-from yakt.logfiles.log_reader import LogFileError, LogFileReader
-from yakt.logfiles.snapshot_file import YAKT_TAGS, LoadedSnapshot, load_snapshot
-from yakt.metadata.codec import decode, encode, kind_of, shown_record
+from yakt.logfiles.files import LogFileError, OpenFile, UnreadableError
+from yakt.logfiles.held_files import HeldFiles, hold_logs
+from yakt.logfiles.state import load_snapshot
+from yakt.logfiles.stretches import NORMAL, Break, scan
+from yakt.metadata.codec import decode, decode_values, encode, kind_of, shown_record
 from yakt.metadata.records import NoOpRecord, Record, ZkMigrationStateRecord
-from yakt.metadata.tags import state_tag_of
+from yakt.metadata.tags import ORIGIN, state_tag_of
 from yakt.storage import format as fmt
+from yakt.storage.snapshots import checked_batches
 
 DIFFERENCES_SHOWN = 3
 SHOWN_MAX = 240
 
 
 @attrs.frozen
-class Finding:
+class Result:
     """A result in words, and as a kind and pairs for programs. The kind of an error is `trouble`."""
 
     kind: str
@@ -43,34 +46,42 @@ class Finding:
     pairs: Mapping[str, object] = attrs.field(factory=dict)
 
 
-def _trouble(text: str) -> Finding:
-    return Finding("trouble", text, {"reason": text})
+def _trouble(text: str) -> Result:
+    return Result("trouble", text, {"reason": text})
 
 
-def _note(text: str) -> Finding:
-    return Finding("note", text, {"text": text})
+def _note(text: str) -> Result:
+    return Result("note", text, {"text": text})
 
 
-def verify(files: LogFiles) -> Iterator[Finding]:
-    """Check one log, and yield each result as soon as it is known. Raises UnreadableError."""
-    loaded: dict[OffsetAndEpoch, LoadedSnapshot] = {}
-    for snapshot_id, path in files.snapshots:
+def verify(paths: Sequence[Path]) -> Iterator[Result]:
+    """Check the logs of these paths, and yield each result as soon as it is known. Raises UnreadableError."""
+    with ExitStack() as closing:
+        for files in hold_logs(paths, closing):
+            yield from (attrs.evolve(one, pairs={"log": files.name, **one.pairs}) for one in _verify(files))
+
+
+def _verify(files: HeldFiles) -> Iterator[Result]:
+    yield from (_trouble(finding.text) for finding in files.findings)
+    loaded: dict[OffsetAndEpoch, MetadataImage] = {}
+    for snapshot_id, file in files.snapshots:
         try:
-            one = load_snapshot(path, snapshot_id)
-        except FileNotFoundError:
-            yield _note(f"{path}: was removed while the log was read")
-            continue
+            one, path = load_snapshot(file, snapshot_id), file.path
         except LogFileError as trouble:
             yield _trouble(str(trouble))
             continue
-        pairs = {"file": str(path), "offset": snapshot_id.offset, "epoch": snapshot_id.epoch, "records": one.count}
+        pairs = {"file": path, "offset": snapshot_id.offset, "epoch": snapshot_id.epoch, "records": one.record_count}
         if snapshot_id == fmt.BOOTSTRAP_SNAPSHOT_ID:
-            yield Finding("snapshot", f"{path}: intact, {one.count} records from before the start of the log", pairs)
+            yield Result(
+                "snapshot", f"{path}: intact, {one.record_count} records from before the start of the log", pairs
+            )
             continue
-        loaded[snapshot_id] = one
+        loaded[snapshot_id] = one.image
         hashed = f"{one.image.hash:#018x}"
-        yield Finding(
-            "snapshot", f"{path}: intact, {one.count} records, image hash {hashed}", {**pairs, "image_hash": hashed}
+        yield Result(
+            "snapshot",
+            f"{path}: intact, {one.record_count} records, image hash {hashed}",
+            {**pairs, "image_hash": hashed},
         )
     if files.segments:
         yield from _Rebuild(files, loaded).run()
@@ -78,10 +89,10 @@ def verify(files: LogFiles) -> Iterator[Finding]:
         yield from _check_newest(files, loaded)
 
 
-def _check_newest(files: LogFiles, loaded: Mapping[OffsetAndEpoch, LoadedSnapshot]) -> Iterator[Finding]:
+def _check_newest(files: HeldFiles, loaded: Mapping[OffsetAndEpoch, MetadataImage]) -> Iterator[Result]:
     """Whether a node can go on from the newest snapshot, where no records follow it."""
     if loaded:
-        image = loaded[max(loaded)].image
+        image = loaded[max(loaded)]
         for problem in (*unsupported_features(feature_levels(image)), *obstacles_in(image)):
             yield _trouble(f"{files.name}: {problem}")
 
@@ -90,36 +101,45 @@ def _check_newest(files: LogFiles, loaded: Mapping[OffsetAndEpoch, LoadedSnapsho
 class _Rebuild:
     """Rebuilds the image from a log, and compares it with `loaded`, the snapshots of that log."""
 
-    files: LogFiles
-    loaded: dict[OffsetAndEpoch, LoadedSnapshot]
+    files: HeldFiles
+    loaded: dict[OffsetAndEpoch, MetadataImage]
     image: MetadataImage | None = None
     hashes: int = 0
     failed: bool = False
+    batch_count: int = 0
+    end_offset: int = 0
+    epochs: dict[Epoch, Offset] = attrs.Factory(dict)
+    """The first offset of each leader epoch that was read."""
 
-    def run(self) -> Iterator[Finding]:
-        reader = LogFileReader(self.files)
+    def run(self) -> Iterator[Result]:
         began: int | None = None
-        try:
-            for path, batch in reader.batches():
-                if reader.batches_seen == 1:
-                    began = self._choose_base(batch.base_offset)
-                if self.image is not None and batch.end_offset > self.image.end_offset:
-                    yield from self._replay(path, batch, self.image)
-        except LogFileError as trouble:
-            self.failed = True
-            yield _trouble(str(trouble))
-        yield self._describe(reader)
-        if reader.unfinished is not None:
-            yield _note(f"{reader.unfinished}: ignored")
-        yield from self._check_other_files(reader)
+        unfinished = []
+        for found in scan(self.files.segments):
+            if isinstance(found, Break):
+                if found.is_unfinished:
+                    unfinished.append(_note(f"{found.reason}, {NORMAL}: ignored"))
+                else:
+                    self.failed = True
+                    yield _trouble(found.reason)
+                break
+            file, _, batch = found
+            if not self.batch_count:
+                began = self._choose_base(batch.base_offset)
+            self.epochs.setdefault(batch.leader_epoch, batch.base_offset)
+            self.batch_count, self.end_offset = self.batch_count + 1, batch.end_offset
+            if self.image is not None and batch.end_offset > self.image.end_offset:
+                yield from self._replay(file.path, batch, self.image)
+        yield self._describe()
+        yield from unfinished
+        yield from self._check_other_files()
         if self.failed:
             return
         if self.image is None:
             yield from _check_newest(self.files, self.loaded)
-            if reader.batches_seen:
+            if self.batch_count:
                 yield _note(
-                    f"{self.files.name}: the log starts at offset {reader.start_offset}, and there is no snapshot of "
-                    "what was before: the image was not rebuilt"
+                    f"{self.files.name}: the log starts at offset {min(self.epochs.values())}, and there is no "
+                    "snapshot of what was before: the image was not rebuilt"
                 )
             return
         for snapshot_id in self.loaded:
@@ -128,7 +148,7 @@ class _Rebuild:
             yield _trouble(f"{self.files.name}: {problem}")
         pairs = {"from": began, "to": self.image.end_offset, "hashes": self.hashes}
         hashed = f"{self.image.hash:#018x}"
-        yield Finding(
+        yield Result(
             "image",
             f"{self.files.name}: image rebuilt from offsets [{began}, {self.image.end_offset}), hash {hashed}; "
             f"it agrees with {_plural(self.hashes, 'hash', 'hashes')} that leaders have stored in the log",
@@ -140,10 +160,10 @@ class _Rebuild:
         if start_offset == 0:
             self.image = MetadataImage()
         elif usable := [one for one in self.loaded if one.offset >= start_offset]:
-            self.image = self.loaded.pop(min(usable, key=lambda one: one.offset)).image
+            self.image = self.loaded.pop(min(usable, key=lambda one: one.offset))
         return None if self.image is None else self.image.end_offset
 
-    def _replay(self, path: str, batch: RecordBatch, image: MetadataImage) -> Iterator[Finding]:
+    def _replay(self, path: str, batch: RecordBatch, image: MetadataImage) -> Iterator[Result]:
         """Apply one batch, and compare the image with each snapshot that ends in it."""
         borders = sorted(one for one in self.loaded if image.end_offset < one.offset <= batch.end_offset)
         agreed = image.hash_agreed_offset
@@ -161,14 +181,14 @@ class _Rebuild:
             return
         self.hashes += image.hash_agreed_offset != agreed
 
-    def _compare(self, snapshot_id: OffsetAndEpoch, batch: RecordBatch, image: MetadataImage) -> Iterator[Finding]:
+    def _compare(self, snapshot_id: OffsetAndEpoch, batch: RecordBatch, image: MetadataImage) -> Iterator[Result]:
         stored = self.loaded.pop(snapshot_id)  # frees the memory
         name = f"{self.files.name}: snapshot {_name(snapshot_id)}"
-        differences = list(_differences(stored, image))
+        differences = list(_differences(stored, image, _has_tags(dict(self.files.snapshots)[snapshot_id], snapshot_id)))
         if snapshot_id.epoch != batch.leader_epoch:
             differences.insert(0, f"its epoch, which is {batch.leader_epoch} in the log")
         if not differences:
-            yield Finding(
+            yield Result(
                 "compared",
                 f"{name} is equal to the image of the log below {snapshot_id.offset}",
                 {"offset": snapshot_id.offset, "epoch": snapshot_id.epoch, "same": True},
@@ -178,49 +198,69 @@ class _Rebuild:
         more = f"; and {len(differences) - DIFFERENCES_SHOWN} more" if len(differences) > DIFFERENCES_SHOWN else ""
         yield _trouble(f"{name} differs from the image of the log below {snapshot_id.offset}: {shown}{more}")
 
-    def _describe(self, reader: LogFileReader) -> Finding:
-        start, end = reader.start_offset, reader.end_offset
-        if start is None:
-            return Finding("log", f"{self.files.name}: the log is empty", {"batches": 0})
-        first, last = reader.epochs[0].epoch, reader.epochs[-1].epoch
+    def _describe(self) -> Result:
+        if not self.epochs:
+            return Result("log", f"{self.files.name}: the log is empty", {"batches": 0})
+        first, last = min(self.epochs), max(self.epochs)
+        start, end = self.epochs[first], self.end_offset
         which = f"epoch {first}" if first == last else f"epochs {first} to {last}"
         text = (
-            f"{self.files.name}: {_plural(reader.batches_seen, 'batch', 'batches')} in "
+            f"{self.files.name}: {_plural(self.batch_count, 'batch', 'batches')} in "
             f"{_plural(len(self.files.segments), 'file', 'files')}, offsets [{start}, {end}), {which}: checksums, "
             f"offsets and epochs are correct{' up to the error' if self.failed else ''}"
         )
-        pairs = {"start": start, "end": end, "batches": reader.batches_seen, "first_epoch": first, "last_epoch": last}
-        return Finding("log", text, pairs)
+        pairs = {"start": start, "end": end, "batches": self.batch_count, "first_epoch": first, "last_epoch": last}
+        return Result("log", text, pairs)
 
-    def _check_other_files(self, reader: LogFileReader) -> Iterator[Finding]:
+    def _check_other_files(self) -> Iterator[Result]:
         """Compare the log with the files beside it."""
-        for name, check in ((fmt.EPOCH_CHECKPOINT, _check_epochs), (fmt.QUORUM_STATE, _check_quorum_state)):
-            data = self.files.load(name)
-            if data is None:
-                continue
-            assert self.files.directory is not None
+        if self.files.directory is None:
+            return
+        for name, check in ((fmt.EPOCH_CHECKPOINT, self._check_epochs), (fmt.QUORUM_STATE, self._check_quorum_state)):
             path = self.files.directory / Path(name).name
             try:
-                complaint = check(data, reader)
+                complaint = check(path.read_bytes())
+            except FileNotFoundError:
+                continue
+            except OSError as exc:
+                raise UnreadableError(f"{path}: {exc.strerror}") from exc
             except CodecError as exc:
                 complaint = str(exc)
             if complaint:
                 yield _trouble(f"{path}: {complaint}")
 
+    def _check_epochs(self, data: bytes) -> str | None:
+        """Compare the epochs in `leader-epoch-checkpoint`. A running node may have begun another epoch meanwhile."""
+        for start in fmt.parse_epoch_checkpoint(data):
+            known = max((epoch for epoch, offset in self.epochs.items() if offset <= start.offset), default=start.epoch)
+            if start.offset < self.end_offset and known != start.epoch:
+                return f"epoch {start.epoch} starts at offset {start.offset}, but the record there is of epoch {known}"
+        return None
 
-def _differences(stored: LoadedSnapshot, rebuilt: MetadataImage) -> Iterator[str]:
+    def _check_quorum_state(self, data: bytes) -> str | None:
+        known, last = fmt.parse_quorum_state(data).epoch, max(self.epochs, default=0)
+        return f"its epoch is {known}, but the log has records of epoch {last}" if last > known else None
+
+
+def _has_tags(file: OpenFile, snapshot_id: OffsetAndEpoch) -> bool:
+    """Whether the records of a snapshot have YAKt's own tagged fields."""
+    batches = (batch for batch in checked_batches(file, snapshot_id) if not batch.control)
+    return any(tag >= ORIGIN for batch in batches for one in decode_values(batch.body)[0] for tag, _ in one.tags)
+
+
+def _differences(stored: MetadataImage, rebuilt: MetadataImage, has_tags: bool) -> Iterator[str]:
     """The records that only one of two images has, and other differences."""
-    inside, outside = (_values(image, stored.has_tags) for image in (stored.image, rebuilt))
+    inside, outside = (_values(image, has_tags) for image in (stored, rebuilt))
     for values, where in ((inside - outside, "snapshot"), (outside - inside, "log")):
         for value in sorted(values):
             record = decode(value)
             yield f"only the {where} has {kind_of(record)} {_identity(record)}"
-    if stored.image.kraft_version != rebuilt.kraft_version:
-        yield f"kraft.version {stored.image.kraft_version}, and {rebuilt.kraft_version} in the log"
-    if _voters(stored.image, stored.has_tags) != _voters(rebuilt, stored.has_tags):
+    if stored.kraft_version != rebuilt.kraft_version:
+        yield f"kraft.version {stored.kraft_version}, and {rebuilt.kraft_version} in the log"
+    if _voters(stored, has_tags) != _voters(rebuilt, has_tags):
         yield "the voters"
-    if stored.image.hash != rebuilt.hash:
-        yield f"image hash {stored.image.hash:#018x}, and {rebuilt.hash:#018x} for the log"
+    if stored.hash != rebuilt.hash:
+        yield f"image hash {stored.hash:#018x}, and {rebuilt.hash:#018x} for the log"
 
 
 def _values(state: MetadataImage, has_tags: bool) -> Counter[bytes]:
@@ -230,7 +270,7 @@ def _values(state: MetadataImage, has_tags: bool) -> Counter[bytes]:
         return Counter(value for value in values if not _may_be_missing(decode(value)))
     records = (with_sorted_end_points(decode(value)) for value in values)
     return Counter(
-        encode(replace(record, tags=tuple(pair for pair in record.tags if pair[0] < YAKT_TAGS)), state.metadata_version)
+        encode(replace(record, tags=tuple(pair for pair in record.tags if pair[0] < ORIGIN)), state.metadata_version)
         for record in records
         if not isinstance(record, NoOpRecord | ZkMigrationStateRecord)
     )
@@ -252,22 +292,6 @@ def _may_be_missing(record: Record) -> bool:
 def _identity(record: Record) -> str:
     shown = " ".join(f"{key}={format_value(value)}" for key, value in shown_record(record).items())  # type: ignore[arg-type]
     return shown if len(shown) <= SHOWN_MAX else f"{shown[:SHOWN_MAX]}…"
-
-
-def _check_epochs(data: bytes, reader: LogFileReader) -> str | None:
-    """Compare the epochs in `leader-epoch-checkpoint`. A running node may have begun another epoch meanwhile."""
-    for start in fmt.parse_epoch_checkpoint(data):
-        known = reader.epoch_at(start.offset)
-        if known is not None and known != start.epoch:
-            return f"epoch {start.epoch} starts at offset {start.offset}, but the record there is of epoch {known}"
-    return None
-
-
-def _check_quorum_state(data: bytes, reader: LogFileReader) -> str | None:
-    known = fmt.parse_quorum_state(data).epoch
-    if reader.epochs and reader.epochs[-1].epoch > known:
-        return f"its epoch is {known}, but the log has records of epoch {reader.epochs[-1].epoch}"
-    return None
 
 
 def _name(snapshot_id: OffsetAndEpoch) -> str:

@@ -25,13 +25,13 @@ from yakt.client.exit_status import DONE, USAGE
 from yakt.client.output import Progress, complain
 from yakt.errors import YaktError
 from yakt.logfiles.findings import doubts_about
+from yakt.logfiles.state import LogState, open_state
 from yakt.logfiles.streams import input_path
 from yakt.logger import logger
 from yakt.metadata.printable import printable
 from yakt.net.address import Address
 from yakt.ops.open import node
-from yakt.ops.open.node import OpenedPath, open_path
-from yakt.server import open_files, reading
+from yakt.server import reading
 from yakt.server.http_packages import install_command
 from yakt.server.log_lines import LogLines
 from yakt.server.signals import handle_signals
@@ -102,7 +102,7 @@ def run(arguments: argparse.Namespace) -> int:
             return DONE
         ask = _client(words, as_json=arguments.json)
         opened = _load(arguments.path, closing)
-        for finding in (*opened.findings(), *doubts_about(opened.image)):
+        for finding in (*opened.findings, *doubts_about(opened.image)):
             complain(f"yakt: warning: {printable(finding.text)}")
         for name in CLUSTER_VARIABLES:
             os.environ.pop(name, None)
@@ -136,7 +136,7 @@ def _client(words: Sequence[str], *, as_json: bool) -> Callable[[str], int]:
     return lambda server: one_shot.run([words[0], "--server", server, *options, *words[1:]])
 
 
-def _load(path: Path, closing: ExitStack) -> OpenedPath:
+def _load(path: Path, closing: ExitStack) -> LogState:
     progress, shown_at = Progress(), time.monotonic()
 
     def report(what: str, share: float) -> None:
@@ -145,10 +145,9 @@ def _load(path: Path, closing: ExitStack) -> OpenedPath:
             shown_at = time.monotonic()
             progress.show(f"{what}: {share:.0%}")
 
-    open_files.raise_limit()
     gc.disable()  # until the node serves: nearly all that it makes before then stays
     try:
-        return open_path(path, closing, report)
+        return open_state(path, closing, report)
     except BaseException:
         gc.enable()
         raise
@@ -164,7 +163,7 @@ async def _serve(path: Path, line: Address, http: Address | None, closing: ExitS
     listeners = await reading.open_client_listeners(config)  # first, so that a port in use costs no long load
     opened = _load(path, closing)
     logger.write = LogLines(sys.stderr.fileno(), "text", "info", colors=sys.stderr.isatty())
-    for finding in opened.findings():
+    for finding in opened.findings:
         logger.warning(finding.text)
     stop = trio.Event()
     async with trio.open_nursery() as nursery:
@@ -174,7 +173,7 @@ async def _serve(path: Path, line: Address, http: Address | None, closing: ExitS
 
 
 @contextmanager
-def _serving_in_thread(opened: OpenedPath, path: Path) -> Iterator[Address]:
+def _serving_in_thread(opened: LogState, path: Path) -> Iterator[Address]:
     """The address of a node that serves until the block ends. Raises what has ended the node before that."""
     started: Future[tuple[Address, Callable[[], None]]] = Future()
     ended: Future[None] = Future()

@@ -12,9 +12,8 @@ from yakt.config.password_file import read_password
 from yakt.config.settings import Config
 from yakt.errors import ConfigError
 from yakt.image.unsupported_features import feature_levels, obstacles_in, unsupported_features
-from yakt.logfiles.files import UnreadableError, find_logs
-from yakt.logfiles.log_reader import LogFileError
-from yakt.logfiles.replay import load_image
+from yakt.logfiles.files import LogFileError, UnreadableError
+from yakt.logfiles.state import load_image
 from yakt.net.listening import find_address_problem, is_loopback
 from yakt.storage.format import LOG_DIRECTORY
 
@@ -90,8 +89,7 @@ def _data_problems(path: Path, config: Config) -> Iterator[str]:
     if not any((config.node.data / LOG_DIRECTORY).glob("*.log")):
         return
     try:
-        [log] = find_logs([config.node.data])
-        image = load_image(log)
+        image = load_image(config.node.data)
         for problem in (*unsupported_features(feature_levels(image)), *obstacles_in(image)):
             yield f"{path}: {problem} @ $.node.data"
     except (LogFileError, UnreadableError) as exc:

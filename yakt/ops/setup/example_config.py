@@ -10,9 +10,8 @@ from pathlib import Path
 from yakt.config import example
 from yakt.config.file import MAX_FILE_BYTES, load_config
 from yakt.errors import CodecError, ConfigError
-from yakt.logfiles.files import UnreadableError, find_logs
-from yakt.logfiles.log_reader import LogFileError
-from yakt.logfiles.replay import load_image
+from yakt.logfiles.files import LogFileError, UnreadableError
+from yakt.logfiles.state import load_image
 from yakt.metadata.printable import printable
 from yakt.net.address import Address
 from yakt.ops.setup.kafka_properties import Setting, Stored, Translation
@@ -84,7 +83,7 @@ def _read_directory(data: Path, node_id: int) -> Stored:
         identity = fmt.parse_meta_properties((data / fmt.META_PROPERTIES).read_bytes())
         if identity.node_id != node_id:
             raise ConfigError([f"{data}: belongs to node {identity.node_id}, but node.id is {node_id}"])
-        in_log = load_image(find_logs([data])[0]).voters if any(data.glob(f"{fmt.LOG_DIRECTORY}/0*")) else None
+        in_log = load_image(data).voters if any(data.glob(f"{fmt.LOG_DIRECTORY}/0*")) else None
     except (FileNotFoundError, NotADirectoryError):
         return Stored()
     except (OSError, CodecError, LogFileError, UnreadableError) as exc:

@@ -6,7 +6,7 @@ import sys
 
 import pytest
 
-from yakt.server.open_files import OWN, raise_limit, share
+from yakt.net.open_files import OWN, raise_limit, share
 
 pytestmark = pytest.mark.processes
 
@@ -31,7 +31,7 @@ def test_the_kafka_listener_gets_its_share_beside_one_that_wants_thousands() -> 
 
 def test_the_soft_limit_is_raised_to_the_hard_limit() -> None:
     code = (
-        "import resource; from yakt.server.open_files import raise_limit; "
+        "import resource; from yakt.net.open_files import raise_limit; "
         "resource.setrlimit(resource.RLIMIT_NOFILE, (100, 300)); "
         "print(raise_limit(), resource.getrlimit(resource.RLIMIT_NOFILE)[0])"
     )

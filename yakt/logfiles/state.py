@@ -1,0 +1,132 @@
+"""The latest state of a directory, a segment or a snapshot, with what was found on the way to it.
+
+The caller chooses what findings mean: `yakt open` warns of them, and a restore refuses a state that lacks records.
+"""
+
+from collections.abc import Callable, Iterator
+from contextlib import ExitStack
+from pathlib import Path
+
+import attrs
+from msgspec.structs import replace
+
+from yakt.batch import RecordBatch
+from yakt.errors import CodecError, ReplayError, StorageError
+from yakt.ids import Offset, OffsetAndEpoch
+from yakt.image import from_log
+from yakt.image.image import MetadataImage
+from yakt.image.old_images import OldImages
+from yakt.image.unsupported_features import feature_levels, unsupported_features
+from yakt.logfiles.files import LogFileError, OpenFile, as_text
+from yakt.logfiles.findings import Finding
+from yakt.logfiles.held_files import HeldFiles, hold_files
+from yakt.logfiles.store import HeldStore
+from yakt.storage.format import BOOTSTRAP_SNAPSHOT_ID
+from yakt.storage.snapshots import checked_batches
+
+Report = Callable[[str, float], None]
+"""Is told what is being done, and which share of that is done."""
+
+
+@attrs.frozen
+class LogState:
+    """What the files hold. Implements `yakt.past.history.Present`. The store can be read while the files are held."""
+
+    files: HeldFiles
+    store: HeldStore
+    image: MetadataImage
+    findings: list[Finding]
+    old_images: OldImages = attrs.Factory(OldImages)
+
+    @property
+    def end_offset(self) -> Offset:
+        return Offset(self.image.end_offset)
+
+    def voter_ids(self) -> tuple[int, ...] | None:
+        """At kraft.version 0, a snapshot does not name the voters, but a backup and each leader's first record do."""
+        if self.image.voters is not None:
+            return tuple(sorted(voter.id for voter in self.image.voters.voters))
+        change, backup = self.store.leader_change, self.files.backup
+        return tuple(sorted(change.voters if change else backup.voters if backup else ())) or None
+
+
+def open_state(path: Path, closing: ExitStack, report: Report = lambda _what, _share: None) -> LogState:
+    """Check all files, and make as much of the latest state as they allow. Records that are unknown or do not fit are
+    skipped. The files stay open until `closing` ends. Raises UnreadableError."""
+    files = hold_files(path, closing)
+    size = sum(file.size for _, file in (*files.segments, *files.snapshots))
+    return _replay(files, HeldStore(files, closing, _counter(report, "checking the files", size)), report, lenient=True)
+
+
+def whole_state(files: HeldFiles, closing: ExitStack) -> LogState:
+    """The latest state for a node to go on from, read from the newest intact snapshot on. It ends before records of
+    an unsupported level of a feature. Raises LogFileError if more than the last batch of the log is missing."""
+    store = HeldStore(files, closing, lambda _size: None, with_past=False)
+    for finding in store.findings:
+        if finding.harm == "incomplete" and not finding.is_last_batch:
+            raise LogFileError(finding.text)
+    return _replay(files, store, lambda _what, _share: None, lenient=False)
+
+
+def load_image(path: Path) -> MetadataImage:
+    """The image of `whole_state`. Raises UnreadableError."""
+    with ExitStack() as closing:
+        return whole_state(hold_files(path, closing), closing).image
+
+
+def load_snapshot(
+    file: OpenFile,
+    snapshot_id: OffsetAndEpoch,
+    count_bytes: Callable[[int], None] = lambda _size: None,
+    *,
+    lenient: bool = False,
+) -> from_log.SnapshotImage:
+    """Load a whole snapshot. Raises LogFileError."""
+
+    def batches() -> Iterator[RecordBatch]:
+        for batch in checked_batches(file, snapshot_id):
+            count_bytes(batch.size)
+            yield batch
+
+    loading = from_log.SnapshotImage(snapshot_id, batches(), lenient=lenient)
+    try:
+        while loading.load_slice():
+            pass
+    except StorageError as exc:
+        raise LogFileError(f"{file.path}: {exc.__cause__}" if exc.__cause__ else str(exc)) from None
+    return loading
+
+
+def _replay(files: HeldFiles, store: HeldStore, report: Report, *, lenient: bool) -> LogState:
+    image, findings = MetadataImage(lenient=lenient), [replace(one, text=as_text(one.text)) for one in store.findings]
+    snapshot_id = store.snapshots[-1][0] if store.snapshots else None if lenient else BOOTSTRAP_SNAPSHOT_ID
+    if snapshot_id is not None and (file := dict(files.snapshots).get(snapshot_id)) is not None:
+        count_bytes = _counter(report, "loading the snapshot", file.size)
+        image = load_snapshot(file, snapshot_id, count_bytes, lenient=lenient).image
+    count_records = _counter(report, "replaying the log", store.end_offset - image.end_offset)
+    try:
+        while (start := Offset(image.end_offset)) < store.end_offset:
+            for batch in store.read(start, store.end_offset, 1 << 20):
+                from_log.replay(image, batch)
+            count_records(image.end_offset - start)
+    except (CodecError, ReplayError) as exc:
+        if not any(unsupported_features(feature_levels(image))):  # which would explain why the record is unknown
+            raise LogFileError(f"{files.name}: the batch at offset {image.end_offset}: {exc}") from None
+    if image.transaction is not None:
+        text = (
+            f"the log ends inside a transaction of Kafka's controllers, whose {len(image.transaction)} records were "
+            "left out: a later copy shows what became of it"
+        )
+        findings.append(Finding(text, "unsure"))
+    return LogState(files, store, image, findings)
+
+
+def _counter(report: Report, what: str, total: int) -> Callable[[int], None]:
+    done = 0
+
+    def count(more: int) -> None:
+        nonlocal done
+        done += more
+        report(what, min(1.0, done / max(1, total)))
+
+    return count
