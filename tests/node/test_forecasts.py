@@ -109,4 +109,19 @@ async def test_without_a_leader_it_waits_no_longer_than_other_reads(
     began = trio.current_time()
     assert (await client.text("WHATIF EACH broker")).startswith("ERR NO_LEADER")
     assert trio.current_time() - began < 6
-    assert (await client.text("WHATIF EACH broker read=local")).startswith("OK safe=true")
+    assert "no leader is known here" in await client.text("WHATIF EACH broker read=local")
+
+
+async def test_a_node_that_is_cut_off_calls_nothing_safe(client: Client, monkeypatch: pytest.MonkeyPatch) -> None:
+    assert (await client.text("WHATIF DOWN brokers=[12] read=local")).startswith("OK safe=true")
+    monkeypatch.setattr(type(client.service.view), "leader_id", None)
+    reply = await client.text("WHATIF DOWN brokers=[12] read=local")
+    assert reply.startswith("OK safe=false")
+    assert 'reasons=["no leader is known here' in reply
+
+
+async def test_a_topic_with_one_replica_can_be_left_out(client: Client) -> None:
+    for option in ("except=alone,other", 'except=["alone"]', "except-unavoidable=true"):
+        reply = (await client.text(f"WHATIF EACH broker {option}")).splitlines()[-1]
+        assert reply.startswith("OK safe=true")
+        assert reply.endswith(" left_out=1 left_out_topics=1")

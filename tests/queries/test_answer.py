@@ -180,6 +180,7 @@ def test_a_summary_counts_what_is_there_and_what_is_wrong(cluster: Cluster) -> N
         "partitions": 3,
         "leaderless": 1,
         "under_replicated": 2,
+        "below_min_isr": 0,
         "reassigning": 0,
         "offset": cluster.image.end_offset,
         "epoch": cluster.epoch,

@@ -10,28 +10,30 @@ import pytest
 from msgspec.structs import replace
 
 from tests.controller.cluster import SETTINGS, Cluster
+from yakt.controller.partition_change import Completion
 from yakt.errors import RefusedError
 from yakt.image.access import UNRESTRICTED, Viewer
 from yakt.image.image import MetadataImage
 from yakt.metadata import commands as c
-from yakt.metadata.answers import Answer
 from yakt.metadata.entities import Entity
 from yakt.metadata.features import ELR_LEVEL, ELR_VERSION, METADATA_VERSION
 from yakt.metadata.queries import WhatIfDown, WhatIfEach
-from yakt.metadata.records import NO_LEADER, PartitionChangeRecord
+from yakt.metadata.records import NO_LEADER, ControllerFeature, PartitionChangeRecord, RegisterControllerRecord
 from yakt.metadata.rows import RECOVERING, PartitionRow
 from yakt.queries import what_if
-from yakt.queries.what_if import Circumstances, Forecast, Question
+from yakt.queries.quorum_outlook import survey
+from yakt.queries.what_if import Circumstances, Forecast, Question, completions_of
 
 BROKERS = (11, 12, 13, 14, 15, 16)
 MIN_ISR, UNCLEAN = "min.insync.replicas", "unclean.leader.election.enable"
 
 
-def ask(image: MetadataImage, question: Question, viewer: Viewer = UNRESTRICTED, **known: Any) -> Answer:
+def ask(image, question, viewer=UNRESTRICTED, *, voters=(1,), reports=None, is_present=False, rules=None, **known):
+    quorum = survey(image, voters, reports, is_present=is_present)
     forecast = Forecast(image, question)
-    for _ in forecast.work_out(image, image.topics.sorted_keys(), SETTINGS):
+    for _ in forecast.work_out(image, image.topics.sorted_keys(), SETTINGS, rules or (Completion.ADDED_OR_ALL,)):
         pass
-    return what_if.answer(forecast, question, Circumstances(image.end_offset, **{"voters": (1,), **known}), viewer)
+    return what_if.answer(forecast, question, Circumstances(image.end_offset, quorum, **known), viewer)
 
 
 def new_cluster(*, has_elr: bool = False) -> Cluster:
@@ -72,6 +74,9 @@ def random_cluster(chance: random.Random, least: dict[str, int]) -> Cluster:
             configure(cluster, entity, MIN_ISR, least[entity])
         if chance.random() < 0.4:
             configure(cluster, entity, UNCLEAN, chance.choice(["true", "true", "false"]))
+    for entity in (f"broker/{broker_id}" for broker_id in BROKERS if not has_elr and chance.random() < 0.3):
+        least[entity] = chance.randint(1, 4)
+        configure(cluster, entity, MIN_ISR, least[entity])
     for _ in range(chance.randint(0, 25)):
         row, broker_id = chance.choice(list(cluster.image.partitions.rows())), chance.choice(BROKERS)
         isr = tuple(member for member in row.replicas if member == row.leader or chance.random() < 0.6)
@@ -116,7 +121,7 @@ def check_one_outage(seed: int, seen: Counter[str]) -> None:
         if old.leader == NO_LEADER or set(away).isdisjoint(old.isr):
             continue
         moved += new.leader not in (NO_LEADER, old.leader)
-        min_isr = least.get(f"topic/{old.topic}", least.get("broker/"))
+        min_isr = least.get(f"topic/{old.topic}", least.get(f"broker/{new.leader}", least.get("broker/")))
         if min_isr is None:
             min_isr = assumed = fallback
         min_isr = min(min_isr, len(new.replicas))
@@ -208,14 +213,174 @@ def image() -> MetadataImage:
 )
 def test_the_quorum_is_lost_without_a_majority(image: MetadataImage, voters: Any, quorum: str) -> None:
     pairs = ask(image, WhatIfDown((12, 13)), voters=voters).pairs
-    assert (pairs["quorum"], pairs["safe"], pairs["count"]) == (quorum, quorum != "lost", 0)
+    assert (pairs["quorum"], pairs["safe"], pairs["count"]) == (quorum, quorum == "kept", 0)
+    assert ("reasons" in pairs) == (quorum != "kept")
 
 
 def test_nothing_is_safe_once_records_were_skipped(image: MetadataImage) -> None:
     down = ask(image, WhatIfDown((12,)), skipped=2)
     assert (down.pairs["safe"], down.pairs["skipped"], down.rows) == (False, 2, [])
     assert not any(row.pairs["safe"] for row in ask(image, WhatIfEach("rack"), skipped=2).rows)
-    assert ask(MetadataImage(), WhatIfEach("broker"), skipped=2).pairs["safe"] is False
+
+
+def test_nothing_is_safe_while_the_state_is_in_doubt(image: MetadataImage) -> None:
+    down = ask(image, WhatIfDown((12,)), doubts=["the log is damaged"])
+    assert (down.pairs["safe"], down.pairs["reasons"], down.rows) == (False, ["the log is damaged"], [])
+    assert not any(row.pairs["safe"] for row in ask(image, WhatIfEach("rack"), doubts=["the log is damaged"]).rows)
+
+
+def test_a_state_without_brokers_is_not_safe_for_each_of_them() -> None:
+    with pytest.raises(RefusedError, match="no broker is registered"):
+        ask(MetadataImage(), WhatIfEach("broker"))
+
+
+# --- the quorum
+
+
+def register_controllers(cluster, levels):
+    """`levels` has the highest metadata.version of each controller."""
+    for node, level in levels.items():
+        features = (ControllerFeature(METADATA_VERSION, 7, level),)
+        cluster.write(RegisterControllerRecord(node, cluster.new_uuid(), False, (), features))
+
+
+def verdict(answer):
+    return answer.pairs["safe"], answer.pairs["quorum"]
+
+
+def test_a_silent_voter_does_not_count(image: MetadataImage) -> None:
+    reports = {12: None, 13: None, 14: "node 14 is silent"}
+    down = ask(image, WhatIfDown((12,)), reports=reports, is_present=True)
+    assert verdict(down) == (False, "lost")
+    assert down.pairs["reasons"] == ["node 14 is silent", "the quorum needs 2 of 3 voters, and only 13 would be left"]
+    for harmless in (14, 15):
+        assert verdict(ask(image, WhatIfDown((harmless,)), reports=reports, is_present=True)) == (True, "kept")
+
+
+@pytest.mark.parametrize("command", [c.FenceBroker(14), c.HeartbeatBroker(14, shutdown=True)])
+@pytest.mark.parametrize("reports", [None, dict.fromkeys((12, 13, 14))])
+def test_a_voter_that_is_no_active_broker_does_not_count(command, reports) -> None:
+    cluster = new_cluster()
+    cluster.do(command)
+    down = ask(cluster.image, WhatIfDown((12,)), voters=(12, 13, 14), reports=reports, is_present=bool(reports))
+    assert verdict(down) == (False, "lost")
+    assert down.pairs["reasons"][0].startswith("voter 14 does not count, because its broker is ")
+
+
+@pytest.mark.parametrize(("voters", "is_present"), [((12, 13, 14), True), ((12, 13, 3000), False)])
+def test_a_voter_of_which_nothing_is_known_does_not_count(image: MetadataImage, voters, is_present) -> None:
+    down = ask(image, WhatIfDown((12,)), voters=voters, is_present=is_present)
+    assert verdict(down) == (False, "unknown")
+    assert f"whether voter {voters[2]} " in down.pairs["reasons"][-1]
+    assert verdict(ask(image, WhatIfDown((15,)), voters=voters, is_present=is_present)) == (True, "kept")
+
+
+def test_the_registered_controllers_stand_for_the_voters() -> None:
+    cluster = new_cluster()
+    register_controllers(cluster, {11: 21, 12: 21, 13: 21})
+    both = ask(cluster.image, WhatIfDown((11, 12)), voters=None)
+    assert (*verdict(both), both.pairs["assumed_voters"]) == (False, "lost", [11, 12, 13])
+    assert verdict(ask(cluster.image, WhatIfDown((11, 14)), voters=None)) == (True, "kept")
+
+
+# --- partitions
+
+
+def test_the_minimum_of_the_broker_that_leads_afterwards_counts() -> None:
+    cluster = new_cluster()
+    cluster.topic("t", (11, 12, 13))
+    configure(cluster, "broker/", MIN_ISR, 1)
+    configure(cluster, "broker/12", MIN_ISR, 3)
+    [row] = ask(cluster.image, WhatIfDown((11,))).rows
+    assert (row.pairs["effect"], row.pairs["leader"], row.pairs["min_isr"]) == ("below_min_isr", 12, 3)
+    assert ask(cluster.image, WhatIfDown((13,))).pairs["safe"]
+    configure(cluster, "topic/t", MIN_ISR, 2)
+    assert ask(cluster.image, WhatIfDown((11,))).pairs["safe"]
+
+
+@pytest.mark.parametrize(
+    ("levels", "isr", "assumed"),
+    [
+        ({1: 21, 2: 27}, None, None),
+        ({1: 29, 2: 30}, (14,), None),
+        ({1: 21, 2: 30}, (14,), "4.2"),
+        ({1: 21}, (14,), "4.2"),
+        ({}, (14,), "4.2"),
+    ],
+)
+def test_a_reassignment_ends_by_the_rule_of_the_controllers_release(levels, isr, assumed) -> None:
+    """It moves from [11,12,13] to [11,12,14], and has waited for 12 as Kafka 3.9 does."""
+    cluster = new_cluster()
+    topic_id = cluster.topic("t", (11, 12, 13))
+    cluster.write(PartitionChangeRecord(0, topic_id, (11, 13, 14), -2, (11, 12, 14, 13), (13,), (14,)))
+    register_controllers(cluster, levels)
+    down = ask(cluster.image, WhatIfDown((11,), min_isr=2), rules=completions_of(cluster.image, (1, 2)))
+    assert [row.pairs["isr"] for row in down.rows] == ([] if isr is None else [isr])
+    assert (down.pairs["safe"], down.pairs.get("assumed_release")) == (isr is None, assumed)
+
+
+def test_topics_can_be_left_out_by_name(image: MetadataImage) -> None:
+    some = ask(image, WhatIfDown((11,), except_topics=("a", "z", "other"))).pairs
+    assert (some["safe"], some["offline"], some["left_out"], some["left_out_topics"]) == (False, 11, 22, 2)
+    each = ask(image, WhatIfEach("broker", except_topics=("a", "hidden", "z")))
+    assert (each.pairs["safe"], each.pairs["left_out"], each.rows[0].pairs["left_out"]) == (True, 33, 33)
+
+
+def test_only_the_harm_that_no_waiting_avoids_is_left_out() -> None:
+    cluster = new_cluster()
+    cluster.topic("one", (11,))
+    cluster.topic("two", (11, 12))
+    cluster.topic("three", (11, 12, 13))
+
+    def harmed(*away):
+        answer = ask(cluster.image, WhatIfDown(away, min_isr=2, except_unavoidable=True))
+        return [row.pairs["topic"] for row in answer.rows], answer.pairs["left_out"]
+
+    assert harmed(11) == ([], 2)
+    assert harmed(11, 12) == (["three", "two"], 1)
+    cluster.do(c.FenceBroker(12))
+    assert harmed(11) == (["three", "two"], 1)
+
+
+# --- with less information
+
+
+def test_taking_information_away_never_makes_an_outage_safe() -> None:
+    """The state is that of a running cluster whose quorum works. tests/ops/open has the same for damaged files."""
+    seen = Counter[str]()
+    for seed in range(60):
+        chance, least = random.Random(seed), {}
+        cluster = random_cluster(chance, least)
+        voters = chance.sample((*BROKERS, 1, 2), chance.choice((3, 5)))
+        silent = chance.sample(voters, chance.randint(0, len(voters) // 2))
+        reports = {voter: "it is silent" if voter in silent else None for voter in voters}
+        unregistered = cluster.reload()
+        register_controllers(cluster, {voter: chance.choice((21, 21, 30)) for voter in voters})
+        if survey(cluster.image, voters, reports, is_present=True).fate(()) == "lost":
+            continue
+        lessened = {
+            "reports": {"reports": None},
+            "voters": {"reports": None, "voters": None},
+            "releases": {"image": unregistered},
+            "controllers": {"image": unregistered, "reports": None, "voters": None},
+            "records": {"image": random_cluster(chance, {}).image, "skipped": 1},
+        }
+        whole = {"image": cluster.image, "voters": voters, "reports": reports, "is_present": True}
+        for away in [*((one,) for one in BROKERS), tuple(chance.sample(BROKERS, 2))]:
+            question = WhatIfDown(away, except_topics=tuple(chance.sample("abcd", chance.randint(2, 4))))
+
+            def judge(known, question=question, voters=voters):
+                return ask(question=question, rules=completions_of(known["image"], voters), **known).pairs
+
+            judged = judge(whole)
+            seen["safe" if judged["safe"] else judged["quorum"]] += 1
+            if not judged["safe"]:
+                for what, change in lessened.items():
+                    assert not judge(whole | change)["safe"], (seed, away, what)
+    assert min(seen["safe"], seen["lost"], seen["kept"]) >= 20, seen
+
+
+# --- pages
 
 
 class NotHidden(Viewer):

@@ -59,6 +59,7 @@ tests:
       - { series: 'process_open_fds{job="yakt", instance="b"}', values: '900x100' }
       - { series: 'process_max_fds{job="yakt", instance="b"}', values: '1000x100' }
       - { series: 'yakt_partitions_leaderless{job="yakt", instance="a"}', values: '3x100' }
+      - { series: 'yakt_partitions_below_min_isr{job="yakt", instance="a"}', values: '4x100' }
       - { series: 'yakt_partitions_under_replicated{job="yakt", instance="a"}', values: '7x100' }
       - { series: 'yakt_brokers{job="yakt", instance="a", state="fenced"}', values: '1x100' }
       - { series: 'yakt_brokers{job="yakt", instance="a", state="unfenced"}', values: '2x100' }
@@ -75,5 +76,32 @@ tests:
           - { labels: '{alertname="YaktOpenFiles", instance="b"}', value: 1 }
           - { labels: '{alertname="YaktCertificateExpires", instance="b"}', value: 1 }
           - { labels: '{alertname="YaktPartitionsLeaderless"}', value: 1 }
+          - { labels: '{alertname="YaktPartitionsBelowMinIsr"}', value: 1 }
           - { labels: '{alertname="YaktPartitionsUnderReplicated"}', value: 1 }
           - { labels: '{alertname="YaktBrokersFenced"}', value: 1 }
+
+  - name: yakt follow sees one of Kafka's three controllers lost after two minutes, and no leader after ten
+    interval: 30s
+    input_series:
+      - { series: 'up{job="yakt-kafka", instance="f"}', values: '1x40' }
+      - { series: 'yakt_ready{job="yakt-kafka", instance="f"}', values: '1x19 0x20' }
+      - { series: 'yakt_follow_last_fetch_seconds{job="yakt-kafka", instance="f"}', values: '0.4x19 10+30x20' }
+      - { series: 'yakt_partitions_below_min_isr{job="yakt-kafka", instance="f"}', values: '0x40' }
+      - { series: 'yakt_quorum_voters{job="yakt-kafka", instance="f"}', values: '3x40' }
+      - { series: 'yakt_quorum_tolerates{job="yakt-kafka", instance="f"}', values: '1x3 0x15 stale' }
+      - { series: 'yakt_quorum_voter_last_fetch_seconds{job="yakt-kafka", instance="f", voter="1"}', values: '0x19 stale' }
+      - { series: 'yakt_quorum_voter_last_fetch_seconds{job="yakt-kafka", instance="f", voter="3"}', values: '0.4x3 15+30x15 stale' }
+    promql_expr_test:
+      - expr: ALERTS
+        eval_time: 90s
+        exp_samples: []
+      - expr: count by (alertname, voter) (ALERTS{alertstate="firing"})
+        eval_time: 9m
+        exp_samples:
+          - { labels: '{alertname="YaktVoterLost", voter="3"}', value: 1 }
+          - { labels: '{alertname="YaktNoFurtherLoss"}', value: 1 }
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 15m
+        exp_samples:
+          - { labels: '{alertname="YaktFollowerCutOff"}', value: 1 }
+          - { labels: '{alertname="YaktWritesStopped"}', value: 1 }

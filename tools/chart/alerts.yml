@@ -34,7 +34,7 @@ groups:
           summary: "{{ $labels.job }}: voter {{ $labels.voter }} does not follow the leader."
           description: >-
             `yakt health` says why, and `yakt quorum show` how many more voters may be lost (tolerates=). On the voter's
-            machine, `journalctl -u yakt -n 50` shows what it logged last.
+            machine, `journalctl -u yakt -n 50` shows what it logged last; a controller of Kafka's has controller.log.
 
       - alert: YaktNeedsAttention
         expr: yakt_health_reasons > 0 and yakt_ready == 1
@@ -65,6 +65,16 @@ groups:
           description: >-
             The cluster commits writes, but not those that are sent to this node. `yakt explain write --server HOST:PORT`,
             with the address of this node, says what it lacks.
+
+      - alert: YaktFollowerCutOff
+        expr: yakt_follow_last_fetch_seconds > 30
+        for: 1m
+        labels: { severity: critical }
+        annotations:
+          summary: "{{ $labels.job }}: {{ $labels.instance }} has not heard from Kafka's leader for {{ $value | humanizeDuration }}."
+          description: >-
+            Kafka's controllers have no leader, or this follower cannot reach it. Its other metrics are out of date.
+            `yakt health --server HOST:PORT`, with the address of this follower, says why.
 
       - alert: YaktNodeRestarts
         expr: changes(process_start_time_seconds{job=~"yakt.*"}[15m]) > 2
@@ -130,6 +140,16 @@ groups:
           description: >-
             Nobody can read or write them. `yakt partition list leaderless=true` lists them, and
             `yakt explain TOPIC:PARTITION` says which broker would help.
+
+      - alert: YaktPartitionsBelowMinIsr
+        expr: max by (job) (yakt_partitions_below_min_isr) > 0
+        for: 1m
+        labels: { severity: critical }
+        annotations:
+          summary: "{{ $labels.job }}: {{ $value }} partitions refuse writes with acks=all."
+          description: >-
+            They have fewer replicas in sync than min.insync.replicas. `yakt partition list below-min-isr=true` lists them.
+            Stop no broker, and start those that `yakt broker list fenced=true` shows.
 
       - alert: YaktPartitionsUnderReplicated
         expr: max by (job) (yakt_partitions_under_replicated) > 0

@@ -32,6 +32,17 @@ class ElectionType(Enum):
     PREFERRED = "preferred"
 
 
+class Completion(Enum):
+    """Which replicas must be in sync for a reassignment to end. The values are the releases of Kafka with each rule."""
+
+    ADDED = "3.7"
+    """Those that it adds, up to this release."""
+    ALL = "3.8-4.1"
+    """All that stay."""
+    ADDED_OR_ALL = "4.2"
+    """All that stay if there will be fewer than before, else those that it adds; from this release on, and here."""
+
+
 _PREFERRED = ElectionType.PREFERRED  # An Enum's members are slow to look up, and this is compared for every partition.
 
 
@@ -76,8 +87,10 @@ class PartitionChangeBuilder:
         new_registration: BrokerRow | None = None,
         is_unclean_shutdown: bool = False,
         fenced_before: Container[int] = (),
+        completion: Completion = Completion.ADDED_OR_ALL,
     ) -> None:
         self._state = state
+        self._completion = completion
         self._also_active = also_active
         self._not_active = not_active
         self._fenced_before = fenced_before
@@ -92,7 +105,7 @@ class PartitionChangeBuilder:
     def build(self, row: PartitionRow, target: PartitionTarget, election: ElectionType) -> PartitionChangeRecord | None:
         """The record that turns `row` into `target` and elects a leader; None if nothing changes."""
         if row.adding or row.removing or target.adding or target.removing:
-            target = _complete_reassignment(row, target)
+            target = _complete_reassignment(row, target, self._completion)
         replicas, directories = row.replicas, row.directories
         if target.replicas is not None or target.directories:
             replicas = row.replicas if target.replicas is None else target.replicas
@@ -197,12 +210,8 @@ def build(
     return PartitionChangeBuilder(state).build(row, target, election)
 
 
-def _complete_reassignment(row: PartitionRow, target: PartitionTarget) -> PartitionTarget:
-    """End a reassignment that the target ISR completes (Kafka 4.2's PartitionReassignmentReplicas).
-
-    All added replicas must be in sync. If the partition will have fewer replicas than before, all that stay must be:
-    otherwise the ISR would shrink without need.
-    """
+def _complete_reassignment(row: PartitionRow, target: PartitionTarget, completion: Completion) -> PartitionTarget:
+    """End a reassignment that the target ISR completes (Kafka's PartitionReassignmentReplicas)."""
     adding = row.adding if target.adding is None else target.adding
     removing = row.removing if target.removing is None else target.removing
     if not adding and not removing:
@@ -211,7 +220,8 @@ def _complete_reassignment(row: PartitionRow, target: PartitionTarget) -> Partit
     isr = row.isr if target.isr is None else target.isr
     staying = tuple(broker_id for broker_id in replicas if broker_id not in removing)
     isr_staying = tuple(broker_id for broker_id in isr if broker_id not in removing)
-    needed = staying if len(adding) < len(removing) else adding
+    needs_all = completion is Completion.ALL or (completion is Completion.ADDED_OR_ALL and len(adding) < len(removing))
+    needed = staying if needs_all else adding
     if not isr_staying or not set(needed) <= set(isr_staying):
         return target
     return msgspec.structs.replace(target, replicas=staying, isr=isr_staying, removing=(), adding=())
@@ -296,11 +306,16 @@ def broker_removal(
     *,
     is_unclean_shutdown: bool = False,
     fenced_before: Container[int] = (),
+    completion: Completion = Completion.ADDED_OR_ALL,
 ) -> Callable[[PartitionRow], PartitionChangeRecord | None]:
     """`remove_broker` as a function of one partition; for the other arguments see PartitionChangeBuilder."""
     election_for = _election_types(state, settings)
     build = PartitionChangeBuilder(
-        state, not_active=broker_id, is_unclean_shutdown=is_unclean_shutdown, fenced_before=fenced_before
+        state,
+        not_active=broker_id,
+        is_unclean_shutdown=is_unclean_shutdown,
+        fenced_before=fenced_before,
+        completion=completion,
     ).build
 
     def remove(row: PartitionRow) -> PartitionChangeRecord | None:

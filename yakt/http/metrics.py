@@ -11,6 +11,7 @@ from prometheus_client.metrics_core import Metric
 from prometheus_client.registry import Collector
 
 from yakt.line.declarations import COMMANDS
+from yakt.metadata.answers import Pairs
 from yakt.node.interface import MetadataService, Traffic
 
 ROLES = ("unattached", "prospective", "candidate", "leader", "follower", "resigned")
@@ -79,20 +80,27 @@ class MetricsPage:
         self._ready = False
         self._tolerates: int | None = None
         self._reasons = 0
+        self._voters: Sequence[Pairs] = ()
+        self._below_min_isr = 0
         self._registry = CollectorRegistry()
         ProcessCollector(registry=self._registry)
         PlatformCollector(registry=self._registry)
         self._registry.register(_Gatherer(self))
 
-    def text(self, *, ready: bool, tolerates: int | None, reasons: int = 0) -> bytes:
+    def text(
+        self, *, ready: bool, tolerates: int | None, reasons: int, voters: Sequence[Pairs], below_min_isr: int
+    ) -> bytes:
         """The whole page. `ready`: whether a write sent to this node would commit.
 
         `tolerates`: how many more voters may fail before writes stop; None if the leader did not say.
-        `reasons`: how many HEALTH gives.
+        `reasons`: how many HEALTH gives. `voters`: the rows of QUORUM SHOW at `yakt follow`. `below_min_isr`: as in
+        SUMMARY.
         """
         self._ready = ready
         self._tolerates = tolerates
         self._reasons = reasons
+        self._voters = voters
+        self._below_min_isr = below_min_isr
         return generate_latest(self._registry)
 
     def collect(self) -> Iterator[Metric]:
@@ -122,12 +130,12 @@ class MetricsPage:
         )
         lag = GaugeMetricFamily(
             "yakt_quorum_voter_lag_records",
-            "Records by which a voter is behind; the leader alone knows.",
+            "Records by which a voter is behind; at the leader, and at yakt follow.",
             labels=["voter"],
         )
         silence = GaugeMetricFamily(
             "yakt_quorum_voter_last_fetch_seconds",
-            "Time since a voter last fetched from the leader, +Inf if it has not; the leader alone knows.",
+            "Time since a voter last fetched from the leader, +Inf if it has not; at the leader, and at yakt follow.",
             labels=["voter"],
         )
         if statistics.role == "leader":
@@ -136,9 +144,14 @@ class MetricsPage:
                     lag.add_metric([str(voter.id)], max(0, statistics.log_end_offset - voter.end_offset))
                 silent_s = inf if voter.last_fetch is None else statistics.now - voter.last_fetch
                 silence.add_metric([str(voter.id)], silent_s)
+        for row in self._voters:
+            if isinstance(records := row["lag"], int):
+                lag.add_metric([str(row["id"])], records)
+            silent_ms = 0 if row["role"] == "leader" else row["last_fetch_ms"]
+            silence.add_metric([str(row["id"])], silent_ms / 1000 if isinstance(silent_ms, int) else inf)
         yield lag
         yield silence
-        yield _gauge("yakt_quorum_voters", "Number of voters.", len(statistics.voters))
+        yield _gauge("yakt_quorum_voters", "Number of voters.", len(self._voters or statistics.voters))
         yield _gauge("yakt_log_start_offset", "First offset in the log.", statistics.log_start_offset)
         yield _gauge("yakt_log_end_offset", "Offset after the last record in the log.", statistics.log_end_offset)
         yield _gauge("yakt_high_watermark_offset", "Offset after the last committed record.", statistics.high_watermark)
@@ -199,6 +212,8 @@ class MetricsPage:
             "Partitions with replicas out of sync.",
             counts.total_under_replicated,
         )
+        text = "Partitions with fewer replicas in sync than min.insync.replicas, which refuse writes with acks=all."
+        yield _gauge("yakt_partitions_below_min_isr", text, self._below_min_isr)
 
     def _listener(self) -> Iterator[Metric]:
         connections = GaugeMetricFamily("yakt_connections", "Open connections.", labels=["listener"])

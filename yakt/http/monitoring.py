@@ -7,7 +7,7 @@ import trio
 from yakt.http.api_request import ApiRequest
 from yakt.http.metrics import Measurements, MetricsPage
 from yakt.metadata.printable import printable
-from yakt.metadata.queries import ShowHealth, ShowQuorum, ShowStatus
+from yakt.metadata.queries import ShowHealth, ShowQuorum, ShowStatus, ShowSummary
 from yakt.node.interface import MetadataService, Traffic
 
 
@@ -56,8 +56,14 @@ class Monitoring:
         """The metrics in Prometheus' text format."""
         health = await request.run(ShowHealth())
         tolerates, reasons = health.pairs.get("tolerates"), health.pairs["reasons"]
+        # A node that only reads is never the leader, so it asks what the leader knows of the voters.
+        is_monitor = health.pairs.get("read_only") and tolerates is not None
+        replicas = (await request.run_related(ShowQuorum())).rows if is_monitor else ()
+        summary = await request.look_up(ShowSummary())
         return self._metrics.text(
             ready=health.pairs["ready"] is True,
             tolerates=tolerates if isinstance(tolerates, int) else None,
             reasons=len(reasons) if isinstance(reasons, list) else 0,
+            voters=[row.pairs for row in replicas if row.kind == "voter"],
+            below_min_isr=int(str(summary.pairs["below_min_isr"])),
         )

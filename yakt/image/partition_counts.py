@@ -17,7 +17,7 @@ class BrokerCounts(dict[int, int]):
 class PartitionCounts:
     """Counts over all partitions that have replicas; deleted partitions have none and do not count.
 
-    `leaderless` and `under_replicated` hold the numbers of such partitions by topic id. Topics and brokers for which
+    `leaderless` and `under_replicated` hold such partitions by topic id and number. Topics and brokers for which
     there is nothing to count are absent.
     """
 
@@ -37,8 +37,8 @@ class PartitionCounts:
         self.reassigning = 0
         self.total_leaderless = 0
         self.total_under_replicated = 0
-        self.leaderless: dict[Uuid, set[int]] = {}
-        self.under_replicated: dict[Uuid, set[int]] = {}
+        self.leaderless: dict[Uuid, dict[int, PartitionRow]] = {}
+        self.under_replicated: dict[Uuid, dict[int, PartitionRow]] = {}
         self.led = BrokerCounts()
         """By broker, the partitions that it leads."""
         self.out_of_sync = BrokerCounts()
@@ -51,12 +51,12 @@ class PartitionCounts:
             return
         self.existing += 1
         if row.leader == NO_LEADER:
-            self.leaderless.setdefault(row.topic_id, set()).add(row.partition)
+            self.leaderless.setdefault(row.topic_id, {})[row.partition] = row
             self.total_leaderless += 1
         else:
             self.led[row.leader] += 1
         if len(row.isr) < len(replicas):
-            self.under_replicated.setdefault(row.topic_id, set()).add(row.partition)
+            self.under_replicated.setdefault(row.topic_id, {})[row.partition] = row
             self.total_under_replicated += 1
             for broker_id in replicas:
                 if broker_id not in row.isr:
@@ -85,10 +85,10 @@ class PartitionCounts:
             self.reassigning -= 1
 
 
-def _discard(by_topic: dict[Uuid, set[int]], row: PartitionRow) -> None:
-    numbers = by_topic[row.topic_id]
-    numbers.remove(row.partition)
-    if not numbers:
+def _discard(by_topic: dict[Uuid, dict[int, PartitionRow]], row: PartitionRow) -> None:
+    rows = by_topic[row.topic_id]
+    del rows[row.partition]
+    if not rows:
         del by_topic[row.topic_id]
 
 

@@ -466,6 +466,24 @@ class BrokerIds(msgspec.Struct, frozen=True):
         return plain_value(value)
 
 
+class TopicNames(msgspec.Struct, frozen=True):
+    """Names of topics, with commas between them or as a list."""
+
+    form: str = "topic,…"
+    choices: tuple[str, ...] = ()
+
+    def read(self, value: Value) -> tuple[str, ...]:
+        """See `ArgumentType.read`."""
+        names = value.split(",") if isinstance(value, str) else value
+        if not isinstance(names, list) or not all(isinstance(name, str) and name.strip() for name in names):
+            raise ValueError(f"must be names of topics with commas between them, such as a,b, not {shown(value)}")
+        return tuple(str(name).strip() for name in names)
+
+    def write(self, value: object) -> Value:
+        """See `ArgumentType.write`."""
+        return plain_value(value)
+
+
 class Assignment(msgspec.Struct, frozen=True):
     """The replicas of each partition, `[[1,2],[2,1]]`."""
 

@@ -15,7 +15,7 @@ from yakt.line.nouns.quotas import QUOTAS
 from yakt.line.nouns.scram import SCRAM
 from yakt.line.nouns.tokens import TOKENS
 from yakt.line.nouns.topics import TOPICS
-from yakt.line.nouns.what_if import WHAT_IF
+from yakt.line.nouns.what_if import MIN_ISR, WHAT_IF
 from yakt.line.registry import Argument, CommandSpec, Example, Option, Registry
 from yakt.metadata.queries import (
     Blame,
@@ -249,6 +249,7 @@ _CHANGES = (
         kind="read",
         text="Count brokers, topics and partitions, and those with problems.",
         command=ShowSummary,
+        options=(MIN_ISR,),
         reply=(
             "brokers",
             "fenced",
@@ -260,6 +261,7 @@ _CHANGES = (
             "reassigning",
             "offset",
             "time",
+            "below_min_isr",
         ),
         notes=("time= is when the newest record was written, in ms; null if there is none.",),
         examples=(Example(line="SUMMARY read=local", text="at once, from what this node has applied"),),

@@ -17,7 +17,9 @@ from yakt.metadata.moments import Moment
 
 
 class ShowSummary(msgspec.Struct, frozen=True, gc=False):
-    """SUMMARY: counts of brokers, topics and partitions, and of their problems."""
+    """SUMMARY: counts of brokers, topics and partitions, and of their problems. `min_isr` as in WhatIfDown."""
+
+    min_isr: int | None = None
 
 
 class ListBrokers(msgspec.Struct, frozen=True, gc=False):
@@ -67,7 +69,7 @@ class ShowTopic(msgspec.Struct, frozen=True, gc=False):
 
 
 class ListPartitions(msgspec.Struct, frozen=True, gc=False):
-    """PARTITION LIST. The keys of pages are `topic:partition`."""
+    """PARTITION LIST. The keys of pages are `topic:partition`. `min_isr` as in WhatIfDown."""
 
     topic: str | None = None
     broker: int | None = None
@@ -77,6 +79,8 @@ class ListPartitions(msgspec.Struct, frozen=True, gc=False):
     after: str | None = None
     full: bool = False
     leader: int | None = None
+    below_min_isr: bool = False
+    min_isr: int | None = None
 
 
 class GetConfigs(msgspec.Struct, frozen=True, gc=False):
@@ -327,23 +331,29 @@ class ShowTimeline(msgspec.Struct, frozen=True, gc=False):
 class WhatIfDown(msgspec.Struct, frozen=True, gc=False):
     """WHATIF DOWN: the partitions that would suffer if these brokers, and those of the rack, were all away.
 
-    `min_isr` stands in for min.insync.replicas where the log has none. The keys of pages are `topic:partition`.
+    `min_isr` stands in for min.insync.replicas where the log has none; None: the node's setting does. `except_topics`
+    do not count, and with `except_unavoidable` neither do partitions with too few replicas to spare one. The keys of
+    pages are `topic:partition`.
     """
 
     brokers: tuple[int, ...] = ()
     rack: str | None = None
-    min_isr: int = 1
+    min_isr: int | None = None
     limit: int = 1000
     after: str | None = None
+    except_topics: tuple[str, ...] = ()
+    except_unavoidable: bool = False
 
 
 class WhatIfEach(msgspec.Struct, frozen=True, gc=False):
     """WHATIF EACH: the counts of WHATIF DOWN for each `unit`, "broker" or "rack", alone."""
 
     unit: str
-    min_isr: int = 1
+    min_isr: int | None = None
     limit: int = 1000
     after: str | None = None
+    except_topics: tuple[str, ...] = ()
+    except_unavoidable: bool = False
 
 
 class CreateSnapshot(msgspec.Struct, frozen=True, gc=False):

@@ -22,6 +22,7 @@ from yakt.node.snapshots import find_snapshot, parse_snapshot_id, read_part, sna
 from yakt.past import log_queries
 from yakt.past.log_rows import rows_of
 from yakt.queries.explain import type_
+from yakt.queries.quorum_outlook import tolerance
 
 HEALTH_S = 1.0
 """How long the commands about the quorum wait for the leader."""
@@ -89,16 +90,18 @@ async def answer(view: LogView, request: Request, viewer: Viewer) -> Result:
 
 
 async def show_health(view: LogView, *, as_voter: bool) -> Answer:
-    """HEALTH. A view is ready if it answers reads."""
+    """HEALTH. A view is ready if it answers reads, whatever the leader says of the voters."""
     reasons = []
     try:
         await view.confirm(Options(timeout_ms=int(HEALTH_S * 1000)))
     except RefusedError:
         reasons.append(f"no leader at {view.name} confirms reads; read=local shows what this node has")
+    reports = None if reasons else await view.voter_reports()
+    tolerates, problems = tolerance(reports) if reports else (None, [])
     if as_voter:
         reasons.append("this node only reads, and never votes")
-    found = [finding.text for finding in view.findings()]
-    return Answer({"ready": not reasons, "reasons": reasons + found, "tolerates": None, "read_only": True})
+    problems += [finding.text for finding in view.findings()]
+    return Answer({"ready": not reasons, "reasons": reasons + problems, "tolerates": tolerates, "read_only": True})
 
 
 def explain_write(view: LogView) -> Answer:

@@ -1,11 +1,13 @@
 """WHATIF at one node: works out forecasts in slices, on a pinned image, and keeps the last ones for further pages."""
 
 import time
+from collections.abc import Awaitable, Callable, Hashable
 
 import attrs
 import msgspec
 import trio
 
+from yakt.errors import RefusedError
 from yakt.image.access import Viewer
 from yakt.metadata.answers import Answer
 from yakt.metadata.limits import WHAT_IF_MS
@@ -13,6 +15,7 @@ from yakt.metadata.request import DEFAULT_OPTIONS, Options
 from yakt.node.log_view import LogView
 from yakt.past.history import SLICE_S
 from yakt.queries import what_if
+from yakt.queries.quorum_outlook import Outlook, Reports, survey
 from yakt.queries.what_if import Circumstances, Forecast, Question
 
 KEPT_MAX = 4
@@ -21,30 +24,58 @@ KEPT_MAX = 4
 
 @attrs.define(eq=False)
 class Forecasts:
-    """One is worked out at a time. They are kept by the hash of the image, which a NoOp leaves as it is."""
+    """One is worked out at a time. They are kept by the hash of the image, which a NoOp leaves as it is.
+
+    `voter_reports` asks the leader which voters count.
+    """
 
     _view: LogView
+    _voter_reports: Callable[[], Awaitable[Reports | None]]
     _turn: trio.Lock = attrs.field(init=False, factory=trio.Lock)
-    _kept: dict[tuple[Question, int, int | None], Forecast] = attrs.field(init=False, factory=dict)
-    """By the question without its page, the hash, and the leader; the oldest first."""
+    _kept: dict[Hashable, Forecast] = attrs.field(init=False, factory=dict)
+    """By the question without its page, and all else that they depend on; the oldest first."""
 
     async def answer(self, question: Question, options: Options, viewer: Viewer) -> Answer:
         """One page of the answer. Raises RefusedError."""
+        view = self._view
         if options.timeout_ms == DEFAULT_OPTIONS.timeout_ms + WHAT_IF_MS:  # that time is not for waiting for a leader
             options = msgspec.structs.replace(options, timeout_ms=DEFAULT_OPTIONS.timeout_ms)
-        await self._view.confirm(options)
+        await view.confirm(options)
+        # Leaving out a topic that the viewer may not see would tell whether it exists.
+        visible = tuple(filter(viewer.sees_topic, question.except_topics))
+        whole = msgspec.structs.replace(question, limit=0, after=None, except_topics=visible)
         async with self._turn:
-            forecast, known = await self._find(question, self._view.history.offset_of(options.at_offset, "at"))
+            offset = view.history.offset_of(options.at_offset, "at")
+            is_present = view.is_live and offset >= view.present.end_offset
+            try:
+                forecast, quorum, skipped = await self._find(whole, offset)
+            except RefusedError as refusal:
+                if doubts := self._doubts(is_present=is_present):
+                    refusal.details = {**refusal.details, "reasons": doubts}
+                raise
+        if is_present:  # The leader is asked last, because a forecast can take long.
+            reports = await self._voter_reports()
+            quorum = survey(view.present.image, view.voter_ids(), reports, is_present=True)
+        known = Circumstances(
+            offset, quorum, view.present.image.skipped or skipped, self._doubts(is_present=is_present)
+        )
         return what_if.answer(forecast, question, known, viewer)
 
-    async def _find(self, question: Question, offset: int) -> tuple[Forecast, Circumstances]:
+    def _doubts(self, *, is_present: bool) -> list[str]:
+        found = [finding.text for finding in self._view.findings() if finding.harm != "none"]
+        if is_present and self._view.leader_id is None:
+            found.append("no leader is known here, so this state may be out of date: HEALTH says why")
+        return found
+
+    async def _find(self, question: Question, offset: int) -> tuple[Forecast, Outlook, int]:
+        """The forecast, what the log tells of the quorum, and the number of records that the state lacks."""
         leader = self._view.leader_id
         async with self._view.history.state_at(offset) as image:
-            voters = self._view.voter_ids() if image.voters is None else [voter.id for voter in image.voters.voters]
-            known = Circumstances(offset, voters, self._view.history.present.skipped or image.skipped)
-            key = msgspec.structs.replace(question, limit=0, after=None), image.hash, leader
+            quorum, skipped = survey(image, self._view.voter_ids(), None, is_present=False), image.skipped
+            completions = what_if.completions_of(image, quorum.voters)
+            key = question, image.hash, leader, completions
             if key in self._kept:
-                return self._kept[key], known
+                return self._kept[key], quorum, skipped
             forecast = Forecast(image, question)
             topics, state = list(image.topics.sorted_keys()), image.pin()
         # The leader's own configs in the log count for its elections. No file does, so that all nodes agree.
@@ -53,11 +84,11 @@ class Forecasts:
         )
         with state:
             began = time.perf_counter()
-            for _ in forecast.work_out(state, topics, settings):
+            for _ in forecast.work_out(state, topics, settings, completions):
                 if time.perf_counter() - began >= SLICE_S:
                     await trio.lowlevel.checkpoint()
                     began = time.perf_counter()
         if len(self._kept) >= KEPT_MAX:
             del self._kept[next(iter(self._kept))]
         self._kept[key] = forecast
-        return forecast, known
+        return forecast, quorum, skipped

@@ -34,6 +34,7 @@ from yakt.past.record_times import RecordTimes
 from yakt.past.service_store import ServiceStore
 from yakt.past.timeline import Timeline
 from yakt.queries import explain
+from yakt.queries.quorum_outlook import Reports
 from yakt.raft.statistics import Progress
 
 READER_ID = NodeId(-1)
@@ -125,6 +126,15 @@ class LogView(ABC):
     @abstractmethod
     def voter_ids(self) -> tuple[int, ...] | None:
         """The voters of the quorum that writes the log; None if they are not known."""
+
+    @property
+    def is_live(self) -> bool:
+        """Whether the log is that of a cluster that runs now."""
+        return False
+
+    async def voter_reports(self) -> Reports | None:
+        """What the leader of a quorum that this node is no part of says of its voters; None if it cannot be asked."""
+        return None
 
     @abstractmethod
     def progress(self) -> Progress:

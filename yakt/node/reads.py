@@ -29,6 +29,7 @@ from yakt.node.submissions import Submissions
 from yakt.node.watch import WatchHub
 from yakt.past import log_queries
 from yakt.queries.answer import answer
+from yakt.queries.quorum_outlook import Reports
 from yakt.raft.statistics import Progress
 
 SLOW_MAX = 1000
@@ -44,7 +45,7 @@ class ReadService:
     def __init__(self, view: LogView, nursery: trio.Nursery, access: AccessRules | None = None) -> None:
         self.view = view
         self._hub = WatchHub(view.history)
-        self._forecasts = Forecasts(view)
+        self._forecasts = Forecasts(view, self._voter_reports)
         self._nursery = nursery
         self._slow_count = 0
         self._is_turn_ending = False
@@ -180,6 +181,9 @@ class ReadService:
             return await log_queries.answers_at(self.view.history, requests, viewer, self.submissions.answers)
         assert isinstance(command, queries.FetchChanges)
         return [await self._fetch(first, command, viewer)]
+
+    async def _voter_reports(self) -> Reports | None:
+        return await self.view.voter_reports()
 
     async def _answer_admin(self, request: Request, viewer: Viewer) -> Result:
         if isinstance(request.command, queries.WhatIfDown | queries.WhatIfEach):

@@ -42,6 +42,10 @@ class ReplicaView(LogView):
     def elections(self) -> int:
         return self.driver.elections
 
+    @property
+    def is_live(self) -> bool:
+        return True
+
     def voter_ids(self) -> tuple[int, ...] | None:
         return self.driver.core.voter_ids or None
 

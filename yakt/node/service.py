@@ -19,6 +19,7 @@ from yakt.node.quorum.voter_addition import add_voter
 from yakt.node.quorum.voter_replacement import replace_voter
 from yakt.node.quorum.voter_state import ensure_voter
 from yakt.node.reads import AwaitedSubmission, ReadService
+from yakt.queries.quorum_outlook import Reports
 from yakt.raft.statistics import Statistics
 
 
@@ -34,6 +35,15 @@ class NodeService(ReadService):
         self._observers = observers
         node.leadership.admit = self.submissions.admit
         node.driver.loader.on_applied = self.note_applied
+
+    async def _voter_reports(self) -> Reports | None:
+        found = await quorum_commands.quorum_health(self.node, trio.current_time() + admin.HEALTH_S)
+        if found is None:
+            return None
+        return {
+            voter: None if voter in found.dependable else f"voter {voter} does not count now: HEALTH says why"
+            for voter in self.driver.core.voter_ids
+        }
 
     async def _answer_admin(self, request: Request, viewer: Viewer) -> Result:
         node = self.node

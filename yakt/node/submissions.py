@@ -148,13 +148,13 @@ class Submissions:
         """The answers to queries from this image, with a refusal for each that cannot be answered."""
         results: list[Result] = []
         origin: Origin | None = None
-        viewer = UNRESTRICTED
+        viewer, min_isr = UNRESTRICTED, self.view.settings.min_insync_replicas
         for request in requests:
             if request.origin is not origin:
                 origin = request.origin
                 viewer = self.viewer(origin)
             try:
-                results.append(answer(image, request.command, viewer))  # type: ignore[arg-type]
+                results.append(answer(image, request.command, viewer, min_isr))  # type: ignore[arg-type]
             except RefusedError as refusal:
                 results.append(refusal.with_traceback(None))  # the traceback would keep all requests in memory
             except Exception as exc:

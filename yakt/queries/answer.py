@@ -20,23 +20,26 @@ from yakt.metadata.queries import Query
 from yakt.metadata.records import NO_LEADER
 from yakt.metadata.rows import BROKER_CONFIG, TOPIC_CONFIG, BrokerRow, PartitionRow, TopicRow
 from yakt.queries import changes, lookups, security
+from yakt.queries.min_isr import Minimums, count_below_min_isr
 from yakt.queries.newer_features import newer_levels
 from yakt.queries.pages import keys_after, number_key, one_row, page, partition_key, with_offset
 
 
-def answer(image: MetadataImage, query: Query, viewer: Viewer = UNRESTRICTED) -> Answer:
+def answer(image: MetadataImage, query: Query, viewer: Viewer = UNRESTRICTED, min_isr: int = 1) -> Answer:
     """Answer from the image as it is now. The caller has checked the query's permission, and lists have only
-    what the viewer may see.
+    what the viewer may see. `min_isr` is min.insync.replicas of the brokers' files, unless the query names it.
 
     Raises RefusedError for an unknown entity, or a wrong `after=`.
     """
     find = _ANSWERS.get(type(query))
     if find is not None:
         return find(image, query)
+    if type(query) in _WITH_MIN_ISR:
+        return _WITH_MIN_ISR[type(query)](image, query, viewer, min_isr)
     return _FILTERED[type(query)](image, query, viewer)
 
 
-def _summary(image: MetadataImage, _query: q.ShowSummary) -> Answer:
+def _summary(image: MetadataImage, query: q.ShowSummary, _viewer: Viewer, min_isr: int) -> Answer:
     counts = image.partition_table.counts
     fenced = shutting_down = 0
     for key in image.brokers.all_keys():
@@ -57,6 +60,7 @@ def _summary(image: MetadataImage, _query: q.ShowSummary) -> Answer:
             "offset": image.end_offset,
             "epoch": image.epoch,
             "time": image.timestamp_ms or None,
+            "below_min_isr": count_below_min_isr(image, query.min_isr or min_isr),
         }
     )
 
@@ -90,17 +94,20 @@ def _topic(image: MetadataImage, query: q.ShowTopic) -> Answer:
     )
 
 
-def _topics(image: MetadataImage, query: q.ListTopics, viewer: Viewer) -> Answer:
+def _topics(image: MetadataImage, query: q.ListTopics, viewer: Viewer, min_isr: int) -> Answer:
     matches = _matcher(query.match)
     counts = image.partition_table.counts
+    minimums = Minimums(image, min_isr) if query.counts else None
 
     def describe_topic(row: TopicRow) -> Pairs:
-        if not query.counts:
+        if minimums is None:
             return describe.topic(row)
+        short = counts.under_replicated.get(row.id, {})
         return {
             **describe.topic(row),
             "leaderless": len(counts.leaderless.get(row.id, ())),
-            "under_replicated": len(counts.under_replicated.get(row.id, ())),
+            "under_replicated": len(short),
+            "below_min_isr": minimums.count_below(short.values()),
         }
 
     def is_wanted(row: TopicRow) -> bool:
@@ -125,10 +132,11 @@ def _topics_of(image: MetadataImage, ids: Collection[Uuid]) -> list[str] | None:
     return sorted(name for name in map(image.topic_names.get, ids) if name is not None)
 
 
-def _partitions(image: MetadataImage, query: q.ListPartitions, viewer: Viewer) -> Answer:
+def _partitions(image: MetadataImage, query: q.ListPartitions, viewer: Viewer, min_isr: int) -> Answer:
     if query.topic is not None:
         find_topic(image, query.topic)
     after = partition_key(query.after)
+    minimums = Minimums(image, query.min_isr or min_isr) if query.below_min_isr else None
 
     def is_wanted(row: PartitionRow) -> bool:
         return (
@@ -137,10 +145,11 @@ def _partitions(image: MetadataImage, query: q.ListPartitions, viewer: Viewer) -
             and (query.leader is None or query.leader == row.leader)
             and (not query.leaderless or row.leader == NO_LEADER)
             and (not query.under_replicated or len(row.isr) < len(row.replicas))
+            and (minimums is None or len(row.isr) < minimums.of(row))
             and viewer.sees_topic(row.topic)
         )
 
-    wanted = filter(is_wanted, _partitions_after(image, query, after))
+    wanted = filter(is_wanted, _partitions_after(image, query, after, minimums))
     return page(
         image,
         "partition",
@@ -153,7 +162,7 @@ def _partitions(image: MetadataImage, query: q.ListPartitions, viewer: Viewer) -
 
 
 def _partitions_after(
-    image: MetadataImage, query: q.ListPartitions, after: tuple[str, int] | None
+    image: MetadataImage, query: q.ListPartitions, after: tuple[str, int] | None, minimums: Minimums | None
 ) -> Iterator[PartitionRow]:
     """The partitions after a key, by topic and number.
 
@@ -168,6 +177,8 @@ def _partitions_after(
     with_problems = (
         counts.leaderless if query.leaderless else counts.under_replicated if query.under_replicated else None
     )
+    if minimums is not None:
+        with_problems = minimums.topics_below(counts.under_replicated)
     names: list[str] | None = None
     if query.topic is not None:
         names = [query.topic]
@@ -265,7 +276,6 @@ def _producer(image: MetadataImage, query: q.ShowProducer) -> Answer:
 
 
 _ANSWERS: Mapping[type, Callable[[MetadataImage, Any], Answer]] = {
-    q.ShowSummary: _summary,
     q.GetConfigs: _configs,
     q.ShowTopic: _topic,
     q.ListBrokers: _brokers,
@@ -282,12 +292,16 @@ _ANSWERS: Mapping[type, Callable[[MetadataImage, Any], Answer]] = {
 }
 """By the class of the query. To look it up is much faster than to match one pattern after the other."""
 _FILTERED: Mapping[type, Callable[[MetadataImage, Any, Viewer], Answer]] = {
-    q.ListTopics: _topics,
-    q.ListPartitions: _partitions,
     q.ListTokens: security.tokens,
     q.FetchChanges: changes.fetch,
     q.FindUuids: lookups.uuids,
     q.FindTopicsWith: lookups.topics_with,
 }
 """Queries whose answers only have what the client may see."""
-assert {*_ANSWERS, *_FILTERED} == {*Query.__args__}
+_WITH_MIN_ISR: Mapping[type, Callable[[MetadataImage, Any, Viewer, int], Answer]] = {
+    q.ShowSummary: _summary,
+    q.ListTopics: _topics,
+    q.ListPartitions: _partitions,
+}
+"""Queries that also need the value that the brokers' files have for min.insync.replicas."""
+assert {*_ANSWERS, *_FILTERED, *_WITH_MIN_ISR} == {*Query.__args__}

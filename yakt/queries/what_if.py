@@ -3,6 +3,8 @@
 The controller's own rules decide (`partition_change.broker_removal`). A controller fences one broker after the other,
 even if they all fail at once, and so does this, by rising id. No partition depends on another, so one pass over all
 partitions serves any number of outages, and the state is only read.
+
+`safe=true` is a promise, so it needs all that it rests on: a whole state, and a quorum that is known to last.
 """
 
 from bisect import bisect_right
@@ -13,8 +15,7 @@ from typing import Any, Literal, TypeAlias
 
 import msgspec
 
-from yakt.controller.eligible_leaders import configured_min_insync_replicas
-from yakt.controller.partition_change import broker_removal
+from yakt.controller.partition_change import Completion, broker_removal
 from yakt.errors import RefusedError
 from yakt.image.access import Viewer
 from yakt.image.lookups import find_broker
@@ -22,16 +23,22 @@ from yakt.image.replay.topics import changed_partition
 from yakt.image.shared_values import SharedValues
 from yakt.image.state import State
 from yakt.metadata.answers import Answer, Pairs, Row
+from yakt.metadata.features import METADATA_VERSION, supported_levels
 from yakt.metadata.queries import WhatIfDown, WhatIfEach
 from yakt.metadata.records import NO_LEADER
 from yakt.metadata.rows import RECOVERING, PartitionRow
 from yakt.metadata.settings import ControllerSettings
+from yakt.queries.min_isr import Minimums
 from yakt.queries.pages import number_key, partition_key
+from yakt.queries.quorum_outlook import Outlook
 
 Question: TypeAlias = WhatIfDown | WhatIfEach
 Effect: TypeAlias = Literal["offline", "unclean", "below_min_isr"]
 EFFECTS: tuple[Effect, ...] = ("offline", "unclean", "below_min_isr")
 """The worst first."""
+_RANKS = {effect: rank for rank, effect in enumerate((*EFFECTS, None))}
+_LEVEL_OF_3_7, _LEVEL_OF_4_1 = 19, 27
+"""The highest metadata.version that these releases of Kafka support."""
 PIECE = 50
 """How many partitions are looked at between two pauses: about a millisecond of work."""
 
@@ -58,62 +65,104 @@ class Outage:
         self.name = name
         self.effects = Counter[Effect]()
         self.moved = 0
+        self.left_out = 0
 
 
 class Forecast:
     """The answer to one question about one state, for all pages and all viewers. It is complete after `work_out`.
 
-    Raises RefusedError: UNKNOWN_BROKER, or BAD_ARGUMENT for a rack that no broker is in.
+    Raises RefusedError: UNKNOWN_BROKER, or BAD_ARGUMENT for a rack that no broker is in, or if there is no broker.
     """
 
     def __init__(self, state: State, question: Question) -> None:
-        self._is_down = isinstance(question, WhatIfDown)
-        self._fallback = question.min_isr
+        self._question = question
+        self._excepted = frozenset(question.except_topics)
         self.outages = _outages(state, question)
         self.harms: list[Harm] = []
         """By topic and number; only for WHATIF DOWN."""
+        self.left_out = 0
+        """The partitions that would suffer from an outage, but do not count."""
+        self.left_out_topics: set[str] = set()
         self.assumed_min_isr: int | None = None
+        self.assumed_release: str | None = None
 
-    def work_out(self, state: State, topics: Sequence[str], settings: ControllerSettings) -> Iterator[None]:
-        """Go through all partitions, and yield now and then. `topics` are the sorted names of all topics."""
+    def work_out(
+        self,
+        state: State,
+        topics: Sequence[str],
+        settings: ControllerSettings,
+        completions: Sequence[Completion] = (Completion.ADDED_OR_ALL,),
+    ) -> Iterator[None]:
+        """Go through all partitions, and yield now and then. `topics` are the sorted names of all topics.
+
+        `completions` are the rules that the controller may have: the one that does the most harm counts.
+        """
         outage_of = {broker_id: outage for outage in self.outages for broker_id in outage.brokers}
-        fencing = _Fencing(state, settings, self.outages)
+        fencings = [_Fencing(state, settings, self.outages, completion) for completion in completions]
+        minimums = Minimums(state, self._question.min_isr or settings.min_insync_replicas)
         left = PIECE
         for name in topics:
             topic = state.topics.get(name)
             assert topic is not None
-            min_isr = configured_min_insync_replicas(state, name)
             for row in state.partitions_of(topic):
                 if row.leader != NO_LEADER:
+                    is_left_out = False
                     for outage in {outage_of[member] for member in row.isr if member in outage_of}:
                         away = [member for member in row.replicas if outage_of.get(member) is outage]
-                        self._note(outage, row, fencing.after(row, away), min_isr)
+                        after = self._worst(row, away, fencings, minimums)
+                        is_left_out |= self._note(outage, row, after, len(away), minimums)
+                    self.left_out += is_left_out
                 left -= 1
                 if not left:
                     left = PIECE
                     yield
 
-    def _note(self, outage: Outage, before: PartitionRow, after: PartitionRow, min_isr: int | None) -> None:
+    def _worst(
+        self, row: PartitionRow, away: Sequence[int], fencings: Sequence["_Fencing"], minimums: Minimums
+    ) -> PartitionRow:
+        if len(fencings) == 1 or not (row.adding or row.removing):
+            return fencings[0].after(row, away)
+        outcomes = {fencing.completion: fencing.after(row, away) for fencing in fencings}
+        ranks = {rule: _RANKS[_effect(row, after, minimums.of(after))] for rule, after in outcomes.items()}
+        worst = min(ranks, key=ranks.__getitem__)
+        if any(after != outcomes[worst] for after in outcomes.values()):
+            self.assumed_release = worst.value
+        return outcomes[worst]
+
+    def _note(self, outage: Outage, before: PartitionRow, after: PartitionRow, away: int, minimums: Minimums) -> bool:
+        """Count what the outage, which takes `away` of its replicas, does to a partition. True: it is left out."""
+        min_isr = minimums.in_log(after)
         if min_isr is None:
-            min_isr = self.assumed_min_isr = self._fallback
+            min_isr = self.assumed_min_isr = minimums.fallback
         min_isr = min(min_isr, len(after.replicas))
         outage.moved += after.leader not in (before.leader, NO_LEADER)
         effect = _effect(before, after, min_isr)
-        if effect is not None:
-            outage.effects[effect] += 1
-            if self._is_down:
-                self.harms.append(Harm(after.topic, after.partition, effect, after.leader, after.isr, min_isr))
+        if effect is None:
+            return False
+        # Once a replica is missing already, waiting for it would help, however few there are.
+        is_unavoidable = away == 1 and len(before.isr) == len(before.replicas) == min_isr
+        if before.topic in self._excepted or (is_unavoidable and self._question.except_unavoidable):
+            outage.left_out += 1
+            self.left_out_topics.add(before.topic)
+            return True
+        outage.effects[effect] += 1
+        if isinstance(self._question, WhatIfDown):
+            self.harms.append(Harm(after.topic, after.partition, effect, after.leader, after.isr, min_isr))
+        return False
 
 
 class _Fencing:
     """Fences the brokers of an outage for one partition at a time, without changing the state."""
 
-    def __init__(self, state: State, settings: ControllerSettings, outages: Iterable[Outage]) -> None:
+    def __init__(
+        self, state: State, settings: ControllerSettings, outages: Iterable[Outage], completion: Completion
+    ) -> None:
+        self.completion = completion
         self._shared = SharedValues()
         self._removals = {
-            broker_id: broker_removal(state, settings, broker_id, fenced_before=outage.brokers[:place])
+            one: broker_removal(state, settings, one, fenced_before=outage.brokers[:place], completion=completion)
             for outage in outages
-            for place, broker_id in enumerate(outage.brokers)
+            for place, one in enumerate(outage.brokers)
         }
 
     def after(self, row: PartitionRow, away: Iterable[int]) -> PartitionRow:
@@ -123,6 +172,20 @@ class _Fencing:
             if broker_id in row.isr and (change := self._removals[broker_id](row)) is not None:
                 row = changed_partition(self._shared, row, change, row.offset)
         return row
+
+
+def completions_of(state: State, voters: Collection[int]) -> tuple[Completion, ...]:
+    """The rules that the controller which fences the brokers may have, by what the voters have registered."""
+    found: set[Completion] = set()
+    for row in [state.controllers.get(voter) for voter in voters] or [None]:
+        most = None if row is None else supported_levels(row.record.features, METADATA_VERSION).most
+        if (most or state.metadata_version) > _LEVEL_OF_4_1:
+            found.add(Completion.ADDED_OR_ALL)
+        elif most and most > _LEVEL_OF_3_7:
+            found.add(Completion.ALL)
+        else:
+            found.update(Completion)
+    return tuple(rule for rule in reversed(Completion) if rule in found)
 
 
 def _effect(before: PartitionRow, after: PartitionRow, min_isr: int) -> Effect | None:
@@ -141,6 +204,9 @@ def _outages(state: State, question: Question) -> list[Outage]:
     if isinstance(question, WhatIfDown):
         return [Outage(_selected(state, question))]
     if question.unit == "broker":
+        if not state.broker_ids():
+            message = f"no broker is registered at offset {state.end_offset}, so there is nothing to judge"
+            raise RefusedError("BAD_ARGUMENT", message, details={"key": "unit"}, hint="HEALTH")
         return [Outage((broker_id,), broker_id) for broker_id in state.broker_ids()]
     racks = _racks(state)
     if without := [row.id for row in state.brokers.rows() if not row.rack]:
@@ -180,12 +246,13 @@ def _racks(state: State) -> dict[str, list[int]]:
 
 
 class Circumstances(msgspec.Struct, frozen=True):
-    """What an answer needs besides the forecast. `voters` is None if they are not known; `skipped` counts the records
-    that the state lacks."""
+    """What an answer needs besides the forecast. `skipped` counts the records that the state lacks, and `doubts` say
+    why else it may not be that of the cluster: with either, nothing is safe."""
 
     offset: int
-    voters: Collection[int] | None
+    quorum: Outlook
     skipped: int = 0
+    doubts: Sequence[str] = ()
 
 
 def answer(forecast: Forecast, question: Question, known: Circumstances, viewer: Viewer) -> Answer:
@@ -199,25 +266,34 @@ def answer(forecast: Forecast, question: Question, known: Circumstances, viewer:
         pairs: Pairs = {"safe": verdict["safe"], "brokers": list(outage.brokers), **verdict}
         found = _partition_rows(forecast.harms, question.after, viewer)
     else:
-        pairs = {"safe": not known.skipped and all(_verdict(outage, known)["safe"] for outage in forecast.outages)}
+        pairs = {"safe": all(_verdict(outage, known)["safe"] for outage in forecast.outages)}
         found = _outage_rows(forecast.outages, question, known)
     keyed = list(islice(found, question.limit + 1))
     rows = [row for _, row in keyed[: question.limit]]
     pairs |= {"assumed_min_isr": forecast.assumed_min_isr, "count": len(rows), "offset": known.offset}
-    if known.skipped:
-        pairs["skipped"] = known.skipped
+    if _leaves_out(question):
+        pairs |= {"left_out": forecast.left_out, "left_out_topics": len(forecast.left_out_topics)}
+    reasons = [*known.doubts, *(reason for one in forecast.outages for reason in known.quorum.reasons(one.brokers))]
+    seldom: Pairs = {
+        "assumed_release": forecast.assumed_release,
+        "assumed_voters": list(known.quorum.voters) if known.quorum.is_assumed else None,
+        "skipped": known.skipped,
+        "reasons": list(dict.fromkeys(reasons)),
+    }
+    pairs |= {key: value for key, value in seldom.items() if value}
     if len(keyed) > len(rows):
         pairs["next"] = keyed[-2][0]
     return Answer(pairs, rows)
 
 
+def _leaves_out(question: Question) -> bool:
+    return bool(question.except_topics) or question.except_unavoidable
+
+
 def _verdict(outage: Outage, known: Circumstances) -> Pairs:
-    quorum = "unknown"
-    if known.voters is not None:
-        left = sum(voter not in outage.brokers for voter in known.voters)
-        quorum = "kept" if 2 * left > len(known.voters) else "lost"
+    quorum = known.quorum.fate(outage.brokers)
     return {
-        "safe": not outage.effects and quorum != "lost" and not known.skipped,
+        "safe": not outage.effects and quorum == "kept" and not known.skipped and not known.doubts,
         **{effect: outage.effects[effect] for effect in EFFECTS},
         "moved": outage.moved,
         "quorum": quorum,
@@ -243,7 +319,7 @@ def _outage_rows(outages: Sequence[Outage], question: WhatIfEach, known: Circums
         after: Any = question.after if is_rack else number_key(question.after)
         start = bisect_right(outages, after, key=lambda outage: outage.name)
     for outage in outages[start:]:
-        yield (
-            str(outage.name),
-            Row(question.unit, {"name" if is_rack else "id": outage.name, **_verdict(outage, known)}),
-        )
+        pairs: Pairs = {"name" if is_rack else "id": outage.name, **_verdict(outage, known)}
+        if _leaves_out(question):
+            pairs["left_out"] = outage.left_out
+        yield str(outage.name), Row(question.unit, pairs)

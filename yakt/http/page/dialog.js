@@ -91,7 +91,7 @@ function lineOf({ kind, name, asked, askedAt, answerAfter }) {
   const rest = `${answerAfter.length ? ` after=${quoted(answerAfter.at(-1))}` : ""}${at} read=local`;
   if (asked === "history") return `HISTORY ${entity} say=true newest=true limit=${HISTORY_ROWS}${rest} timeout=60000`;
   const who = { broker: `DOWN brokers=[${Number(name)}]`, rack: `DOWN rack=${quoted(name)}`, restart: `EACH ${quoted(name)}` }[kind];
-  return `WHATIF ${who} min-isr=${state.minIsr} limit=${PAGE}${rest}`;
+  return `WHATIF ${who}${state.minIsr === null ? "" : ` min-isr=${state.minIsr}`} limit=${PAGE}${rest}`;
 }
 
 function close() {

@@ -2,7 +2,7 @@
 
 import { h, icon } from "./dom.js";
 import { link, pagerOf, sign, table } from "./parts.js";
-import { many, number } from "./words.js";
+import { many, number, sentence } from "./words.js";
 
 const EFFECTS = {
   offline: ["bad", "offline", "would have no leader: clients could neither write nor read."],
@@ -28,7 +28,7 @@ export function lossView(state, subject, { assume, turnAnswer }) {
   return [
     headline(levelOf(pairs), `${pairs.safe ? "Safe" : "Not safe"} to take ${subject} down`),
     h("ul", { key: "findings" }, findings.filter(Boolean).map((text) => h("li", {}, text))),
-    doubts(state, pairs, assume),
+    doubts(pairs, assume),
     isHidden && h("p", { class: "note", key: "hidden" }, `${number(harmed - rows.length)} of them belong to topics that you may not see.`),
     rows.length > 0 && table("harmed", "The partitions that would suffer, as they would be", ["Partition", "Effect", ["Leader", "n"], ["In sync", "less"], ["Needed", "n less"]], rows.map((row) => {
       const name = `${row.topic}:${row.partition}`;
@@ -46,7 +46,7 @@ export function restartView(state, { assume, turnAnswer }) {
   const columns = [unit === "rack" ? "Rack" : "Broker", "Alone down", ["Offline", "n"], ["Unclean", "n less"], ["Too few in sync", "n"], ["New leaders", "n less"]];
   return [
     headline(pairs.safe ? "ok" : "warn", pairs.safe ? `Safe to restart one ${unit} at a time` : `Not every ${unit} is safe to restart`),
-    doubts(state, pairs, assume),
+    doubts(pairs, assume),
     table("each", "Partitions that would suffer, if all replicas catch up between two restarts", columns, rows.map((row) => [
       row.name ?? row.id,
       [link(unit, row.name ?? row.id, row.name ?? `Broker ${row.id}`), sign(levelOf(row), row.safe ? "safe" : row.quorum === "lost" ? "quorum lost" : "not safe"), ...[row.offline, row.unclean, row.below_min_isr, row.moved].map(number)],
@@ -55,12 +55,12 @@ export function restartView(state, { assume, turnAnswer }) {
   ];
 }
 
-/** What the forecast could not know. */
-function doubts({ minIsr }, pairs, assume) {
-  const choice = h("select", { onchange: (event) => assume(Number(event.target.value)) }, [1, 2, 3, 4, 5].map((value) => h("option", { selected: value === minIsr }, value)));
+/** What else than partitions makes it unsafe, and what the forecast could not know. */
+function doubts(pairs, assume) {
+  const choice = h("select", { onchange: (event) => assume(Number(event.target.value)) }, [1, 2, 3, 4, 5].map((value) => h("option", { selected: value === pairs.assumed_min_isr }, value)));
   return [
-    pairs.skipped > 0 && h("p", { class: "note", key: "skipped" }, `This release skipped ${many(pairs.skipped, "record")} of the log, so nothing can be called safe.`),
-    pairs.quorum === "unknown" && h("p", { class: "note", key: "voters" }, "The voters are not known. If these brokers are also controllers, make sure that a majority stays."),
+    (pairs.reasons ?? []).map((reason) => h("p", { class: "note", key: reason }, sentence(reason))),
+    pairs.assumed_release && h("p", { class: "note", key: "release" }, `The release of the controllers is not certain. Reassignments are taken to end as in Kafka ${pairs.assumed_release}.`),
     pairs.assumed_min_isr !== null && h("p", { class: "note", key: "assumed" }, "Some topics have no min.insync.replicas in the log. ", h("label", {}, "Assume that the brokers' files have ", choice)),
   ];
 }

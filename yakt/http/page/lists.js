@@ -18,6 +18,7 @@ function wanted(when) {
   const { brokers, topics, open } = state;
   const list = [
     [`PARTITION LIST leaderless=true limit=${PROBLEMS} ${when}`, (reply) => (state.problems.leaderless = reply)],
+    [`PARTITION LIST below-min-isr=true limit=${PROBLEMS} ${when}`, (reply) => (state.problems.below = reply)],
     [`PARTITION LIST under-replicated=true limit=${PROBLEMS} ${when}`, (reply) => (state.problems.under = reply)],
     [`BROKER LIST fenced=true counts=true limit=${PROBLEMS} ${when}`, (reply) => (state.problems.fenced = reply)],
     [`BROKER LIST limit=${TILES} ${when}`, (reply) => (state.tiles = reply.ok ? reply.rows : state.tiles)],

@@ -43,6 +43,7 @@ export const pagerOf = ({ rows, pairs }, after, what, turn) =>
 
 export function topicCondition(row) {
   if (row.leaderless) return sign("bad", `${number(row.leaderless)} without a leader`);
+  if (row.below_min_isr) return sign("bad", `${number(row.below_min_isr)} below minimum`);
   if (row.under_replicated) return sign("warn", `${number(row.under_replicated)} short of replicas`);
   return row.partitions ? sign("ok", "in sync") : sign("off", "no partitions");
 }

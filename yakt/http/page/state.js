@@ -15,13 +15,13 @@ export const state = {
   feed: { groups: [], isLoading: true }, // groups of events, newest first
   pastFeed: { groups: [] }, // the same, up to the moment that is shown
   isFeedPaused: false,
-  problems: { leaderless: null, under: null, fenced: null },
+  problems: { leaderless: null, below: null, under: null, fenced: null },
   tiles: null, // every broker, for the tiles
   brokers: { rows: null, search: "", after: [], next: null, fenced: false },
   topics: { rows: null, search: "", after: [], next: null, problems: false },
   open: null, // what the dialog is about: {kind, name, after}, the question that is asked, and its answer
   opened: {}, // and the replies about it
-  minIsr: 1, // for forecasts about topics that have no min.insync.replicas in the log
+  minIsr: null, // for forecasts about topics that have no min.insync.replicas in the log; null: the node's setting
   points: { time: [], median: [], slowest: [], lag: new Map() }, // of the charts
   commitsPerSecond: null,
 };

@@ -27,6 +27,7 @@ export function verdictView(state) {
     ["Topics", number(summary.topics), ""],
     ["Partitions", number(summary.partitions), summary.reassigning ? `${number(summary.reassigning)} moving` : ""],
     ["Without a leader", number(summary.leaderless), ""],
+    ["Below minimum", number(summary.below_min_isr), ""],
     ["Short of replicas", number(summary.under_replicated), ""],
     ...(state.status?.read_only ? [] : [["Commits / s", state.past === null ? number(state.commitsPerSecond === null ? null : Math.round(state.commitsPerSecond)) : "–", ""]]),
     ["Offset", number(summary.offset), ""],
@@ -68,7 +69,7 @@ export function problemsView(state) {
   for (const row of fenced.length > 3 ? [] : fenced)
     say(`broker-${row.id}`, "warn", [link("broker", row.id, `Broker ${row.id}`), " is fenced"], row.replicas ? `It holds ${many(row.replicas, "replica")}, ${number(row.out_of_sync)} of them out of sync.` : "It holds no replicas.");
   const partitions = new Map();
-  for (const reply of [problems.leaderless, problems.under]) for (const row of reply?.rows ?? []) partitions.set(`${row.topic}:${row.partition}`, row);
+  for (const reply of [problems.leaderless, problems.below, problems.under]) for (const row of reply?.rows ?? []) partitions.set(`${row.topic}:${row.partition}`, partitions.get(`${row.topic}:${row.partition}`) ?? { ...row, isBelow: reply === problems.below });
   const rows = [...partitions.values()].slice(0, PROBLEMS);
   if (!list.length && !rows.length)
     return h("p", { class: "empty" }, sign("ok", isNow ? "Nothing is wrong as far as this node can see." : "Nothing was wrong with the metadata."));

@@ -72,6 +72,8 @@ function verdictOf(summary, context, is) {
   const them = summary.leaderless === 1 ? "it" : "them";
   if (summary.leaderless > 0)
     return { level: "bad", title: `${many(summary.leaderless, "partition")} without a leader`, more: `Clients ${can} neither write to ${them} nor read from ${them}. ${context}` };
+  if (summary.below_min_isr > 0)
+    return { level: "bad", title: `${many(summary.below_min_isr, "partition")} below the minimum of replicas`, more: `Fewer replicas than min.insync.replicas ${are} in sync, so writes with acks=all ${are} refused. ${context}` };
   if (summary.under_replicated > 0)
     return { level: "warn", title: `${many(summary.under_replicated, "partition")} short of replicas`, more: `Clients ${can} use ${summary.under_replicated === 1 ? "it" : "them all"}, but fewer replicas than wanted ${are} in sync. ${context}` };
   if (summary.fenced > 0)
@@ -115,6 +117,7 @@ const list = (items) => (items.length < 2 ? items.join("") : `${items.slice(0, -
 export function condition(row) {
   const missing = row.replicas.filter((id) => !row.isr.includes(id));
   if (row.leader === -1) return { level: "bad", text: `no leader; last in sync: ${[...row.isr, ...(row.elr ?? [])].join(", ") || "none"}` };
+  if (row.isBelow) return { level: "bad", text: `below minimum; in sync: ${row.isr.join(", ")}` };
   if (row.adding.length || row.removing.length) return { level: "move", text: `moving: + ${row.adding.join(", ") || "none"}, − ${row.removing.join(", ") || "none"}` };
   if (missing.length) return { level: "warn", text: `out of sync: ${missing.length === 1 ? "broker" : "brokers"} ${missing.join(", ")}` };
   return { level: "ok", text: "in sync" };

@@ -3,6 +3,7 @@
 from yakt.line.arguments import INT32_MAX, Boolean, BrokerIds, Integer
 from yakt.line.common_options import FULL
 from yakt.line.nouns.common_arguments import ID, NAME, PARTITION
+from yakt.line.nouns.what_if import MIN_ISR
 from yakt.line.registry import Argument, CommandSpec, Example, Option
 from yakt.metadata.commands import (
     AddPartitions,
@@ -152,6 +153,12 @@ PARTITIONS = (
                 type=Boolean(),
                 text="true: only partitions with replicas that are not in sync",
             ),
+            Option(
+                key="below-min-isr",
+                type=Boolean(),
+                text="true: only partitions with too few replicas in sync for writes with acks=all",
+            ),
+            MIN_ISR,
             FULL,
         ),
         paged=True,

@@ -94,7 +94,7 @@ TOPICS = (
             Option(
                 key="counts",
                 type=Boolean(),
-                text="true: with the numbers of such partitions, as leaderless= and under_replicated=",
+                text="true: with the numbers of such partitions, as leaderless=, under_replicated= and below_min_isr=",
             ),
             FULL,
         ),

@@ -2,17 +2,30 @@
 
 from collections.abc import Mapping
 
-from yakt.line.arguments import REPLICAS_MAX, BrokerIds, Choice, Integer, Text
+from yakt.line.arguments import REPLICAS_MAX, Boolean, BrokerIds, Choice, Integer, Text, TopicNames
 from yakt.line.registry import Argument, CommandSpec, Example, Option
 from yakt.metadata.limits import WHAT_IF_MS
 from yakt.metadata.queries import WhatIfDown, WhatIfEach
 
-_MIN_ISR = Option(
+MIN_ISR = Option(
     key="min-isr",
     type=Integer(1, REPLICAS_MAX),
-    text="min.insync.replicas of the brokers' files, for topics that have none in the log (default: 1)",
+    text="min.insync.replicas of the brokers' files, where the log has none (default: the node's setting, or 1)",
 )
-_EXIT_STATUS = "With safe=false, `yakt whatif` exits with status 5. Without timeout=, it may work for two minutes."
+_OPTIONS = (
+    MIN_ISR,
+    Option(key="except", type=TopicNames(), text="these topics do not count", fields=("except_topics",)),
+    Option(
+        key="except-unavoidable",
+        type=Boolean(),
+        text="true: partitions do not count that are fully in sync, but have too few replicas to spare one",
+    ),
+)
+_NOTES = (
+    "reasons= says what else than partitions makes it unsafe: the quorum, or something that is not known.",
+    "left_out= counts the partitions that would suffer but do not count, and left_out_topics= their topics.",
+    "With safe=false, `yakt whatif` exits with status 5. Without timeout=, it may work for two minutes.",
+)
 
 
 def _refuse_no_selection(fields: Mapping[str, object]) -> None:
@@ -29,7 +42,7 @@ WHAT_IF = (
         options=(
             Option(key="brokers", type=BrokerIds(), text="the brokers that are away"),
             Option(key="rack", type=Text(low=1), text="all brokers of this rack are away"),
-            _MIN_ISR,
+            *_OPTIONS,
         ),
         paged=True,
         works_ms=WHAT_IF_MS,
@@ -50,13 +63,14 @@ WHAT_IF = (
         notes=(
             "effect= is offline (no leader), unclean (a leader that may lack records) or below_min_isr (no acks=all).",
             "leader= and isr= are the state afterwards. moved= counts all partitions that get another leader.",
-            "quorum= is lost if these ids are also voters and no majority remains, otherwise kept or unknown.",
+            "quorum= is kept if a majority of the voters is known to work without these ids, else lost or unknown.",
             "The log lacks the brokers' files: assumed_min_isr= is min-isr= if that was needed, otherwise null.",
-            _EXIT_STATUS,
+            *_NOTES,
         ),
         examples=(
             Example(line="WHATIF DOWN brokers=[11]", text="may broker 11 be restarted now?"),
             Example(line="WHATIF DOWN rack=r1 min-isr=2", text="if the brokers' files have min.insync.replicas=2"),
+            Example(line="WHATIF DOWN brokers=[11] except=scratch", text="if the topic scratch may be offline"),
         ),
     ),
     CommandSpec(
@@ -65,12 +79,12 @@ WHAT_IF = (
         text="Count the partitions that would suffer if each broker or rack alone were away, as in a rolling restart.",
         command=WhatIfEach,
         arguments=(Argument(name="unit", type=Choice(("broker", "rack")), text="what is away at a time"),),
-        options=(_MIN_ISR,),
+        options=_OPTIONS,
         paged=True,
         works_ms=WHAT_IF_MS,
         rows=("broker", "rack"),
         reply=("safe", "assumed_min_isr", "count", "offset"),
-        notes=("Each line has the counts of WHATIF DOWN. safe= in the OK is about all pages.", _EXIT_STATUS),
+        notes=("Each line has the counts of WHATIF DOWN. safe= in the OK is about all pages.", *_NOTES),
         examples=(Example(line="WHATIF EACH broker", text="would a rolling restart harm any partition?"),),
     ),
 )

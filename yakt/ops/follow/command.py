@@ -7,8 +7,10 @@ import tempfile
 from contextlib import ExitStack
 from pathlib import Path
 
+import attrs
 import trio
 
+from yakt.config.settings import ControllerConfig
 from yakt.errors import YaktError
 from yakt.kafka.client import ClientSettings
 from yakt.logger import logger
@@ -38,6 +40,13 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
     add("--http", type=_address, metavar="ADDR", help=f"serve HTTP and the live page here (default: {HTTP})")
     add("--cluster-id", type=_cluster_id, metavar="ID", help="the id of the cluster, if Kafka does not tell it")
     add("--command-config", type=Path, metavar="FILE", help="the properties of Kafka's tools, for TLS and SASL")
+    add(
+        "--min-isr",
+        type=_min_isr,
+        default=1,
+        metavar="N",
+        help="min.insync.replicas of the brokers' files (default: 1)",
+    )
     add("--config", type=Path, metavar="FILE", help="a file with a node's tables [log], [tls] and [access]")
 
 
@@ -51,6 +60,12 @@ def _address(text: str) -> Address:
 def _controllers(text: str) -> tuple[Address, ...]:
     """The value of controller.quorum.voters, with its ids, is taken too."""
     return tuple(dict.fromkeys(_address(re.sub(r"^[0-9]+@", "", one.strip())) for one in text.split(",")))
+
+
+def _min_isr(text: str) -> int:
+    if not re.fullmatch(r"[1-9][0-9]{0,3}", text):
+        raise argparse.ArgumentTypeError(f"{text[:40]!r} is not a number of replicas, such as 2")
+    return int(text)
 
 
 def _cluster_id(text: str) -> str:
@@ -71,5 +86,6 @@ def run(arguments: argparse.Namespace) -> int:
     with ExitStack() as stack:
         data = arguments.data or Path(stack.enter_context(tempfile.TemporaryDirectory(prefix="yakt-follow-")))
         config = reading_config("", data, arguments.line, http, log=log, access=access, tls=tls)
+        config = attrs.evolve(config, controller=ControllerConfig(min_insync_replicas=arguments.min_isr))
         trio.run(node.run, config, LeaderSearch(arguments.controllers, client, arguments.cluster_id))
     return 0

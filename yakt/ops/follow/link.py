@@ -10,6 +10,7 @@ import time
 from pathlib import Path
 from typing import Generic, TypeVar
 
+import attrs
 import trio
 
 from yakt.ids import ZERO_UUID, Epoch, Instant, NodeId, ReplicaKey
@@ -34,6 +35,8 @@ PAUSE_MIN_S, PAUSE_MAX_S, REFUSED_PAUSE_MAX_S = 0.1, 4.0, 30.0
 OLD_LEADER_S = 15.0
 """A leader that is cut off resigns within seconds. If one of an earlier epoch lasts this long, the epochs went back."""
 DESCRIBE_S = 3.0
+DESCRIBED_S = 0.25
+"""How long an answer to DescribeQuorum is used."""
 IDLE_S = 60.0
 """The connection for reads is used at least this often, because Kafka closes idle ones."""
 
@@ -82,8 +85,11 @@ class KafkaLink:
         self._fetched_at = trio.current_time()
         self._pause_s = PAUSE_MIN_S
         self._old_leader_since: dict[Epoch, float] = {}
-        self._description: Answer | KafkaRefusalError | None = None
+        self._description: Answer | None = None
         """The last answer to DescribeQuorum."""
+        self.describe_trouble: str | None = None
+        """Why the last DescribeQuorum has failed."""
+        self._describe_at = trio.current_time()
         self._describing = trio.Lock()
 
     def attach(self, driver: Driver) -> None:
@@ -128,8 +134,7 @@ class KafkaLink:
                 async with trio.open_nursery() as nursery:
                     nursery.start_soon(self._fetch, leader)
                     nursery.start_soon(self._confirm_reads, Leader(second, cluster_id, leader_id, epoch))
-                    if not isinstance(self._description, KafkaRefusalError):
-                        nursery.start_soon(self.describe)
+                    nursery.start_soon(self.describe)
             finally:
                 self._leader = None
 
@@ -204,25 +209,36 @@ class KafkaLink:
                 self._tell(events.Received(leader.id, response, taken[2]))
 
     async def describe(self) -> Answer | None:
-        """DescribeQuorum, on a connection of its own, since it may be refused or cancelled; None if that fails."""
-        with trio.move_on_after(DESCRIBE_S):
+        """DescribeQuorum, on a connection of its own, since it may be refused or cancelled; None if that fails.
+
+        However many clients ask, Kafka is asked only every DESCRIBED_S.
+        """
+        with trio.move_on_after(DESCRIBE_S) as limit:
             async with self._describing:
-                if (leader := self._leader) is None or isinstance(self._description, KafkaRefusalError):
+                if (leader := self._leader) is None:
                     return None
-                try:
-                    async with connect(leader.connection.address, self._search.settings) as connection:
-                        response = await Leader(
-                            connection, leader.cluster_id, leader.id, leader.epoch
-                        ).describe_quorum()
-                except KafkaRefusalError as refusal:
-                    self._description = refusal
-                    logger.warning("QUORUM SHOW lists no voters until the next start", reason=str(refusal))
-                except KafkaError:
-                    pass
-                else:
-                    self._description = quorum_answer(response, self.wall_ms(), self._driver.core.voters.kraft_version)
-                    return self._description
-        return None
+                if trio.current_time() >= self._describe_at:
+                    await self._ask_description(leader)
+        if limit.cancelled_caught:
+            self.describe_trouble = f"Kafka's leader has not described its quorum within {DESCRIBE_S:g} s"
+        return None if self.describe_trouble else self._description
+
+    async def _ask_description(self, leader: Leader) -> None:
+        began, pause_s = trio.current_time(), DESCRIBED_S
+        try:
+            async with connect(leader.connection.address, self._search.settings) as connection:
+                response = await attrs.evolve(leader, connection=connection).describe_quorum()
+        except KafkaError as error:
+            trouble = f"it is not known which of Kafka's voters work: {error}"
+            if isinstance(error, KafkaRefusalError):
+                pause_s = REFUSED_PAUSE_MAX_S
+                if trouble != self.describe_trouble:
+                    logger.warning(trouble)
+            self.describe_trouble = trouble
+        else:
+            self._description = quorum_answer(response, self.wall_ms(), self._driver.core.voters.kraft_version)
+            self.describe_trouble = None
+        self._describe_at = began + pause_s
 
     # --- for the view
 
@@ -233,7 +249,7 @@ class KafkaLink:
     def voter_ids(self) -> tuple[int, ...] | None:
         """Kafka's voters; None if they are not known."""
         voters = self._driver.core.voters
-        if isinstance(self._description, Answer) and not voters.is_in_log:
+        if self._description is not None and not voters.is_in_log:
             return tuple(sorted(int(str(row.pairs["id"])) for row in self._description.rows if row.kind == "voter"))
         return voters.ids or None
 

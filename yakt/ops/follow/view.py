@@ -8,6 +8,8 @@ from yakt.logfiles.findings import Finding
 from yakt.metadata.answers import Answer
 from yakt.node.replica_view import ReplicaView
 from yakt.ops.follow.link import KafkaLink
+from yakt.ops.follow.quorum_rows import voter_reports
+from yakt.queries.quorum_outlook import Reports
 
 
 @attrs.define(eq=False, kw_only=True)
@@ -23,9 +25,14 @@ class FollowerView(ReplicaView):
     def voter_ids(self) -> tuple[int, ...] | None:
         return self.link.voter_ids()
 
+    async def voter_reports(self) -> Reports | None:
+        described = await self.link.describe()
+        return None if described is None else voter_reports(described.rows)
+
     def findings(self) -> list[Finding]:
         """A lost link does the state no harm: no read is confirmed meanwhile."""
-        lost = [] if self.link.trouble is None else [Finding(self.link.trouble, "none")]
+        trouble = self.link.trouble or self.link.describe_trouble
+        lost = [] if trouble is None else [Finding(trouble, "none")]
         return [*lost, *super().findings(), *(Finding(text, "none") for text in self.own_troubles())]
 
     async def show_quorum(self) -> Answer:

@@ -1,0 +1,98 @@
+"""For WHATIF: who the voters are, which of them can be counted on, and whether a majority outlasts an outage.
+
+A voter counts only if something shows that it works. For the present of a running cluster that is the leader's report.
+For files and for the past it is the log, which tells only of the voters that are brokers too.
+"""
+
+from collections.abc import Collection, Mapping
+from typing import Literal, TypeAlias
+
+import msgspec
+
+from yakt.image.state import State
+from yakt.queries.in_words import numbers
+
+Fate: TypeAlias = Literal["kept", "lost", "unknown"]
+Reports: TypeAlias = Mapping[int, str | None]
+"""What the leader says of each voter: why it does not count, in a sentence, or None if it does."""
+
+NO_VOTERS = (
+    "nothing here names the voters, and any broker may be one: open a directory that has the log, or ask yakt follow, "
+    "whose user needs Describe on the cluster"
+)
+
+
+class Outlook(msgspec.Struct, frozen=True):
+    """`voters` is empty if they are not known. The others have a sentence for each voter that is known not to count
+    (`absent`), or of which nothing is known (`unheard`). `is_assumed`: the voters are the registered controllers."""
+
+    voters: tuple[int, ...] = ()
+    absent: Mapping[int, str] = {}
+    unheard: Mapping[int, str] = {}
+    is_assumed: bool = False
+
+    def fate(self, away: Collection[int]) -> Fate:
+        """What becomes of the majority while the servers with these ids are away."""
+        if not self.voters:
+            return "unknown"
+        left = self._left(away)
+        if len(left) < self._majority:
+            return "lost"
+        is_touched = any(voter in away for voter in self.voters)
+        return "unknown" if is_touched and len(left - self.unheard.keys()) < self._majority else "kept"
+
+    def reasons(self, away: Collection[int]) -> list[str]:
+        """Why the fate is not "kept"; nothing if it is."""
+        fate = self.fate(away)
+        if fate == "kept":
+            return []
+        if not self.voters:
+            return [NO_VOTERS]
+        found = [reason for voter, reason in self.absent.items() if voter not in away]
+        if fate == "unknown":
+            return found + [reason for voter, reason in self.unheard.items() if voter not in away]
+        left = sorted(self._left(away))
+        rest = f"only {numbers(left)}" if left else "none"
+        return [*found, f"the quorum needs {self._majority} of {len(self.voters)} voters, and {rest} would be left"]
+
+    @property
+    def _majority(self) -> int:
+        return len(self.voters) // 2 + 1
+
+    def _left(self, away: Collection[int]) -> set[int]:
+        return {voter for voter in self.voters if voter not in away and voter not in self.absent}
+
+
+def survey(state: State, named: Collection[int] | None, reports: Reports | None, *, is_present: bool) -> Outlook:
+    """The outlook at a state. `named` are the voters as far as they are known apart from the state.
+
+    `is_present`: the state is that of a running cluster now. Then `reports` is None if its leader did not tell.
+    """
+    in_log = () if state.voters is None else [voter.id for voter in state.voters.voters]
+    known = reports or in_log or named
+    voters = tuple(sorted(known or state.controllers.all_keys()))
+    absent, unheard = {}, {}
+    for voter in voters:
+        broker = state.brokers.get(voter)
+        if reports and (problem := reports[voter]) is not None:
+            absent[voter] = problem
+        elif broker is not None and not broker.active:
+            absent[voter] = (
+                f"voter {voter} does not count, because its broker is {'fenced' if broker.fenced else 'shutting down'}"
+                ": start that server, or wait until it has started"
+            )
+        elif is_present and not reports:
+            unheard[voter] = f"the leader has not said whether voter {voter} follows it: see HEALTH, and then ask again"
+        elif not is_present and broker is None:
+            unheard[voter] = f"the log does not tell whether voter {voter} was running: ask a running node, without at="
+    return Outlook(voters, absent, unheard, is_assumed=not known and bool(voters))
+
+
+def tolerance(reports: Reports) -> tuple[int, list[str]]:
+    """How many more voters may be lost before writes stop, and the sentences for HEALTH."""
+    problems = [problem for problem in reports.values() if problem is not None]
+    majority = len(reports) // 2 + 1
+    spare = len(reports) - len(problems) - majority
+    if problems and spare <= 0:
+        problems.append(f"no further voter may be lost: writes need {majority} of {len(reports)} voters")
+    return max(0, spare), problems
