@@ -22,6 +22,7 @@ class CodecError(YaktError):
 
     def __init__(self, message: str, position: int | None = None) -> None:
         super().__init__(message if position is None else f"{message} (byte {position})")
+        self.reason = message
         self.position = position
 
 
@@ -34,7 +35,18 @@ class NotReachedError(YaktError):
 
 
 class StorageError(YaktError):
-    """Reading or writing the data directory failed, or its contents are damaged. The node must stop."""
+    """Reading or writing the data directory failed, or its contents are damaged. The node must stop.
+
+    `advice` follows `fault`. In it, `{setting}` stands for the setting or the option that names the directory.
+    """
+
+    def __init__(self, fault: str = "", advice: str = "") -> None:
+        self.fault, self.advice = fault, advice
+        super().__init__(self.in_words("node.data"))
+
+    def in_words(self, setting: str) -> str:
+        """The message for somebody who has named the directory with `setting`."""
+        return self.fault + self.advice.format(setting=setting)
 
 
 class DamagedDirectoryError(StorageError):

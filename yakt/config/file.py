@@ -163,28 +163,12 @@ def read_text(path: Path) -> str:
 
 def parse_config(text: str, source: str, node_id: int | None = None) -> Config:
     """Parse a configuration. Raises ConfigError, whose messages begin with `source`, the name of the file."""
-    if _KAFKAS_PROPERTY.search(text):
-        command = f"yakt example-config --from-kafka {shlex.quote(source)}"
-        raise ConfigError(
-            [f"{source}: has Kafka's properties, which a node does not read; `{command}` translates them"]
-        )
-    try:
-        document = tomli.loads(text)
-    except tomli.TOMLDecodeError as exc:
-        raise ConfigError([f"{source}:{exc.lineno}: {_explain_syntax_error(exc)}"]) from None
-    except ValueError:
-        raise ConfigError([f"{source}: is not a configuration: it has a number with thousands of digits"]) from None
-    except RecursionError:
-        raise ConfigError([f"{source}: is not a configuration: it is nested too deeply"]) from None
+    document = _parse_toml(text, source)
     if not document:
         raise ConfigError(
             [f"{source}: has no settings: a configuration needs at least the tables [cluster] and [node]"]
         )
-    unfilled = fill_in(document, os.environ, node_id)
-    tables, faults = _structure_tables(document)
-    faults = [_Fault(what, path) for path, what in unfilled.items()] + [
-        fault for fault in faults if fault.path not in unfilled
-    ]
+    tables, faults = _structure_tables(document, node_id, _REQUIRED)
     voters = _readable_voters(document)
     own = _own_voter(document, voters)
     is_further = own is None and _has_own_id(document, voters)
@@ -206,6 +190,35 @@ def parse_config(text: str, source: str, node_id: int | None = None) -> Config:
         raise ConfigError(_format_faults(faults, source, KeyLines(text)))
     parts: dict[str, Any] = {**tables, **listeners}
     return Config(**parts)
+
+
+def parse_tables(text: str, source: str, names: Sequence[str]) -> tuple[dict[str, Any], dict[str, Any]]:
+    """A file that may have only these tables of a configuration: those that it has, as values and as they were
+    written. Raises ConfigError."""
+    document = _parse_toml(text, source)
+    if others := [name for name in document if name not in names]:
+        allowed = ", ".join(f"[{name}]" for name in names)
+        raise ConfigError([f"{source}: remove {', '.join(others)}: this file takes only the tables {allowed}"])
+    tables, faults = _structure_tables(document, None, required=())
+    if faults:
+        raise ConfigError(_format_faults(faults, source, KeyLines(text)))
+    return tables, document
+
+
+def _parse_toml(text: str, source: str) -> dict[str, Any]:
+    if _KAFKAS_PROPERTY.search(text):
+        command = f"yakt example-config --from-kafka {shlex.quote(source)}"
+        raise ConfigError(
+            [f"{source}: has Kafka's properties, which a node does not read; `{command}` translates them"]
+        )
+    try:
+        return tomli.loads(text)
+    except tomli.TOMLDecodeError as exc:
+        raise ConfigError([f"{source}:{exc.lineno}: {_explain_syntax_error(exc)}"]) from None
+    except ValueError:
+        raise ConfigError([f"{source}: is not a configuration: it has a number with thousands of digits"]) from None
+    except RecursionError:
+        raise ConfigError([f"{source}: is not a configuration: it is nested too deeply"]) from None
 
 
 def _explain_syntax_error(error: tomli.TOMLDecodeError) -> str:
@@ -256,8 +269,11 @@ def _json_path(path: TomlPath) -> str:
 # --- each table by itself
 
 
-def _structure_tables(document: Mapping[str, object]) -> tuple[dict[str, Any], list[_Fault]]:
-    """The tables without faults, and the faults of the others."""
+def _structure_tables(
+    document: dict[str, Any], node_id: int | None, required: Sequence[str]
+) -> tuple[dict[str, Any], list[_Fault]]:
+    """The tables without faults, and the faults of the others. Variables are filled in first."""
+    unfilled = fill_in(document, os.environ, node_id)
     tables: dict[str, Any] = {}
     faults = [_unknown_key(name, _TABLES, ()) for name in document if name not in _TABLES]
     for name, kind in _TABLES.items():
@@ -266,9 +282,10 @@ def _structure_tables(document: Mapping[str, object]) -> tuple[dict[str, Any], l
                 tables[name] = _CONVERTER.structure(document[name], kind)
             except Exception as exc:
                 faults += _faults_of(exc, (name,), kind)
-        elif name in _REQUIRED:
+        elif name in required:
             faults.append(_Fault(f"the table [{name}] is missing", (name,)))
-    return tables, faults
+    others = [fault for fault in faults if fault.path not in unfilled]
+    return tables, [_Fault(what, path) for path, what in unfilled.items()] + others
 
 
 def _faults_of(exc: BaseException, path: TomlPath, kind: Any) -> Iterator[_Fault]:

@@ -13,7 +13,7 @@ from yakt.metadata.config_keys import check_configs
 from yakt.metadata.limits import PARTITIONS_OF_COMMAND_MAX
 from yakt.metadata.records import ConfigRecord, PartitionRecord, Record, RemoveTopicRecord, TopicRecord
 from yakt.metadata.rows import TOPIC_CONFIG
-from yakt.metadata.topic_names import METADATA_TOPIC, check_name, metric_name
+from yakt.metadata.topic_names import METADATA_TOPIC, check_name, collision, metric_name
 
 
 def create(state: State, command: CreateTopic, context: DecisionContext) -> Decision:
@@ -27,11 +27,7 @@ def create(state: State, command: CreateTopic, context: DecisionContext) -> Deci
         raise errors.topic_exists(name, existing.offset)
     for other in state.topics_by_metric_name.get(metric_name(name)) or ():
         if not _is_created_with(state, other, context):
-            raise errors.invalid_topic(
-                name,
-                f"Topic '{name}' collides with existing topic: {other}. Metrics show both as {metric_name(name)}.",
-                near=[other],
-            )
+            raise errors.invalid_topic(name, collision(name, other), near=[other])
     configs = dict(command.configs)
     if configs:
         check_configs("topic", {}, configs, has_tiered_storage=context.settings.tiered_storage)

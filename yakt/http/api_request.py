@@ -7,7 +7,7 @@ import attrs
 import msgspec
 
 from yakt.errors import RefusedError
-from yakt.line.binding import arguments_of, check_command, read_options
+from yakt.line.binding import BadValueError, arguments_of, check_command, read_options
 from yakt.line.common_options import PAGING
 from yakt.line.declarations import COMMANDS
 from yakt.line.registry import CommandSpec
@@ -126,7 +126,7 @@ class ApiRequest:
         if COMMANDS.of(type(command)):
             try:
                 command = check_command(command)
-            except RefusedError as refusal:
+            except BadValueError as refusal:
                 raise _by_field_name(command, refusal) from None
         (result,) = await self.service.submit_all((Request(command, origin, options),))
         if isinstance(result, RefusedError):
@@ -134,12 +134,7 @@ class ApiRequest:
         return result
 
 
-def _by_field_name(command: msgspec.Struct, refusal: RefusedError) -> RefusedError:
+def _by_field_name(command: msgspec.Struct, refusal: BadValueError) -> RefusedError:
     """The same refusal, with the JSON field in place of the line's argument."""
-    key = str(refusal.details.get("key"))
-    noun = COMMANDS.of(type(command))[0].words[0]
-    field = _FIELD_NAMES.get(noun, {}).get(key)
-    if field is None:
-        return refusal
-    message = refusal.message.replace(key, field, 1) if refusal.message.startswith(key) else refusal.message
-    return RefusedError(refusal.code, message, hint="GET /docs", details={**refusal.details, "key": field})
+    field = _FIELD_NAMES.get(COMMANDS.of(type(command))[0].words[0], {}).get(refusal.key)
+    return refusal if field is None else BadValueError(field, refusal.complaint, "GET /docs")

@@ -21,6 +21,7 @@ from yakt.metadata.permissions import DESCRIBE_CLUSTER, PERMISSIONS, ROW_NEEDS, 
 from yakt.metadata.printable import as_word
 from yakt.metadata.properties import CHANGING
 from yakt.metadata.request import THIS_NODE, Origin, Request
+from yakt.metadata.topic_names import collision
 
 _DESCRIBE = OPERATIONS["DESCRIBE"]
 _AUTHORIZATION_FAILED = {"topic": 29, "group": 30, "cluster": 31, "transactional-id": 53, "delegation-token": 65}
@@ -187,7 +188,7 @@ def _hide_names(viewer: Viewer, refusal: RefusedError) -> None:
         if known := [name for name in near if viewer.sees_topic(name)]:
             details["near"] = known
         elif refusal.code == "INVALID_TOPIC":  # a new name that collides with this one
-            refusal.message = refusal.message.replace(f"existing topic: {near[0]}.", "an existing topic.")
+            refusal.message = collision(str(details["topic"]), None)
     refusal.details = details
 
 

@@ -525,3 +525,11 @@ class PartitionName(msgspec.Struct, frozen=True):
         """See `ArgumentType.write`."""
         topic, number = cast(tuple[str, int], value)
         return f"{topic}:{number}"
+
+
+class KeysError(ValueError):
+    """The options of a line are wrong together. The message begins with `key=`, and `rest` follows."""
+
+    def __init__(self, key: str, rest: str) -> None:
+        super().__init__(f"{key}={rest}")
+        self.key = key

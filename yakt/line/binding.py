@@ -12,6 +12,7 @@ from typing import TypeAlias, TypeVar
 import msgspec
 
 from yakt.errors import RefusedError
+from yakt.line.arguments import KeysError
 from yakt.line.common_options import ORIGIN_KEYS, PAGING, SHARED, keys_of, option_of
 from yakt.line.connection_commands import ConnectionCommand
 from yakt.line.declarations import COMMANDS
@@ -28,6 +29,14 @@ GivenArgument: TypeAlias = tuple[Declared, str, Value]
 CommandT = TypeVar("CommandT", bound=msgspec.Struct)
 
 
+class BadValueError(RefusedError):
+    """The value of `key` cannot be read. `complaint` is the sentence without its subject, the key."""
+
+    def __init__(self, key: str, complaint: str, hint: str) -> None:
+        super().__init__("BAD_ARGUMENT", f"{key} {complaint}", hint=hint, details={"key": key})
+        self.key, self.complaint = key, complaint
+
+
 def _bad_argument(spec: CommandSpec, key: str, message: str) -> RefusedError:
     return RefusedError("BAD_ARGUMENT", message, hint=f"HELP {spec.name}", details={"key": key[:64]})
 
@@ -37,7 +46,7 @@ def _read_argument(spec: CommandSpec, declared: Declared, key: str, value: Value
     try:
         return declared.type.read(value)
     except ValueError as exc:
-        raise _bad_argument(spec, key, f"{key[:64]} {exc}") from None
+        raise BadValueError(key[:64], str(exc), f"HELP {spec.name}") from None
 
 
 def _fields_of_value(declared: Argument | Option, read: object) -> Mapping[str, object]:
@@ -159,8 +168,8 @@ def _make_command(spec: CommandSpec, fields: Mapping[str, object]) -> msgspec.St
     if spec.refuse is not None:
         try:
             spec.refuse(fields)
-        except ValueError as exc:
-            raise _bad_argument(spec, str(exc).partition("=")[0], str(exc)) from None
+        except KeysError as exc:
+            raise _bad_argument(spec, exc.key, str(exc)) from None
     given = {**spec.defaults, **fields}
     for joint in spec.joint:
         parts = {name: given.pop(name) for name in fields if name in joint.parts}

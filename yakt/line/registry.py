@@ -101,7 +101,7 @@ class CommandSpec:
     """The declaration of one command: its line, and the class of the command that the line stands for.
 
     `defaults` are values of fields that no argument fills, or whose argument may be left out although the class has no
-    default. `paged`: it takes `limit=` and `after=`. `refuse` raises ValueError for fields that cannot be used
+    default. `paged`: it takes `limit=` and `after=`. `refuse` raises KeysError for fields that cannot be used
     together; the message begins with the key that is wrong. `reply` has the keys of its `OK`, `rows` the kinds of its
     data lines. `works_ms` is added to the default of `timeout=`, for a command that may compute for so long.
     """

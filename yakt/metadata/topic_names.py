@@ -28,3 +28,9 @@ def check_name(name: str) -> None:
 def metric_name(name: str) -> str:
     """The topic's name as metrics show it. Kafka refuses to create a topic if another one has the same name there."""
     return name.replace(".", "_")
+
+
+def collision(name: str, other: str | None) -> str:
+    """Why a topic cannot be created beside `other`, which is None for somebody who may not know of it."""
+    existing = "an existing topic" if other is None else f"existing topic: {other}"
+    return f"Topic '{name}' collides with {existing}. Metrics show both as {metric_name(name)}."

@@ -41,14 +41,24 @@ _FAULTS = {
     68: "it is signed with SHA-1 or MD5, and has to be issued again with SHA-256",
 }
 """By OpenSSL's numbers, X509_V_ERR_…"""
+
+
+class CertificateTrouble(str):
+    """Why a connection has failed, if the certificate of either side is the reason."""
+
+    __slots__ = ()
+
+
 _REASONS = {
-    "CERTIFICATE_EXPIRED": "the other side refuses this certificate: it has expired",
-    "UNKNOWN_CA": "the other side refuses this certificate: it does not know the authority",
-    "BAD_CERTIFICATE": "the other side refuses this certificate",
-    "CERTIFICATE_UNKNOWN": "the other side refuses this certificate",
-    "UNSUPPORTED_CERTIFICATE": "the other side refuses this certificate: its key usage does not allow this",
-    "CERTIFICATE_REQUIRED": "the other side needs a certificate",
-    "PEER_DID_NOT_RETURN_A_CERTIFICATE": "it has no certificate",
+    "CERTIFICATE_EXPIRED": CertificateTrouble("the other side refuses this certificate: it has expired"),
+    "UNKNOWN_CA": CertificateTrouble("the other side refuses this certificate: it does not know the authority"),
+    "BAD_CERTIFICATE": CertificateTrouble("the other side refuses this certificate"),
+    "CERTIFICATE_UNKNOWN": CertificateTrouble("the other side refuses this certificate"),
+    "UNSUPPORTED_CERTIFICATE": CertificateTrouble(
+        "the other side refuses this certificate: its key usage does not allow this"
+    ),
+    "CERTIFICATE_REQUIRED": CertificateTrouble("the other side needs a certificate"),
+    "PEER_DID_NOT_RETURN_A_CERTIFICATE": CertificateTrouble("it has no certificate"),
     "UNSUPPORTED_PROTOCOL": "it speaks no version of TLS that is allowed here",
     "PROTOCOL_VERSION": "it speaks no version of TLS that is allowed here",
     "HTTP_REQUEST": "it speaks no TLS, but HTTP",
@@ -189,7 +199,8 @@ def _address(name: str) -> str | None:
 def explain_tls_error(exc: OSError) -> str:
     """Why a connection with TLS failed, in one line."""
     if isinstance(exc, ssl.SSLCertVerificationError):
-        return f"its certificate is refused: {_FAULTS.get(exc.verify_code, exc.verify_message.rstrip('.'))}"
+        fault = _FAULTS.get(exc.verify_code, exc.verify_message.rstrip("."))
+        return CertificateTrouble(f"its certificate is refused: {fault}")
     if isinstance(exc, ssl.SSLEOFError):
         return "it closed the connection"
     if isinstance(exc, ssl.SSLError):

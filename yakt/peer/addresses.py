@@ -7,6 +7,7 @@ import trio
 
 from yakt.errors import RemoteProtocolError
 from yakt.ids import NodeId, ReplicaKey
+from yakt.net.certificates import CertificateTrouble
 from yakt.peer.connection import (
     PeerConnection,
 )
@@ -133,7 +134,7 @@ class Members(dict[NodeId, Member]):
         try:
             security.check(stream, node, member.logged_address or told, self._newcomers.address_of(node))
         except RemoteProtocolError as exc:
-            self._newcomers.note_refusal(node, str(exc))
+            self._newcomers.note_refusal(node, CertificateTrouble(exc))
             raise
         self._newcomers.note_refusal(node, "")
 

@@ -8,6 +8,7 @@ import trio
 
 from yakt.errors import RemoteProtocolError
 from yakt.ids import ZERO_UUID, Instant, NodeId
+from yakt.net.certificates import CertificateTrouble
 from yakt.net.log_limiter import LogLimiter
 from yakt.peer.addresses import Member, Members
 from yakt.peer.connection import (
@@ -137,4 +138,5 @@ class LocalEnd:
 def describe(exc: Exception) -> str:
     """One line that names the cause of an error, not the exception that Trio wrapped it in."""
     cause = exc.__cause__ if isinstance(exc, trio.BrokenResourceError) else None
-    return str(cause or exc) or type(exc).__name__
+    reason = next(iter((cause or exc).args), None)
+    return reason if isinstance(reason, CertificateTrouble) else str(cause or exc) or type(exc).__name__

@@ -12,7 +12,7 @@ import trio
 from yakt.errors import RemoteProtocolError
 from yakt.ids import NodeId
 from yakt.net.address import Address
-from yakt.net.certificates import name_problem, subject_of
+from yakt.net.certificates import CertificateTrouble, name_problem, subject_of
 from yakt.net.credentials import Credentials
 from yakt.net.tls_socket import TlsStream, comes_with_tls, shake_hands
 from yakt.peer.messages import Identity
@@ -61,7 +61,7 @@ class PeerSecurity:
         if problem is not None:
             der = stream.socket.certificate_der
             assert der is not None
-            raise RemoteProtocolError(f"its certificate {subject_of(der)} {problem}")
+            raise RemoteProtocolError(CertificateTrouble(f"its certificate {subject_of(der)} {problem}"))
 
     def hosts_of(self, node: NodeId, *addresses: str) -> set[str]:
         """Where this node is reached, by the configuration and by these addresses, of which some may be empty.
@@ -75,7 +75,7 @@ class PeerSecurity:
     def why_unanswered(self, me: Identity) -> str:
         """Why a node may have closed the connection after the handshake: it tells nothing to those that it refuses."""
         names = ", ".join(self.credentials.names) or "no host"
-        return (
+        return CertificateTrouble(
             f"it closed the connection without an answer, as when it does not take this node's certificate "
             f"({self.credentials.subject}, for {names}) for that of node {me.node_id}: its log says why. A node that "
             f"is not in its `voters` is let in by QUORUM ADD id={me.node_id} address={me.peer or 'HOST:PORT'}"

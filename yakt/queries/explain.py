@@ -60,6 +60,9 @@ class Sessions(Protocol):
         ...
 
 
+_OFFLINE = "its log directory is offline"
+
+
 class ExplainContext(msgspec.Struct, frozen=True, kw_only=True):
     """What explanations are made from beside the image."""
 
@@ -216,13 +219,13 @@ def _trouble(state: State, row: PartitionRow, member: int) -> str | None:
     if member not in row.replicas:
         return "without a replica"
     if not broker.is_online(row.directory_on(member)):
-        return "alive, but its log directory is offline"
+        return f"alive, but {_OFFLINE}"
     return None
 
 
 def _clause(trouble: str) -> str:
     """What `_trouble` returns, as a clause: `it is fenced`."""
-    return trouble.removeprefix("alive, but ") if trouble.startswith("alive, but its") else f"it is {trouble}"
+    return _OFFLINE if trouble == f"alive, but {_OFFLINE}" else f"it is {trouble}"
 
 
 def _leaderless(state: State, context: ExplainContext, row: PartitionRow) -> Iterator[str]:

@@ -18,6 +18,14 @@ NAME_PAUSE_S = 1.0
 _NOT_HERE = (errno.EADDRNOTAVAIL, errno.EAFNOSUPPORT)
 
 
+class ListenError(ConfigError):
+    """The address of the listener `table` cannot be used."""
+
+    def __init__(self, table: str, reason: str) -> None:
+        super().__init__([f"{reason} @ $.{table}.listen"])
+        self.table, self.reason = table, reason
+
+
 class OpenListener(msgspec.Struct, frozen=True):
     """A listener whose sockets are bound. `address` is what other nodes and clients are told to connect to."""
 
@@ -28,19 +36,21 @@ class OpenListener(msgspec.Struct, frozen=True):
 
 
 async def open_listener(listener: Listener, table: str) -> OpenListener:
-    """Listen as the configuration says in `[table]`. Raises ConfigError that names the key."""
+    """Listen as the configuration says in `[table]`. Raises ListenError."""
     listen, began, has_warned = listener.listen, trio.current_time(), False
     while True:
         try:
             return _opened(listener, table, await _listen(listen))
         except OSError as exc:
-            problem = f"{explain_listen_error(exc, listen)} @ $.{table}.listen"
+            problem = ListenError(table, explain_listen_error(exc, listen))
             may_come = is_name(listen.host) and (isinstance(exc, socket.gaierror) or exc.errno in _NOT_HERE)
             if not may_come or trio.current_time() - began >= NAME_WAIT_S:
-                raise ConfigError([problem]) from exc
+                raise problem from exc
         if not has_warned:
             has_warned = True
-            logger.warning(f"waiting up to {NAME_WAIT_S:g} s for {listen.host} to name this machine", reason=problem)
+            logger.warning(
+                f"waiting up to {NAME_WAIT_S:g} s for {listen.host} to name this machine", reason=str(problem)
+            )
         await trio.sleep(NAME_PAUSE_S)
 
 

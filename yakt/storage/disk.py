@@ -64,8 +64,8 @@ class FileSystem(Protocol):
 
 
 _NO_SPACE = "free some space on its file system, then start the node again"
-_NO_DIRECTORY = "the data directory (node.data) must be a directory, or a path where one can be made"
-_NO_PERMISSION = "the user who runs the node must own its data directory (node.data), or be allowed to write all of it"
+_NO_DIRECTORY = "the data directory ({setting}) must be a directory, or a path where one can be made"
+_NO_PERMISSION = "the user who runs the node must own its data directory ({setting}), or be allowed to write all of it"
 _ADVICE = {
     errno_codes.ENOSPC: _NO_SPACE,
     errno_codes.EDQUOT: _NO_SPACE,
@@ -168,7 +168,7 @@ class FailStopDisk:
         """Record a failure, and return the exception to raise."""
         code = errno_codes.errorcode.get(error.errno or 0, str(error.errno))
         advice = f"; {_ADVICE[error.errno]}" if error.errno in _ADVICE else ""
-        failure = StorageError(f"{self.path(name)}: {operation} failed: {error.strerror or error} ({code}){advice}")
+        failure = StorageError(f"{self.path(name)}: {operation} failed: {error.strerror or error} ({code})", advice)
         self.failure = self.failure or failure
         return failure
 

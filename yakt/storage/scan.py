@@ -92,7 +92,7 @@ def walk(file: Readable, position: int = 0) -> Iterator[tuple[int, RecordBatch]]
         try:
             batch = wire.read_batch(window, at, data_position=window_at)
         except CodecError as exc:
-            raise Damage(position, str(exc).removesuffix(f" (byte {position})")) from None
+            raise Damage(position, exc.reason if exc.position == position else str(exc)) from None
         if batch is None:
             raise Damage(position, "the file has become shorter", incomplete=True)
         yield position, batch

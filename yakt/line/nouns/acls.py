@@ -5,7 +5,7 @@ from typing import Any
 
 import msgspec
 
-from yakt.line.arguments import AclHost, AclResource, Choice, Choices, Text, UuidText
+from yakt.line.arguments import AclHost, AclResource, Choice, Choices, KeysError, Text, UuidText
 from yakt.line.common_options import FULL
 from yakt.line.registry import Argument, CommandSpec, Example, JointField, Option
 from yakt.metadata import acls
@@ -62,7 +62,7 @@ def _split_filter(wanted: AclFilter) -> Mapping[str, object]:
 
 def _refuse_without_filter(fields: Mapping[str, object]) -> None:
     if not any(name in fields for name in _FILTER_PARTS):
-        raise ValueError("principal=, a resource or another part is needed: it says which ACLs are meant")
+        raise KeysError("principal", ", a resource or another part is needed: it says which ACLs are meant")
 
 
 ACLS = (

@@ -2,7 +2,7 @@
 
 from collections.abc import Mapping, Sequence
 
-from yakt.line.arguments import Choice, Number, Text
+from yakt.line.arguments import Choice, KeysError, Number, Text
 from yakt.line.common_options import FULL
 from yakt.line.registry import Argument, CommandSpec, Example, JointField, Option
 from yakt.metadata.commands import AlterQuota, DeleteQuotas, QuotaChange
@@ -46,13 +46,13 @@ _CHANGES = JointField(
 
 def _refuse_without_entity(fields: Mapping[str, object]) -> None:
     if not any(part.fields[0] in fields for part in _CLIENT):
-        raise ValueError("user=, client-id= or ip= is needed: it says whose quota is meant")
+        raise KeysError("user", ", client-id= or ip= is needed: it says whose quota is meant")
 
 
 def _refuse_without_quota(fields: Mapping[str, object]) -> None:
     _refuse_without_entity(fields)
     if not any(key in fields for key in _QUOTA_KEYS):
-        raise ValueError(f"producer_byte_rate= or another quota is needed: {', '.join(_QUOTA_KEYS[1:])}")
+        raise KeysError("producer_byte_rate", f" or another quota is needed: {', '.join(_QUOTA_KEYS[1:])}")
 
 
 QUOTAS = (

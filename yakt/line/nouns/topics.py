@@ -3,7 +3,7 @@
 from collections.abc import Mapping
 
 from yakt.errors import RefusedError
-from yakt.line.arguments import INT32_MAX, REPLICAS_MAX, Assignment, Boolean, Integer, Text
+from yakt.line.arguments import INT32_MAX, REPLICAS_MAX, Assignment, Boolean, Integer, KeysError, Text
 from yakt.line.common_options import FULL
 from yakt.line.nouns.common_arguments import TOPIC_NAME
 from yakt.line.registry import CommandSpec, Example, FreeOptions, Option
@@ -17,7 +17,7 @@ from yakt.metadata.queries import ListTopics, ShowTopic
 def _refuse_counts_with_assignment(fields: Mapping[str, object]) -> None:
     for key in ("partitions", "replication"):
         if fields.get("assignment") is not None and fields.get(key) is not None:
-            raise ValueError(f"assignment= and {key}= cannot be used together: the assignment determines both counts")
+            raise KeysError("assignment", f" and {key}= cannot be used together: the assignment determines both counts")
 
 
 def refuse_empty_topic(command: CreateTopic) -> RefusedError | None:

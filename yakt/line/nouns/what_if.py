@@ -2,7 +2,7 @@
 
 from collections.abc import Mapping
 
-from yakt.line.arguments import REPLICAS_MAX, Boolean, BrokerIds, Choice, Integer, Text, TopicNames
+from yakt.line.arguments import REPLICAS_MAX, Boolean, BrokerIds, Choice, Integer, KeysError, Text, TopicNames
 from yakt.line.registry import Argument, CommandSpec, Example, Option
 from yakt.metadata.limits import WHAT_IF_MS
 from yakt.metadata.queries import WhatIfDown, WhatIfEach
@@ -30,7 +30,7 @@ _NOTES = (
 
 def _refuse_no_selection(fields: Mapping[str, object]) -> None:
     if not fields.get("brokers") and fields.get("rack") is None:
-        raise ValueError("brokers= or rack= must say which brokers are away, such as brokers=[11,12] or rack=r1")
+        raise KeysError("brokers", " or rack= must say which brokers are away, such as brokers=[11,12] or rack=r1")
 
 
 WHAT_IF = (

@@ -13,6 +13,7 @@ from yakt.image.access import UNRESTRICTED, Viewer
 from yakt.image.image import MetadataImage
 from yakt.metadata.entities import Entity, TopicPartition
 from yakt.metadata.settings import ControllerSettings
+from yakt.net.certificates import CertificateTrouble
 from yakt.node.quorum import conflicts
 from yakt.node.quorum.health import QuorumHealth, name_of, other_directory
 from yakt.node.replica.driver import Driver
@@ -119,7 +120,7 @@ class Explainer:
     def certificate_trouble(self, node: NodeId) -> str | None:
         """Why there is no connection to a node, if the certificate of either side is the reason."""
         trouble = self.link_trouble(node)
-        return trouble if trouble is not None and "certificate" in trouble else None
+        return trouble if isinstance(trouble, CertificateTrouble) else None
 
     def no_vote(self) -> str:
         """Why this node does not vote, and what to do."""
