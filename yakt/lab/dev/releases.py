@@ -121,6 +121,11 @@ def find_release(version: str | None, say: Callable[[str], None]) -> Release:
         return Release(version, jars, _find_java(version))
     version = version or DEFAULT
     _check_version(version)
+    return cached_release(version, say)
+
+
+def cached_release(version: str, say: Callable[[str], None]) -> Release:
+    """Any release, also one whose brokers cannot run on YAKt, from the cache. Raises as `find_release` does."""
     java = _find_java(version)
     jars = cache_directory() / version
     complete = jars / ".complete"
