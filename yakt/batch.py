@@ -23,7 +23,8 @@ Tags: TypeAlias = tuple[tuple[int, bytes], ...]
 class LeaderChange(msgspec.Struct, frozen=True):
     """The first record of every leader epoch (Kafka's LeaderChangeMessage).
 
-    `history_id` is zero if an earlier release or Kafka began the cluster (see `yakt.raft.trust`).
+    `history_id` is zero if an earlier release or Kafka began the cluster (see `yakt.raft.trust`). `mark` is a random
+    number that tells this epoch from another with its number (see `yakt.raft.log`); Kafka and earlier releases write 0.
     """
 
     leader_id: NodeId
@@ -31,6 +32,7 @@ class LeaderChange(msgspec.Struct, frozen=True):
     granting_voters: tuple[NodeId, ...]
     tags: Tags = ()
     history_id: Uuid = ZERO_UUID
+    mark: int = 0
 
 
 class KRaftVersion(msgspec.Struct, frozen=True):
@@ -74,10 +76,14 @@ class Voters(msgspec.Struct, frozen=True):
 
 
 class SnapshotHeader(msgspec.Struct, frozen=True):
-    """The first record of a snapshot (KIP-630). The timestamp is in milliseconds since 1970."""
+    """The first record of a snapshot (KIP-630). The timestamp is in milliseconds since 1970.
+
+    `mark` is that of the snapshot's epoch, as in its LeaderChange; 0 if it is unknown.
+    """
 
     last_contained_log_timestamp: int
     tags: Tags = ()
+    mark: int = 0
 
 
 class SnapshotFooter(msgspec.Struct, frozen=True):

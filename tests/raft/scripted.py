@@ -145,6 +145,7 @@ class Disk:
     election: ElectionState = attrs.Factory(ElectionState)
     directories: dict[NodeId, Uuid] = attrs.Factory(dict)
     start: OffsetAndEpoch = attrs.field(factory=lambda: OffsetAndEpoch(Epoch(0), Offset(0)))
+    start_mark: int = 0
     batches: list[RecordBatch] = attrs.Factory(list)
     flushed: int = 0
     snapshots: dict[OffsetAndEpoch, int] = attrs.Factory(dict)
@@ -182,7 +183,12 @@ class Disk:
             control=tuple(control),
             committed_offset=min(self.committed, self.flushed_end),
             history_id=self.history_id,
+            marks=self.marks(),
         )
+
+    def marks(self) -> dict[Epoch, int]:
+        opening = [one for one in self.batches if one.control and isinstance(one.control[0], LeaderChange)]
+        return {self.start.epoch: self.start_mark} | {one.leader_epoch: one.control[0].mark for one in opening}
 
     def read(self, wanted: LogRange) -> tuple[RecordBatch, ...]:
         return tuple(batch for batch in self.batches if wanted.start_offset < batch.end_offset <= wanted.end_offset)
@@ -544,7 +550,7 @@ class ScriptedCluster:
         node = self._node(number)
         disk = node.disk
         oldest = self._point(node, Offset(int(offset)))
-        disk.start = oldest
+        disk.start, disk.start_mark = oldest, disk.marks().get(oldest.epoch, 0)
         kept = [batch for batch in disk.batches if batch.base_offset >= oldest.offset]
         disk.flushed -= len(disk.batches) - len(kept)
         disk.batches = kept
@@ -713,6 +719,7 @@ class ScriptedCluster:
                 case InstallSnapshot(snapshot_id=snapshot_id):
                     leader = self.nodes[core.quorum.leader_id or node.id]
                     disk.start, disk.snapshot_control = snapshot_id, leader.disk.snapshot_control
+                    disk.start_mark = leader.disk.marks().get(snapshot_id.epoch, 0)
                     disk.batches, disk.flushed, disk.snapshots = [], 0, {snapshot_id: SNAPSHOT_SIZE}
                 case WriteSnapshot() | ConfirmReads() | ChangeLeader():
                     pass
@@ -874,7 +881,9 @@ def describe(value: object) -> str:
             given = getattr(value, name)
             if name in ("fetch_offset", "last_fetched_epoch"):
                 continue
-            if name in ("cluster_id", "max_bytes", "voter", "unlinked") and not isinstance(value, RememberVoter):
+            if name in ("cluster_id", "max_bytes", "voter", "unlinked", "mark") and not isinstance(
+                value, RememberVoter
+            ):
                 continue
             if given is None or (default not in (attrs.NOTHING, msgspec.NODEFAULT) and given == default):
                 continue

@@ -27,6 +27,7 @@ from yakt.storage import format as fmt
 from yakt.storage import truncated
 from yakt.storage.store import LogLimits, open_store
 from yakt.wire import batch as wire
+from yakt.wire.snapshot import SnapshotEncoder
 
 THREE = {1: "n1.example:7101", 2: "n2.example:7101", 3: "n3.example:7101"}
 
@@ -35,10 +36,10 @@ def start(where, voters=THREE, **limits):
     return open_store(where, CLUSTER, NODE, lambda: DIRECTORY_ID, voters=voters, limits=LogLimits(**limits))
 
 
-def lead(store, epoch, records=3, size=1, history_id=ZERO_UUID):
+def lead(store, epoch, records=3, size=1, history_id=ZERO_UUID, mark=0):
     """Append an epoch: its LeaderChange, and a batch for each further record."""
     store.save_election(epoch, NODE, None)
-    control = (LeaderChange(NODE, (1, 2, 3), (1, 2), history_id=history_id),)
+    control = (LeaderChange(NODE, (1, 2, 3), (1, 2), history_id=history_id, mark=mark),)
     store.append([RecordBatch(store.end_offset, epoch, 1, *wire.seal_control(control, NOW_MS), control)])
     for _ in range(records - 1):
         store.append([RecordBatch(store.end_offset, epoch, 1, *wire.seal([b"x" * size], NOW_MS))])
@@ -233,3 +234,16 @@ def test_what_is_kept_aside_is_bounded(tmp_path, size, retention_bytes):
     assert tmp_path / fmt.truncated_name(20, 20) in kept
     assert len(kept) <= truncated.FILES_MAX
     assert sum(path.stat().st_size for path in kept) <= retention_bytes // 4
+
+
+def test_the_marks_of_epochs_are_found_in_the_log_and_in_snapshots(tmp_path):
+    store = start(tmp_path)
+    store.save_election(4, None, None)
+    encoder = SnapshotEncoder(4, NOW_MS)
+    store.write_snapshot_part(replica(4, 50), 0, encoder.header(mark=44) + encoder.footer())
+    store.install_snapshot(replica(4, 50))
+    lead(store, 5, mark=55)
+    store.close()
+    store = start(tmp_path)
+    assert store.recovered.marks == {4: 44, 5: 55}
+    store.close()

@@ -1,6 +1,7 @@
 """Control records: Kafka's bytes, newer versions, and their descriptions."""
 
 import io
+from pathlib import Path
 from typing import Any
 
 import kio.schema.k_raft_version_record.v0.data
@@ -129,3 +130,13 @@ def test_the_same_bytes_as_kio(records: st.SearchStrategy[ControlRecord], theirs
     written = io.BytesIO()
     entity_writer(theirs)(written, entity)
     assert written.getvalue() == value
+
+
+def test_the_mark_of_an_epoch_has_the_bytes_of_the_specification() -> None:
+    golden = "0000 0000000000000001 01 974e 08 0000000000000102"
+    key, value = encode_control(SnapshotHeader(1, mark=258))
+    assert value == bytes.fromhex(golden)
+    assert golden in (Path(__file__).parents[2] / "yakt/metadata/TAGS.md").read_text()
+    assert decode_control(key, value) == SnapshotHeader(1, mark=258)
+    opening = LeaderChange(1, (1, 2), (1,), mark=2**52)
+    assert decode_control(*encode_control(opening)) == opening

@@ -268,7 +268,7 @@ def with_backup(header: SnapshotHeader, tag: BackupTag) -> SnapshotHeader:
     """The header with this tag. Raises CodecError."""
     others = [pair for pair in header.tags if pair[0] != BACKUP]
     tags = tuple(sorted([*others, (BACKUP, codec_of(_BACKUP).encode(tag))]))
-    return SnapshotHeader(header.last_contained_log_timestamp, tags)
+    return SnapshotHeader(header.last_contained_log_timestamp, tags, header.mark)
 
 
 def backup_tag_of(header: SnapshotHeader) -> BackupTag | None:

@@ -70,6 +70,7 @@ def build_driver(
             control=recovered.control,
             committed_offset=recovered.committed_offset,
             history_id=recovered.history_id,
+            marks=recovered.marks,
         ),
         directories=recovered.directories,
         random=random,

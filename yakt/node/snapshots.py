@@ -172,12 +172,16 @@ class SnapshotsOnRequest:
             self._counts[snapshot_id] = count
         return self._counts[snapshot_id]
 
+    def _mark_of(self, epoch: Epoch) -> int:
+        """See `yakt.batch.SnapshotHeader`. Only a replica knows it."""
+        return 0
+
     async def _write(self, snapshot_id: OffsetAndEpoch, pinned: PinnedImage) -> None:
         started = trio.current_time()
         writer = self.store.begin_snapshot(snapshot_id)
         try:
             encoder = SnapshotEncoder(snapshot_id.epoch, pinned.timestamp_ms)
-            writer.write(encoder.header(*pinned.quorum_records))
+            writer.write(encoder.header(*pinned.quorum_records, mark=self._mark_of(snapshot_id.epoch)))
             slice_began = trio.current_time()
             for group in snapshot.values_of(pinned):
                 writer.write(encoder.data(group))
@@ -225,6 +229,9 @@ class Snapshots(SnapshotsOnRequest):
         """When the last snapshot was written, by the monotonic clock."""
         self._stagger = 1 + self.chance() / 2
 
+    def _mark_of(self, epoch: Epoch) -> int:
+        return self.driver.core.mark_of(epoch)
+
     async def run(self) -> None:
         """Write snapshots when they are due or requested, trim the log, and save the recovery point; until
         cancelled."""
@@ -256,6 +263,10 @@ class Snapshots(SnapshotsOnRequest):
         if self.store.bytes_since_snapshot >= least * self._stagger:
             return True
         return (self.driver.environment.now() - self._last_at) * 1000 >= self.settings.snapshot_interval_ms
+
+    def _mark_of(self, epoch: Epoch) -> int:
+        """See `yakt.batch.SnapshotHeader`. Only a replica knows it."""
+        return 0
 
     async def _write(self, snapshot_id: OffsetAndEpoch, pinned: PinnedImage) -> None:
         try:

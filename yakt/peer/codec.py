@@ -166,6 +166,7 @@ FETCH_REQUEST = struct_of(
     unlinked=field(ARRAY(INT32), tag=1),
     abstains=field(BOOL, tag=2),
     lacks_room=field(BOOL, tag=3),
+    mark=field(INT64, tag=4),
 )
 FETCH_RESPONSE = struct_of(
     FetchResponse,
@@ -197,6 +198,7 @@ FETCH_SNAPSHOT_RESPONSE = struct_of(
     size=INT64,
     position=INT64,
     data=_DATA,
+    mark=field(INT64, tag=0),
 )
 VOTE_REQUEST = struct_of(
     VoteRequest,

@@ -141,7 +141,7 @@ class RaftCore:
         for offset, record in log.control:
             voter_set.read(offset, record)
         raft_log = RaftLog(log)
-        newest = raft_log.newest_snapshot
+        newest, chance = raft_log.newest_snapshot, random()
         self.quorum = Quorum(
             me=me,
             cluster_id=cluster_id,
@@ -158,7 +158,8 @@ class RaftCore:
             trust=Trust(me, voter_set, raft_log, config.observers_max, log.history_id, tuple(sorted(named_in_file))),
             pace=Pace(unit=config.election_timeout, slack_max=8 * config.fetch_timeout),
             fetch_bytes=config.fetch_bytes,
-            correlation=int(random() * 2**30),
+            correlation=int(chance * 2**30),
+            mark=1 + int(chance * 2**52),
             peer_info={me: VoterInfo(endpoints, KRAFT_VERSIONS, peer_address)},
         )
 
@@ -583,6 +584,10 @@ class RaftCore:
     def epoch_at(self, offset: Offset) -> Epoch | None:
         """The epoch of the record at `offset`; None if the log does not have it."""
         return self.quorum.log.epoch_at(offset)
+
+    def mark_of(self, epoch: Epoch) -> int:
+        """The mark of an epoch of the log, for a snapshot that ends in it; 0 if it has none."""
+        return self.quorum.log.marks.get(epoch, 0)
 
     @property
     def is_voter(self) -> bool:

@@ -16,7 +16,7 @@ from yakt.ids import NEVER, Instant, NodeId, Offset, OffsetAndEpoch, ReplicaKey
 from yakt.raft import parked_fetches, reads, transitions
 from yakt.raft.effects import Append, Disconnect, Effects, Send, Truncate
 from yakt.raft.events import ObserverId, Source
-from yakt.raft.log import Diverges, Mismatch
+from yakt.raft.log import Diverges, Mismatch, NeedsSnapshot
 from yakt.raft.messages import Error, FetcherState, FetchRequest, FetchResponse, FetchSnapshotRequest, LogRange
 from yakt.raft.quorum import Quorum
 from yakt.raft.roles import (
@@ -81,6 +81,7 @@ def _request(quorum: Quorum, role: Follower | Unattached, max_wait_ms: int, stat
         state=state,
         unlinked=quorum.unlinked,
         lacks_room=quorum.lacks_room,
+        mark=quorum.log.marks.get(end.epoch, 0),
         abstains=voters.includes_me and not quorum.trust.may_vote,
     )
 
@@ -199,6 +200,9 @@ def _truncate(quorum: Quorum, effects: Effects, role: Follower, point: OffsetAnd
     log = quorum.log
     end_offset = log.find_truncation(point)
     if end_offset < quorum.high_watermark or log.last_epoch == quorum.epoch:
+        _refuse(quorum, effects, role, end_offset)
+        return False
+    if end_offset >= log.end_offset and point.epoch < log.last_epoch:  # The leader lacks the epoch of the snapshot.
         _refuse(quorum, effects, role, end_offset)
         return False
     if end_offset >= log.end_offset:
@@ -398,10 +402,14 @@ def on_request(quorum: Quorum, effects: Effects, source: Source, request: FetchR
         # another name. A voter that has the record prevents that with its vote, but an observer would stay a stranger.
         effects.add(Send(source, parked_fetches.error_response(quorum, Error.BROKER_NOT_AVAILABLE), correlation))
         return
-    mismatch = quorum.log.find_mismatch(request.fetch_offset, request.last_fetched_epoch)
+    mismatch = quorum.log.find_mismatch(request.fetch_offset, request.last_fetched_epoch, request.mark)
     if mismatch is not None:
         point = quorum.log.end_of_epoch(request.last_fetched_epoch)
-        if isinstance(source, int) and point.offset < (request.high_watermark or 0):
+        if (
+            isinstance(mismatch, NeedsSnapshot)
+            and isinstance(source, int)
+            and point.offset < (request.high_watermark or 0)
+        ):
             mismatch = Diverges(point)  # A snapshot would hide from it that this log lacks what it has committed.
         if progress is not None:
             _note_fetch_time(effects.now, progress, Offset(-1), quorum.log.end_offset)

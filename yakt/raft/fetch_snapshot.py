@@ -66,7 +66,7 @@ def on_response(
         return
     fetch.confirm_leader(quorum, effects, role)
     effects.add(WriteSnapshot(download.snapshot_id, download.position, data))
-    download.position += len(data)
+    download.position, download.mark = download.position + len(data), response.mark
     if download.position < response.size:
         send_request(quorum, effects, role)
     else:
@@ -78,7 +78,7 @@ def on_checked(quorum: Quorum, effects: Effects, *, is_intact: bool) -> None:
     role = quorum.role
     assert isinstance(role, Follower)
     assert role.download is not None, "no snapshot was to be checked"
-    snapshot_id, size = role.download.snapshot_id, role.download.position
+    snapshot_id, size, mark = role.download.snapshot_id, role.download.position, role.download.mark
     role.download = quorum.last_download = quorum.damaged_download = None
     if not is_intact:
         retry_at = Instant(effects.now + RETRY_TIMEOUTS * quorum.config.fetch_timeout)
@@ -87,7 +87,7 @@ def on_checked(quorum: Quorum, effects: Effects, *, is_intact: bool) -> None:
         return
     if quorum.log.end_offset == 0:
         quorum.trust.join(effects, role.leader_id, quorum.linked)
-    quorum.log.restart_at(snapshot_id, size)
+    quorum.log.restart_at(snapshot_id, size, mark)
     quorum.voters.truncate(quorum.high_watermark)
     effects.add(InstallSnapshot(snapshot_id))
     quorum.raise_high_watermark(effects, snapshot_id.offset)
@@ -126,5 +126,6 @@ def on_request(
         size=size,
         position=request.position,
         data=SnapshotRange(request.snapshot_id, request.position, max_bytes),
+        mark=quorum.log.marks.get(request.snapshot_id.epoch, 0),
     )
     effects.add(Send(source, response, correlation))

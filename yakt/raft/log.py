@@ -2,9 +2,14 @@
 
 From the epochs, a leader and a follower find out where their logs diverge (Raft paper, 5.3). The rules are those of
 Kafka's interface ReplicatedLog.
+
+That rests on an epoch having one leader. A disk that was rolled back forgets its vote, and can help to elect a second
+one, whose records then have the same offsets and epoch as those of the first. So each leader gives its epoch a random
+**mark**, and a fetch names the mark of its last epoch. Marks are YAKt's own: where one is missing, none is compared.
 """
 
 from bisect import bisect_right
+from collections.abc import Mapping
 from typing import TypeAlias
 
 import msgspec
@@ -31,6 +36,7 @@ class LogState(msgspec.Struct, frozen=True):
     control: tuple[tuple[Offset, ControlRecord], ...] = ()
     committed_offset: Offset = Offset(0)
     history_id: Uuid = ZERO_UUID
+    marks: Mapping[Epoch, int] = {}
 
 
 class Diverges(msgspec.Struct, frozen=True):
@@ -64,6 +70,8 @@ class RaftLog:
         self._epochs: list[Epoch] = [entry.epoch for entry in state.epochs]
         self._starts: list[Offset] = [entry.offset for entry in state.epochs]
         self.last_epoch = self._find_last_epoch()
+        self.marks = dict(state.marks)
+        """Of the epochs of the log and of its snapshots. An epoch without one is missing, or has 0."""
 
     @property
     def end(self) -> OffsetAndEpoch:
@@ -95,11 +103,13 @@ class RaftLog:
         """The snapshot that followers are told to fetch."""
         return max(self.snapshots, default=None)
 
-    def append(self, base_offset: Offset, epoch: Epoch, count: int) -> None:
-        """Add `count` records of `epoch`. Offsets have no gaps, and epochs never decrease."""
+    def append(self, base_offset: Offset, epoch: Epoch, count: int, mark: int = 0) -> None:
+        """Add `count` records of `epoch`, with its `mark` if they begin it. Offsets have no gaps."""
         assert base_offset == self.end_offset, f"append at {base_offset}, the log ends at {self.end_offset}"
         assert epoch >= self.last_epoch, f"append of epoch {epoch} after epoch {self.last_epoch}"
         assert count > 0, "append without records"
+        if epoch > self.last_epoch:
+            self.marks[epoch] = mark
         if epoch > self.last_epoch or not self._epochs:
             self._epochs.append(epoch)
             self._starts.append(base_offset)
@@ -123,6 +133,7 @@ class RaftLog:
             self._starts.pop()
             self._epochs.pop()
         self.last_epoch = self._find_last_epoch()
+        self.marks = {epoch: mark for epoch, mark in self.marks.items() if epoch <= self.last_epoch}
 
     def note_snapshot(self, snapshot_id: OffsetAndEpoch, size: int) -> None:
         """Offer a snapshot to followers, unless it ends below the start of the log.
@@ -132,9 +143,9 @@ class RaftLog:
         if snapshot_id.offset >= self.start_offset:
             self.snapshots[snapshot_id] = size
 
-    def restart_at(self, snapshot_id: OffsetAndEpoch, size: int) -> None:
+    def restart_at(self, snapshot_id: OffsetAndEpoch, size: int, mark: int = 0) -> None:
         """A downloaded snapshot was installed: the log is empty, and starts at its end offset."""
-        self.snapshots = {snapshot_id: size}
+        self.snapshots, self.marks = {snapshot_id: size}, {snapshot_id.epoch: mark}
         self._epochs.clear()
         self._starts.clear()
         self.start_offset = self.end_offset = self.flushed_end = snapshot_id.offset
@@ -148,6 +159,7 @@ class RaftLog:
         self.snapshots = {
             snapshot: size for snapshot, size in self.snapshots.items() if snapshot.offset >= oldest.offset
         }
+        self.marks = {epoch: mark for epoch, mark in self.marks.items() if epoch >= oldest.epoch}
         self.start_offset = oldest.offset
         gone = max(bisect_right(self._starts, oldest.offset) - 1, 0)
         del self._starts[:gone], self._epochs[:gone]
@@ -179,12 +191,16 @@ class RaftLog:
             return oldest
         return end
 
-    def find_mismatch(self, fetch_offset: Offset, last_fetched_epoch: Epoch) -> Mismatch | None:
+    def find_mismatch(self, fetch_offset: Offset, last_fetched_epoch: Epoch, mark: int = 0) -> Mismatch | None:
         """Why a log with this end is not a prefix of this one; None if it is one.
 
         The rules are those of Kafka's ReplicatedLog.validateOffsetAndEpoch. Like Kafka's leaders, this also sends the
         newest snapshot to a follower with an empty log, even if the log still starts at 0: that is faster.
         """
+        if mark and (self.marks.get(last_fetched_epoch) or mark) != mark:
+            # The two epochs share only their number, so this log has none of the other's records of it.
+            before = Epoch(last_fetched_epoch - 1)
+            return Diverges(OffsetAndEpoch(before, fetch_offset if before else Offset(0)))
         if last_fetched_epoch == self.last_epoch and self.start_offset < fetch_offset <= self.end_offset:
             return None  # This is the usual case. The rules below give the same result.
         newest = self.newest_snapshot

@@ -118,9 +118,9 @@ class FetchRequest(msgspec.Struct, frozen=True, gc=False):
     has records, or a high watermark above `high_watermark` (KIP-1166; None: a new high watermark is no reason to
     respond). `read_round` is the last one received from this leader (0: none).
 
-    The last four fields are YAKt's own, and tell the leader how many voters it can count on. `unlinked` are the voters
-    that the sender has no connection to. `abstains`: it would not vote, because a voter knows it by another disk.
-    `lacks_room`: its disk is full.
+    The last five fields are YAKt's own. Four of them tell the leader how many voters it can count on. `unlinked` are
+    the voters that the sender has no connection to. `abstains`: it would not vote, because a voter knows it by another
+    disk. `lacks_room`: its disk is full. `mark` is that of `last_fetched_epoch` (see `yakt.raft.log`), or 0.
     """
 
     replica: ReplicaKey | None
@@ -136,6 +136,7 @@ class FetchRequest(msgspec.Struct, frozen=True, gc=False):
     unlinked: tuple[NodeId, ...] = ()
     abstains: bool = False
     lacks_room: bool = False
+    mark: int = 0
 
 
 @final
@@ -193,7 +194,7 @@ class SnapshotRange(msgspec.Struct, frozen=True):
 
 
 class FetchSnapshotResponse(msgspec.Struct, frozen=True, kw_only=True):
-    """Answers a FetchSnapshotRequest. `size` is that of the whole file, in bytes.
+    """Answers a FetchSnapshotRequest. `size` is that of the whole file, in bytes, and `mark` that of its epoch.
 
     `data` is a SnapshotRange when the core sends it, and bytes when the core receives it.
     """
@@ -205,6 +206,7 @@ class FetchSnapshotResponse(msgspec.Struct, frozen=True, kw_only=True):
     size: int = 0
     position: int = 0
     data: SnapshotRange | bytes = b""
+    mark: int = 0
 
 
 class ReadIndexRequest(msgspec.Struct, frozen=True, kw_only=True):

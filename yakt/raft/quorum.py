@@ -7,7 +7,7 @@ from typing import TypeAlias
 import attrs
 import msgspec
 
-from yakt.batch import ControlRecord, Endpoint, RecordBatch
+from yakt.batch import ControlRecord, Endpoint, LeaderChange, RecordBatch
 from yakt.ids import Epoch, Instant, NodeId, Offset, ReplicaKey
 from yakt.raft.effects import Commit, Effects
 from yakt.raft.log import RaftLog
@@ -53,8 +53,8 @@ class RaftConfig:
     kraft_version: int = 0
     """A leader raises kraft.version to this level as soon as all voters support it. It never lowers it."""
     founding_wait: float = 0.0
-    """A single voter without a log waits this long before it begins a cluster. If it has only lost its disk, the other
-    nodes of its cluster can tell it so meanwhile."""
+    """A node whose file makes it the only voter waits this long before it first leads a new or a restored log. If its
+    file is wrong, the other nodes of its cluster can tell it so meanwhile."""
 
     fetch_max_wait_ms: int = attrs.field(init=False)
     request_timeout: float = attrs.field(init=False)
@@ -133,6 +133,8 @@ class Quorum:
     high_watermark: Offset
     """This node knows that all records below are committed. It never decreases."""
     trust: Trust
+    mark: int
+    """For the epochs that this node leads. It is drawn at each start, since an epoch is never led twice without one."""
     pace: Pace
     fetch_bytes: int
     """How much to ask for in the next Fetch or FetchSnapshot."""
@@ -259,7 +261,8 @@ class Quorum:
 
     def append(self, batch: RecordBatch) -> None:
         """Update log and voter set for a new batch. The caller adds the Append effect."""
-        self.log.append(batch.base_offset, batch.leader_epoch, batch.count)
+        mark = batch.control[0].mark if batch.control and isinstance(batch.control[0], LeaderChange) else 0
+        self.log.append(batch.base_offset, batch.leader_epoch, batch.count, mark)
         for index, record in enumerate(batch.control):
             self.voters.read(Offset(batch.base_offset + index), record)
 

@@ -89,6 +89,7 @@ class SnapshotDownload(msgspec.Struct):
     epoch: Epoch
     """That of the leader which sends it. Another node's snapshot with the same id may have other bytes."""
     position: int = 0
+    mark: int = 0
 
 
 class DamagedDownload(msgspec.Struct, frozen=True):

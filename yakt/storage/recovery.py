@@ -38,6 +38,7 @@ class _Scan(msgspec.Struct):
     places: dict[Epoch, str] = msgspec.field(default_factory=dict)
     """Where the first batch of each epoch is, for messages."""
     control: list[tuple[Offset, ControlRecord]] = msgspec.field(default_factory=list)
+    marks: dict[Epoch, int] = msgspec.field(default_factory=dict)
     leader_change: LeaderChange | None = None
     history_id: Uuid = ZERO_UUID
 
@@ -64,7 +65,7 @@ class _Scan(msgspec.Struct):
             if isinstance(record, KRaftVersion | Voters):
                 self.control.append((Offset(batch.base_offset + index), record))
             elif isinstance(record, LeaderChange):
-                self.leader_change = record
+                self.leader_change, self.marks[epoch] = record, record.mark
                 if record.history_id != ZERO_UUID:
                     self.history_id = record.history_id
         self.next_offset = batch.end_offset
@@ -100,6 +101,8 @@ class RecoveredLog(msgspec.Struct, frozen=True):
     """Those of its last LeaderChange record, if it has one."""
     history_id: Uuid = ZERO_UUID
     """The last one that a LeaderChange record names."""
+    marks: dict[Epoch, int] = msgspec.field(default_factory=dict)
+    """Those of the LeaderChange records."""
 
 
 def recover_log(
@@ -176,7 +179,7 @@ def recover_log(
     point.save(end_offset, durable=True)
     control = tuple(entry for entry in scan.control if entry[0] >= start_offset)
     voters = () if scan.leader_change is None else scan.leader_change.voters
-    return RecoveredLog(log, control, tuple(notes), committed, voters, scan.history_id)
+    return RecoveredLog(log, control, tuple(notes), committed, voters, scan.history_id, scan.marks)
 
 
 def _list_segments(disk: FailStopDisk) -> list[Segment]:

@@ -5,13 +5,14 @@ the name of a snapshot was complete once: if it is damaged, it was changed later
 `.deleted`, so that followers can finish their downloads, and removed when nobody has read it for a minute.
 """
 
+import contextlib
 from collections.abc import Callable, Iterator
 
 import msgspec
 
 from yakt.batch import ControlRecord, KRaftVersion, RecordBatch, SnapshotHeader, Voters
 from yakt.errors import CodecError, StorageError
-from yakt.ids import OffsetAndEpoch
+from yakt.ids import Epoch, OffsetAndEpoch
 from yakt.storage import format as fmt
 from yakt.storage.disk import FailStopDisk, File
 from yakt.storage.scan import Damage, Readable, walk
@@ -31,6 +32,8 @@ class SnapshotFile(msgspec.Struct, frozen=True):
     timestamp_ms: int
     control: tuple[ControlRecord, ...] = ()
     """Its KRaftVersion and Voters records, if any."""
+    mark: int = 0
+    """That of its epoch, if it names one."""
 
 
 class _Deleted(msgspec.Struct):
@@ -139,11 +142,19 @@ class SnapshotFiles:
             self._describe(snapshot_id, next(self.batches(snapshot_id)))
         return self._known[snapshot_id]
 
+    def marks(self) -> dict[Epoch, int]:
+        """The mark of the epoch of each snapshot whose first batch can be read."""
+        found = {}
+        for snapshot_id in self.ids:
+            with contextlib.suppress(StorageError):
+                found[snapshot_id.epoch] = self.find(snapshot_id).mark
+        return found
+
     def _describe(self, snapshot_id: OffsetAndEpoch, first: RecordBatch) -> SnapshotFile:
         header = first.control[0]
         assert isinstance(header, SnapshotHeader)
         snapshot = SnapshotFile(
-            snapshot_id, self._sizes[snapshot_id], header.last_contained_log_timestamp, first.control[1:]
+            snapshot_id, self._sizes[snapshot_id], header.last_contained_log_timestamp, first.control[1:], header.mark
         )
         self._known[snapshot_id] = snapshot
         return snapshot

@@ -79,6 +79,8 @@ class Recovered(msgspec.Struct, frozen=True, kw_only=True):
     configuration only until the first election."""
     history_id: Uuid = ZERO_UUID
     """Zero if an earlier release or Kafka began the cluster."""
+    marks: Mapping[Epoch, int] = msgspec.field(default_factory=dict)
+    """The mark of each epoch of the log and of the snapshots, where it has one (see `yakt.raft.log`)."""
     committed_offset: Offset = Offset(0)
     """All records below are known to be committed."""
     notes: tuple[str, ...] = ()
@@ -251,6 +253,7 @@ class Store:
             control=control,
             voters=dict(membership.voters),
             history_id=membership.history_id,
+            marks=snapshots.marks() | recovered_log.marks,
             committed_offset=self._committed,
             notes=(*notes, *recovered_log.notes),
         )

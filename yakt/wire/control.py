@@ -18,7 +18,9 @@ _KEY = struct.Struct(">hh")
 PEER = 10_004
 """The tagged field of YAKt's own that a voter has in VotersRecord (see `yakt/metadata/TAGS.md`)."""
 HISTORY = 10_006
-"""The one of LeaderChangeMessage."""
+"""One of LeaderChangeMessage."""
+MARK = 10_007
+"""One of LeaderChangeMessage and of SnapshotHeaderRecord."""
 
 
 class LeaderChangeVoter(msgspec.Struct, frozen=True):
@@ -38,6 +40,7 @@ class LeaderChangeMessage(msgspec.Struct, frozen=True):
     granting_voters: tuple[LeaderChangeVoter, ...]
     tags: Tags
     history_id: Uuid = ZERO_UUID
+    mark: int = 0
 
 
 class SnapshotHeaderRecord(msgspec.Struct, frozen=True):
@@ -46,6 +49,7 @@ class SnapshotHeaderRecord(msgspec.Struct, frozen=True):
     version: int
     last_contained_log_timestamp: int
     tags: Tags
+    mark: int = 0
 
 
 class SnapshotFooterRecord(msgspec.Struct, frozen=True):
@@ -116,8 +120,11 @@ _LEADER_CHANGE = struct_of(
     voters=ARRAY(_LEADER_CHANGE_VOTER),
     granting_voters=ARRAY(_LEADER_CHANGE_VOTER),
     history_id=field(UUID, tag=HISTORY),
+    mark=field(INT64, tag=MARK),
 )
-_SNAPSHOT_HEADER = struct_of(SnapshotHeaderRecord, version=INT16, last_contained_log_timestamp=INT64)
+_SNAPSHOT_HEADER = struct_of(
+    SnapshotHeaderRecord, version=INT16, last_contained_log_timestamp=INT64, mark=field(INT64, tag=MARK)
+)
 _SNAPSHOT_FOOTER = struct_of(SnapshotFooterRecord, version=INT16)
 _KRAFT_VERSION = struct_of(KRaftVersionRecord, version=INT16, k_raft_version=INT16)
 _VOTERS = struct_of(
@@ -145,6 +152,7 @@ def _leader_change_to_wire(record: batch.LeaderChange) -> LeaderChangeMessage:
         voters=tuple(LeaderChangeVoter(one) for one in record.voters),
         granting_voters=tuple(LeaderChangeVoter(one) for one in record.granting_voters),
         history_id=record.history_id,
+        mark=record.mark,
         tags=record.tags,
     )
 
@@ -156,6 +164,7 @@ def _leader_change_from_wire(message: LeaderChangeMessage) -> batch.LeaderChange
         voters=tuple(NodeId(one.voter_id) for one in message.voters),
         granting_voters=tuple(NodeId(one.voter_id) for one in message.granting_voters),
         history_id=message.history_id,
+        mark=message.mark,
         tags=message.tags,
     )
 
@@ -215,8 +224,8 @@ _KINDS = (
         _SNAPSHOT_HEADER,
         0,
         batch.SnapshotHeader,
-        lambda record: SnapshotHeaderRecord(0, record.last_contained_log_timestamp, record.tags),
-        lambda message: batch.SnapshotHeader(message.last_contained_log_timestamp, message.tags),
+        lambda record: SnapshotHeaderRecord(0, record.last_contained_log_timestamp, record.tags, record.mark),
+        lambda message: batch.SnapshotHeader(message.last_contained_log_timestamp, message.tags, message.mark),
     ),
     _Kind(
         4,

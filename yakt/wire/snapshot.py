@@ -25,9 +25,9 @@ class SnapshotEncoder:
         """How many records were encoded, control records included."""
         return self._end_offset
 
-    def header(self, *quorum: KRaftVersion | Voters) -> bytes:
+    def header(self, *quorum: KRaftVersion | Voters, mark: int = 0) -> bytes:
         """The first batch. At kraft.version 1, it also has the KRaftVersion and Voters records in force."""
-        header: tuple[ControlRecord, ...] = (SnapshotHeader(self._timestamp_ms), *quorum)
+        header: tuple[ControlRecord, ...] = (SnapshotHeader(self._timestamp_ms, mark=mark), *quorum)
         return self._encode(len(header), *seal_control(header, self._timestamp_ms))
 
     def data(self, values: Sequence[bytes]) -> bytes:

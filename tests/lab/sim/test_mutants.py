@@ -245,7 +245,8 @@ MUTANTS = (
         edits=(
             (
                 "yakt/raft/fetch.py",
-                "    mismatch = quorum.log.find_mismatch(request.fetch_offset, request.last_fetched_epoch)\n",
+                "request.last_fetched_epoch, request.mark)\n",
+                "request.last_fetched_epoch, request.mark)\n"
                 "    mismatch = None\n"
                 "    if request.fetch_offset > quorum.log.end_offset:\n"
                 "        mismatch = quorum.log.find_mismatch(request.fetch_offset, request.last_fetched_epoch)\n",
@@ -370,7 +371,7 @@ MUTANTS = (
     ),
     Mutant(
         name="M32-a-snapshot-without-the-voters",
-        edits=(("yakt/lab/sim/full_node.py", "encoder.header(*control)", "encoder.header()"),),
+        edits=(("yakt/lab/sim/full_node.py", "encoder.header(*control, ", "encoder.header("),),
         checks=frozenset({"L8", "S15"}),
         shape={"nodes": 3, "kraft_version": 1, "snapshot_every": 3, "snapshot_keep": 1, "crash_every": 0.5},
         mode="full",

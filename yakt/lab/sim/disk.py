@@ -11,7 +11,7 @@ from random import Random
 
 import attrs
 
-from yakt.batch import ControlRecord, KRaftVersion, RecordBatch, Voters
+from yakt.batch import ControlRecord, KRaftVersion, LeaderChange, RecordBatch, Voters
 from yakt.ids import ZERO_UUID, Epoch, NodeId, Offset, OffsetAndEpoch, ReplicaKey, Uuid
 
 EMPTY_LOG_HASH = 0
@@ -40,6 +40,8 @@ class StoredSnapshot:
     """The hash of the log below its end, for the checker."""
     control: tuple[ControlRecord, ...] = ()
     """The KRaftVersion and Voters records in its first batch."""
+    mark: int = 0
+    """That of its epoch."""
 
 
 class SimulatedDisk:
@@ -121,6 +123,15 @@ class SimulatedDisk:
         if newest is not None:
             found += [(Offset(newest.offset - 1), record) for record in self.snapshots[newest].control]
         return tuple(sorted(found, key=lambda entry: entry[0]))
+
+    @property
+    def marks(self) -> dict[Epoch, int]:
+        """The mark of each epoch of the snapshots and of the log."""
+        found = {snapshot_id.epoch: snapshot.mark for snapshot_id, snapshot in self.snapshots.items()}
+        for batch in self._control_batches:
+            if isinstance(batch.control[0], LeaderChange):
+                found[batch.leader_epoch] = batch.control[0].mark
+        return found
 
     def voters_below(self, end_offset: int) -> tuple[Offset, Voters] | None:
         """The last voter set below an offset, in the log or in the newest snapshot, and its offset."""

@@ -462,7 +462,7 @@ class FullNode(SimulatedNode):
         if newest and loader.end_offset - newest.offset < len(disk.snapshots[newest].data) / SNAPSHOT_BYTES_A_RECORD:
             return
         snapshot_id = OffsetAndEpoch(loader.epoch, loader.end_offset)
-        taken = _snapshot_of(loader.image, snapshot_id)
+        taken = _snapshot_of(loader.image, snapshot_id, self.driver.core.mark_of(snapshot_id.epoch))
         data = taken.data
         self.storage.store_snapshot(snapshot_id, data, taken.control)
         self._snapshot_end = snapshot_id.offset
@@ -489,10 +489,11 @@ def _load(disk: SimulatedDisk) -> MetadataImage:
     return MetadataImage() if newest is None else load_image(newest, batches_of(disk.snapshots[newest]))
 
 
-def _snapshot_of(image: MetadataImage, snapshot_id: OffsetAndEpoch) -> StoredSnapshot:
+def _snapshot_of(image: MetadataImage, snapshot_id: OffsetAndEpoch, mark: int = 0) -> StoredSnapshot:
     """The image as a snapshot, with the hash that the log has if a history starts there."""
     with image.pin() as pinned:
         control = pinned.quorum_records
         encoder = SnapshotEncoder(snapshot_id.epoch, pinned.timestamp_ms)
-        pieces = [encoder.header(*control), *map(encoder.data, snapshot.values_of(pinned)), encoder.footer()]
+        header = encoder.header(*control, mark=mark)
+        pieces = [header, *map(encoder.data, snapshot.values_of(pinned)), encoder.footer()]
     return StoredSnapshot(b"".join(pieces), hash(snapshot_id), control)

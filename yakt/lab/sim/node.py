@@ -288,6 +288,7 @@ class SimulatedNode(ABC):
                 disk.control,
                 disk.high_watermark,
                 disk.history_id,
+                disk.marks,
             ),
             directories=dict(disk.directories),
             random=self.scheduler.random.random,

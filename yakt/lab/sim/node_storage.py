@@ -127,7 +127,7 @@ class NodeStorage:
         """Keep a snapshot that this node has taken."""
         log_hash = self.disk.hash_at(snapshot_id.offset)
         assert log_hash is not None
-        snapshot = StoredSnapshot(data, log_hash, control)
+        snapshot = StoredSnapshot(data, log_hash, control, self.disk.marks.get(snapshot_id.epoch, 0))
         self.disk.snapshots[snapshot_id] = self._node.history.snapshots[snapshot_id, data] = snapshot
         self._node.checker.snapshot_taken(self._node, snapshot_id, control)
 
