@@ -21,7 +21,7 @@ from tests.storage.directories import (
 )
 from tests.storage.fake_files import FakeFiles, PowerCut
 from yakt.batch import LeaderChange, RecordBatch
-from yakt.ids import ZERO_UUID
+from yakt.ids import ZERO_UUID, ReplicaKey
 from yakt.logfiles.held_files import hold_logs
 from yakt.storage import format as fmt
 from yakt.storage import truncated
@@ -246,4 +246,40 @@ def test_the_marks_of_epochs_are_found_in_the_log_and_in_snapshots(tmp_path):
     store.close()
     store = start(tmp_path)
     assert store.recovered.marks == {4: 44, 5: 55}
+    store.close()
+
+
+@pytest.mark.parametrize("lineage", [ZERO_UUID, DIRECTORY_ID], ids=["begun by Kafka", "with a name"])
+def test_disks_that_were_replaced_under_kafka_do_not_keep_a_leader_from_being_elected(tmp_path, lineage):
+    store = start(tmp_path)
+    store.save_history_id(lineage)
+    store.remember_voter(ReplicaKey(2, b"the first disk 2"))
+    lead(store, 1, history_id=lineage, mark=11)
+    store.close()
+    ours = {path: path.read_bytes() for path in tmp_path.glob("yakt.*")}
+    store = start(tmp_path)
+    lead(store, 2)
+    store.close()
+    for path, before in ours.items():  # Kafka does not touch them.
+        path.write_bytes(before)
+    if lineage == ZERO_UUID:
+        (tmp_path / fmt.LOG_DIRECTORY / "00000000000000000000.index").touch()
+
+    store = start(tmp_path)
+    assert (store.recovered.directories, store.recovered.history_id) == ({}, ZERO_UUID)
+    store.remember_voter(ReplicaKey(2, b"the later disk 2"))
+    store.close()
+    store = start(tmp_path)
+    assert (store.recovered.directories, store.recovered.history_id) == ({2: b"the later disk 2"}, ZERO_UUID)
+    store.close()
+
+
+def test_a_start_of_kafka_that_led_nothing_makes_a_node_forget_nothing(tmp_path):
+    store = start(tmp_path)
+    store.remember_voter(ReplicaKey(2, b"the first disk 2"))
+    lead(store, 1, mark=11)
+    store.close()
+    (tmp_path / fmt.LOG_DIRECTORY / "00000000000000000000.index").touch()
+    store = start(tmp_path)
+    assert store.recovered.directories == {2: b"the first disk 2"}
     store.close()

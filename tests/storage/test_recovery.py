@@ -384,7 +384,7 @@ def test_temporary_files_and_indexes_are_removed(directory: SimulatedDirectory) 
         directory.put(name, b"x")
     store = directory.open()
     assert not set(leftovers) & set(directory.names())
-    assert "removed 3 files" in store.recovered.notes[0]
+    assert "removed 2 indexes" in store.recovered.notes[0]
 
 
 def test_what_a_killed_process_has_written_is_synced_at_the_next_start(directory: SimulatedDirectory) -> None:

@@ -54,12 +54,11 @@ def _is_reserved(uuid: Uuid) -> bool:
 
 
 def tidy(disk: FailStopDisk) -> list[str]:
-    """Remove temporary files and those of Kafka's that would become wrong, and let only the owner use the others.
+    """Remove temporary files and Kafka's mark of a clean shutdown, and let only the owner use the others.
 
     The data directory may have other files, such as `lost+found` in the root of a volume. They are left alone, and the
     directory keeps its mode then: it could be /tmp.
     """
-    removed = 0
     modes = {fmt.LOG_DIRECTORY: 0o700}
     names = disk.list("")
     if all(name == fmt.LOG_DIRECTORY or fmt.is_own_file(name) for name in names):
@@ -72,22 +71,23 @@ def tidy(disk: FailStopDisk) -> list[str]:
                 modes[name] = 0o600
         elif name == fmt.CLEAN_SHUTDOWN:
             disk.unlink(name)
-            removed += 1
     for name in disk.list(fmt.LOG_DIRECTORY):
         path = f"{fmt.LOG_DIRECTORY}/{name}"
         if name.endswith(fmt.TEMPORARY):
             disk.unlink(path)
-        elif name.endswith(fmt.INDEXES):
-            disk.unlink(path)
-            removed += 1
-        elif not name.endswith(".checkpoint"):
+        elif not name.endswith((".checkpoint", *fmt.INDEXES)):
             modes[path] = 0o600
-    notes = [f"{disk.path('')}: removed {removed} files that Kafka creates again when it needs them"] if removed else []
+    notes = []
     open_to_others = [message for path, mode in modes.items() if (message := disk.restrict(path, mode))]
     if open_to_others:
         more = f" (and {len(open_to_others) - 1} more files)" if len(open_to_others) > 1 else ""
         notes.append(f"{open_to_others[0]}{more}: other users may be able to read the data")
     return notes
+
+
+def kafka_indexes(disk: FailStopDisk) -> list[str]:
+    """Kafka's index files. Each start removes them, so they show that Kafka has had the log since the last one."""
+    return [f"{fmt.LOG_DIRECTORY}/{name}" for name in disk.list(fmt.LOG_DIRECTORY) if name.endswith(fmt.INDEXES)]
 
 
 def has_records(disk: FailStopDisk) -> bool:

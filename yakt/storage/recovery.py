@@ -103,6 +103,10 @@ class RecoveredLog(msgspec.Struct, frozen=True):
     """The last one that a LeaderChange record names."""
     marks: dict[Epoch, int] = msgspec.field(default_factory=dict)
     """Those of the LeaderChange records."""
+    is_last_epoch_ours: bool = False
+    """Whether the last LeaderChange record has a field of YAKt's, so that Kafka has not written it."""
+    is_last_epoch_new: bool = False
+    """Whether that record lies beyond what was durable when a node last had this directory."""
 
 
 def recover_log(
@@ -176,10 +180,14 @@ def recover_log(
     if checkpoint is None or tuple(log.epochs) != checkpoint:
         log.save_epochs()
     log.flushed_offset = end_offset
+    is_new = scan.leader_change is not None and scan.epochs[-1].offset >= point.flushed
     point.save(end_offset, durable=True)
     control = tuple(entry for entry in scan.control if entry[0] >= start_offset)
-    voters = () if scan.leader_change is None else scan.leader_change.voters
-    return RecoveredLog(log, control, tuple(notes), committed, voters, scan.history_id, scan.marks)
+    last = scan.leader_change or LeaderChange(NodeId(-1), (), ())
+    is_ours = bool(last.mark) or last.history_id != ZERO_UUID
+    return RecoveredLog(
+        log, control, tuple(notes), committed, last.voters, scan.history_id, scan.marks, is_ours, is_new
+    )
 
 
 def _list_segments(disk: FailStopDisk) -> list[Segment]:

@@ -20,7 +20,7 @@ from yakt.ids import ZERO_UUID, Epoch, NodeId, Offset, OffsetAndEpoch, ReplicaKe
 from yakt.logger import logger
 from yakt.storage import format as fmt
 from yakt.storage import truncated
-from yakt.storage.directory import has_records, open_directory, parsed, tidy
+from yakt.storage.directory import has_records, kafka_indexes, open_directory, parsed, tidy
 from yakt.storage.disk import FailStopDisk, FileSystem
 from yakt.storage.files import OsFiles
 from yakt.storage.format import QuorumState
@@ -183,6 +183,18 @@ def _open_locked(
         snapshots=snapshots.ids,
     )
     snapshots.set_aside(notes)
+    indexes = kafka_indexes(disk)
+    has_named_lineage = history_id not in (None, ZERO_UUID)
+    was_kafkas = indexes or (has_named_lineage and recovered.is_last_epoch_new)
+    if was_kafkas and not recovered.is_last_epoch_ours and recovered.voters != (node_id,):
+        # Kafka's controllers have led since this node last ran. They replace disks and voters without telling anybody,
+        # and a disk that they have filled knows no lineage.
+        if directories:
+            notes.append("Kafka has led this log meanwhile: this node forgets which disks it knew the voters by")
+            disk.replace(fmt.VOTER_DIRECTORIES, fmt.format_voter_directories({}))
+        if has_named_lineage or recovered.history_id != ZERO_UUID:
+            disk.replace(fmt.HISTORY, fmt.format_history(ZERO_UUID))
+        directories, stored_voters, history_id = {}, {}, ZERO_UUID
     has_taken_part = recovered.log.end_offset or (election.epoch and stored_voters)
     known = (list(stored_voters) or recovered.voters or election.voters) if has_taken_part else ()
     voters = {voter: configured.get(voter) or stored_voters.get(voter, "") for voter in sorted(known or configured)}
@@ -191,6 +203,10 @@ def _open_locked(
     if history_id is None and recovered.history_id != ZERO_UUID:
         history_id = recovered.history_id
         disk.replace(fmt.HISTORY, fmt.format_history(history_id))
+    for name in indexes:
+        disk.unlink(name)
+    if indexes:
+        notes.append(f"{disk.path('')}: removed {len(indexes)} indexes that Kafka creates again when it needs them")
     membership = _Membership(voters, configured, directories, history_id or ZERO_UUID)
     return Store(disk, limits, directory_id, membership, election, snapshots, newest, recovered, notes)
 
