@@ -264,10 +264,6 @@ class Snapshots(SnapshotsOnRequest):
             return True
         return (self.driver.environment.now() - self._last_at) * 1000 >= self.settings.snapshot_interval_ms
 
-    def _mark_of(self, epoch: Epoch) -> int:
-        """See `yakt.batch.SnapshotHeader`. Only a replica knows it."""
-        return 0
-
     async def _write(self, snapshot_id: OffsetAndEpoch, pinned: PinnedImage) -> None:
         try:
             await super()._write(snapshot_id, pinned)
