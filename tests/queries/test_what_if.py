@@ -252,7 +252,10 @@ def test_a_silent_voter_does_not_count(image: MetadataImage) -> None:
     reports = {12: None, 13: None, 14: "node 14 is silent"}
     down = ask(image, WhatIfDown((12,)), reports=reports, is_present=True)
     assert verdict(down) == (False, "lost")
-    assert down.pairs["reasons"] == ["node 14 is silent", "the quorum needs 2 of 3 voters, and only 13 would be left"]
+    assert down.pairs["reasons"] == [
+        "node 14 is silent",
+        "the quorum needs 2 of 3 voters, and only voter 13 would be left",
+    ]
     for harmless in (14, 15):
         assert verdict(ask(image, WhatIfDown((harmless,)), reports=reports, is_present=True)) == (True, "kept")
 

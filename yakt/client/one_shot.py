@@ -123,7 +123,7 @@ def _read_password() -> str:
         import getpass
 
         return getpass.getpass("password: ")
-    return sys.stdin.readline().rstrip("\r\n")
+    return sys.stdin.readline().removeprefix("\ufeff").rstrip("\r\n")
 
 
 def _ask(command: _Command, output: Output) -> int:

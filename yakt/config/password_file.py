@@ -1,17 +1,21 @@
 """Reads a password from a file, as `yakt scram set USER password= < FILE` does."""
 
+from codecs import BOM_UTF8
 from pathlib import Path
 
 PASSWORD_BYTES_MAX = 1024
 
 
 def read_password(file: Path) -> str:
-    """The first line, without its line end. Raises ValueError, whose message has nothing of the file's content."""
+    """The first line, without a byte order mark and its line end.
+
+    Raises ValueError, whose message has nothing of the file's content.
+    """
     try:
         if file.exists() and not file.is_file():  # a pipe would block
             raise ValueError(f'"{file}" is not a regular file')
         with file.open("rb") as opened:
-            line = opened.readline(PASSWORD_BYTES_MAX + 2).rstrip(b"\r\n")
+            line = opened.readline(PASSWORD_BYTES_MAX + 5).removeprefix(BOM_UTF8).rstrip(b"\r\n")
         if not 0 < len(line) <= PASSWORD_BYTES_MAX:
             raise ValueError(f'the first line of "{file}" must be the password, of 1 to {PASSWORD_BYTES_MAX} bytes')
         return line.decode()

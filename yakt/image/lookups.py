@@ -1,6 +1,9 @@
 """Finds what a command or query names, in any version of the metadata, or refuses with a hint at what was meant."""
 
+from contextlib import suppress
+
 from yakt.errors import RefusedError
+from yakt.ids import parse_uuid
 from yakt.image.state import State
 from yakt.metadata import errors
 from yakt.metadata.entities import Entity
@@ -27,6 +30,9 @@ def find_topic(state: State, name: str) -> TopicRow:
     """The topic. Raises RefusedError (UNKNOWN_TOPIC), which suggests topics with similar names."""
     row = state.topics.get(name)
     if row is None:
+        with suppress(ValueError):
+            if (named := state.topic_names.get(parse_uuid(name))) is not None:
+                raise errors.topic_id_for_name(name, named)
         raise errors.unknown_topic(name, state.end_offset, _similar_topics(state, name))
     return row
 

@@ -5,6 +5,7 @@ import secrets
 import ssl
 from collections.abc import AsyncIterator, Callable
 from contextlib import asynccontextmanager, closing
+from math import inf
 from typing import Any
 
 import attrs
@@ -27,6 +28,8 @@ API_VERSIONS_VERSION = 3
 """Every release with KRaft knows it."""
 RESPONSE_SIZE_MAX = 64 << 20
 """Kafka 3.9 sends 8 MiB of records, however few were asked for."""
+LIFETIME_SHARE = 0.75
+"""After this share of its lifetime a login is renewed. The rest is for a request to reach the server."""
 _RECEIVE_SIZE = 1 << 18
 
 
@@ -77,6 +80,8 @@ class Connection:
             self._stream = trio.SSLStream(stream, settings.tls, server_hostname=address.host, https_compatible=True)
         self._frames = FrameDecoder(RESPONSE_SIZE_MAX)
         self._correlation = 0
+        self._log_in_at = inf
+        """When to log in again, because the server ends logins after a time (KIP-368)."""
         self._versions = {apis.API_VERSIONS.key: API_VERSIONS_VERSION}
         self.on_bytes: Callable[[], None] = lambda: None
         """Called when a part of a response has arrived, and more is to come."""
@@ -96,6 +101,8 @@ class Connection:
             raise KafkaRefusalError(
                 f"{self.address} offers no known version of {api.name}: Kafka 3.3 or later is needed"
             )
+        if self.settings.user is not None and trio.current_time() >= self._log_in_at:
+            await self._log_in(self.settings.user)
         version = self._versions[api.key]
         self._correlation = self._correlation % (2**31 - 1) + 1
         body = codec.at_version(api.request, body, version)
@@ -160,7 +167,7 @@ class Connection:
             await self._log_in(self.settings.user)
 
     async def _log_in(self, user: SaslUser) -> None:
-        shaken = None
+        shaken, self._log_in_at = None, inf
         if self.offers(apis.SASL_HANDSHAKE):
             shaken = await self.ask(apis.SASL_HANDSHAKE, wire.SaslHandshakeRequest(user.mechanism))
         if shaken is None or shaken.error_code:
@@ -182,13 +189,15 @@ class Connection:
             raise KafkaRefusalError(f"{self.address} is not trusted, because {exc}: check the address") from None
 
     async def _authenticate(self, user: SaslUser, token: bytes) -> bytes:
-        request = wire.SaslAuthenticateRequest(token)
+        request, began = wire.SaslAuthenticateRequest(token), trio.current_time()
         response: wire.SaslAuthenticateResponse = await self.ask(apis.SASL_AUTHENTICATE, request)
         if response.error_code:
             raise KafkaRefusalError(
                 f"{self.address} has refused the login of {printable(user.name)} with {user.mechanism}: check the "
                 "username and the password in sasl.jaas.config of --command-config"
             )
+        if response.session_lifetime_ms > 0:  # Only the last response of a login has it.
+            self._log_in_at = began + LIFETIME_SHARE * response.session_lifetime_ms / 1000
         return response.auth_bytes
 
 

@@ -35,8 +35,11 @@ SHOWN_SIZE_MAX = 64
 _INTEGER = re.compile(r"-?[0-9]{1,40}")
 _NUMBER = re.compile(r"[0-9]{1,19}(\.[0-9]{1,19})?")
 _ID = re.compile(r"[0-9]{1,10}")
-_TIME = re.compile(r"([0-9]{4}-[0-9]{2}-[0-9]{2}(?:[T ][0-9:.]{2,18})?)(Z|[-+ ][0-9:]{2,5})?")
+_TOPIC = re.compile(r"[A-Za-z0-9._-]{1,249}")
+_TIME = re.compile(r"([0-9]{4}-[0-9]{2}-[0-9]{2}(?:[T ][0-9:.,]{2,18})?)( ?Z| UTC| ?[-+ ][0-9:]{2,5})?")
 """The + of a time zone arrives as a space if the query of a URL was not percent-encoded."""
+TIMES_MS = range(1_500_000_000_000, 4_200_000_000_000)
+"""These numbers are times, from 2017 to 2103, as replies have them. No log has such offsets."""
 
 
 def plain_value(value: object) -> Value:
@@ -117,20 +120,21 @@ class Integer(msgspec.Struct, frozen=True):
 
 
 class OffsetOrTime(msgspec.Struct, frozen=True):
-    """An offset, or a time in the form of ISO 8601. A time without a zone is in UTC."""
+    """An offset, or a time in the form of ISO 8601, of Kafka's logs, or in ms. A time without a zone is in UTC."""
 
     form: str = "offset|time"
     choices: tuple[str, ...] = ()
 
     def read(self, value: Value) -> Moment:
         """See `ArgumentType.read`."""
-        if parse_integer(value) is not None:
-            return Integer().read(value)
-        parts = _TIME.fullmatch(value.upper()) if isinstance(value, str) else None
+        if (number := parse_integer(value)) is not None:
+            return Time(number) if number in TIMES_MS else Integer().read(value)
+        parts = _TIME.fullmatch(value.upper().strip("[] ")) if isinstance(value, str) else None
         if parts is None or (parts[2] and len(parts[1]) == len("2026-03-01")):
             raise ValueError(f"must be an offset, or a time such as 2026-03-01T14:05:00Z, not {shown(value)}")
         try:
-            time = datetime.fromisoformat(parts[1] + (parts[2] or "").replace(" ", "+"))
+            zone = (parts[2] or "").strip().replace("UTC", "Z")
+            time = datetime.fromisoformat(parts[1] + (f"+{zone}" if zone[:1].isdigit() else zone))
         except ValueError:
             raise ValueError(f"must be a time that exists, such as 2026-03-01T14:05:00Z, not {shown(value)}") from None
         time_ms = (time.replace(tzinfo=time.tzinfo or UTC) - EPOCH) // MILLISECOND
@@ -368,6 +372,8 @@ class ExplainSubject(msgspec.Struct, frozen=True):
                 return Entity("broker", str(int(value[7:])))
             if ":" in value:
                 return TopicPartition(*PartitionName().read(value))
+            if (partition := _named_by_kafka(value)) is not None:
+                return partition
         raise ValueError(f"must be a partition (orders:0), a broker (broker/1) or the word write, not {shown(value)}")
 
     def write(self, value: object) -> Value:
@@ -436,6 +442,11 @@ class HistorySubject(msgspec.Struct, frozen=True):
             return EntityName().read(value)
         if isinstance(value, str) and ":" in value:
             return TopicPartition(*PartitionName().read(value))
+        if (partition := _named_by_kafka(value)) is not None:
+            return partition
+        if isinstance(value, str) and _TOPIC.fullmatch(value) and value not in (*ENTITY_KINDS, *CLIENT_KINDS):
+            kind = "broker" if _ID.fullmatch(value) else "topic"
+            raise ValueError(f"must say what {shown(value)} is, as in {kind}/{shown(value)}")
         raise ValueError(
             "must be topic/NAME, broker/ID, a partition (orders:0), broker/ (the default of all brokers), group/NAME, "
             f"client-metrics/NAME, user/NAME, client-id/NAME, ip/ADDRESS or cluster, not {shown(value)}"
@@ -508,6 +519,13 @@ def _are_ids(value: Value) -> bool:
     return isinstance(value, list) and all(type(item) is int and 0 <= item <= INT32_MAX for item in value)
 
 
+def _named_by_kafka(value: Value) -> TopicPartition | None:
+    """The partition that Kafka's logs and directories call `orders-0`."""
+    topic, _, number = value.rpartition("-") if isinstance(value, str) else ("", "", "")
+    is_such = _TOPIC.fullmatch(topic) and _ID.fullmatch(number) and int(number) <= INT32_MAX
+    return TopicPartition(topic, int(number)) if is_such else None
+
+
 class PartitionName(msgspec.Struct, frozen=True):
     """One partition, `topic:number`."""
 
@@ -517,6 +535,8 @@ class PartitionName(msgspec.Struct, frozen=True):
     def read(self, value: Value) -> tuple[str, int]:
         """See `ArgumentType.read`. Two fields: the name of the topic, and the number."""
         topic, colon, number = value.rpartition(":") if isinstance(value, str) else ("", "", "")
+        if (meant := _named_by_kafka(value)) is not None:  # It may be a topic's name, so nothing is changed by it.
+            raise ValueError(f"must have a colon before the number, as in {shown(str(meant))}, not {shown(value)}")
         if not colon or not topic or not _ID.fullmatch(number) or int(number) > INT32_MAX:
             raise ValueError(f"must be a topic and the number of a partition, such as orders:0, not {shown(value)}")
         return topic, int(number)

@@ -56,6 +56,12 @@ def unknown_topic(name: str, end_offset: int, near: Sequence[str] = ()) -> Refus
     )
 
 
+def topic_id_for_name(given: str, name: str) -> RefusedError:
+    """The name is only in `near`, which is hidden from those who may not see it."""
+    message = f"{given} is the id of a topic: give its name instead"
+    return RefusedError("UNKNOWN_TOPIC", message, kafka=3, hint="TOPIC LIST", details={"topic": given, "near": [name]})
+
+
 def unknown_topic_id() -> RefusedError:
     return RefusedError("UNKNOWN_TOPIC", "This server does not host this topic ID.", kafka=100)
 

@@ -52,7 +52,7 @@ class Outlook(msgspec.Struct, frozen=True):
         if fate == "unknown":
             return found + [reason for voter, reason in self.unheard.items() if voter not in away]
         left = sorted(self._left(away))
-        rest = f"only {numbers(left)}" if left else "none"
+        rest = f"only voter{'s'[: len(left) > 1]} {numbers(left)}" if left else "none"
         return [*found, f"the quorum needs {self._majority} of {len(self.voters)} voters, and {rest} would be left"]
 
     @property

@@ -55,7 +55,7 @@ def test_times_are_local(monkeypatch: pytest.MonkeyPatch) -> None:
     finally:
         monkeypatch.undo()
         time.tzset()
-    assert lines == ["offset  time", "     4  2026-12-18 01:44:07.482", "OK time=2026-12-18 01:44:07.482"]
+    assert lines == ["offset  time", "     4  2026-12-18 01:44:07.482+0100", "OK time=2026-12-18 01:44:07.482+0100"]
 
 
 def test_an_error_with_what_may_have_been_meant() -> None:

@@ -174,6 +174,7 @@ async def test_logins_and_certificates_work_and_each_refusal_says_what_to_do(
         "listener.name.controller.plain.sasl.jaas.config": f'{plain} username="k" password="k" user_k="k" user_a="pw";',
         "listener.name.controller.scram-sha-512.sasl.jaas.config": f"{scram};",
         "super.users": "User:ANONYMOUS;User:k",
+        "listener.name.controller.scram-sha-512.connections.max.reauth.ms": "3000",
     }
     pem = "ssl.truststore.location=certs/ca.pem\nssl.keystore.location=alice.keystore\n"
     pkcs12 = "".join(
@@ -206,6 +207,11 @@ async def test_logins_and_certificates_work_and_each_refusal_says_what_to_do(
             assert await follower.topics() == ["orders"]
         settings = client(pkcs12, "SCRAM-SHA-512", "other")
         async with following(tmp_path, address, *settings, "--cluster-id", CLUSTER_ID) as follower:
+            await follower.topics()
+            while (await ok(follower, "STATUS")).pairs["uptime_ms"] < 8000:  # Its logins end twice meanwhile.
+                await follower.topics()
+                await trio.sleep(0.2)
+            assert follower.log_path.read_text().count(" following ") == 1, follower.log_path.read_text()
             await restore(kafka, follower, tmp_path / "backup", await same_state(kafka, follower))
 
 

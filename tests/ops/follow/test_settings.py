@@ -18,7 +18,7 @@ def _in_tmp_path(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
 
 
 def written(text: str) -> Path:
-    Path("file").write_text(text)
+    Path("file").write_text(text, encoding="utf-8")
     return Path("file")
 
 
@@ -30,9 +30,65 @@ def test_a_login_is_read_as_java_reads_it() -> None:
     assert load_client_settings(written(text)).user == SaslUser("SCRAM-SHA-256", "alice", 'a "b";=c')
 
 
+PLAIN = "security.protocol=SASL_PLAINTEXT\nsasl.mechanism=PLAIN\n"
+PROVIDERS = "config.providers=env, f, dir, vault\nconfig.providers.vault.class=com.example.Vault\n" + "".join(
+    f"config.providers.{name}.class=org.apache.kafka.common.config.provider.{kind}ConfigProvider\n"
+    for name, kind in (("env", "EnvVar"), ("f", "File"), ("dir", "Directory"))
+)
+
+
+def login(password: str) -> str:
+    return f'{PLAIN}sasl.jaas.config=a.PlainLoginModule required username="alice" password="{password}";\n'
+
+
+@pytest.mark.parametrize("encoding", ["utf-8-sig", "utf-16", "utf-32"])
+@pytest.mark.parametrize("before", ["", "# another file\r\n\ufeff", "\u200b", "\xa0 "])
+def test_a_byte_order_mark_does_not_turn_the_login_off(encoding: str, before: str) -> None:
+    Path("file").write_bytes((before + login("pw")).encode(encoding))
+    assert load_client_settings(Path("file")).user == SaslUser("PLAIN", "alice", "pw")
+
+
+def test_a_login_without_a_protocol_gets_a_warning(capsys: pytest.CaptureFixture[str]) -> None:
+    assert load_client_settings(written(login("pw").replace("protocol", "protocl"))).user is None
+    assert "has no security.protocol" in capsys.readouterr().err
+
+
+@pytest.mark.parametrize("placeholder", ["${env:SECRET}", "${f:secrets:key}", "${dir:.:secret}"])
+def test_a_placeholder_is_not_sent_as_the_password(placeholder: str, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setenv("SECRET", "gr\xfcn")
+    Path("secrets").write_text("key=gr\xfcn\n", encoding="utf-8")
+    Path("secret").write_text("gr\xfcn", encoding="utf-8")
+    unused = "ssl.key.password=${vault:a:b}\n"
+    assert load_client_settings(written(PROVIDERS + login(placeholder) + unused)).user.password == "gr\xfcn"
+    assert load_client_settings(written(login("a${b:c}"))).user.password == "a${b:c}"
+
+
+def test_the_keys_of_librdkafka_are_read() -> None:
+    if shutil.which("openssl") is None:
+        pytest.skip("openssl is needed")
+    assert cli.main(["certs", "new", "certs", "1=127.0.0.1"]) == 0
+    text = (
+        "security.protocol=sasl_ssl\nsasl.mechanisms=SCRAM-SHA-512\nsasl.username=alice\nsasl.password=pw\n"
+        "ssl.ca.location=certs/ca.pem\nssl.endpoint.identification.algorithm=none\n"
+        "ssl.certificate.location=certs/node1.pem\nssl.key.location=certs/node1.key\n"
+    )
+    settings = load_client_settings(written(text))
+    assert settings.user == SaslUser("SCRAM-SHA-512", "alice", "pw")
+    assert (len(settings.tls.get_ca_certs()), settings.tls.check_hostname) == (1, False)
+    with pytest.raises(YaktError, match=r"missing\.key"):
+        load_client_settings(written(text.replace("node1.key", "missing.key")))
+
+
 @pytest.mark.parametrize(
     ("text", "words"),
     [
+        ("a=b\nkey\0store", "it has zero bytes"),
+        (login("${env:SECRET}"), "its provider is not declared: add env to config.providers"),
+        (PROVIDERS + login("${env:NOT_SET}"), "the environment has no variable NOT_SET"),
+        (PROVIDERS + login("${f:missing:key}"), "but missing cannot be read"),
+        (PROVIDERS + login("${f:file:key}"), "but file has no key key"),
+        (PROVIDERS + login("${vault:a:b}"), "only Java runs com.example.Vault"),
+        (PLAIN + "sasl.jaas.config=a required username=\u201ca\u201d password=\u201cb\u201d;", "curly quotes"),
         ("security.protocol=TLS", "choose one of"),
         ("security.protocol=SASL_PLAINTEXT", "GSSAPI is not supported"),
         ("security.protocol=SASL_PLAINTEXT\nsasl.mechanism=PLAIN", "names no user"),

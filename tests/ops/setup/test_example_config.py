@@ -150,3 +150,11 @@ def test_check_config_told_kafkas_file_to_use_quotes(translate: Translate, capsy
     told = capsys.readouterr().err
     assert "`yakt example-config --from-kafka c.properties` translates them" in told
     assert "as in 0.0.0.0:9093" in told
+
+
+def test_a_retention_of_zero_does_not_keep_the_log_for_ever(translate: Translate) -> None:
+    zeros = ("metadata.max.retention.ms", "metadata.max.retention.bytes", "metadata.log.max.snapshot.interval.ms")
+    told = translate(CONTROLLER + "".join(f"{key}=0\n" for key in zeros))
+    log = written().log
+    assert (log.retention_ms, log.retention_bytes, log.snapshot_interval_ms) == (100, 4096, 2**63 - 1)
+    assert "metadata.max.retention.ms: nothing to do: it became 100" in told

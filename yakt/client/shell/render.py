@@ -156,7 +156,9 @@ def _cell(key: str, value: Value) -> str:
 def _local_time(time_ms: int) -> str:
     """A point in time, which the protocol has in milliseconds since 1970, by the clock of this machine."""
     try:
-        return f"{time.strftime('%Y-%m-%d %H:%M:%S', time.localtime(time_ms // 1000))}.{time_ms % 1000:03}"
+        local = time.localtime(time_ms // 1000)
+        zone = time.strftime("%z", local) if local.tm_gmtoff else ""  # A time that is typed without one is in UTC.
+        return f"{time.strftime('%Y-%m-%d %H:%M:%S', local)}.{time_ms % 1000:03}{zone}"
     except (OverflowError, ValueError, OSError):
         return str(time_ms)
 

@@ -4,49 +4,74 @@ import re
 from collections.abc import Mapping
 from pathlib import Path
 
-from yakt.errors import CodecError, YaktError
+from yakt.errors import YaktError
 from yakt.kafka.client import ClientSettings, SaslUser
 from yakt.kafka.sasl import PLAIN
+from yakt.logger import logger
 from yakt.metadata.rows import PROTOCOLS
 from yakt.metadata.scram import SCRAM_MECHANISMS
-from yakt.net.pem_files import SIZE_MAX, CredentialsError
+from yakt.net.pem_files import CredentialsError
+from yakt.ops.follow.config_providers import provided
 from yakt.ops.follow.key_stores import tls_context
-from yakt.storage.format import parse_properties
+from yakt.storage.properties import read_properties
 
 MECHANISMS = (PLAIN, *SCRAM_MECHANISMS.values())
+_PROTOCOL = "security.protocol"
+_OF_LIBRDKAFKA = {
+    "sasl.mechanisms": "sasl.mechanism",
+    "ssl.ca.location": "ssl.truststore.location",
+    "ssl.ca.pem": "ssl.truststore.certificates",
+    "ssl.key.pem": "ssl.keystore.key",
+    "ssl.certificate.pem": "ssl.keystore.certificate.chain",
+}
+_CURLY_QUOTES = tuple(quote.encode().decode("latin-1") for quote in "\u201c\u201e")
 _JAAS_OPTION = re.compile(r"""([\w.-]+)\s*=\s*(?:"((?:[^"\\]|\\.)*)"|'((?:[^'\\]|\\.)*)'|([^\s;]+))""")
 
 
 def load_client_settings(path: Path) -> ClientSettings:
-    """Read the file, and the stores that it names. Other keys are ignored. Raises YaktError and OSError."""
-    with path.open("rb") as file:
-        data = file.read(SIZE_MAX)
+    """Read the file, and the stores that it names. Other keys are ignored. Raises YaktError."""
     try:
-        properties = {key: value.strip() for key, value in parse_properties(data).items()}
-        protocol = properties.get("security.protocol", "PLAINTEXT").upper()
+        properties = _with_keys_of_java({key: value.strip() for key, value in read_properties(path).items()})
+        protocol = (provided(properties, _PROTOCOL) if _PROTOCOL in properties else "PLAINTEXT").upper()
         if protocol not in PROTOCOLS:
             raise ValueError(f"security.protocol is {protocol[:40]!r}: choose one of {', '.join(PROTOCOLS)}")
+        if _PROTOCOL not in properties and any(key.startswith(("sasl.", "ssl.")) for key in properties):
+            logger.warning(f"{path} has no security.protocol, so its sasl.* and ssl.* have no effect: add that line")
         return ClientSettings(
-            tls_context(properties) if protocol.endswith("SSL") else None,
-            _user(properties) if protocol.startswith("SASL_") else None,
+            tls_context(_section(properties, "ssl.")) if protocol.endswith("SSL") else None,
+            _user(_section(properties, "sasl.")) if protocol.startswith("SASL_") else None,
         )
-    except (ValueError, CodecError, CredentialsError) as exc:
+    except (ValueError, CredentialsError) as exc:
         raise YaktError(f"{path}: {exc}") from None
 
 
+def _with_keys_of_java(properties: Mapping[str, str]) -> dict[str, str]:
+    """kcat and other clients on librdkafka have other names for some keys."""
+    renamed = {java: properties[key] for key, java in _OF_LIBRDKAFKA.items() if key in properties}
+    return renamed | dict(properties)
+
+
+def _section(properties: Mapping[str, str], prefix: str) -> dict[str, str]:
+    return {key: provided(properties, key) for key in properties if key.startswith(prefix)}
+
+
 def _user(properties: Mapping[str, str]) -> SaslUser:
-    mechanism = properties.get("sasl.mechanism", "GSSAPI")
-    if mechanism not in MECHANISMS:
+    mechanism = properties.get("sasl.mechanism")
+    if mechanism is None:
+        raise ValueError(f"sasl.mechanism is missing, and GSSAPI is not supported: set it to {_either(MECHANISMS)}")
+    if mechanism.upper() not in MECHANISMS:
         raise ValueError(
             f"the mechanism {mechanism[:40]} is not supported: set sasl.mechanism to {_either(MECHANISMS)}"
         )
-    options = {
+    options = {key: properties.get(f"sasl.{key}", "") for key in ("username", "password")} | {
         key: re.sub(r"\\(.)", r"\1", "".join(value))
         for key, *value in _JAAS_OPTION.findall(properties.get("sasl.jaas.config", ""))
     }
-    if not options.get("username") or not options.get("password"):
+    if not options["username"] or not options["password"]:
         raise ValueError('sasl.jaas.config names no user: it has to end with username="…" password="…";')
-    return SaslUser(mechanism, options["username"], options["password"])
+    if options["password"].startswith(_CURLY_QUOTES):
+        raise ValueError('the password is in curly quotes, as word processors make them: write password="…"')
+    return SaslUser(mechanism.upper(), options["username"], options["password"])
 
 
 def _either(words: tuple[str, ...]) -> str:

@@ -1,4 +1,4 @@
-"""Makes a TLS context from the `ssl.*` properties of Kafka's clients.
+"""Makes a TLS context from the `ssl.*` properties of Kafka's clients, or of librdkafka.
 
 A store is recognized by its contents and not by `ssl.*.type`, as Java also reads PKCS12 under the type JKS.
 """
@@ -22,7 +22,7 @@ def tls_context(properties: Mapping[str, str]) -> ssl.SSLContext:
     """Without a truststore, the system's authorities are trusted. Raises ValueError and CredentialsError."""
     context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
     context.verify_flags = VERIFY_FLAGS
-    context.check_hostname = properties.get("ssl.endpoint.identification.algorithm") != ""
+    context.check_hostname = properties.get("ssl.endpoint.identification.algorithm") not in ("", "none")
     _trust(context, properties)
     _identify(context, properties)
     return context
@@ -31,7 +31,7 @@ def tls_context(properties: Mapping[str, str]) -> ssl.SSLContext:
 def _trust(context: ssl.SSLContext, properties: Mapping[str, str]) -> None:
     if written := properties.get("ssl.truststore.certificates"):
         pem = _with_line_ends(written)
-    elif location := properties.get("ssl.truststore.location"):
+    elif (location := properties.get("ssl.truststore.location", "")) not in ("", "probe"):
         data = _read_pkcs12(location)
         if data is None:
             load_authorities(context, Path(location))
@@ -58,6 +58,9 @@ def _identify(context: ssl.SSLContext, properties: Mapping[str, str]) -> None:
         passphrase = secrets.token_hex()
         pem = _pkcs12_to_pem(data, "ssl.keystore", properties, passphrase)
     else:
+        if certificate := properties.get("ssl.certificate.location"):
+            key = properties.get("ssl.key.location", certificate)
+            load_certificate(context, Path(certificate), Path(key), lambda: passphrase)
         return
     with tempfile.NamedTemporaryFile("w", encoding="utf-8") as file:  # `ssl` reads keys only from files
         file.write(pem)

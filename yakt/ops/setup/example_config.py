@@ -1,14 +1,13 @@
 """`yakt example-config`. With `--from-kafka`, it writes the file of a node in place of Kafka's controller."""
 
 import argparse
-import codecs
 import json
 import shlex
 from collections.abc import Mapping
 from pathlib import Path
 
 from yakt.config import example
-from yakt.config.file import MAX_FILE_BYTES, load_config
+from yakt.config.file import load_config
 from yakt.errors import CodecError, ConfigError
 from yakt.logfiles.files import LogFileError, UnreadableError
 from yakt.logfiles.state import load_image
@@ -16,6 +15,7 @@ from yakt.metadata.printable import printable
 from yakt.net.address import Address
 from yakt.ops.setup.kafka_properties import Setting, Stored, Translation
 from yakt.storage import format as fmt
+from yakt.storage.properties import read_properties
 
 
 def add_arguments(parser: argparse.ArgumentParser) -> None:
@@ -35,7 +35,10 @@ def run(arguments: argparse.Namespace) -> int:
     if arguments.id is not None or arguments.host is not None:
         raise ConfigError(["--id and --host belong to --join; --from-kafka takes both from the properties"])
     source: Path = arguments.from_kafka
-    properties = _read_properties(source)
+    try:
+        properties = read_properties(source)
+    except ValueError as exc:
+        raise ConfigError([f"{source}: {exc}"]) from None
     translation = Translation(properties, str(source))
     translation.translate(_read_directory(Path(translation.data), translation.node_id))
     file = (arguments.directory or Path()) / f"node{translation.node_id}.toml"
@@ -58,23 +61,6 @@ def run(arguments: argparse.Namespace) -> int:
     lines += [f"  yakt {command} {shlex.quote(str(file))}" for command in ("check-config", "serve")]
     print("\n".join(map(printable, lines)))
     return 0
-
-
-def _read_properties(path: Path) -> dict[str, str]:
-    """As Java reads them, in ISO-8859-1. What an editor has saved with a byte order mark is read as it was meant."""
-    try:
-        with path.open("rb") as file:
-            data = file.read(MAX_FILE_BYTES + 1)
-        if len(data) > MAX_FILE_BYTES:
-            raise ValueError(f"it is longer than {MAX_FILE_BYTES} bytes")
-        if (encoding := json.detect_encoding(data)) != "utf-8":
-            data = data.decode(encoding).encode()
-        pairs = fmt.parse_properties(data.removeprefix(codecs.BOM_UTF8))
-        return {key: value.encode("utf-16", "surrogatepass").decode("utf-16") for key, value in pairs.items()}
-    except OSError as exc:
-        raise ConfigError([f"{path}: cannot be read: {exc.strerror}"]) from None
-    except (CodecError, ValueError) as exc:
-        raise ConfigError([f"{path}: is no file of Java properties: {exc}"]) from None
 
 
 def _read_directory(data: Path, node_id: int) -> Stored:

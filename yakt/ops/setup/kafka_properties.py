@@ -40,6 +40,14 @@ SWITCHES: Mapping[str, tuple[str, str]] = {
 }
 """By property: the table and the key of the setting that means the same."""
 
+_LIMITS = {
+    "metadata.log.max.record.bytes.between.snapshots": (0, 4096),
+    "metadata.log.max.snapshot.interval.ms": (0, 100),
+    "metadata.max.retention.bytes": (-1, 4096),
+    "metadata.max.retention.ms": (-1, 100),
+}
+"""By property: up to which value Kafka takes it for no limit, and the least value of a node's setting."""
+
 _ADVICE = {
     r".*\.policy\.class\.name": "nodes run no policies, so what this one refuses is accepted: limit users with ACLs",
     r"principal\.builder\.class": "a user is the name of its login, or what principal of [tls] makes of its "
@@ -107,8 +115,7 @@ class Translation:
         for key, (table, setting) in NUMBERS.items():
             if self._take(key):
                 number = self._number(key)
-                is_off = table == "log" and number <= 0
-                self.tables.setdefault(table, {})[setting] = LONG_MAX if is_off else number
+                self.tables.setdefault(table, {})[setting] = self._limit(key, number) if key in _LIMITS else number
         for key, (table, setting) in SWITCHES.items():
             if text := self._take(key).lower():
                 if text not in ("true", "false"):
@@ -148,6 +155,14 @@ class Translation:
         if not re.fullmatch(r"[+-]?[0-9]{1,19}", text):
             raise self._fault(f"{key} must be a whole number, not {text[:40]}")
         return int(text)
+
+    def _limit(self, key: str, number: int) -> int:
+        off, least = _LIMITS[key]
+        if number <= off:
+            return LONG_MAX
+        if number < least:
+            self.left[key] = f"nothing to do: it became {least}, the least that a node takes"
+        return max(number, least)
 
     def _key_for_listener(self, key: str) -> str:
         """The property that counts for the controller's listener."""

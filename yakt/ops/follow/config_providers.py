@@ -1,0 +1,66 @@
+"""Replaces placeholders such as `${env:PASSWORD}` in properties, as the config providers that come with Kafka do."""
+
+import os
+import re
+from collections.abc import Mapping
+from pathlib import Path
+
+from yakt.storage.properties import SIZE_MAX, read_properties
+
+_PLACEHOLDER = re.compile(r"\$\{([^}:]*):(?:([^}:]*):)?([^}]*)\}")
+"""The name of a provider, a path if there is one, and a key (KIP-297)."""
+_PACKAGE = "org.apache.kafka.common.config.provider."
+_USUAL = {"env": "EnvVarConfigProvider", "file": "FileConfigProvider", "dir": "DirectoryConfigProvider"}
+"""The providers of Kafka's by the names that people give them."""
+
+
+def provided(properties: Mapping[str, str], key: str) -> str:
+    """The value of a key, with its placeholders replaced. Raises ValueError, whose message has no secret."""
+    declared = [name.strip() for name in properties.get("config.providers", "").split(",")]
+
+    def replace(found: re.Match[str]) -> str:
+        name, path, wanted = found[1], found[2] or "", found[3]
+        if name not in declared and name not in _USUAL:
+            return found[0]  # It may be a part of a password.
+        provider = properties.get(f"config.providers.{name}.class", "") if name in declared else ""
+        try:
+            if not provider:
+                line = f"config.providers.{name}.class={_PACKAGE}{_USUAL.get(name, 'CLASS')}"
+                raise ValueError(f"its provider is not declared: add {name} to config.providers, and the line {line}")
+            return _look_up(provider.removeprefix(_PACKAGE), path, wanted)
+        except ValueError as exc:
+            raise ValueError(f"{key} has {found[0][:200]}, but {exc}") from None
+
+    return _PLACEHOLDER.sub(replace, properties[key])
+
+
+def _look_up(provider: str, path: str, key: str) -> str:
+    if provider == _USUAL["env"]:
+        if key not in os.environ:
+            raise ValueError(f"the environment has no variable {key}: export it")
+        return os.environ[key]
+    if provider == _USUAL["file"]:
+        try:
+            values = read_properties(Path(path))
+        except ValueError as exc:
+            raise ValueError(f"{path} {exc}") from None
+        if key not in values:
+            raise ValueError(f"{path} has no key {key}")
+        return _as_utf_8(values[key])
+    if provider == _USUAL["dir"]:
+        try:
+            with Path(path, key).open(encoding="utf-8-sig", newline="") as file:
+                return file.read(SIZE_MAX)
+        except OSError as exc:
+            raise ValueError(f"{Path(path, key)} cannot be read: {exc.strerror}") from None
+        except UnicodeDecodeError:
+            raise ValueError(f"{Path(path, key)} is not text in UTF-8") from None
+    raise ValueError(f"only Java runs {provider[:200]}: use one of {', '.join(_USUAL.values())}, or the value itself")
+
+
+def _as_utf_8(value: str) -> str:
+    """Unlike other properties, Kafka reads those of a provider in UTF-8."""
+    try:
+        return value.encode("latin-1").decode()
+    except UnicodeError:  # It was written with escapes.
+        return value
