@@ -208,9 +208,11 @@ def test_after_a_while_the_preferred_lead_again() -> None:
     assert {row.leader for row in partitions(cluster)} == {2}
     cluster.wait(cluster.settings.preferred_election_interval_s - 1)
     assert {row.leader for row in partitions(cluster)} == {2}
-    cluster.wait(1.001)
+    cluster.now += 1.001
+    cluster.active.on_deadline(cluster.now, cluster.now_ms)
+    cluster.commit()
     assert sum(row.leader == 1 for row in partitions(cluster)) == periodic_elections.SLICE
-    cluster.wait(periodic_elections.PAUSE_S)
+    cluster.wait(0)
     assert {row.leader for row in partitions(cluster)} == {1}
     end = cluster.image.end_offset
     cluster.wait(3 * cluster.settings.preferred_election_interval_s)

@@ -187,3 +187,28 @@ def test_a_fenced_broker_is_eligible_by_the_minimum_of_each_topic() -> None:
     cluster = cluster_with_topics(strict=3, lenient=2)
     cluster.do(c.FenceBroker(3))
     assert eligible_of(cluster) == {"strict": (3,), "lenient": ()}
+
+
+def test_a_crashed_broker_that_registers_as_alive_was_elected_as_if_it_had_all_records() -> None:
+    cluster = cluster_with_topics(t=2)
+    for broker in (3, 2):
+        cluster.do(c.FenceBroker(broker))
+    assert eligible_of(cluster) == {"t": (2,)}
+    cluster.do(c.RegisterBroker(2, "b2", 9092, alive=True))
+    assert eligible_of(cluster) == {"t": ()}
+    cluster.do(c.FenceBroker(1))
+    cluster.wait(1)
+    assert [row.leader for row in cluster.image.partitions.rows()] == [-1]
+
+
+@pytest.mark.parametrize(("broker", "leader", "recovery"), [(2, -1, 0), (1, 1, 1)])
+def test_a_crashed_broker_that_registers_as_alive_is_no_clean_leader_where_nobody_leads(broker, leader, recovery):
+    """The last leader is elected once nobody is eligible, but as one that may have lost records."""
+    cluster = cluster_with_topics(t=2)
+    for one in (3, 2, 1):
+        cluster.do(c.FenceBroker(one))
+    if broker == 1:
+        cluster.broker(2, alive=False)
+    cluster.do(c.RegisterBroker(broker, "h", 9092, alive=True))
+    cluster.wait(1)
+    assert [(row.leader, row.recovery) for row in cluster.image.partitions.rows()] == [(leader, recovery)]

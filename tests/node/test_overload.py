@@ -2,8 +2,10 @@
 
 import pytest
 
-from tests.node.cluster import Cluster, Node, PendingReply
+from tests.node.cluster import Cluster, Node, PendingReply, parse
+from yakt.errors import RefusedError
 from yakt.node.replica import driver
+from yakt.node.replica.request_groups import WriteGroup
 
 
 def register(cluster: Cluster, leader: Node, *broker_ids: int) -> None:
@@ -71,7 +73,7 @@ def test_a_heartbeat_that_is_refused_because_the_queue_is_full_extends_the_sessi
         leader.write(f"CONFIG SET client-metrics/b{number} metrics=1")
     for _ in range(4):
         cluster.run(1)
-        assert "OVERLOADED" in beat(leader, 1).text
+        assert "OVERLOADED" in leader.write("BROKER HEARTBEAT 1", "TOPIC DELETE t").text
     finish_flushes(cluster)
     cluster.run(1.5)
     assert fenced(leader) == {1: False}
@@ -148,3 +150,76 @@ def test_commands_are_decided_while_many_partitions_of_a_dead_broker_are_moved(m
         cluster.deliver()
     assert asking.text.startswith("OK")
     assert any(row.leader == 1 for row in partitions.rows())
+
+
+@pytest.mark.parametrize("obstacle", ["nothing", "a sync", "a large command"])
+def test_a_heartbeat_without_permission_kept_a_dead_broker_alive(monkeypatch: pytest.MonkeyPatch, obstacle) -> None:
+    monkeypatch.setattr("yakt.controller.active.SLICE_RECORDS", 1)
+    monkeypatch.setattr("yakt.controller.record_writer.SLICE_CHANGES", 1)
+    cluster = Cluster()
+    leader = cluster.elect()
+    register(cluster, leader, 1)
+    active = leader.driver.loader.active
+    if obstacle == "a sync":
+        hold_flushes(cluster)
+    if obstacle != "nothing":
+        leader.write(f"TOPIC CREATE t partitions={1 if obstacle == 'a sync' else 100}")
+    cluster.time += 0.2
+    left_s = active.sessions.left_s(1, active.delta.brokers.get(1).epoch, leader.now())
+    asking, refusal = PendingReply(), RefusedError("FORBIDDEN", "no")
+    leader.driver.submit_writes(WriteGroup([parse("BROKER HEARTBEAT 1")], 1e9, asking.take, check=lambda _: refusal))
+    leader.driver.end_turn()
+    assert active.sessions.left_s(1, active.delta.brokers.get(1).epoch, leader.now()) == left_s
+    finish_flushes(cluster)
+    cluster.run(1)
+    assert asking.results == [refusal]
+
+
+def test_a_write_does_not_wait_for_a_crowd_of_commands_of_another_kind(monkeypatch: pytest.MonkeyPatch) -> None:
+    cluster = Cluster()
+    leader = cluster.elect()
+    register(cluster, leader, 1)
+    monkeypatch.setattr(driver, "TURN_RECORDS", 10)
+    leader.holds_flushes = True
+    crowd = [leader.write(f"TOPIC CREATE t{number} partitions=10") for number in range(100)]
+    other, heartbeat = leader.write("CONFIG SET client-metrics/a metrics=1"), beat(leader, 1)
+    cluster.settle()
+    assert heartbeat.text.startswith("OK")
+    finish_flushes(cluster)
+    cluster.run(1)
+    offsets = [one.answer.pairs["offset"] for one in crowd]
+    assert offsets == sorted(offsets)
+    assert other.answer.pairs["offset"] < offsets[3]
+
+
+def test_commands_without_time_in_this_turn_are_decided_in_a_later_one() -> None:
+    cluster = Cluster()
+    leader = cluster.elect()
+    leader.driver.has_time_for_commands = lambda: False
+    asking = leader.write("CONFIG SET client-metrics/a metrics=1")
+    cluster.settle()
+    assert asking.results is None
+    assert leader.driver.deadline <= cluster.time
+    leader.driver.has_time_for_commands = lambda: True
+    cluster.run(0.01)
+    assert asking.text.startswith("OK")
+
+
+@pytest.mark.parametrize("line", [None, "BROKER FENCE 1", "BROKER UNREGISTER 1", "BROKER HEARTBEAT 1 shutdown=true"])
+@pytest.mark.parametrize("partitions", [200, 1500])
+def test_the_changes_of_a_broker_had_more_bytes_than_a_batch_and_ended_the_leader(monkeypatch, line, partitions):
+    cluster = Cluster()
+    leader = cluster.elect()
+    register(cluster, leader, 1)
+    leader.write(*[f"BROKER REGISTER {number} host=h port=1 session=60000 alive=true" for number in (2, 3)])
+    created = leader.write(f"TOPIC CREATE t partitions={partitions} replication=3")
+    cluster.run(1, until=lambda: created.results is not None)
+    monkeypatch.setattr("yakt.controller.record_writer.OPERATION_SIZE_MAX", 4000)
+    monkeypatch.setattr("yakt.controller.record_writer.PART_SIZE_MAX", 2000)
+    asking = None if line is None else leader.write(line)
+    cluster.run(3)
+    assert asking is None or asking.text.startswith("OK")
+    assert not leader.driver.faults.count
+    for node in cluster.up():
+        assert not any(1 in row.isr for row in node.driver.loader.image.partitions.rows())
+    assert len({node.driver.loader.image.hash for node in cluster.up()}) == 1

@@ -24,6 +24,7 @@ from yakt.controller.origin_tags import NO_TAG, OriginTags, encode_tag
 from yakt.controller.partition_jobs import PartitionJobs
 from yakt.controller.preconditions import check_unchanged
 from yakt.controller.record_writer import (
+    FAULT,
     RECORDS_MAX,
     SLICE_CHANGES,
     RecordWriter,
@@ -97,6 +98,8 @@ class ActiveController:
             (settings.listener_name,) if settings.listener_name else listener_names(image, settings.node_id)
         )
         """The names under which the nodes are written down for brokers; none: as each describes itself."""
+        self.on_fault: Callable[[str, Exception], None] = _raise_bug
+        """Called when a decision has failed, with a few words on what was decided. If it returns, deciding goes on."""
         self.sessions = BrokerSessions(now)
         self.delta = MetadataDelta(image)
         self.delta.end_offset = next_offset
@@ -108,8 +111,10 @@ class ActiveController:
         self._origins = OriginTags()
         self._sliced: SlicedCommand | None = None
         """The rest of a large command that is being decided."""
+        self._command_offset = next_offset
+        """Where the records of the last command begin."""
         self._hashes = ImageHashes(self.delta, now)
-        self._background = BackgroundWork(image, self._context)
+        self._background = BackgroundWork(image, self._context, self._writer.write_own, self._take_back)
         self._observed_until = Instant(-math.inf)
         open_sessions(image, self._context)
         self._write_first_records()
@@ -146,6 +151,7 @@ class ActiveController:
                 return self._continue(self._sliced)
             command, options, origin = request.command, request.options, request.origin
             context = self._context
+            self._command_offset = context.next_offset
             if now != context.now:
                 self.delta.suggestions_left = SUGGESTIONS_MAX
             context.now, context.now_ms = now, now_ms
@@ -163,18 +169,30 @@ class ActiveController:
             if options.if_offset is not None:
                 check_unchanged(self.delta, context.quorum, command, options.if_offset)  # type: ignore[arg-type]
             decision = DECIDE[type(command)](self.delta, command, context)
-            if options.check or decision.earlier or len(decision.records) + decision.implied > SLICE_RECORDS:
+            records = decision.records
+            if options.check or not isinstance(records, list) or len(records) + decision.implied > SLICE_RECORDS:
                 return self._continue(self._finish_in_slices(decision, request, crc))
-            return self._write(decision, origin, crc)
-        except RefusedError as refusal:
-            return CommandOutcome(refusal.with_traceback(None), self.end_offset, False)
+            return self._write(decision, records, origin, crc)
+        except Exception as exc:
+            return self._refuse(request, exc, wrote=self._context.next_offset != self._command_offset)
 
-    def note_arrivals(self, requests: Sequence[Request], now: Instant) -> None:
-        """Requests have arrived that cannot be decided yet: brokers' heartbeats among them count from now on."""
-        for request in requests:
-            command = request.command
-            if isinstance(command, HeartbeatBroker):
-                self.sessions.note_arrival(command.id, command.epoch, now)
+    def _refuse(self, request: Request, exc: Exception, *, wrote: bool) -> CommandOutcome:
+        """The outcome of a command that has raised. What it has replayed and not written is taken back."""
+        if isinstance(exc, RefusedError) and exc.code != FAULT and not wrote:
+            return CommandOutcome(exc.with_traceback(None), self.end_offset, False)
+        self._take_back(f"the command {type(request.command).__name__}", exc)
+        if isinstance(exc, RefusedError) and not wrote:
+            return CommandOutcome(exc, self.end_offset, False)
+        message = f"the controller failed while it decided this command ({type(exc).__name__}); its log has the details"
+        return CommandOutcome(RefusedError(FAULT, message, kafka=-1, maybe=wrote), self.end_offset, wrote)
+
+    def _take_back(self, work: str, exc: Exception) -> None:
+        self.delta.take_back(self.end_offset)
+        self.on_fault(work, exc)
+
+    def note_arrival(self, heartbeat: HeartbeatBroker, now: Instant) -> None:
+        """A heartbeat that its sender may send has to wait for its decision. It counts for the session from now on."""
+        self.sessions.note_arrival(heartbeat.id, heartbeat.epoch, now)
 
     def may_pass(self, request: Request, now: Instant) -> bool:
         """Whether a request need not wait for the commands before it: a routine heartbeat of a broker that has a
@@ -201,21 +219,23 @@ class ActiveController:
             return quorum.find_change(last_offset)
         return last_offset + 1
 
-    def _write(self, decision: Decision, origin: Origin, crc: int, encoded: Sequence[bytes] = ()) -> CommandOutcome:
-        """Write the decision's records; `encoded` as in `RecordWriter.write`. Raises RefusedError."""
-        records, context, writer = decision.records, self._context, self._writer
+    def _write(
+        self, decision: Decision, records: Sequence[Record], origin: Origin, crc: int, encoded: Sequence[bytes] = ()
+    ) -> CommandOutcome:
+        """Write all records of the decision; with `encoded`, they are replayed already. Raises RefusedError."""
+        context, writer = self._context, self._writer
         base_offset = context.next_offset
         if records:
+            is_replayed = bool(encoded)
             if decision.may_split:
-                while len(records) > RECORDS_MAX:
-                    part = self._origins.encode(without_request(origin), RECORDS_MAX)
-                    writer.write(records[:RECORDS_MAX], part, encoded[:RECORDS_MAX])
-                    records, encoded = records[RECORDS_MAX:], encoded[RECORDS_MAX:]
+                *parts, (records, encoded) = writer.split(records, encoded)
+                for part, values in parts:
+                    writer.write(part, self._origins.encode(without_request(origin), len(part)), values, is_replayed)
             if origin.request:
-                writer.write(records, encode_tag(origin, len(records), crc, decision.pairs), encoded)
+                writer.write(records, encode_tag(origin, len(records), crc, decision.pairs), encoded, is_replayed)
                 remember(self.delta, origin, crc, decision.pairs, context.next_offset - 1)
             else:
-                writer.write(records, self._origins.encode(origin, len(records)), encoded)
+                writer.write(records, self._origins.encode(origin, len(records)), encoded, is_replayed)
         if decision.quorum is not None:
             writer.write_quorum(decision.quorum)
         end_offset = context.next_offset
@@ -224,9 +244,8 @@ class ActiveController:
         answer = Answer({"offset": end_offset - 1, **decision.pairs}, decision.rows)
         return CommandOutcome(answer, end_offset, end_offset != base_offset)
 
-    def _check(self, decision: Decision) -> CommandOutcome:
+    def _check(self, decision: Decision, records: list[Record]) -> CommandOutcome:
         """Answer a command with `check=true`: what would be written, and whether it would fit. Nothing is written."""
-        records = decision.records
         level = self.delta.metadata_version
         try:
             values = [codec.encode(record, level) for record in records]
@@ -264,21 +283,20 @@ class ActiveController:
 
     def _finish_in_slices(self, decision: Decision, request: Request, crc: int) -> SlicedCommand:
         """Decide the rest of a decision that may be large, and write it. A small one takes a single slice."""
-        earlier: list[Record] = []
-        for number, part in enumerate(decision.earlier or ()):
-            earlier += part
-            if number:
+        records: list[Record] = []
+        for part in decision.slices:
+            records += part
+            if not part:
                 yield
-        decision, origin = replace(decision, records=earlier + decision.records), request.origin
         if request.options.check:
-            return self._check(decision)
-        if len(decision.records) + decision.implied <= SLICE_RECORDS:
-            return self._write(decision, origin, crc)
-        if len(decision.records) > RECORDS_MAX and not decision.may_split:
-            raise too_many_records(len(decision.records))
+            return self._check(decision, records)
+        if len(records) + decision.implied <= SLICE_RECORDS:
+            return self._write(decision, records, request.origin, crc)
+        if len(records) > RECORDS_MAX and not decision.may_split:
+            raise too_many_records(len(records))
         yield  # deciding it has already taken as long as a slice
-        _, values = yield from self._writer.replay_in_slices(_slices(decision.records))
-        return self._write(decision, origin, crc, values)
+        _, values = yield from self._writer.replay_in_slices(_slices(records))
+        return self._write(decision, records, request.origin, crc, values)
 
     def _submit_batch(self, batch: Batch, request: Request) -> SlicedCommand:
         """Decide several commands as one operation: all that are not refused, or none if they are too many records."""
@@ -295,7 +313,7 @@ class ActiveController:
                 for callback in callbacks:
                     callback(last_offset)
 
-            outcome = self._write(Decision(records, {}, call_all), request.origin, 0, values)
+            outcome = self._write(Decision(records, {}, call_all), records, request.origin, 0, values)
         assert isinstance(outcome.result, Answer)
         common = outcome.result.pairs
         outcome.result.items = [
@@ -317,7 +335,7 @@ class ActiveController:
                 yield ()
                 continue
             assert decision.quorum is None  # control records are never part of a larger operation
-            records = [*chain(*decision.earlier or ()), *decision.records]
+            records = [*chain(*decision.slices)]
             count += len(records)
             if count > RECORDS_MAX:
                 raise too_many_records(count)
@@ -358,15 +376,15 @@ class ActiveController:
         idle_until = self._writer.wrote_at + IDLE_S
         return min(deadline, Instant(idle_until)) if idle_until <= self._observed_until else deadline
 
+    def overdue_s(self, now: Instant) -> float:
+        """For how long the oldest of its own work has been due, and is not finished."""
+        return max(0.0, now - self._background.due_since)
+
     def on_deadline(self, now: Instant, now_ms: int) -> None:
         """Do what is due, or a slice of it."""
         context, writer = self._context, self._writer
         context.now, context.now_ms = now, now_ms
-        for operation in self._background.operations(self.delta):
-            if operation.records:
-                writer.write_own(operation.records, operation.reason)
-            if operation.then is not None:
-                operation.then(context.next_offset - 1)
+        self._background.run(self.delta)
         if now >= self._hashes.deadline:
             writer.write([self._hashes.report(context.next_offset, now)], NO_TAG)
         if writer.wrote_at + IDLE_S <= min(now, self._observed_until):
@@ -386,11 +404,19 @@ class ActiveController:
             context.controllers_met.add(record.controller_id)
             row = self.delta.controllers.get(record.controller_id)
             if row is None or row.record != record:
-                self._writer.write_own([record], f"node {record.controller_id} registered itself")
+                try:
+                    self._writer.write_own([record], f"node {record.controller_id} registered itself")
+                except Exception as exc:
+                    self._take_back(f"the registration of node {record.controller_id}", exc)
+
+
+def _raise_bug(work: str, exc: Exception) -> None:
+    if not isinstance(exc, RefusedError):
+        raise exc
 
 
 def _slices(records: Sequence[Record]) -> Iterator[Sequence[Record]]:
-    """The records in slices. RECORDS_MAX is a multiple of a slice, so that none crosses the end of an operation."""
+    """The records in slices."""
     if len(records) <= SLICE_RECORDS:
         yield records
         return

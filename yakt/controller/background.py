@@ -1,10 +1,13 @@
 """What the active controller does without being asked, one operation at a time.
 
 It fences brokers whose sessions have ended, finishes what the coming and going of brokers left to do, holds periodic
-elections, and removes expired delegation tokens. It decides, and `active` writes.
+elections, and removes expired delegation tokens.
+
+An operation can fail, as a command can. It is then taken back and reported, and tried again later; the others go on.
 """
 
-from collections.abc import Callable, Iterator
+import math
+from collections.abc import Callable
 
 import attrs
 
@@ -23,6 +26,8 @@ from yakt.metadata.rows import BrokerRow, PartitionKey, PartitionRow
 
 JOB_COST = 20
 """The work that a job takes beside its partitions, expressed in partitions."""
+RETRY_S = 1.0
+"""The pause before work that has failed is tried again."""
 
 
 @attrs.frozen
@@ -35,10 +40,20 @@ class OwnOperation:
 
 
 class BackgroundWork:
-    """Hands out one operation after another. Each must be written before the next is asked for."""
+    """`write` takes the records of an operation and their reason. `on_failure` is told what has raised, and why."""
 
-    def __init__(self, image: MetadataImage, context: DecisionContext) -> None:
+    def __init__(
+        self,
+        image: MetadataImage,
+        context: DecisionContext,
+        write: Callable[[list[Record], str], None],
+        on_failure: Callable[[str, Exception], None],
+    ) -> None:
         self._context = context
+        self._write = write
+        self._on_failure = on_failure
+        self._failed: list[PartitionJob] = []
+        self._retry_at = Instant(math.inf)
         self._elections = (
             periodic_elections.preferred(context.now, context.settings),
             periodic_elections.unclean(context.now, context.settings),
@@ -51,40 +66,75 @@ class BackgroundWork:
 
     @property
     def deadline(self) -> Instant:
-        """When `operations` may have something to do."""
+        """When `run` may have something to do."""
         context = self._context
         if context.jobs:
             return Instant(0.0)  # at once
-        return min(context.sessions.deadline, self._periodic_at)
+        return min(context.sessions.deadline, self._periodic_at, self._retry_at)
+
+    @property
+    def due_since(self) -> float:
+        """When the oldest work that is not finished became due; a time in the future if there is none."""
+        context = self._context
+        begun = [context.now if job.due_at is None else job.due_at for job in (*context.jobs, *self._failed)]
+        return min(context.sessions.first_end, self._periodic_at, *begun)
 
     def _next_periodic(self) -> Instant:
         return min(self._token_expiry.due_at, *[election.deadline for election in self._elections])
 
-    def operations(self, state: State) -> Iterator[OwnOperation]:
-        """Everything that is due; of jobs, only as much as one slice."""
+    def run(self, state: State) -> None:
+        """Do everything that is due; of jobs, only as much as one slice."""
         context = self._context
         jobs, sessions, now = context.jobs, context.sessions, context.now
         while (ended := sessions.expire(now)) is not None:
             jobs.add(JobKind.FENCE, ended.broker_id, ended.epoch)
+        jobs.note_time(now)
+        if now >= self._retry_at:
+            for job in self._failed:
+                jobs.repeat(job)
+            self._failed, self._retry_at = [], Instant(math.inf)
         room = SLICE
         while jobs and room > 0:
-            cost, operation = self._continue_job(state, jobs.first)
-            room -= cost
+            room -= self._run_job(state, jobs.first)
+        if now >= self._periodic_at:
+            self._run_periodic(state, now)
+
+    def _run_job(self, state: State, job: PartitionJob) -> int:
+        """Do a slice of the first job; returns its cost."""
+        context = self._context
+        try:
+            cost, operation = self._continue_job(state, job)
             if operation is not None:
-                yield operation
-        for election in self._elections:
-            elected = election.advance(state, context.settings, now)
-            if elected:
-                yield OwnOperation([*elected], election.reason)
-        if now >= self._token_expiry.due_at:
-            expired = self._token_expiry.remove_expired(state, now)
-            yield OwnOperation(expired, "delegation tokens expired")
-        self._periodic_at = self._next_periodic()
+                self._write(operation.records, operation.reason)
+                if operation.then is not None:
+                    operation.then(context.next_offset - 1)
+        except Exception as exc:
+            if context.jobs and context.jobs.first is job:
+                context.jobs.drop_first()
+            self._failed.append(job)
+            self._retry_at = min(self._retry_at, Instant(context.now + RETRY_S))
+            self._on_failure(f"what follows because {job.reason}", exc)
+            return SLICE
+        return cost
+
+    def _run_periodic(self, state: State, now: Instant) -> None:
+        try:
+            for election in self._elections:
+                self._write([*election.advance(state, self._context.settings, now)], election.reason)
+            if now >= self._token_expiry.due_at:
+                self._write(self._token_expiry.remove_expired(state, now), "delegation tokens expired")
+        except Exception as exc:
+            self._periodic_at = max(self._next_periodic(), Instant(now + RETRY_S))
+            self._on_failure("the periodic elections and the expiry of tokens", exc)
+        else:
+            self._periodic_at = self._next_periodic()
 
     def _continue_job(self, state: State, job: PartitionJob) -> tuple[int, OwnOperation | None]:
         """Do a slice of the job, and drop it if that was the last. Return the cost, and what is to be written."""
         broker = state.brokers.get(job.broker_id)
         is_same = broker is not None and broker.epoch == job.epoch
+        if job.keys is None and job.kind in (JobKind.SHUT_DOWN, JobKind.LEAD):
+            job.keys = list(state.partitions.keys_of(job.broker_id))[::-1]
         match job.kind:
             case JobKind.FENCE if broker is not None and is_same:
                 # A broker that sends heartbeats again stays. It gets its partitions back as any replica that lagged.

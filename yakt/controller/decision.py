@@ -1,8 +1,8 @@
 """What decisions are made from beside the state, and what they result in."""
 
 import math
-from collections.abc import Callable, Iterable, Sequence
-from typing import Protocol
+from collections.abc import Callable, Iterator, Sequence
+from typing import Protocol, TypeAlias
 
 import msgspec
 
@@ -20,6 +20,10 @@ from yakt.metadata.settings import ControllerSettings
 
 NO_OPERATION = 2**63 - 1
 """Above the offset of any record."""
+
+Slices: TypeAlias = Iterator[Sequence[Record]]
+"""Records that may be very many. They are decided a slice at a time, as they are asked for, and the state must stay as
+it is until then. An empty slice lets other work have its turn."""
 
 
 class VoterChange(msgspec.Struct, frozen=True, gc=False):
@@ -125,20 +129,22 @@ class Decision(msgspec.Struct, gc=False):
 
     `then` is called once the records are part of the leader's state, with the offset of the last one. `may_split` says
     that more records than one operation may have can be written as several, each of which leaves a valid state.
-    `quorum` are records that the core is to write right after the others.
-
-    `earlier` are records that come before `records` and may be very many. They are decided a slice at a time, as they
-    are asked for, and the state must stay as it is until then. `implied` counts the partitions that the records delete.
+    `quorum` are records that the core is to write right after the others. `implied` counts the
+    partitions that the records delete.
     """
 
-    records: list[Record]
+    records: list[Record] | Slices
     pairs: Pairs
     then: Callable[[int], object] | None = None
     may_split: bool = False
     rows: Sequence[Row] = ()
     quorum: QuorumRecords | None = None
-    earlier: Iterable[Sequence[Record]] | None = None
     implied: int = 0
+
+    @property
+    def slices(self) -> Slices:
+        """The records, whichever form they have. They can be read once."""
+        return filter(None, [self.records]) if isinstance(self.records, list) else self.records
 
 
 def make_uuid(new_uuid: Callable[[], Uuid]) -> Uuid:

@@ -1,6 +1,7 @@
 """Decides what heartbeats mean for a broker: alive, fenced, or shutting down (Kafka's BrokerHeartbeatManager)."""
 
 from enum import Enum
+from itertools import chain
 
 from msgspec import UNSET
 
@@ -60,11 +61,10 @@ def fence(state: State, command: FenceBroker, context: DecisionContext) -> Decis
     """
     row = find_broker(state, command.id)
     return Decision(
-        [] if row.fenced else [fence_record(row)],
+        chain(remove_broker_everywhere(state, context.settings, row.id), [] if row.fenced else [[fence_record(row)]]),
         {},
         lambda _last_offset: context.sessions.end(row.id),
         may_split=True,
-        earlier=remove_broker_everywhere(state, context.settings, row.id),
     )
 
 
@@ -116,11 +116,10 @@ def heartbeat(state: State, command: HeartbeatBroker, context: DecisionContext) 
     rest: list[PartitionRow] = []
     """Partitions beyond the first slice."""
     rest_kind = JobKind.LEAD
-    earlier = None
-    is_removed = begins_shutdown = False
+    leaves_at_once = is_shut_down or (is_fenced and not row.fenced)
+    begins_shutdown = False
     failed = [directory for directory in row.directories if directory in command.offline]
-    if is_shut_down or (is_fenced and not row.fenced):
-        earlier, is_removed = remove_broker_everywhere(state, context.settings, row.id), True
+    if leaves_at_once:
         records = [] if row.fenced else [fence_record(row)]
     elif after is BrokerControlState.UNFENCED and row.fenced:
         records = [BrokerRegistrationChangeRecord(row.id, row.epoch, fenced=-1)]
@@ -130,13 +129,14 @@ def heartbeat(state: State, command: HeartbeatBroker, context: DecisionContext) 
         records += lead_leaderless(state, context.settings, rows[:SLICE], also_active=also_active)
         rest = rows[SLICE:]
     elif after is BrokerControlState.CONTROLLED_SHUTDOWN and shutdown_offset is None:
-        begins_shutdown = is_removed = True
+        begins_shutdown = True
         if not row.shutting_down:
             records = [BrokerRegistrationChangeRecord(row.id, row.epoch, in_controlled_shutdown=1)]
         rows = in_sync_on(state, row.id)
         records += remove_broker(state, context.settings, row.id, rows[:SLICE])
         rest, rest_kind = rows[SLICE:], JobKind.SHUT_DOWN
-    if failed and not is_removed:  # replicas in failed directories are out of sync and cannot lead (KIP-858)
+    if failed and not (leaves_at_once or begins_shutdown):
+        # Replicas in failed directories are out of sync and cannot lead (KIP-858).
         lost = [one for one in in_sync_on(state, row.id) if one.directory_on(row.id) in failed]
         records += remove_broker(state, context.settings, row.id, lost)
     left = tuple(directory for directory in row.directories if directory not in failed)
@@ -157,7 +157,10 @@ def heartbeat(state: State, command: HeartbeatBroker, context: DecisionContext) 
         if begins_shutdown:
             renewed.shutdown_offset = UNKNOWN_OFFSET if rest else last_offset
 
-    return Decision(records, answer, update_session, may_split=True, earlier=earlier)
+    if leaves_at_once:
+        removal = remove_broker_everywhere(state, context.settings, row.id)
+        return Decision(chain(removal, filter(None, [records])), answer, update_session, may_split=True)
+    return Decision(records, answer, update_session, may_split=True)
 
 
 def is_routine(state: State, command: HeartbeatBroker, row: BrokerRow) -> bool:

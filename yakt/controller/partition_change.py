@@ -283,7 +283,7 @@ def remove_broker_everywhere(
 ) -> Iterator[list[PartitionChangeRecord]]:
     """`remove_broker` for all partitions that have the broker in their ISR, by topic and number, a slice at a time.
 
-    The first slices are empty if even the search for these partitions takes several.
+    An empty slice comes between two, and between two pieces of a long search for these partitions.
     """
     keys = list(state.partitions.keys_of(broker_id))
     rows: list[PartitionRow] = []
@@ -295,8 +295,11 @@ def remove_broker_everywhere(
                 rows.append(row)
     rows = _sorted(row for row in rows if broker_id in row.replicas)
     for start in range(0, len(rows), SLICE):
+        if start:
+            yield []
         some = rows[start : start + SLICE]
-        yield remove_broker(state, settings, broker_id, some, is_unclean_shutdown=is_unclean_shutdown)
+        if changes := remove_broker(state, settings, broker_id, some, is_unclean_shutdown=is_unclean_shutdown):
+            yield changes
 
 
 def broker_removal(

@@ -8,6 +8,7 @@ leader, and starts over.
 """
 
 from collections import deque
+from collections.abc import Iterator
 from enum import Enum
 
 import attrs
@@ -42,6 +43,8 @@ class PartitionJob:
     """The partitions still to look at, in reverse order; None if they have not been looked up yet."""
     is_repeated: bool = False
     """All partitions were looked at once, and now those that have been added since are looked up."""
+    due_at: float | None = None
+    """When the controller first found it to be due."""
 
     @property
     def reason(self) -> str:
@@ -55,6 +58,9 @@ class PartitionJobs:
     def __init__(self) -> None:
         self._jobs: deque[PartitionJob] = deque()
 
+    def __iter__(self) -> Iterator[PartitionJob]:
+        return iter(self._jobs)
+
     def __bool__(self) -> bool:
         return bool(self._jobs)
 
@@ -66,6 +72,17 @@ class PartitionJobs:
     def add(self, kind: JobKind, broker_id: int = -1, epoch: int = -1, keys: list[PartitionKey] | None = None) -> None:
         """Queue a job; `keys` are the partitions in the order in which to change them, if they are known."""
         self._jobs.append(PartitionJob(kind, broker_id, epoch, None if keys is None else keys[::-1]))
+
+    def note_time(self, now: float) -> None:
+        """The jobs that were added since the last call are due since now."""
+        for job in reversed(self._jobs):
+            if job.due_at is not None:
+                break
+            job.due_at = now
+
+    def repeat(self, job: PartitionJob) -> None:
+        """Begin a job anew, for all partitions of its broker."""
+        self._jobs.append(PartitionJob(job.kind, job.broker_id, job.epoch, due_at=job.due_at))
 
     def drop_first(self) -> None:
         """The first job is done or void."""

@@ -1,7 +1,7 @@
 """Elections that the controller holds periodically: of preferred leaders, and unclean ones where nobody leads.
 
-A round looks at all partitions that meet a condition when the round begins, a slice in each call, and pauses between
-slices so that other work gets its turn. What one slice changes is an operation of its own.
+A round looks at all partitions that meet a condition when the round begins, a slice in each call, so that other
+work gets its turn in between. What one slice changes is an operation of its own.
 """
 
 import math
@@ -18,8 +18,6 @@ from yakt.metadata.settings import ControllerSettings
 
 SLICE = 1000
 """Partitions looked at in one call: the most elections that Kafka's controller holds at once."""
-PAUSE_S = 0.01
-"""The pause between two slices of a round."""
 
 Elect = Callable[[State, ControllerSettings, PartitionRow, PartitionChangeBuilder], PartitionChangeRecord | None]
 
@@ -58,7 +56,7 @@ class PeriodicElection:
             change = self._elect(state, settings, row, builder) if row is not None and not row.is_deleted else None
             if change is not None:
                 changes.append(change)
-        self._next_slice_at = Instant(now + PAUSE_S) if self._keys else Instant(math.inf)
+        self._next_slice_at = now if self._keys else Instant(math.inf)
         return changes
 
 

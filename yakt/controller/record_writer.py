@@ -4,7 +4,7 @@ An operation's records are replayed on the delta before they count. A record tha
 the decision, and must not reach the log.
 """
 
-from collections.abc import Generator, Iterable, Sequence
+from collections.abc import Generator, Iterable, Iterator, Sequence
 
 from yakt.batch import BATCH_SIZE_MAX
 from yakt.controller.decision import NO_OPERATION, DecisionContext, QuorumRecords
@@ -17,6 +17,8 @@ from yakt.metadata.records import Record
 from yakt.metadata.request import Origin
 from yakt.metadata.tags import with_tags
 
+FAULT = "UNKNOWN_SERVER_ERROR"
+"""The code of a refusal that is this program's fault."""
 RECORDS_MAX = 10_000
 """Records in one operation, and in one batch."""
 SLICE_CHANGES = 2500
@@ -25,6 +27,8 @@ RECORD_OVERHEAD = 24
 """An upper limit for the bytes that a batch adds to each record."""
 BATCH_OVERHEAD = 128
 OPERATION_SIZE_MAX = BATCH_SIZE_MAX - BATCH_OVERHEAD
+PART_SIZE_MAX = OPERATION_SIZE_MAX // 2
+"""Bytes in one part of an operation that is split. The rest is room for the origin."""
 
 
 class RecordWriter:
@@ -48,10 +52,12 @@ class RecordWriter:
         self._context.has_quorum_records = False
         return batches
 
-    def write(self, records: Sequence[Record], origin: EncodedOrigin, encoded: Sequence[bytes] = ()) -> None:
+    def write(
+        self, records: Sequence[Record], origin: EncodedOrigin, encoded: Sequence[bytes] = (), is_replayed: bool = False
+    ) -> None:
         """Write one operation, or nothing if it raises. The tagged field of `origin` goes on the first record.
 
-        `encoded` are the records' values if they have been replayed already, by `replay_in_slices`.
+        `encoded` are the records' values, if they are at hand. `is_replayed` says that `replay_in_slices` made them.
         Raises RefusedError for more records or bytes than an operation may have, and for records that do not fit.
         """
         count = len(records)
@@ -66,7 +72,7 @@ class RecordWriter:
                 size = sum(map(len, values)) + RECORD_OVERHEAD * count
             if size > OPERATION_SIZE_MAX:
                 raise errors.policy_violation(f"the operation has {size} bytes, at most {BATCH_SIZE_MAX} are allowed")
-            if not encoded:
+            if not is_replayed:
                 self._delta.replay(self._context.next_offset, records, [untagged, *values[1:]])
         except (ReplayError, CodecError) as exc:
             raise invalid_decision(exc) from exc
@@ -98,11 +104,28 @@ class RecordWriter:
             self._batches.append(values)
             self._last_batch_size = BATCH_OVERHEAD + size
 
+    def split(
+        self, records: Sequence[Record], encoded: Sequence[bytes] = ()
+    ) -> Iterator[tuple[Sequence[Record], Sequence[bytes]]]:
+        """The records with their values, in parts that one operation can hold. Raises RefusedError."""
+        try:
+            level = self._delta.metadata_version
+            encoded = encoded or [codec.encode(record, level) for record in records]
+        except CodecError as exc:
+            raise invalid_decision(exc) from exc
+        start = size = 0
+        for place, value in enumerate(encoded):
+            size += len(value) + RECORD_OVERHEAD
+            if place > start and (size > PART_SIZE_MAX or place - start == RECORDS_MAX):
+                yield records[start:place], encoded[start:place]
+                start, size = place, len(value) + RECORD_OVERHEAD
+        if records:
+            yield records[start:], encoded[start:]
+
     def write_own(self, records: list[Record], reason: str) -> None:
-        """Write what the controller does without being asked, as several operations if one may not have as many."""
-        for start in range(0, len(records), RECORDS_MAX):
-            part = records[start : start + RECORDS_MAX]
-            self.write(part, encode_tag(Origin(reason=reason), len(part)))
+        """Write what the controller does without being asked, as several operations if one may not have as much."""
+        for part, encoded in self.split(records):
+            self.write(part, encode_tag(Origin(reason=reason), len(part)), encoded)
 
     def write_quorum(self, records: QuorumRecords) -> None:
         """Let the core write control records."""
@@ -132,9 +155,8 @@ class RecordWriter:
             for part in parts:
                 for piece in divide_deletions(delta, context.next_offset, part):
                     encoded = [codec.encode(record, level) for record in part[piece]]
-                    # Where the operation will be split, followers see a new operation begin.
-                    is_continued = len(records) % RECORDS_MAX > 0
-                    delta.replay(context.next_offset, part[piece], encoded, is_continued=is_continued)
+                    # Only new topics depend on where an operation begins, and those operations are never split.
+                    delta.replay(context.next_offset, part[piece], encoded, is_continued=bool(records))
                     context.next_offset += len(encoded)
                     records += part[piece]
                     values += encoded
@@ -157,6 +179,4 @@ def too_many_records(count: int) -> RefusedError:
 
 def invalid_decision(exc: Exception) -> RefusedError:
     """The refusal of a command whose decision turned out to be wrong."""
-    return RefusedError(
-        "UNKNOWN_SERVER_ERROR", f"the controller decided on records that do not fit its state: {exc}", kafka=-1
-    )
+    return RefusedError(FAULT, f"the controller decided on records that do not fit its state: {exc}", kafka=-1)

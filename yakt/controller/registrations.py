@@ -1,12 +1,12 @@
 """Decides about the registrations of brokers: made, changed and removed (KIP-631, ClusterControlManager)."""
 
-from collections.abc import Iterable, Sequence
+from itertools import chain
 
 import msgspec
 from msgspec import UnsetType
 
 from yakt.controller import eligible_leaders
-from yakt.controller.decision import Decision, DecisionContext, make_uuid
+from yakt.controller.decision import Decision, DecisionContext, Slices, make_uuid
 from yakt.controller.heartbeats import CAUGHT_UP
 from yakt.controller.partition_change import lead_leaderless, leaderless_on, remove_broker_everywhere
 from yakt.controller.partition_jobs import SLICE, JobKind
@@ -24,7 +24,7 @@ from yakt.metadata.records import (
     BrokerEndpoint,
     BrokerFeature,
     BrokerRegistrationChangeRecord,
-    Record,
+    PartitionChangeRecord,
     RegisterBrokerRecord,
     UnregisterBrokerRecord,
 )
@@ -116,10 +116,17 @@ def _unfence(
     """Let the registration count as a heartbeat: unfence the broker in the same operation, and begin its session."""
     epoch = registered.pairs["epoch"]
     assert isinstance(epoch, int)
-    records = list(registered.records)
-    rest: list[PartitionKey] = []
-    """Leaderless partitions beyond the first slice."""
-    if registered.pairs["fenced"]:
+    later: list[PartitionKey] = []
+    """Partitions whose election is left to a job."""
+
+    def decide() -> Slices:
+        left: dict[PartitionKey, None] = {}
+        """Those that the old incarnation leaves. The state still shows it there, as if it had all their records."""
+        for part in registered.slices:
+            left.update(((one.topic_id, one.partition_id), None) for one in part if type(one) is PartitionChangeRecord)
+            yield part
+        if not registered.pairs["fenced"]:
+            return
         row = BrokerRow(
             record.broker_id,
             epoch,
@@ -133,21 +140,20 @@ def _unfence(
             offset=context.next_offset,
             registered_offset=context.next_offset,
         )
-        records.append(BrokerRegistrationChangeRecord(row.id, epoch, fenced=-1))
-        leaderless = leaderless_on(state, row.id)
-        records += lead_leaderless(
-            state, context.settings, leaderless[:SLICE], also_active=row.id, new_registration=row
-        )
-        rest = [one.key for one in leaderless[SLICE:]]
+        leaderless = [one for one in leaderless_on(state, row.id) if one.key not in left]
+        later.extend([*(one.key for one in leaderless[SLICE:]), *left])
+        elected = lead_leaderless(state, context.settings, leaderless[:SLICE], also_active=row.id, new_registration=row)
+        yield [BrokerRegistrationChangeRecord(row.id, epoch, fenced=-1), *elected]
+
     length_ms = context.settings.broker_session_timeout_ms if command.session_ms is None else command.session_ms
 
     def begin_session(_last_offset: int) -> None:
         session = context.sessions.renew(record.broker_id, epoch, context.now, length_ms)
         session.applied_offset = CAUGHT_UP
-        if rest:
-            context.jobs.add(JobKind.LEAD, record.broker_id, epoch, rest)
+        if later:
+            context.jobs.add(JobKind.LEAD, record.broker_id, epoch, later)
 
-    return Decision(records, {**registered.pairs, "fenced": False}, begin_session, may_split=True)
+    return Decision(decide(), {**registered.pairs, "fenced": False}, begin_session, may_split=True)
 
 
 def change(state: State, command: ChangeBroker, context: DecisionContext) -> Decision:
@@ -176,12 +182,12 @@ def unregister(state: State, command: UnregisterBroker, context: DecisionContext
     It stays eligible to lead. But as in Kafka, such partitions are looked at again, which can complete a reassignment.
     """
     row = find_broker(state, command.id)
+    removal = remove_broker_everywhere(state, context.settings, row.id, also_where_eligible=True)
     return Decision(
-        [UnregisterBrokerRecord(row.id, row.epoch)],
+        chain(removal, [[UnregisterBrokerRecord(row.id, row.epoch)]]),
         {},
         lambda _last_offset: context.sessions.end(row.id),
         may_split=True,
-        earlier=remove_broker_everywhere(state, context.settings, row.id, also_where_eligible=True),
     )
 
 
@@ -269,7 +275,7 @@ def _check_features(state: State, features: tuple[BrokerFeature, ...]) -> None:
 
 def _end_incarnation(
     state: State, broker_id: int, before: BrokerRow | None, previous_epoch: int | UnsetType, context: DecisionContext
-) -> Iterable[Sequence[Record]] | None:
+) -> Slices:
     """Remove what ran with this id before from the ISRs.
 
     If the broker has not shut down in an orderly way since `before`, its machine may have lost records that were not on
@@ -277,7 +283,7 @@ def _end_incarnation(
     """
     is_unclean_shutdown = eligible_leaders.is_enabled(state) and (before is None or before.epoch != previous_epoch)
     if before is None and not is_unclean_shutdown:
-        return None
+        return iter(())
     return remove_broker_everywhere(
         state,
         context.settings,
@@ -300,10 +306,10 @@ def _register(
     closed = state.closed.get(broker_id)
     known_changes = before.changes if before is not None else closed.changes if closed is not None else -1
     tag = RegistrationTag(known_changes + 1, tag.session_ms, tag.protocol)
-    earlier = None
+    removal: Slices = iter(())
     is_new_incarnation = before is None or before.incarnation != record.incarnation_id
     if before is None or is_new_incarnation:
-        earlier = _end_incarnation(state, broker_id, before, previous_epoch, context)
+        removal = _end_incarnation(state, broker_id, before, previous_epoch, context)
         record = msgspec.structs.replace(record, broker_epoch=context.next_offset)
     else:
         record = msgspec.structs.replace(
@@ -319,9 +325,8 @@ def _register(
             context.sessions.end(broker_id)
 
     return Decision(
-        [with_registration(record, tag)],
+        chain(removal, [[with_registration(record, tag)]]),
         {"epoch": record.broker_epoch, "uuid": format_uuid(record.incarnation_id), "fenced": record.fenced},
         end_old_session,
         may_split=True,
-        earlier=earlier,
     )

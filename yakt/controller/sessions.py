@@ -134,7 +134,12 @@ class BrokerSessions:
         """When to check again, whether or not a session ends then; infinity without sessions."""
         if not self._sessions:
             return Instant(math.inf)
-        return Instant(min(self._first_end() + self._missed_s, self._checked_at + self.check_interval_s))
+        return Instant(min(self.first_end, self._checked_at + self.check_interval_s))
+
+    @property
+    def first_end(self) -> float:
+        """When the first session ends, or has ended; infinity without sessions."""
+        return self._first_end() + self._missed_s
 
     def _first_end(self) -> float:
         heap, queued, sessions = self._heap, self._queued, self._sessions
@@ -157,7 +162,7 @@ class BrokerSessions:
     def expire(self, now: Instant) -> BrokerSession | None:
         """Remove and return one session that has ended; None if there is none."""
         self.check(now)
-        if self._first_end() + self._missed_s > now:  # the same sum as in `deadline`, so that both agree when it is due
+        if self.first_end > now:
             return None
         _, broker_id = heapq.heappop(self._heap)
         del self._queued[broker_id]

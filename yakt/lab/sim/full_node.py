@@ -38,6 +38,7 @@ from yakt.metadata.records import (
 from yakt.metadata.request import Origin, Request
 from yakt.metadata.settings import ControllerSettings
 from yakt.node.quorum.voter_plans import VoterPlanner
+from yakt.node.replica.decision_faults import DecisionFaults
 from yakt.node.replica.driver import Driver
 from yakt.node.replica.environment import Flush
 from yakt.node.replica.loader import Loader
@@ -151,6 +152,13 @@ class CheckedDriver(Driver):
         node.end_step()
 
 
+class FatalFaults(DecisionFaults):
+    """A decision that fails ends the run, where a real node would go on."""
+
+    def note(self, work: str, exc: Exception) -> None:
+        raise exc
+
+
 class SlowLoader(Loader):
     """Needs simulated time to load a downloaded snapshot, while the node goes on with everything else."""
 
@@ -194,7 +202,7 @@ class FullNode(SimulatedNode):
         loader = self._loader = SlowLoader(image, disk, self._make_active)
         loader.node = self
         self.driver = CheckedDriver(self.core, disk, loader, self)
-        self.driver.node = self
+        self.driver.node, self.driver.faults = self, FatalFaults(self.now)
         loader.on_applied = self._applied
         self._run(self.driver.start)
         if self.core is not None:

@@ -22,9 +22,11 @@ from yakt.controller.active import ActiveController
 from yakt.errors import RefusedError
 from yakt.ids import NEVER, Epoch, Instant, NodeId, Offset, OffsetAndEpoch
 from yakt.metadata.answers import Result
+from yakt.metadata.commands import HeartbeatBroker
 from yakt.metadata.records import RegisterControllerRecord
 from yakt.node.errors import changed_before_confirmed, no_leader, not_leader_any_more, timed_out
 from yakt.node.quorum.voter_plans import VOTER_CHANGES, RollCalls
+from yakt.node.replica.decision_faults import DecisionFaults
 from yakt.node.replica.environment import Disk, Environment, Flush
 from yakt.node.replica.forwarding import Forwarding
 from yakt.node.replica.loader import Loader
@@ -37,6 +39,7 @@ from yakt.raft import events
 from yakt.raft.core import RaftCore
 from yakt.raft.messages import FetchResponse, FetchSnapshotResponse, LogRange, Message, SnapshotRange
 from yakt.raft.pace import SLOW_S
+from yakt.raft.roles import Role
 
 QUEUE_MAX = 20_000
 """Commands that may wait to be decided; more are refused as OVERLOADED."""
@@ -76,14 +79,20 @@ class Driver:
         self._leader_epoch = Epoch(0)
         self.on_leader_change: Callable[[], None] = lambda: None
         """Called when another node leads, or none."""
+        self.on_role_change: Callable[[Role, Role, events.Event], None] = lambda _before, _after, _event: None
+        """Called with the roles before and after a step that has changed the role, and with its event."""
         self.on_commit: Callable[[], None] = lambda: None
         """Called when the high watermark has risen, before the records are applied."""
         self.on_turn: Callable[[], None] = lambda: None
         """Called after every turn: `deadline` may be earlier than before."""
         self.failure: BaseException | None = None
-        """What went wrong in deciding, replaying or storing. The node must end; nothing more is done here."""
+        """What went wrong in replaying or storing. The node must end; nothing more is done here."""
         self.on_failure: Callable[[], None] = lambda: None
         """Called when `failure` is set. It is also raised, but a web server may catch what its handlers raise."""
+        self.has_time_for_own_work: Callable[[], bool] = lambda: True
+        self.has_time_for_commands: Callable[[], bool] = lambda: True
+        """What does not fit into the time of a turn is left for `on_time`; see `yakt.budget`."""
+        self.faults = DecisionFaults(environment.now)
         self.elections = 0
         """How many times this node saw a new leader."""
         self.proposals = Proposals(core, disk, self.take, environment.now)
@@ -121,7 +130,11 @@ class Driver:
         if self.failure is not None:
             raise self.failure
         try:
-            self._carry_out(self.core.step(self.environment.now(), event))
+            role = self.core.quorum.role
+            effects = self.core.step(self.environment.now(), event)
+            if self.core.quorum.role is not role:
+                self.on_role_change(role, self.core.quorum.role, event)
+            self._carry_out(effects)
         except BaseException as exc:
             self.fail(exc)
             raise
@@ -140,15 +153,14 @@ class Driver:
             active.register_controllers((controller,), self.environment.now(), self.environment.wall_ms())
 
     def submit_writes(self, group: WriteGroup) -> None:
-        """Queue commands. They are decided at the end of the turn, forwarded, or kept until there is a leader."""
+        """Queue commands. They are decided at the end of a turn, forwarded, or kept until there is a leader."""
         active = self.loader.active
-        if active is not None and (self._flush is not None or self._has_begun_group):
-            # These commands must wait for the disk, or for earlier ones, and may even be refused as OVERLOADED.
-            # But a broker that sent a heartbeat is alive in any case.
-            active.note_arrivals(group.requests, self.environment.now())
+        if active is not None and self._let_heartbeats_pass(active, group):
+            return
         if self._queue.command_count + len(group.requests) > QUEUE_MAX:
             group.finish([_overloaded()] * len(group.requests))
             return
+        group.queued_at = self.environment.now()
         self._queue.append(group)
         self._watch_deadline(group)
 
@@ -243,6 +255,14 @@ class Driver:
             self.fail(exc)
             raise
         self.on_turn()
+
+    def commands_waiting(self) -> tuple[int, float]:
+        """How many commands wait for this leader to decide them, and for how many seconds the first one has."""
+        if self.loader.active is None:
+            return 0, 0.0
+        now = self.environment.now()
+        since = [group.queued_at for group in self._queue.groups if group.state is not ANSWERED]
+        return self._queue.command_count, now - min(since, default=now)
 
     def queues(self) -> dict[str, tuple[int, int]]:
         """The size of each queue and its limit, by what it holds."""
@@ -342,7 +362,7 @@ class Driver:
         self._queue.has_new = bool(self._queue.groups)
         active = self.loader.active
         if active is not None:
-            half_decided = [self._take_half_decided()] if self._has_begun_group else []
+            half_decided = self._take_half_decided()
             self.loader.deactivate()
             self.proposals.forget()
             self._forget_unconfirmed(half_decided)
@@ -351,19 +371,14 @@ class Driver:
             self.forwarding.give_up(lambda to: to != leader_id)
         self.on_leader_change()
 
-    @property
-    def _has_begun_group(self) -> bool:
-        """Whether a part of the first group in the queue is decided."""
-        groups, active = self._queue.groups, self.loader.active
-        return bool(groups) and (groups[0].state is DECIDING or (active is not None and active.is_deciding))
-
-    def _take_half_decided(self) -> WriteGroup:
-        """The group that was being decided: what is left of it was not applied."""
-        group = self._queue.pop()
-        missing = len(group.requests) - len(group.results)
-        group.results += [not_leader_any_more(self.leader_id)] * missing
-        group.ends += [0] * missing
-        return group
+    def _take_half_decided(self) -> list[WriteGroup]:
+        """The groups that were being decided: what is left of them was not applied."""
+        groups = self._queue.take(lambda group: group.state is DECIDING)
+        for group in groups:
+            missing = len(group.requests) - len(group.results)
+            group.results += [not_leader_any_more(self.leader_id)] * missing
+            group.ends += [0] * missing
+        return groups
 
     def _forget_unconfirmed(self, half_decided: Sequence[WriteGroup]) -> None:
         """This node no longer leads. A command that wrote nothing was decided on a state that may never be committed,
@@ -403,16 +418,16 @@ class Driver:
         if self._flush is not None or active.is_deciding:
             active.sessions.check(now)  # Heartbeats are counted as they arrive, so this time counts for the sessions.
             return
-        if now >= active.deadline:
+        if now >= active.deadline and self.has_time_for_own_work():
             active.on_deadline(now, self.environment.wall_ms())
-        if self._queue.groups:
+        if self._queue.groups and self.has_time_for_commands():
             self._decide_queue(active)
         else:
             self.proposals.append_turn(active, self.environment.wall_ms())
 
     def _decide_queue(self, active: ActiveController) -> None:
-        """Decide what is queued, in order, and append it. A large command takes several turns, and so do many commands
-        that write much together. Their group stays the first in the queue meanwhile."""
+        """Decide what is queued, as far as the turn has room, and append it. A large command takes several turns, and
+        its group stays the first in the queue meanwhile."""
         now, now_ms = self.environment.now(), self.environment.wall_ms()
         queue, groups = self._queue, self._queue.groups
         decided: list[WriteGroup] = []
@@ -428,27 +443,38 @@ class Driver:
                     break
                 decided.append(group)
             queue.pop()
-        if active.is_deciding:
-            decided += self._let_heartbeats_pass(active, now)
+            if groups and not self.has_time_for_commands():
+                break
+        if groups and not active.is_deciding and not self._roll_calls.wait_until:
+            queue.put_last(groups[0] if groups[0].state is DECIDING or not decided else decided[-1])
         if was_deciding and not active.is_deciding:
             active.register_controllers(self._controllers.values(), now, now_ms)  # what came meanwhile
         self.proposals.append_turn(active, now_ms)
         for group in decided:
             self._await_commit(group)
 
-    def _let_heartbeats_pass(self, active: ActiveController, now: Instant) -> list[WriteGroup]:
-        """Answer the routine heartbeats that wait behind a large command. A connection has one group at a time in the
-        queue, so none passes a command of its own."""
-        passing = self._queue.take_waiting(
-            lambda group: group.state is not ANSWERED and all(active.may_pass(one, now) for one in group.requests)
-        )
-        for group in passing:
-            for request in group.requests:
-                refusal = None if group.check is None else group.check(request)
-                group.results.append(refusal or active.let_pass(request, now))
-                group.ends.append(0)
-            group.epoch, group.state, group.ticket = self.core.epoch, UNCONFIRMED, self._pending.next_ticket()
-        return passing
+    def _let_heartbeats_pass(self, active: ActiveController, group: WriteGroup) -> bool:
+        """Answer a group of routine heartbeats without the queue; False for any other group. A connection has one group
+        at a time, so none passes a command of its own.
+
+        Other heartbeats may have to wait for the disk or for earlier commands, or be refused as OVERLOADED. But a
+        broker that has sent one is alive in any case.
+        """
+        beats = [(one, one.command) for one in group.requests if type(one.command) is HeartbeatBroker]
+        if not beats:
+            return False
+        now, check = self.environment.now(), group.check
+        admitted = [(one, beat) for one, beat in beats if check is None or check(one) is None]
+        if len(admitted) < len(group.requests) or not all(active.may_pass(one, now) for one in group.requests):
+            for _, beat in admitted:
+                active.note_arrival(beat, now)
+            return False
+        group.results += [active.let_pass(one, now) for one in group.requests]
+        group.ends += [0] * len(group.requests)
+        group.epoch, group.state, group.ticket = self.core.epoch, UNCONFIRMED, self._pending.next_ticket()
+        self._watch_deadline(group)
+        self._await_commit(group)
+        return True
 
     def _decide_group(
         self, active: ActiveController, group: WriteGroup, stop_at: int, now: Instant, now_ms: int
@@ -467,11 +493,13 @@ class Driver:
             is_due = (end_offset < stop_at or active.is_deciding) and not self._roll_calls.wait_until
             decision = active.submit(request, now, now_ms) if is_due else None
             if decision is None:
-                if group.state is not ANSWERED:
+                if group.state is not ANSWERED and (results or active.is_deciding or self._roll_calls.wait_until):
                     group.state = DECIDING
                 return False
             results.append(decision.result)
             if decision.wrote:
+                if decision.end_offset > end_offset + 1 and not self.has_time_for_commands():
+                    stop_at = 0  # Commands of one record are too quick to ask after each.
                 end_offset = group.wait_end = decision.end_offset
                 ends.append(end_offset)
             else:
@@ -519,6 +547,7 @@ class Driver:
         if loader.active is None and self.core.can_activate and loader.end_offset == self.core.log_end_offset:
             now_ms = self.environment.wall_ms()
             active = loader.activate(self.core.epoch, self.core.log_end_offset, self.environment.now(), now_ms)
+            active.on_fault = self.faults.note
             active.register_controllers(self._controllers.values(), self.environment.now(), now_ms)
             self.proposals.append_turn(active, now_ms)
         if loader.epoch != self._applied_epoch:

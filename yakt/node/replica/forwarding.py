@@ -101,6 +101,7 @@ class Forwarding:
 
         def go_on(first: Sequence[Result]) -> None:
             later = WriteGroup(rest, group.deadline, lambda results: deliver([*first, *results]), check=group.check)
+            later.queued_at = group.queued_at
             if self._environment.now() < group.deadline:
                 self._queue.append(later)
             else:

@@ -84,6 +84,8 @@ class WriteGroup(msgspec.Struct, eq=False):
     ticket: int = 0
     """In state UNCONFIRMED, the read ticket whose confirmation the answer waits for."""
     state: GroupState = GroupState.QUEUED
+    queued_at: float = 0.0
+    """When this node got it."""
 
     def finish(self, results: Sequence[Result]) -> None:
         """Deliver the results, unless the group was answered before (its time was over)."""

@@ -1,8 +1,14 @@
-"""The groups of writes that nobody has decided yet, in the order in which they came."""
+"""The groups of writes that nobody has decided yet.
+
+They are decided in the order in which they came, as long as each turn has room for all. Otherwise the kinds of commands
+take turns, so that a client's one write does not wait for the ISR changes of a thousand brokers. That is safe because a
+connection has one group at a time here.
+"""
 
 from collections import deque
 from collections.abc import Callable, Sequence
 
+from yakt.metadata.commands import Batch
 from yakt.node.replica.request_groups import WriteGroup
 
 
@@ -28,18 +34,28 @@ class WriteQueue:
         self.command_count -= len(group.requests)
         return group
 
-    def take_waiting(self, is_taken: Callable[[WriteGroup], bool]) -> list[WriteGroup]:
-        """Take out those that wait behind the first group and meet a condition."""
-        first, *others = self.groups
+    def take(self, is_taken: Callable[[WriteGroup], bool]) -> list[WriteGroup]:
+        """Take out those that meet a condition."""
+        waiting, taken = list(self.groups), list[WriteGroup]()
         self.groups.clear()
-        self.groups.append(first)
-        taken: list[WriteGroup] = []
-        for group in others:
+        for group in waiting:
             (taken if is_taken(group) else self.groups).append(group)
         self.command_count -= sum(len(group.requests) for group in taken)
         return taken
+
+    def put_last(self, served: WriteGroup) -> None:
+        """The kind of this group has had its turn: all other kinds now come first."""
+        kind = _kind_of(served)
+        ordered = sorted(self.groups, key=lambda group: _kind_of(group) is kind)
+        self.groups.clear()
+        self.groups += ordered
 
     def put_back(self, groups: Sequence[WriteGroup]) -> None:
         """Return groups, taken out in this order, with which nothing could be done."""
         self.command_count += sum(len(group.requests) for group in groups)
         self.groups.extendleft(reversed(groups))
+
+
+def _kind_of(group: WriteGroup) -> type:
+    command = group.requests[0].command if group.requests else None
+    return type(command.commands[0] if isinstance(command, Batch) and command.commands else command)
