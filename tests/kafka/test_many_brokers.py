@@ -9,12 +9,14 @@ import trio.testing
 
 from tests.kafka.harness import Client, KafkaServer
 from tests.node.cluster import parse
+from tests.support.passes import longest_pass
+from yakt import budget
 from yakt.ids import Offset
 from yakt.kafka import apis, codec
 from yakt.kafka import fetch as translation
-from yakt.kafka.messages import brokers, fetch
+from yakt.kafka.messages import brokers, connections, fetch
 from yakt.metadata.answers import Answer
-from yakt.node import fetch_rounds
+from yakt.node import observers, places, shared_responses
 
 SIZE = 77_777
 
@@ -79,24 +81,92 @@ async def test_parked_brokers_share_one_response_and_are_each_listed(
     ]
 
 
+@pytest.fixture
+def slow_responses(monkeypatch: pytest.MonkeyPatch, autojump_clock: trio.testing.MockClock) -> None:
+    """Each response takes a millisecond."""
+    pieces = codec.response_pieces
+
+    def slowly(*arguments: Any) -> Any:
+        autojump_clock.jump(0.001)
+        return pieces(*arguments)
+
+    monkeypatch.setattr(codec, "response_pieces", slowly)
+
+
+async def catch_up(server: KafkaServer, client: Client, broker: int, seen: list[Any]) -> None:
+    """Fetch the whole log, and note for each response the broker, whether it had records, and how long it took."""
+    offset = 0
+    while offset < server.node.driver.high_watermark:
+        began, answers = trio.current_time(), []
+        await fetch_into(answers, client, broker, offset)
+        assert answers[0].error_code == 0
+        seen.append((broker, bool(answers[0].records), trio.current_time() - began))
+        if answers[0].records:
+            offset = server.node.store.read(Offset(offset), server.node.driver.high_watermark, SIZE)[-1].end_offset
+
+
 async def test_brokers_that_read_the_whole_log_made_the_leader_lose_its_leadership(
-    server: KafkaServer, work: Counter[str], autojump_clock: trio.testing.MockClock
+    server: KafkaServer, work: Counter[str], slow_responses: None
 ) -> None:
-    """They share a read, are answered in slices, and a write does not wait for all of them."""
+    """They share the reads, no pass is long, nobody waits until it gives up, and a write does not wait for them."""
     await fill(server)
-    answers: list[Any] = []
+    seen: list[Any] = []
     clients = [await server.connect() for _ in range(500)]
-    async with trio.open_nursery() as nursery:
+    async with longest_pass() as passes, trio.open_nursery() as nursery:
         for broker, client in enumerate(clients):
-            nursery.start_soon(fetch_into, answers, client, broker, 0)
-        while not server.node.observers.behind.queue:
-            await trio.lowlevel.checkpoint()
+            nursery.start_soon(catch_up, server, client, broker, seen)
+        await trio.sleep(0.2)
+        began = trio.current_time()
         await register(server, 11)
-        assert server.node.observers.behind.queue
-    assert work["reads"] == 1
-    assert work["encodings"] <= 2  # one for each high watermark
-    assert len({one.records for one in answers}) == 1
-    assert answers[-1].high_watermark == server.node.driver.high_watermark
+        assert trio.current_time() - began < 0.1
+        assert len(seen) < 500
+    assert passes.seconds < 0.05
+    assert max(seconds for _, _, seconds in seen) < 1.5
+    assert work["reads"] - sum(has_records for _, has_records, _ in seen) < 30, "`catch_up` reads once for each of them"
+
+
+async def test_only_so_many_brokers_catch_up_at_a_time_and_the_others_keep_their_place_in_line(
+    server: KafkaServer, monkeypatch: pytest.MonkeyPatch, autojump_clock: trio.testing.MockClock
+) -> None:
+    await fill(server)
+    monkeypatch.setattr(places, "PLACES", 1)
+    first, second, third, tool = [await server.connect() for _ in range(4)]
+    answers: list[Any] = []
+    for _ in range(3):
+        await fetch_into(answers, first, 1, 0)
+        async with trio.open_nursery() as nursery:
+            nursery.start_soon(fetch_into, answers, second, 2, 0)
+            await trio.sleep(0.01)
+            nursery.start_soon(fetch_into, answers, third, 3, 0)
+    await fetch_into(answers, tool, -1, 0)
+    assert [bool(one.records) for one in answers] == [True, False, False] * 3 + [True]
+    assert all(one.error_code == 0 and one.high_watermark > 1500 for one in answers)
+    [health] = await server.service.submit_all([parse("HEALTH")])
+    assert "2 brokers wait for a place to catch up with the log, the first for 1" in str(health.pairs["reasons"])
+    await fetch_into([], first, 1, server.node.driver.high_watermark - 1)
+    answers.clear()
+    await fetch_into(answers, third, 3, 0)
+    await fetch_into(answers, second, 2, 0)
+    await fetch_into(answers, first, 1, 0)
+    assert [bool(one.records) for one in answers] == [False, True, True], "one that was current needs no place"
+    await trio.sleep(places.UNUSED_S + 0.1)
+    await fetch_into(answers, third, 3, 0)
+    assert answers[-1].records, "the second has stopped fetching"
+
+
+async def test_a_heartbeat_does_not_wait_for_a_crowd_of_requests(server: KafkaServer, slow_responses: None) -> None:
+    await register(server, 11)
+    broker, clients = await server.connect(), [await server.connect() for _ in range(1000)]
+    request = brokers.BrokerHeartbeatRequest(11, server.service.image.brokers.get(11).epoch, 1 << 40)
+    async with longest_pass() as passes, trio.open_nursery() as nursery:
+        for client in clients:
+            nursery.start_soon(client.ask, apis.API_VERSIONS, 3, connections.ApiVersionsRequest("a", "1"))
+        await trio.sleep(0.1)
+        began = trio.current_time()
+        await broker.ask(apis.BROKER_HEARTBEAT, 1, request)
+        assert trio.current_time() - began < 0.25
+        assert {one.work for one in budget.backlogs() if one.waiting} == {"requests"}
+    assert passes.seconds < 0.05
 
 
 async def test_a_broker_that_does_not_read_holds_up_no_other(
@@ -116,16 +186,16 @@ async def test_the_responses_that_are_kept_are_bounded(
     server: KafkaServer, monkeypatch: pytest.MonkeyPatch, autojump_clock: trio.testing.MockClock
 ) -> None:
     await fill(server)
-    monkeypatch.setattr(fetch_rounds, "KEPT_BYTES", 3 * SIZE)
-    client, rounds = await server.connect(), server.node.observers.behind
+    monkeypatch.setattr(shared_responses, "KEPT_BYTES", 3 * SIZE)
+    client, responses = await server.connect(), server.node.observers.behind
     for offset in range(10):
         await fetch_into([], client, 100, offset)
-    assert 0 < rounds._kept_bytes <= 3 * SIZE
-    await trio.sleep(fetch_rounds.KEPT_S + 1)
-    assert not rounds._kept
+    assert 0 < responses.size <= 3 * SIZE
+    await trio.sleep(2 * observers.KEPT_S + 1)
+    assert not responses.size
 
 
-async def test_writes_of_one_pass_share_a_batch(server: KafkaServer) -> None:
+async def test_writes_of_one_pass_share_a_batch(server: KafkaServer, autojump_clock: trio.testing.MockClock) -> None:
     start = server.node.driver.core.log_end_offset
     async with trio.open_nursery() as nursery:
         for broker in range(100, 164):

@@ -1,4 +1,4 @@
-"""A fault in answering concerns one client; a fault in deciding, replaying or storing ends the node."""
+"""A fault in answering or deciding concerns one client; a fault in replaying or storing ends the node."""
 
 from collections.abc import Sequence
 
@@ -77,12 +77,11 @@ async def test_results_over_which_an_adapter_fails_become_refusals(client: Clien
 @pytest.mark.parametrize(
     "function",
     [
-        "yakt.controller.active.ActiveController.submit",
         "yakt.node.replica.loader.Loader.advance",
         "yakt.storage.store.Store.append",
     ],
 )
-async def test_a_fault_in_deciding_replaying_or_storing_ends_the_node_whoever_catches_it(
+async def test_a_fault_in_replaying_or_storing_ends_the_node_whoever_catches_it(
     function: str, autojump_clock: trio.testing.MockClock, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     with pytest.raises(ExceptionGroup) as ended:  # noqa: PT012
@@ -112,3 +111,43 @@ async def test_a_snapshot_that_cannot_be_written_ends_the_node(
             monkeypatch.setattr("yakt.storage.snapshots.SnapshotWriter.write", no_space)
             await client.text("SNAPSHOT CREATE wait=true")
     assert ended.group_contains(StorageError)
+
+
+@pytest.mark.parametrize(
+    ("function", "applied"),
+    [
+        ("yakt.controller.active.command_crc", "no"),
+        ("yakt.controller.record_writer.RecordWriter._add_to_batch", "no"),
+        ("yakt.controller.active.remember", "maybe"),
+    ],
+)
+async def test_a_fault_in_deciding_is_answered_logged_and_named_by_health(
+    function: str, applied: str, client: Client, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    with monkeypatch.context() as patched, capture_logs() as logs:
+        patched.setattr(function, fail)
+        reply = await client.text("CONFIG SET client-metrics/a metrics=1 request=r")
+    assert reply.startswith("ERR UNKNOWN_SERVER_ERROR")
+    assert ("applied=maybe" in reply) == (applied == "maybe")
+    assert [isinstance(log["exc_info"], ZeroDivisionError) for log in logs] == [True]
+    assert (await client.text("CONFIG SET client-metrics/b metrics=1")).startswith("OK"), "the node goes on"
+    assert ("metrics" in await client.text("CONFIG GET client-metrics/a")) == (applied == "maybe")
+    assert "failed to decide the command SetConfigs (ZeroDivisionError)" in await client.text("HEALTH")
+    await trio.sleep(601)
+    assert "reasons=[]" in await client.text("HEALTH")
+
+
+async def test_a_fault_in_fencing_ended_the_leader(client: Client, monkeypatch: pytest.MonkeyPatch) -> None:
+    await client.text("BROKER REGISTER 1 host=h port=1 session=1000 alive=true")
+    await client.text("TOPIC CREATE t partitions=2")
+    with monkeypatch.context() as patched:
+        patched.setattr("yakt.controller.background.fence_record", fail)
+        await trio.sleep(5)
+        health = await client.text("HEALTH")
+        assert "failed to decide what follows because the session of broker 1 ended" in health
+        assert "own work has been due for 4" in health
+        assert (await client.text("CONFIG SET client-metrics/a metrics=1")).startswith("OK")
+        assert "leader=-1" not in await client.text("TOPIC SHOW t")
+    await trio.sleep(1.5)
+    assert "fenced=true" in await client.text("BROKER SHOW 1")
+    assert "has been due" not in await client.text("HEALTH")

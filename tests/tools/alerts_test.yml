@@ -105,3 +105,17 @@ tests:
         exp_samples:
           - { labels: '{alertname="YaktFollowerCutOff"}', value: 1 }
           - { labels: '{alertname="YaktWritesStopped"}', value: 1 }
+
+  - name: handshakes wait for minutes, requests only once, and one decision fails
+    interval: 30s
+    input_series:
+      - { series: 'yakt_waiting_seconds{job="yakt", instance="a", work="connections"}', values: '0x3 2.5x20' }
+      - { series: 'yakt_waiting_seconds{job="yakt", instance="a", work="requests"}', values: '0x10 8 0x12' }
+      - { series: 'yakt_waiting_seconds{job="yakt", instance="a", work="background"}', values: '5x24' }
+      - { series: 'yakt_decisions_failed_total{job="yakt", instance="a"}', values: '0x10 1x13' }
+    promql_expr_test:
+      - expr: count by (alertname, work) (ALERTS{alertstate="firing", instance="a"})
+        eval_time: 8m
+        exp_samples:
+          - { labels: '{alertname="YaktOverloaded", work="connections"}', value: 1 }
+          - { labels: '{alertname="YaktDecisionsFail"}', value: 1 }

@@ -112,6 +112,25 @@ groups:
             Every write waits for syncs. On its machine, `iostat -x 5` shows how busy the disk is. If this node leads,
             `yakt quorum transfer` lets another node lead.
 
+      - alert: YaktOverloaded
+        expr: quantile_over_time(0.5, yakt_waiting_seconds{work!="background"}[2m]) > 1
+        for: 2m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.job }}: at node {{ $labels.instance }}, {{ $labels.work }} wait for {{ $value | humanizeDuration }}."
+          description: >-
+            The node has more work than time. `yakt health` says how much waits, and yakt_requests_total who asks for it.
+            Give the node a core of its own, and send lists and watches to the other nodes.
+
+      - alert: YaktDecisionsFail
+        expr: increase(yakt_decisions_failed_total[10m]) > 0
+        labels: { severity: critical }
+        annotations:
+          summary: "{{ $labels.job }}: node {{ $labels.instance }} has failed to decide something."
+          description: >-
+            This is a fault in YAKt, and the node goes on with everything else. `yakt health` says what failed, and the
+            node's log has the details to report.
+
       - alert: YaktOpenFiles
         expr: process_open_fds{job=~"yakt.*"} / process_max_fds > 0.8
         for: 5m

@@ -1,6 +1,7 @@
 """The HTTP listener: Hypercorn's Trio server with limits on connections and time, and an orderly stop."""
 
 from collections.abc import Container, Mapping, Sequence
+from contextlib import suppress
 from functools import partial
 
 import attrs
@@ -13,16 +14,19 @@ from hypercorn.trio.worker_context import WorkerContext
 from hypercorn.typing import ConnectionState
 from starlette.types import Message, Receive, Scope, Send
 
-from yakt.http.application import Application
+from yakt import budget
+from yakt.http.application import ANY_HOST, Application
 from yakt.http.authentication import CERTIFICATE_PRINCIPAL
 from yakt.http.metrics import Measurements
 from yakt.ids import Instant
 from yakt.logger import logger
+from yakt.net.accepting import EagerListener
 from yakt.net.credentials import Credentials
 from yakt.net.log_limiter import KAFKA_CLIENT_AT_WRONG_PORT, LogLimiter
-from yakt.net.tls_socket import HANDSHAKE_S, TlsStream, accept_tls, comes_with_tls
+from yakt.net.tls_socket import TlsStream, accept_tls
 from yakt.node.interface import MetadataService, Traffic
 
+RECEIVE_SIZE = 64 * 1024
 HEADERS_SIZE_MAX = 32 * 1024
 NEEDS_HTTPS = (
     b"HTTP/1.1 400 Bad Request\r\ncontent-type: text/plain\r\nconnection: close\r\n\r\n"
@@ -91,10 +95,14 @@ class _Server:
         cancel the response then, and the connection would stay open.
         """
         is_complete = False
+        # A GET may be a list, unless it is a probe.
+        work = budget.BULK if scope.get("method") == "GET" and scope["path"] not in ANY_HOST else budget.REQUESTS
 
         async def watched_send(message: Message) -> None:
             nonlocal is_complete
             is_complete = message["type"] == "http.response.body" and not message.get("more_body", False)
+            # Of a stream, only the beginning goes before others.
+            await budget.wait(work, is_begun=not message.get("more_body", False))
             await send(message)
 
         async def watched_receive() -> Message:
@@ -103,6 +111,7 @@ class _Server:
                 await trio.sleep_forever()
             return message
 
+        await budget.wait(work)
         try:
             await self._application(scope, watched_receive, watched_send)
         except Exception:  # Hypercorn would end the response without a word in the log
@@ -112,7 +121,9 @@ class _Server:
         async with trio.open_nursery() as connections:
             async with trio.open_nursery() as accepting:
                 accepting.start_soon(
-                    partial(trio.serve_listeners, self._serve, list(listeners), handler_nursery=connections)
+                    partial(
+                        trio.serve_listeners, self._serve, [*map(EagerListener, listeners)], handler_nursery=connections
+                    )
                 )
                 await self._stopping.wait()
                 accepting.cancel_scope.cancel()
@@ -132,6 +143,7 @@ class _Server:
             secured = stream if self._tls is None else await self._secure(stream, self._tls)
             if secured is None:
                 return
+            await budget.wait(budget.CONNECTIONS, is_begun=secured is not stream)
             state = ConnectionState({})
             if self._tls is not None and isinstance(secured, TlsStream):
                 state[CERTIFICATE_PRINCIPAL] = self._tls.principal_of(secured.socket)
@@ -150,20 +162,17 @@ class _Server:
         host = "unknown"
         try:
             host = str(stream.socket.getpeername()[0])
-            with trio.fail_after(HANDSHAKE_S):
-                if await comes_with_tls(stream):
-                    return await accept_tls(_HttpsStream(stream, tls.for_clients, server_side=True))
-                if (await stream.receive_some(HEADERS_SIZE_MAX))[:1].isalpha():  # no client of Kafka's
-                    await stream.send_all(NEEDS_HTTPS)
-            why = "it speaks no TLS"
-        except trio.TooSlowError:
-            why = f"no TLS handshake within {HANDSHAKE_S:g} s"
+            return await accept_tls(stream, lambda: tls.for_clients, _HttpsStream, _answer_in_the_clear)
         except (OSError, trio.BrokenResourceError) as exc:
             why = str(exc)
         await trio.aclose_forcefully(stream)
         now = Instant(trio.current_time())
         self._log_limiter.log(logger.warning, host, now, "HTTP client refused", client=host, reason=why)
         return None
+
+
+def _answer_in_the_clear(received: bytes) -> bytes:
+    return NEEDS_HTTPS if received[:1].isalpha() else b""  # nothing for a client of Kafka's
 
 
 class _HttpsStream(TlsStream):
@@ -181,11 +190,11 @@ class _HttpsStream(TlsStream):
 
 
 class _Connection(TCPServer):
-    """A connection of Hypercorn's with three additions.
+    """A connection of Hypercorn's with four additions.
 
-    It is closed if the client reads nothing for `stall` seconds, so that no such client delays a stop. It ends when the
-    client has left, whereas Hypercorn would wait for its idle timeout. And a client of Kafka's protocol gets no answer:
-    it would take the first four letters of "HTTP" for a size, and allocate a gigabyte.
+    It keeps to the budget. It is closed if the client reads nothing for `stall` seconds, so that no such client delays
+    a stop. It ends when the client has left, whereas Hypercorn would wait for its idle timeout. And a client of Kafka's
+    protocol gets no answer: it would take the first four letters of "HTTP" for a size, and allocate a gigabyte.
     """
 
     def __init__(
@@ -208,7 +217,12 @@ class _Connection(TCPServer):
         if not self._has_tls:
             await self._look_for_kafka()
         if self.kafka_host is None:
-            await super()._read_data()
+            with suppress(trio.ClosedResourceError, trio.BrokenResourceError):
+                while data := await self.stream.receive_some(RECEIVE_SIZE):
+                    await budget.wait(budget.REQUESTS)
+                    await self.protocol.handle(RawData(bytes(data)))
+                await self.protocol.handle(RawData(b""))
+            await self.protocol.handle(Closed())
         self._is_read_to_end = True
         await self.idle_task.stop()
 

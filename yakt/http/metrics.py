@@ -106,6 +106,7 @@ class MetricsPage:
     def collect(self) -> Iterator[Metric]:
         """YAKt's own metrics."""
         yield from self._quorum()
+        yield from self._load()
         yield from self._disk()
         yield from self._certificate()
         yield from self._following()
@@ -173,6 +174,17 @@ class MetricsPage:
         view = self._measurements.commit_seconds
         if view is not None:
             yield _histogram("yakt_commit_seconds", "Time from a proposal to its commit, at the leader.", view)
+
+    def _load(self) -> Iterator[Metric]:
+        waiting = GaugeMetricFamily("yakt_waiting", "What waits for this node to have time for it.", labels=["work"])
+        waited = GaugeMetricFamily("yakt_waiting_seconds", "For how long the first of it has waited.", labels=["work"])
+        for backlog in self._service.backlogs():
+            waiting.add_metric([backlog.work], backlog.waiting)
+            waited.add_metric([backlog.work], backlog.seconds)
+        yield waiting
+        yield waited
+        text = "Decisions of this node that failed because of a fault in YAKt."
+        yield CounterMetricFamily("yakt_decisions_failed", text, value=self._service.failed_decisions)
 
     def _disk(self) -> Iterator[Metric]:
         view = self._measurements.fsync_seconds

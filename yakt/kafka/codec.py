@@ -105,12 +105,15 @@ def encode_response(header: Header, body: Any) -> bytes:
 
     `body` is a message, or what `encode_body` has made of one.
     """
+    return b"".join(response_pieces(header, body))
+
+
+def response_pieces(header: Header, body: Any) -> tuple[bytes, bytes]:
+    """The same as its header and its body."""
     api = header.api
     # The header of an ApiVersions response never has tagged fields, so that an old client can read the error (KIP-511).
     tags = _NO_TAGS if api.is_flexible(header.version) and api.key != API_VERSIONS.key else b""
-    return (
-        _CORRELATION.pack(header.correlation) + tags + (body if isinstance(body, bytes) else encode_body(header, body))
-    )
+    return _CORRELATION.pack(header.correlation) + tags, body if isinstance(body, bytes) else encode_body(header, body)
 
 
 def encode_body(header: Header, body: Any) -> bytes:

@@ -8,17 +8,18 @@ from functools import partial
 import attrs
 import trio
 
+from yakt import budget
 from yakt.errors import CodecError, RefusedError, RemoteProtocolError
 from yakt.ids import Instant
-from yakt.kafka import api_versions, codec
-from yakt.kafka.apis import API_VERSIONS
+from yakt.kafka import api_versions, apis, codec
 from yakt.kafka.connection_rates import ConnectionRates
 from yakt.kafka.dispatch import Dispatcher, DispatcherSettings
 from yakt.kafka.error_codes import ErrorCode
 from yakt.kafka.plan import error_response, refusal
-from yakt.kafka.sockets import DirectStream, EagerListener
+from yakt.kafka.sockets import DirectStream
 from yakt.logger import logger
 from yakt.metadata.acls import host_of
+from yakt.net.accepting import EagerListener, is_still_there
 from yakt.net.address import Address
 from yakt.net.credentials import Credentials
 from yakt.net.log_limiter import LogLimiter
@@ -29,6 +30,15 @@ from yakt.wire.frame import FrameDecoder, encode_frame
 RECEIVE_SIZE = 64 * 1024
 FAREWELL_S = 1.0
 """How long a client that could not log in has to read why, and to disconnect."""
+BULK_SIZE = 16 * 1024
+"""A larger request counts as bulk in the budget, whatever its API."""
+_WORK = {
+    apis.BROKER_HEARTBEAT.key: budget.HEARTBEATS,
+    apis.SASL_HANDSHAKE.key: budget.CONNECTIONS,
+    apis.SASL_AUTHENTICATE.key: budget.CONNECTIONS,
+    **{api.key: budget.BULK for api in apis.APIS.values() if api.name.startswith(("Describe", "List"))},
+}
+"""By the key of an API, the kind of work that its requests are, unless they are small requests like any other."""
 
 
 @attrs.frozen(kw_only=True)
@@ -88,9 +98,10 @@ async def serve(
                 secured: trio.SocketStream | TlsStream = stream
                 principal = ""
                 if tls is not None:
-                    context = tls.for_passwords if settings.has_sasl else tls.for_clients
                     try:
-                        secured = await accept_tls(TlsStream(stream, context, server_side=True))
+                        secured = await accept_tls(
+                            stream, lambda: tls.for_passwords if settings.has_sasl else tls.for_clients, TlsStream
+                        )
                     except trio.BrokenResourceError as exc:
                         connections.warn(address, "Kafka client refused", reason=str(exc))
                         return
@@ -109,7 +120,7 @@ async def serve(
             connections.remove(scope)
             traffic.connections -= 1
 
-    await trio.serve_listeners(serve_stream, [EagerListener(one, has_tls=tls is not None) for one in listeners])
+    await trio.serve_listeners(serve_stream, [EagerListener(one) for one in listeners])
 
 
 def _address_of(stream: trio.SocketStream) -> str:
@@ -266,18 +277,23 @@ class _Connection:
             self._postpone_idle_end()
             had_begun = frames.pending > 0
             requests = self._decode(bytes(data))
-            for place, request in enumerate(requests):
-                if place:  # a request may be answered without any wait
-                    await trio.lowlevel.checkpoint()
+            for request in requests:
                 self._connections.touch(self._scope)
                 self._use_memory(frames.pending + len(request))
-                await self._send(b"".join(encode_frame((await self._answer(request),))))
+                work = (
+                    budget.BULK if len(request) > BULK_SIZE else _WORK.get(int.from_bytes(request[:2]), budget.REQUESTS)
+                )
+                if not await self._wait_for_turn(work):
+                    return
+                await self._send(encode_frame(await self._answer(request, work)))
                 if self._login is not None and self._login.failure is not None:
                     # kafka-python drops a response that comes with the end.
                     with trio.move_on_after(FAREWELL_S), suppress(trio.BrokenResourceError):
                         await self._stream.receive_some(RECEIVE_SIZE)
                     raise RefusedError("UNAUTHENTICATED", self._login.failure)
             self._use_memory(frames.pending)
+            if not requests:  # a piece of a large one
+                await budget.wait(budget.BULK)
             idle_timeout = self._apply_login()
             if not frames.pending:
                 deadline = trio.current_time() + idle_timeout
@@ -295,10 +311,18 @@ class _Connection:
         if self._login is None and abs(deadline - self._scope.deadline) > timeout / 1000:
             self._scope.deadline = deadline
 
-    async def _send(self, frame: bytes) -> None:
+    async def _wait_for_turn(self, work: budget.Work) -> bool:
+        """False if the client has given up meanwhile."""
+        if type(self._stream) is DirectStream:
+            return await is_still_there(work, self._stream.fileno())
+        await budget.wait(work)
+        return True
+
+    async def _send(self, pieces: Sequence[bytes]) -> None:
         """Raises TooSlowError if the client does not read."""
-        sent = self._stream.send_nowait(frame) if type(self._stream) is DirectStream else 0
-        if sent < len(frame):
+        sent = self._stream.send_nowait(pieces) if type(self._stream) is DirectStream else 0
+        if sent < sum(map(len, pieces)):
+            frame = b"".join(pieces)
             self._use_memory(self._frames.pending + len(frame))
             with trio.fail_after(self._limits.stall_timeout):
                 await self._stream.send_all(memoryview(frame)[sent:])
@@ -325,23 +349,26 @@ class _Connection:
     def _use_memory(self, size: int) -> None:
         self._connections.use_memory(self._scope, self._address, size)
 
-    async def _answer(self, request: bytes) -> bytes:
-        """Raises CodecError, or RefusedError where the API has no way to report an error."""
+    async def _answer(self, request: bytes, work: budget.Work) -> Sequence[bytes]:
+        """The response in pieces. Raises CodecError, or RefusedError where the API has no way to report an error."""
         try:
             header = codec.decode_header(request)
         except CodecError as exc:
             raise CodecError(f"invalid request header: {exc}") from None
         if not header.is_supported:
-            if header.api is API_VERSIONS:
-                return codec.encode_unsupported(header, api_versions.unsupported_version())
+            if header.api is apis.API_VERSIONS:
+                return (codec.encode_unsupported(header, api_versions.unsupported_version()),)
             raise CodecError(f"{header.api.name} version {header.version} is not supported")
         refused = None if self._login is None else self._login.refuse(header.api)
         if refused is not None:
-            return codec.encode_response(header, refused)
+            return codec.response_pieces(header, refused)
         body = codec.decode_body(header, request)
         self._traffic.requests[header.api.name, "OK"] += 1  # errors are inside the responses, and not counted
         try:
-            return codec.encode_response(header, await self._dispatcher.answer(header, body))
+            response = await self._dispatcher.answer(header, body)
+            if type(response) is not bytes:  # A shared response was made in its turn.
+                await budget.wait(work, is_begun=True)
+            return codec.response_pieces(header, response)
         except RefusedError:
             raise
         except Exception as exc:  # a fault of this program, which must not concern other clients
@@ -349,4 +376,4 @@ class _Connection:
             self._connections.warn(self._address, event, api=header.api.name, exc_info=exc)
             message = "The controller failed to answer this request; its log has the details."
             response = error_response(header.api, None, refusal(ErrorCode.UNKNOWN_SERVER_ERROR, message))
-            return codec.encode_response(header, response)
+            return codec.response_pieces(header, response)

@@ -1,43 +1,18 @@
 """Sockets for thousands of connections that exchange small messages, with fewer passes of the event loop than Trio's.
 
-A response is sent without waiting where the kernel takes it at once, a request is not read before it has come, and
-many clients are accepted in one pass.
+A response is sent without waiting where the kernel takes it at once, and a request is not read before it has come.
 """
 
-import os
 import socket
-from contextlib import suppress
+from collections.abc import Sequence
 
 import trio
 
+from yakt import budget
 from yakt.net.tls_socket import TlsSocket, TlsStream
 
-ACCEPTED_AT_ONCE = 64
-HANDSHAKES_AT_ONCE = 24
-"""In one pass of the event loop, without TLS and with it. A handshake takes a millisecond or more, and voters must
-not wait for many."""
-
-
-class EagerListener(trio.abc.Listener[trio.SocketStream]):
-    """Takes over a listener. Trio's own accepts one client in each pass, which are only a few a second under load."""
-
-    def __init__(self, listener: trio.SocketListener, *, has_tls: bool) -> None:
-        self._at_once = HANDSHAKES_AT_ONCE if has_tls else ACCEPTED_AT_ONCE
-        self._listener = listener
-        self._socket = socket.socket(fileno=os.dup(listener.socket.fileno()))
-        self._socket.setblocking(False)
-        self._accepted = 0
-
-    async def accept(self) -> trio.SocketStream:
-        self._accepted = (self._accepted + 1) % self._at_once
-        if self._accepted:
-            with suppress(OSError):  # nobody waits, or an error that Trio's listener knows how to handle
-                return trio.SocketStream(trio.socket.from_stdlib_socket(self._socket.accept()[0]))
-        return await self._listener.accept()
-
-    async def aclose(self) -> None:
-        self._socket.close()
-        await self._listener.aclose()
+COPIED_MAX = 16 * 1024
+"""A larger piece is sent as it is. Thousands of brokers get the same one, and a copy for each doubles its cost."""
 
 
 class DirectStream(trio.abc.Stream):
@@ -52,10 +27,15 @@ class DirectStream(trio.abc.Stream):
             self._socket = socket.socket(fileno=stream.socket.detach())
             self._socket.setblocking(False)
 
-    def send_nowait(self, data: bytes | bytearray | memoryview) -> int:
+    def fileno(self) -> int:
+        return self._socket.fileno()
+
+    def send_nowait(self, pieces: Sequence[bytes | memoryview]) -> int:
         """Returns how many bytes the kernel has taken. Raises BrokenResourceError."""
         try:
-            return self._socket.send(data)
+            if len(pieces[-1]) > COPIED_MAX and isinstance(self._socket, socket.socket):
+                return self._socket.sendmsg(pieces)
+            return self._socket.send(pieces[0] if len(pieces) == 1 else b"".join(pieces))
         except BlockingIOError:
             return 0
         except OSError as exc:
@@ -65,7 +45,8 @@ class DirectStream(trio.abc.Stream):
         rest = memoryview(data)
         while rest:
             await self.wait_send_all_might_not_block()
-            rest = rest[self.send_nowait(rest) :]
+            await budget.wait(budget.CATCHING_UP, is_begun=True)
+            rest = rest[self.send_nowait((rest,)) :]
 
     async def wait_send_all_might_not_block(self) -> None:
         await trio.lowlevel.wait_writable(self._socket.fileno())

@@ -9,11 +9,14 @@ import socket
 import ssl
 import sys
 import weakref
-from collections.abc import Callable, Collection, Mapping
+from collections.abc import Awaitable, Callable, Collection, Mapping
+from functools import partial
 from typing import Any, TypeAlias, TypeVar
 
 import trio
 
+from yakt import budget
+from yakt.net.accepting import is_still_there
 from yakt.net.certificates import explain_tls_error
 
 T = TypeVar("T")
@@ -22,20 +25,15 @@ Certificate: TypeAlias = Mapping[str, Any]
 """What `ssl.SSLSocket.getpeercert` returns."""
 
 HANDSHAKE_S = 5.0
-"""A client that has not completed its handshake by then is disconnected."""
+"""A client has so long to begin its handshake, and so long to complete it once the node has time for it."""
 RECORD_SIZE = 16 * 1024
 """The most that one record holds. A read of this size leaves nothing behind that epoll would not report."""
 
 _HANDSHAKE_BYTE = b"\x16"
 
 
-def begins_tls(sock: socket.socket) -> bool:
-    """Whether what has come at a connected socket is the beginning of TLS. Nothing is read. Raises OSError."""
-    return sock.recv(1, socket.MSG_PEEK) in (_HANDSHAKE_BYTE, b"")
-
-
 async def comes_with_tls(stream: trio.SocketStream) -> bool:
-    """The same under Trio, as soon as something has come."""
+    """Whether the first that comes over a connection is the beginning of TLS. Nothing is read. Raises OSError."""
     return await stream.socket.recv(1, socket.MSG_PEEK) in (_HANDSHAKE_BYTE, b"")
 
 
@@ -199,10 +197,10 @@ class TlsStream(trio.abc.HalfCloseableStream):
             plain.close()
             raise trio.BrokenResourceError(explain_tls_error(exc)) from None
 
-    async def handshake(self) -> None:
+    async def handshake(self, before_step: Callable[[], Awaitable[object]] | None = None) -> None:
         """Raises BrokenResourceError, which says in words what is wrong with a certificate."""
-        await trio.lowlevel.checkpoint()
-        await self._when_ready(self.socket.shake_hands)
+        await (before_step or trio.lowlevel.checkpoint)()
+        await self._when_ready(self.socket.shake_hands, after_wait=before_step)
 
     async def send_all(self, data: bytes | bytearray | memoryview) -> None:
         await trio.lowlevel.checkpoint()
@@ -233,7 +231,9 @@ class TlsStream(trio.abc.HalfCloseableStream):
             self.socket.close()
         await trio.lowlevel.checkpoint()
 
-    async def _when_ready(self, work: Callable[[], T], *, writes: bool = False) -> T:
+    async def _when_ready(
+        self, work: Callable[[], T], *, writes: bool = False, after_wait: Callable[[], Awaitable[object]] | None = None
+    ) -> T:
         while True:
             if self.socket.fileno() == -1:
                 raise trio.ClosedResourceError("this stream was closed")
@@ -248,16 +248,44 @@ class TlsStream(trio.abc.HalfCloseableStream):
             except OSError as exc:
                 raise trio.BrokenResourceError(explain_tls_error(exc)) from None
             await wait(self.socket.fileno())
+            if after_wait is not None:
+                await after_wait()
 
 
-async def accept_tls(stream: S) -> S:
-    """Do the handshake with a client that has connected, and return the stream.
+async def accept_tls(
+    stream: trio.SocketStream,
+    context: Callable[[], ssl.SSLContext],
+    kind: type[S],
+    answer_in_the_clear: Callable[[bytes], bytes] | None = None,
+) -> S:
+    """Do the handshake with a client of any port, within the budget, and return the stream with TLS.
 
-    Raises BrokenResourceError if that fails or takes longer than HANDSHAKE_S; the stream is closed then.
+    `context` is asked when the handshake begins. `answer_in_the_clear` says what a client is told that sends something
+    other than TLS. Raises BrokenResourceError if the handshake fails, or takes longer than HANDSHAKE_S; the connection
+    is closed then.
     """
-    with trio.move_on_after(HANDSHAKE_S):
-        return await shake_hands(stream)
-    raise trio.BrokenResourceError(f"no TLS handshake within {HANDSHAKE_S:g} s")
+    close = stream.socket.close
+    try:
+        with trio.fail_after(HANDSHAKE_S):
+            is_tls = await comes_with_tls(stream)
+            if not is_tls and answer_in_the_clear is not None:
+                # What is not read would reset the connection before the answer is there.
+                await stream.send_all(answer_in_the_clear(bytes(await stream.receive_some())))
+                raise trio.BrokenResourceError("it speaks no TLS")
+        if not await is_still_there(budget.CONNECTIONS, stream.socket.fileno()):
+            raise trio.BrokenResourceError("it gave up while its TLS handshake waited for this busy node")
+        secured = kind(stream, context(), server_side=True)
+        close = secured.socket.close
+        with trio.fail_after(HANDSHAKE_S):
+            await secured.handshake(partial(budget.wait, budget.CONNECTIONS, is_begun=True))
+    except BaseException as exc:
+        close()
+        if isinstance(exc, trio.TooSlowError):
+            raise trio.BrokenResourceError(f"no TLS handshake within {HANDSHAKE_S:g} s") from None
+        if isinstance(exc, OSError):
+            raise trio.BrokenResourceError(explain_tls_error(exc)) from None
+        raise
+    return secured
 
 
 async def shake_hands(stream: S) -> S:

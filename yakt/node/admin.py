@@ -5,8 +5,7 @@ A node of the quorum knows more about that quorum, and answers those commands it
 
 from collections.abc import Sequence
 
-import trio
-
+from yakt import budget
 from yakt.errors import RefusedError
 from yakt.ids import Offset
 from yakt.image.access import Viewer
@@ -27,8 +26,6 @@ from yakt.queries.quorum_outlook import tolerance
 HEALTH_S = 1.0
 """How long the commands about the quorum wait for the leader."""
 LOG_READ_BYTES = 64 * 1024
-LOG_SLICE_ROWS = 100
-"""How many records are described before other tasks run: a few milliseconds of work."""
 
 
 def answer_at_once(view: LogView, request: Request, viewer: Viewer) -> Result | None:
@@ -100,7 +97,7 @@ async def show_health(view: LogView, *, as_voter: bool) -> Answer:
     tolerates, problems = tolerance(reports) if reports else (None, [])
     if as_voter:
         reasons.append("this node only reads, and never votes")
-    problems += [finding.text for finding in view.findings()]
+    problems += [finding.text for finding in view.findings()] + view.strain()
     return Answer({"ready": not reasons, "reasons": reasons + problems, "tolerates": tolerates, "read_only": True})
 
 
@@ -148,7 +145,7 @@ async def explain_past(view: LogView, subject: Entity | TopicPartition | None, a
 
 
 async def read_log(view: LogView, start: int, limit: int) -> Answer:
-    """LOG: committed records, control records too. It lets other tasks run every few milliseconds."""
+    """LOG: committed records, control records too."""
     end = view.progress().high_watermark
     rows: list[Row] = []
     at = Offset(start)
@@ -158,14 +155,13 @@ async def read_log(view: LogView, start: int, limit: int) -> Answer:
         for batch in view.store.read(at, end, LOG_READ_BYTES):
             for row in rows_of(batch, start):
                 rows.append(row)
-                if len(rows) % LOG_SLICE_ROWS == 0:
-                    await trio.lowlevel.checkpoint()
+                await budget.wait(budget.BULK)
                 if len(rows) >= limit:
                     break
             at = batch.end_offset
             if len(rows) >= limit:
                 break
-        await trio.lowlevel.checkpoint()
+        await budget.wait(budget.BULK)
     pairs: Pairs = {"count": len(rows), "offset": end}
     if rows and len(rows) >= limit:
         following = int(rows[-1].pairs["offset"]) + 1  # type: ignore[arg-type]

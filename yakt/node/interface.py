@@ -6,6 +6,7 @@ from typing import Generic, Protocol, TypeVar
 
 import msgspec
 
+from yakt.budget import Backlog
 from yakt.ids import NodeId, Offset
 from yakt.image.image import MetadataImage
 from yakt.metadata.answers import Pairs, Result
@@ -133,6 +134,15 @@ class MetadataService(Protocol):
     @property
     def refused_logins(self) -> Mapping[str, int]:
         """How many logins this node has refused, at all listeners, by reason."""
+        ...
+
+    def backlogs(self) -> Sequence[Backlog]:
+        """What waits at this node, for each kind of work."""
+        ...
+
+    @property
+    def failed_decisions(self) -> int:
+        """How many decisions of this node have failed because of a fault in this program."""
         ...
 
     @property

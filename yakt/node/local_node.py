@@ -5,6 +5,7 @@ from collections.abc import Callable, Sequence
 import attrs
 import trio
 
+from yakt import budget
 from yakt.controller.active import ActiveController
 from yakt.ids import NodeId
 from yakt.image.access import Viewer
@@ -14,6 +15,8 @@ from yakt.metadata.entities import Entity, TopicPartition
 from yakt.metadata.request import Request
 from yakt.node.figure_history import FigureHistory
 from yakt.node.leadership import Leadership
+from yakt.node.overload import PLACES, describe_overload
+from yakt.node.places import Places
 from yakt.node.quorum.explain import Explainer
 from yakt.node.replica.request_groups import WriteGroup
 from yakt.node.replica_view import ReplicaView
@@ -32,6 +35,25 @@ class LocalNode(ReplicaView):
     """Returns what is wrong with the certificate of this node, in words for HEALTH."""
     expect_peer: Callable[[NodeId, str], None] = lambda _node, _address: None
     """Lets in the node with this id for a while, if its certificate is for the host of this address."""
+    places: Places = attrs.Factory(Places)
+    """Of the observers that catch up."""
+
+    @property
+    def failed_decisions(self) -> int:
+        return self.driver.faults.count
+
+    def backlogs(self) -> list[budget.Backlog]:
+        overdue_s = 0.0 if self.active is None else self.active.overdue_s(self.now())
+        known_here = {
+            budget.OWN_WORK.name: (int(overdue_s > 0), overdue_s),
+            budget.COMMANDS.name: self.driver.commands_waiting(),
+            PLACES: self.places.waiting,
+        }
+        others = [one for one in budget.backlogs() if one.work not in known_here]
+        return [*(budget.Backlog(work, *waiting) for work, waiting in known_here.items()), *others]
+
+    def strain(self) -> list[str]:
+        return describe_overload(self.backlogs()) + self.driver.faults.troubles()
 
     def status(self) -> Pairs:
         core = self.driver.core

@@ -13,6 +13,7 @@ from math import inf
 import attrs
 import trio
 
+from yakt import budget
 from yakt.controller.active import ActiveController
 from yakt.errors import RefusedError
 from yakt.ids import Instant, NodeId
@@ -26,6 +27,7 @@ from yakt.metadata.request import Options, Request
 from yakt.metadata.settings import ControllerSettings
 from yakt.node.errors import read_only
 from yakt.node.histogram import Histogram
+from yakt.node.overload import describe_overload
 from yakt.node.replica.request_groups import ReadGroup, WriteGroup
 from yakt.node.snapshots import SnapshotsOnRequest
 from yakt.past.history import History, Present
@@ -118,6 +120,19 @@ class LogView(ABC):
     def elections(self) -> int:
         """How many times this node saw a new leader."""
         return 0
+
+    @property
+    def failed_decisions(self) -> int:
+        """How many decisions of this node have failed because of a fault in this program."""
+        return 0
+
+    def backlogs(self) -> list[budget.Backlog]:
+        """What waits at this node, for each kind of work."""
+        return budget.backlogs()
+
+    def strain(self) -> list[str]:
+        """Sentences for HEALTH on what this node does not get done."""
+        return describe_overload(self.backlogs())
 
     def seconds_since_fetch(self) -> float | None:
         """The time since Kafka's leader last answered a fetch, or since the start; None if nothing is followed."""

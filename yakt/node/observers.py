@@ -3,46 +3,54 @@
 Theory of operation. They get committed records only, so one response tells them both the records and their commit, and
 all observers at the same offset can get the same response. Their fetches wait here, and not in the core:
 
-    parked ---- a commit, a new leader, or the end of its time ----> current ----> answered
-                               far behind, or fetching a snapshot:   behind -----> answered
+    parked ---- a commit, a new leader, or the end of its time ----> the budget for fetches ----> answered
+    far behind ---- a place (`yakt.node.places`) ------------------> the budget for downloads --> answered
 
-`current` and `behind` are each answered in rounds (`yakt.node.fetch_rounds`), so observers that catch up do not hold up
-those that have. An observer has one request at a time, and sends the next when it has read the response: one that is
-slow just takes part in fewer rounds.
+So observers that catch up do not hold up those that have. One that is far behind, and has not had its turn in time,
+gets an empty response before it would give up, and asks again. An observer has one request at a time, and sends the
+next when it has read the response: one that is slow just gets fewer and larger responses.
 """
 
+from functools import partial
 from typing import cast
 
 import trio
+from msgspec.structs import replace
 
+from yakt import budget
 from yakt.errors import RefusedError
 from yakt.ids import NEVER
-from yakt.node.fetch_rounds import FetchRounds, Request, WaitingFetch
 from yakt.node.interface import Shared
 from yakt.node.leadership import Leadership
+from yakt.node.places import Places
 from yakt.node.replica.driver import Driver
+from yakt.node.shared_responses import Request, SharedResponses
 from yakt.raft.events import ObserverId, Received
 from yakt.raft.messages import FetchRequest, FetchResponse, FetchSnapshotRequest, FetchSnapshotResponse, Message
 
 BEHIND_RECORDS = 1000
 """An observer that lacks more committed records than this is catching up."""
 WAIT_MAX_MS = 500
-"""The longest that a fetch is parked. Kafka's brokers ask for the same."""
+"""The longest that a fetch is parked, or waits to catch up. Kafka's brokers ask for the same, and give up after 2 s."""
 SEARCH_PAUSE_S = 0.02
 """Between two searches for parked fetches whose time is over, so that one search finds many."""
+KEPT_S = 5.0
+"""Shared responses are dropped when nobody has fetched for this long."""
 
 
 class Observers:
-    """All observers of one node that are not peers. Nothing is answered unless `run` is running."""
+    """All observers of one node that are not peers. No parked fetch is answered unless `run` is running."""
 
     _driver: Driver
 
     def __init__(self) -> None:
         self.count = 0
         """How many are open."""
-        self.parked: list[WaitingFetch] = []
-        self.current = FetchRounds(self._ask_core, rests=True)
-        self.behind = FetchRounds(self._ask_core, rests=False)
+        self.parked: list[tuple[float, budget.Ticket]] = []
+        """Each with the time until which it is parked."""
+        self.places = Places()
+        self.current = SharedResponses(self._ask_core)
+        self.behind = SharedResponses(self._ask_core)
         self._parked_until = trio.CancelScope()
         self._response: Message | None = None
 
@@ -57,60 +65,109 @@ class Observers:
         return LogObserver(self)
 
     async def run(self, driver: Driver, leadership: Leadership) -> None:
-        """Answer fetches until cancelled."""
+        """Release parked fetches until cancelled."""
         driver.on_commit = self._release_all
         async with trio.open_nursery() as nursery:
-            nursery.start_soon(self.current.run, driver.core)
-            nursery.start_soon(self.behind.run, driver.core)
             nursery.start_soon(self._release_in_time)
+            nursery.start_soon(self._drop_unused)
             while True:
                 await leadership.wait_change()
                 self._release_all()
 
-    async def fetch(self, request: FetchRequest) -> Shared[FetchResponse]:
+    async def fetch(self, observer: "LogObserver", request: FetchRequest) -> Shared[FetchResponse]:
         """See `Observer.fetch`."""
         driver = self._driver
-        now = driver.environment.now()
+        core, now = driver.core, driver.environment.now()
         if driver.loader.active is not None:
             driver.loader.active.note_observer(now)
-        if not driver.core.admit_observer(now, request):
-            await trio.lowlevel.checkpoint()
-            return Shared(cast(FetchResponse, self._ask_core(request)))
-        waiting = WaitingFetch(request)
-        committed = driver.core.leader_high_watermark or 0
-        known = request.fetch_offset if request.high_watermark is None else request.high_watermark
+        if not core.admit_observer(now, request):
+            return await self._redirect(observer, request)
+        committed = core.leader_high_watermark or 0
         if committed - request.fetch_offset > BEHIND_RECORDS:
-            self.behind.add((waiting,))
-            return await self.behind.response_to(waiting)
+            return await self._catch_up(observer, request)
+        if not observer.was_current:
+            observer.was_current = True
+            self.places.leave(observer)
+        known = request.fetch_offset if request.high_watermark is None else request.high_watermark
         if committed > request.fetch_offset or committed > known or request.max_wait_ms == 0:
-            self.current.add((waiting,))
+            await budget.wait(budget.FETCHES)
         else:
-            waiting.deadline = trio.current_time() + min(request.max_wait_ms, WAIT_MAX_MS) / 1000
-            self.parked.append(waiting)
-            if waiting.deadline < self._parked_until.deadline:
-                self._parked_until.deadline = waiting.deadline
-        return await self.current.response_to(waiting)
+            deadline = trio.current_time() + min(request.max_wait_ms, WAIT_MAX_MS) / 1000
+            ticket = budget.Ticket(budget.FETCHES)
+            self.parked.append((deadline, ticket))
+            if deadline < self._parked_until.deadline:
+                self._parked_until.deadline = deadline
+            await ticket.wait()
+        return self.current.get(request, core)
 
-    async def fetch_snapshot(self, request: FetchSnapshotRequest) -> Shared[FetchSnapshotResponse]:
+    async def _catch_up(self, observer: "LogObserver", request: FetchRequest) -> Shared[FetchResponse]:
+        """Those that were current on this connection need no place: they serve clients, and a burst has left them
+        behind. Tools, which have no node id, need none either, and take an empty response for the end of the log."""
+        core = self._driver.core
+        with trio.move_on_after(NEVER if request.replica is None else WAIT_MAX_MS / 1000):
+            if not observer.was_current and request.replica is not None:
+                await self.places.wait(observer)
+            await budget.wait(budget.CATCHING_UP)
+            return self.behind.get(request, core)
+        await budget.wait(budget.FETCHES)
+        if not core.is_leader or core.epoch != request.epoch:
+            return Shared(cast(FetchResponse, self._ask_core(request)))
+        return Shared(
+            FetchResponse(
+                core.me.id,
+                core.epoch,
+                high_watermark=core.leader_high_watermark,
+                log_start_offset=core.quorum.log.start_offset,
+            )
+        )
+
+    async def _redirect(self, observer: "LogObserver", request: FetchRequest) -> Shared[FetchResponse]:
+        """Name the leader, the point where the logs diverge, or a snapshot. The last of these needs a place."""
+        if request.replica is not None and cast(FetchResponse, self._ask_core(request)).snapshot_id is not None:
+            with trio.move_on_after(WAIT_MAX_MS / 1000) as waiting:
+                await self.places.wait(observer)
+            observer.was_current = False
+            await budget.wait(budget.FETCHES)
+            response = cast(FetchResponse, self._ask_core(request))
+            if waiting.cancelled_caught and response.snapshot_id is not None:
+                # No high watermark: the observer would take it to cover records of its own that nobody has compared.
+                response = replace(response, snapshot_id=None, high_watermark=None)
+            return Shared(response)
+        await trio.lowlevel.checkpoint()
+        await budget.wait(budget.FETCHES)
+        return Shared(cast(FetchResponse, self._ask_core(request)))
+
+    async def fetch_snapshot(
+        self, observer: "LogObserver", request: FetchSnapshotRequest
+    ) -> Shared[FetchSnapshotResponse]:
         """See `Observer.fetch_snapshot`."""
-        waiting = WaitingFetch(request)
-        self.behind.add((waiting,))
-        return await self.behind.response_to(waiting)
+        if request.replica is not None:
+            self.places.use(observer)
+        await budget.wait(budget.CATCHING_UP)
+        return self.behind.get(request, self._driver.core)
 
     def _release_all(self) -> None:
-        if self.parked:
-            self.current.add(self.parked)
-            self.parked = []
+        parked, self.parked = self.parked, []
+        for _, ticket in parked:
+            ticket.line_up()
 
     async def _release_in_time(self) -> None:
         while True:
-            first = min((waiting.deadline for waiting in self.parked), default=NEVER)
+            first = min((deadline for deadline, _ in self.parked), default=NEVER)
             with trio.CancelScope(deadline=first) as self._parked_until:
                 await trio.sleep_forever()
             until = trio.current_time()
-            self.current.add([waiting for waiting in self.parked if waiting.deadline <= until])
-            self.parked = [waiting for waiting in self.parked if waiting.deadline > until]
+            for deadline, ticket in self.parked:
+                if deadline <= until:
+                    ticket.line_up()
+            self.parked = [one for one in self.parked if one[0] > until]
             await trio.sleep(SEARCH_PAUSE_S)
+
+    async def _drop_unused(self) -> None:
+        while True:
+            await trio.sleep(KEPT_S)
+            self.current.drop_if_unused()
+            self.behind.drop_if_unused()
 
     def _ask_core(self, request: Request) -> Message:
         self._driver.take(Received(ObserverId(0), request, 0))
@@ -127,10 +184,13 @@ class LogObserver:
     """Implements `yakt.node.interface.Observer`."""
 
     def __init__(self, observers: Observers) -> None:
+        self.was_current = False
+        """Whether it has been close to the end of the log."""
+        self.fetch = partial(observers.fetch, self)
+        self.fetch_snapshot = partial(observers.fetch_snapshot, self)
         self._observers = observers
-        self.fetch = observers.fetch
-        self.fetch_snapshot = observers.fetch_snapshot
 
     def close(self) -> None:
         """See `Observer.close`."""
         self._observers.count -= 1
+        self._observers.places.leave(self)

@@ -9,6 +9,7 @@ import attrs
 import msgspec
 import trio
 
+from yakt.budget import Backlog
 from yakt.errors import RefusedError
 from yakt.ids import NodeId, Offset
 from yakt.image.access import AccessRules, Viewer, login_of, login_refusal
@@ -102,6 +103,15 @@ class ReadService:
     def refused_logins(self) -> Mapping[str, int]:
         """See `MetadataService.refused_logins`."""
         return self._passwords.refused
+
+    def backlogs(self) -> Sequence[Backlog]:
+        """See `MetadataService.backlogs`."""
+        return self.view.backlogs()
+
+    @property
+    def failed_decisions(self) -> int:
+        """See `MetadataService.failed_decisions`."""
+        return self.view.failed_decisions
 
     def login_of(self, user: str) -> bytes:
         """See `MetadataService.login_of`."""

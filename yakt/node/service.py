@@ -31,6 +31,7 @@ class NodeService(ReadService):
     ) -> None:
         super().__init__(node, nursery, access)
         self.node = node
+        node.places = observers.places
         self.driver = node.driver
         self._observers = observers
         node.leadership.admit = self.submissions.admit

@@ -10,6 +10,7 @@ from typing import Protocol, TypeAlias
 
 import trio
 
+from yakt import budget
 from yakt.errors import RefusedError, StorageError
 from yakt.ids import Epoch, Offset, OffsetAndEpoch
 from yakt.image import snapshot
@@ -33,8 +34,6 @@ PROMISED_MAX = 4
 """Each snapshot that is still to be written keeps the rows that have changed since it was requested."""
 CLEAN_S = 60.0
 """How often the log is trimmed, apart from after each snapshot."""
-PACE = 4.0
-"""After each slice the writer pauses for this many times as long as the slice took, so that commits are not delayed."""
 PART_SIZE = 3 << 16
 """How many bytes of a snapshot one reply has: 256 KiB in Base64, so that no other client waits long. It is a multiple
 of 3, so that parts can be put together before they are decoded."""
@@ -168,7 +167,7 @@ class SnapshotsOnRequest:
             count = 0
             for batch in self.store.snapshot_batches(snapshot_id):
                 count += batch.count
-                await trio.lowlevel.checkpoint()
+                await budget.wait(budget.BULK)
             self._counts[snapshot_id] = count
         return self._counts[snapshot_id]
 
@@ -182,12 +181,9 @@ class SnapshotsOnRequest:
         try:
             encoder = SnapshotEncoder(snapshot_id.epoch, pinned.timestamp_ms)
             writer.write(encoder.header(*pinned.quorum_records, mark=self._mark_of(snapshot_id.epoch)))
-            slice_began = trio.current_time()
             for group in snapshot.values_of(pinned):
                 writer.write(encoder.data(group))
-                took = trio.current_time() - slice_began
-                await trio.sleep(took * PACE)
-                slice_began = trio.current_time()
+                await budget.wait(budget.BACKGROUND)
             writer.write(encoder.footer())
             await self.in_thread(writer.sync)
             taken = writer.finish()
@@ -356,7 +352,7 @@ async def verify_snapshot(store: ServiceStore, snapshot_id: OffsetAndEpoch, old_
     loading = SnapshotImage(snapshot_id, store.snapshot_batches(snapshot_id), old_images=old_images)
     try:
         while loading.load_slice():
-            await trio.lowlevel.checkpoint()
+            await budget.wait(budget.BULK)
         return loading.record_count, loading.image.hash
     except StorageError as exc:
         raise RefusedError("CORRUPT_SNAPSHOT", str(exc), hint="SNAPSHOT CREATE") from exc

@@ -1,9 +1,11 @@
-"""Calls `Driver.on_time` when the driver's deadline has passed."""
+"""Calls `Driver.on_time` when the driver's deadline has passed, and tells the driver how much time a turn has."""
 
 import math
+from functools import partial
 
 import trio
 
+from yakt import budget
 from yakt.node.replica.driver import Driver
 
 
@@ -13,6 +15,8 @@ class Timer:
     def __init__(self, driver: Driver) -> None:
         self._driver = driver
         self._scope = trio.CancelScope()
+        driver.has_time_for_own_work = partial(budget.has_time, budget.OWN_WORK)
+        driver.has_time_for_commands = partial(budget.has_time, budget.COMMANDS)
 
     def adjust(self) -> None:
         """Called after each turn: wake up earlier if the deadline is earlier. If it is later, `run` notices when it

@@ -7,12 +7,13 @@ told so, and its watch ends.
 """
 
 import fnmatch
-from collections.abc import AsyncGenerator, Callable, Iterator, Sequence
+from collections.abc import AsyncGenerator, Callable
 from contextlib import aclosing
 from typing import TypeAlias
 
 import trio
 
+from yakt import budget
 from yakt.errors import RefusedError
 from yakt.image.describe import describe_change
 from yakt.image.tables import Change
@@ -102,27 +103,29 @@ class LogWatcher:
                 try:
                     async with aclosing(history.chunks(self.next_offset, history.end_offset)) as chunks:
                         async for changes, end_offset in chunks:
-                            for event in self._select(changes):
-                                yield event
+                            for change in changes:
+                                if (event := await self._select(change)) is not None:
+                                    yield event
                             self.next_offset = end_offset
                 except RefusedError as refusal:
                     details = {"since": self.next_offset}
                     raise RefusedError("LOST", "this watch fell too far behind", details=details) from refusal
             elif changes := recent.since(self.next_offset, SLICE_CHANGES):
-                for event in self._select(changes):
-                    yield event
+                for change in changes:
+                    if (event := await self._select(change)) is not None:
+                        yield event
                 self.next_offset = changes[-1].offset + 1
             else:
                 self.next_offset = history.end_offset
                 await self._hub.wait_applied()
+                await budget.wait(budget.BULK)
 
-    def _select(self, changes: Sequence[Change]) -> Iterator[WatchEvent]:
-        """The events of these changes that the filters let through."""
-        for change in changes:
-            self.next_offset = change.offset
-            event = _event(change, self._kind, self._match)
-            if event is not None and (self._may_see is None or self._may_see(event.kind, event.pairs)):
-                yield event
+    async def _select(self, change: Change) -> WatchEvent | None:
+        """The event of a change, if the filters let it through."""
+        self.next_offset = change.offset
+        await budget.wait(budget.BULK)
+        event = _event(change, self._kind, self._match)
+        return event if event is None or self._may_see is None or self._may_see(event.kind, event.pairs) else None
 
 
 def _name(row: Row) -> str:

@@ -4,6 +4,7 @@ import gc
 
 import trio
 
+from yakt import budget
 from yakt.image.old_images import OldImages
 
 THRESHOLDS = (50_000, 2, 500)
@@ -28,4 +29,4 @@ async def free_old_images(old_images: OldImages) -> None:
     while True:
         await trio.sleep(FREE_S)
         while old_images.free_slice():
-            await trio.lowlevel.checkpoint()
+            await budget.wait(budget.BACKGROUND)

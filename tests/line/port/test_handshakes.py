@@ -15,7 +15,7 @@ from yakt.net.tls_socket import TlsStream
 async def test_a_stalled_handshake_ends_and_others_are_served(
     certs: Path, sent: bytes, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr("yakt.line.port.handshakes.HANDSHAKE_S", 0.5)
+    monkeypatch.setattr("yakt.net.tls_socket.HANDSHAKE_S", 0.5)
     with capture_logs() as lines:
         async with serving(certs=certs) as server:
             async with await trio.open_tcp_stream(*server.address) as stalled:

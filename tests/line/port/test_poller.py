@@ -41,7 +41,8 @@ class Sockets:
 @pytest.fixture(params=[readiness.best_readiness, readiness.SelectorReadiness])
 async def sockets(request: pytest.FixtureRequest, monkeypatch: pytest.MonkeyPatch) -> AsyncIterator[Sockets]:
     monkeypatch.setattr(readiness, "best_readiness", request.param)
-    with closing(Poller(pass_time=60.0)) as poller, ExitStack() as stack:
+    monkeypatch.setattr("yakt.budget.has_time", lambda _: True)
+    with closing(Poller()) as poller, ExitStack() as stack:
         yield Sockets(poller, stack)
 
 
@@ -72,7 +73,7 @@ async def test_a_client_that_is_dropped_by_another_during_a_pass_has_no_turn(soc
 
 
 async def test_who_was_left_out_comes_first_in_the_next_pass(sockets: Sockets, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("yakt.line.port.poller.monotonic", iter(range(0, 10**6, 100)).__next__)
+    monkeypatch.setattr("yakt.budget.has_time", lambda _: False)
     fds = [sockets.add(is_readable=True) for _ in range(3)]
     assert sorted(fd for _ in fds for fd, _ in sockets.run_pass()) == fds
 

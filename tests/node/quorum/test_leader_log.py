@@ -32,10 +32,10 @@ def test_a_node_without_a_majority_does_not_name_the_dead_leader_again() -> None
     names = " and ".join(
         f"node {node.id} (127.0.0.1:{7100 + node.id})" for node in sorted((leader, other), key=lambda node: node.id)
     )
-    assert [line["event"] for line in lines] == [
+    assert [line["event"] for line in lines if "because" not in line] == [
         "leader",
         f"no leader: writes need 2 of 3 voters, and {names} cannot be reached; start them",
         "leader",
     ]
     assert lines[0]["node"] == leader.id
-    assert lines[2]["node"] == survivor.driver.leader_id
+    assert lines[-1]["node"] == survivor.driver.leader_id

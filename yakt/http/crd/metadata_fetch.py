@@ -3,8 +3,7 @@
 import re
 from collections import defaultdict
 
-import trio
-
+from yakt import budget
 from yakt.http.api_request import ApiRequest
 from yakt.http.crd.fields import Fields, read_number
 from yakt.http.crd.lookup import find_broker, uuids_in
@@ -20,8 +19,7 @@ AGE_MAX_MS = 600_000
 """A client that is further behind gets the whole state instead of the changes."""
 CHANGES_MAX = 10_000
 """The changes in one answer. The next request goes on from its `offset`."""
-ROWS_PER_STEP = 500
-"""After so many rows other tasks get their turn."""
+
 
 _SECONDS_SINCE_2001 = 1_000_000_000
 _DECIMAL = re.compile(r"[0-9]+(\.[0-9]*)?")
@@ -120,9 +118,8 @@ async def _by_record(
     deleted: dict[str, list[Envelope]] = defaultdict(list)
     times = await read_times(request, answer.rows)
     uuids = await uuids_in(request, answer.rows)
-    for count, (row, time_ms) in enumerate(zip(answer.rows, times, strict=True), 1):
-        if count % ROWS_PER_STEP == 0:
-            await trio.lowlevel.checkpoint()
+    for row, time_ms in zip(answer.rows, times, strict=True):
+        await budget.wait(budget.BULK)
         record = RECORD_OF[row.kind]
         is_deleted = bool(row.pairs.get("deleted"))
         fields = (key_of if is_deleted else fields_of)(row.kind, row.pairs, uuids)

@@ -12,6 +12,7 @@ from typing import Protocol
 import msgspec
 import trio
 
+from yakt import budget
 from yakt.errors import RefusedError
 from yakt.ids import Instant
 from yakt.line.port.poller import DUE, READ, Poller
@@ -21,7 +22,6 @@ from yakt.net.address import Address
 from yakt.net.log_limiter import LogLimiter
 from yakt.net.own_connections import is_own_connection
 
-ACCEPTED_AT_ONCE = 64
 PAUSE_S = 1.0
 """When the process has no file descriptor left, no client is accepted for this long, unless another one leaves."""
 
@@ -80,8 +80,6 @@ class ClientLimits(msgspec.Struct, frozen=True, kw_only=True):
     """Rows that the service is asked for at one time; further requests wait."""
     rows_time: float = 1.0
     """A request that is not answered within this time no longer counts towards these."""
-    pass_time: float = 0.005
-    """After this long, other tasks of the node have their turn."""
     send_buffer: int | None = None
     """The size of the kernel's send buffer for each client; None leaves it to the kernel."""
     is_private: bool = False
@@ -129,7 +127,9 @@ class Acceptor:
         if reason == DUE:
             self._pause(False)
             return
-        for _ in range(ACCEPTED_AT_ONCE):
+        has_tried = False
+        while budget.has_time(budget.REQUESTS) or not has_tried:
+            has_tried = True
             try:
                 sock, name = listening.accept()
             except (BlockingIOError, InterruptedError):

@@ -1,27 +1,20 @@
-"""The TLS handshakes of the line port. A client is welcomed when its own is complete.
+"""The TLS handshakes of the line port. Each is a task of its own, and its client is welcomed when it is complete."""
 
-They are apart from the listener's connections, so that a port without TLS does nothing for them.
-"""
-
-import contextlib
 import socket
-import ssl
 from collections.abc import Callable
-from functools import partial
 from typing import Protocol
 
-import msgspec
 import trio
 
 from yakt.errors import RefusedError
 from yakt.ids import Instant
-from yakt.line.port.poller import DUE, READ, WRITE, Poller
 from yakt.line.replies import format_end
 from yakt.logger import logger
-from yakt.net.certificates import explain_tls_error
 from yakt.net.credentials import Credentials
 from yakt.net.log_limiter import LogLimiter
-from yakt.net.tls_socket import HANDSHAKE_S, TlsSocket, begins_tls
+from yakt.net.tls_socket import TlsSocket, TlsStream, accept_tls
+
+_NEEDS_TLS = RefusedError("TLS_REQUIRED", "this port speaks TLS only", hint="yakt --ca FILE, or yakt-shell --ca FILE")
 
 
 class OnSecured(Protocol):
@@ -30,81 +23,40 @@ class OnSecured(Protocol):
     def __call__(self, sock: TlsSocket, host: str, address: str, principal: str, /) -> None: ...
 
 
-class _Client(msgspec.Struct, eq=False):
-    plain: socket.socket
-    host: str
-    address: str
-    secured: TlsSocket | None = None
-    """Made when it has sent something: until then it costs no more than its socket."""
-
-
 class Handshakes:
-    """Clients whose handshake is not complete, by file descriptor. `left` is told the host of each that fails."""
+    """`left` is told the host of each client that fails."""
 
     def __init__(
-        self, poller: Poller, credentials: Credentials, welcome: OnSecured, left: Callable[[str], None]
+        self, nursery: trio.Nursery, credentials: Credentials, welcome: OnSecured, left: Callable[[str], None]
     ) -> None:
-        self._poller = poller
+        self._nursery = nursery
         self._credentials = credentials
         self._welcome = welcome
         self._left = left
-        self._clients: dict[int, _Client] = {}
         self._log_limiter = LogLimiter()
 
     def begin(self, sock: socket.socket, host: str, address: str) -> None:
         """Take a client that was accepted."""
-        fd = sock.fileno()
-        self._clients[fd] = _Client(sock, host, address)
-        self._poller.add(fd, READ, partial(self._go_on, fd))
-        self._poller.call_at(fd, trio.current_time() + HANDSHAKE_S)
+        self._nursery.start_soon(self._run, sock, host, address)
 
-    def _go_on(self, fd: int, reason: int) -> None:
-        client = self._clients[fd]
-        if reason == DUE:
-            self._fail(fd, f"no TLS handshake within {HANDSHAKE_S:g} s")
+    async def _run(self, sock: socket.socket, host: str, address: str) -> None:
+        try:
+            stream = trio.SocketStream(trio.socket.from_stdlib_socket(sock))
+            secured = await accept_tls(
+                stream, lambda: self._credentials.for_clients, TlsStream, lambda _: format_end(_NEEDS_TLS).encode()
+            )
+        except trio.BrokenResourceError as exc:
+            self._refuse(host, address, str(exc))
             return
         try:
-            if client.secured is None:
-                if not begins_tls(client.plain):
-                    self._answer_in_the_clear(client)
-                    return
-                client.secured = TlsSocket(client.plain, self._credentials.for_clients, server_side=True)
-            client.secured.shake_hands()
-            principal = self._credentials.principal_of(client.secured)
-        except (BlockingIOError, ssl.SSLWantReadError):
-            self._poller.modify(fd, READ)
-        except ssl.SSLWantWriteError:
-            self._poller.modify(fd, WRITE)
-        except OSError as exc:
-            self._fail(fd, explain_tls_error(exc))
+            principal = self._credentials.principal_of(secured.socket)
         except Exception as exc:
-            self._fail(fd, f"its certificate cannot be read: {exc!r}")
+            secured.socket.close()
+            self._refuse(host, address, f"its certificate cannot be read: {exc!r}")
         else:
-            del self._clients[fd]
-            self._poller.remove(fd)
-            self._welcome(client.secured, client.host, client.address, principal)
+            self._welcome(secured.socket, host, address, principal)
 
-    def close(self) -> None:
-        """Disconnect all."""
-        for client in self._clients.values():
-            (client.secured or client.plain).close()
-        self._clients.clear()
-
-    def _answer_in_the_clear(self, client: _Client) -> None:
-        """Somebody types at netcat, or a client was not told about TLS."""
-        refusal = RefusedError(
-            "TLS_REQUIRED", "this port speaks TLS only", hint="yakt --ca FILE, or yakt-shell --ca FILE"
-        )
-        fd = client.plain.fileno()
-        with contextlib.suppress(OSError):
-            client.plain.recv(1 << 16)  # what is not read would reset the connection before the answer is there
-            client.plain.send(format_end(refusal).encode())
-        self._fail(fd, "it speaks no TLS")
-
-    def _fail(self, fd: int, why: str) -> None:
-        client = self._clients.pop(fd)
-        self._poller.remove(fd)
-        (client.secured or client.plain).close()
-        self._left(client.host)
+    def _refuse(self, host: str, address: str, why: str) -> None:
+        self._left(host)
         now = Instant(trio.current_time())
-        self._log_limiter.log(logger.warning, client.host, now, "client refused", client=client.address, reason=why)
+        self._log_limiter.log(logger.warning, host, now, "client refused", client=address, reason=why)

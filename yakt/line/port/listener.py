@@ -1,4 +1,5 @@
-"""Serves all clients of the line port in one task, with a poller of its own. Only watches and logins have tasks.
+"""Serves all clients of the line port in one task, with a poller of its own. Only TLS handshakes, watches and
+logins have tasks.
 
 A pass looks at the clients that the poller reports, and ends with `service.end_turn()`. The bytes of a client become
 requests (`RequestReader`), and all that it has asked so far is submitted together (`LineSubmission`). A client has one
@@ -8,8 +9,8 @@ it.
 The service calls back with the results, inside a turn. They are formatted piece by piece and sent without blocking.
 What the kernel does not accept stays with the client, and nothing more of the reply is formatted until it is sent.
 
-A client that sends many requests, or does not read its replies, does not slow down the others: a pass has a time limit,
-after which the clients that were not looked at come first in the next one; requests for large lists wait for one
+A client that sends many requests, or does not read its replies, does not slow down the others: a pass keeps to the
+budget, and the clients that were not looked at come first in the next one; requests for large lists wait for one
 another (`RowBudget`); and what is kept for all clients together is limited (`ClientLimits`).
 
 With a task for each client, a node needs a third more CPU time for 128 clients that wait for each reply, and twice as
@@ -24,6 +25,7 @@ from time import monotonic
 
 import trio
 
+from yakt import budget
 from yakt.errors import RefusedError
 from yakt.ids import NEVER, Instant
 from yakt.line.port.accept import Acceptor, ClientLimits, ListeningSocket
@@ -88,16 +90,14 @@ class _Listener:
         self._traffic = traffic
         self._statistics = ClientStatistics()
         self._log_limiter = LogLimiter()
-        self._poller = Poller(limits.pass_time)
+        self._poller = Poller()
         self._connections: set[LineConnection] = set()
         watches = Watches(service, self._start_task, self._send_event)
         logins = LineLogins(service, self._start_task, watches)
         self._commands = ConnectionCommands(service, info, watches, logins, self._statistics, self._connections)
         self.acceptor = Acceptor(self._poller, limits, self._welcome, traffic.limits_reached)
-        self._handshakes: Handshakes | None = None
         if tls is not None:
-            self._handshakes = Handshakes(self._poller, tls, self._welcome, self.acceptor.left)
-            self.acceptor.welcome = self._handshakes.begin
+            self.acceptor.welcome = Handshakes(nursery, tls, self._welcome, self.acceptor.left).begin
         self._row_budget: RowBudget[LineSubmission[LineConnection]] = RowBudget(limits.rows_at_once, limits.held_rows)
         self._held_size = 0
         """The memory that requests and unsent replies of all clients take, in bytes, without rows."""
@@ -105,19 +105,18 @@ class _Listener:
     def close(self) -> None:
         for connection in list(self._connections):
             self._drop(connection)
-        if self._handshakes is not None:
-            self._handshakes.close()
         self.acceptor.close()
         self._poller.close()
 
     async def run(self) -> None:
-        poller, budget = self._poller, self._row_budget
+        poller, rows = self._poller, self._row_budget
         while True:
-            if not budget.has_waiting:
+            if not rows.has_waiting:
                 await poller.wait()
             else:
-                await poller.wait(poller.now if budget.has_next else poller.now + BLOCKING_S)
-            if budget.has_waiting:
+                await poller.wait(poller.now if rows.has_next else poller.now + BLOCKING_S)
+            await budget.wait(budget.REQUESTS)
+            if rows.has_waiting:
                 self._start_large_requests()
             poller.run_pass()
             self._service.end_turn()

@@ -1,16 +1,16 @@
 """Decides which socket of the line port has its turn, and when. It knows nothing of clients or lines.
 
 Each descriptor has a handler, which is called with a reason: what the operating system reports, that it has asked for
-another turn (`AGAIN`), or that its time has come (`DUE`). A pass has a time limit, and those who were left out come
-first in the next one. A handler may remove any descriptor; nothing more is reported about that one.
+another turn (`AGAIN`), or that its time has come (`DUE`). A pass keeps to the budget, and those who were left out
+come first in the next one. A handler may remove any descriptor; nothing more is reported about that one.
 """
 
 import heapq
 from collections.abc import Callable, Sequence
-from time import monotonic
 
 import trio
 
+from yakt import budget
 from yakt.ids import NEVER
 from yakt.line.port import readiness
 from yakt.line.port.readiness import READ as READ
@@ -22,10 +22,9 @@ AGAIN, DUE = 1 << 16, 1 << 17
 class Poller:
     """Use it from one task: `wait`, then `run_pass`, for ever. The other methods may be called at any time."""
 
-    def __init__(self, pass_time: float) -> None:
+    def __init__(self) -> None:
         self.now = trio.current_time()
         """When the last pass began."""
-        self._half_time = pass_time / 2
         self._readiness = readiness.best_readiness()
         self._handlers: dict[int, Callable[[int], None]] = {}
         self._reported: Sequence[tuple[int, int]] = ()
@@ -91,7 +90,7 @@ class Poller:
         self._sleeps_until = None
 
     def run_pass(self) -> None:
-        """Call handlers until the time of a pass is over. Those that asked for another turn get half of it."""
+        """Call handlers while there is time. Another turn is for long replies and events, and so counts as bulk."""
         self.now = now = trio.current_time()
         handlers, ready, removed = self._handlers, self._ready, self._removed
         while self._times and self._times[0][0] <= now:
@@ -99,22 +98,20 @@ class Poller:
             if self._due_at.get(fd) == at:
                 del self._due_at[fd]
                 handlers[fd](DUE)
-        end = monotonic() + self._half_time
         for _ in range(len(ready)):
             fd = next(iter(ready))
             del ready[fd]
             handlers[fd](AGAIN)
-            if not ready or monotonic() >= end:
+            if not ready or not budget.has_time(budget.BULK):
                 break
         reported, self._reported = self._reported, ()
         if not reported:
             reported = self._readiness.poll()
             removed.clear()
-        end += self._half_time
         for place, (fd, mask) in enumerate(reported, 1):
             if fd not in removed:
                 handlers[fd](mask)
-                if monotonic() >= end:
+                if place < len(reported) and not budget.has_time(budget.REQUESTS):
                     self._reported = reported[place:]
                     break
 

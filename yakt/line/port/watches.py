@@ -4,8 +4,6 @@ from collections.abc import Awaitable, Callable
 from contextlib import aclosing
 from functools import partial
 
-import trio
-
 from yakt.errors import RefusedError
 from yakt.image.access import unauthenticated
 from yakt.line.connection_commands import Unwatch, Watch
@@ -17,8 +15,6 @@ from yakt.node.interface import MetadataService, Watcher, WatchEvent
 
 WATCHES_MAX = 8
 """Watches of one connection."""
-EVENTS_AT_ONCE = 64
-"""A watch that has many events lets other tasks run after each so many."""
 
 
 class Watches:
@@ -106,15 +102,11 @@ class Watches:
         return since if isinstance(since, int) else watcher.next_offset, watcher
 
     async def _send_events(self, connection: LineConnection, tag: str, watcher: Watcher, *, say: bool) -> None:
-        sent = 0
         try:
             async for event in watcher:
                 await self._send_event(
                     connection, format_event(event.kind, _pairs(event, say=say), tag, connection.reply_format)
                 )
-                sent += 1
-                if sent % EVENTS_AT_ONCE == 0:
-                    await trio.lowlevel.checkpoint()
         except RefusedError as refusal:
             since = refusal.details.get("since")
             since = since if isinstance(since, int) else watcher.next_offset

@@ -25,6 +25,7 @@ from typing import Protocol
 
 import trio
 
+from yakt import budget
 from yakt.errors import RefusedError
 from yakt.ids import Instant
 from yakt.image.access import unauthenticated
@@ -194,6 +195,7 @@ class Passwords:
     ) -> UserScramCredentialRecord | None:
         for credential in credentials:
             async with self._thread:
+                await budget.wait(budget.CONNECTIONS, is_begun=True)
                 started_at = trio.current_time()
                 is_right = await self._in_thread(lambda one=credential: is_password(password, one))  # type: ignore[misc]
                 if is_right:

@@ -34,7 +34,8 @@ async def show_health(node: LocalNode, *, as_voter: bool = False) -> Answer:
         else:
             reasons.append(f"node {leader} leads, but did not confirm it: {refusal.message}")
     is_known = ready or node.driver.core.is_leader
-    found = await quorum_health(node, began + HEALTH_S) if is_known else None
+    rows = await leader_rows(node, began + HEALTH_S) if is_known else None
+    found = None if rows is None else _assess(node, rows)
     own = node.explainer.statistics()
     if found is not None:
         reasons += found.problems
@@ -45,6 +46,7 @@ async def show_health(node: LocalNode, *, as_voter: bool = False) -> Answer:
     reasons += node.explainer.troubles()
     reasons += chain.from_iterable(node.differences.values())
     reasons += node.certificate_troubles()
+    reasons += node.strain() + _strain_of_leader(node, rows or ())
     tolerates = None if found is None else found.tolerates
     tolerates = tolerates if ready else 0
     if as_voter and ready and (found is None or not own.is_voter or node.node_id not in found.dependable):
@@ -54,6 +56,16 @@ async def show_health(node: LocalNode, *, as_voter: bool = False) -> Answer:
         elif found is None or not found.problems:  # otherwise, they name this node
             reasons.append("the leader has not confirmed that this node counts as a voter")
     return Answer(pairs={"ready": ready, "reasons": reasons, "tolerates": tolerates})
+
+
+def _strain_of_leader(node: LocalNode, rows: Sequence[Row]) -> list[str]:
+    """What another node that leads says of itself in its row."""
+    return [
+        f"node {row.pairs['id']}, the leader, says: {sentence}"
+        for row in rows
+        if row.pairs["id"] != node.node_id and isinstance(strain := row.pairs.get("strain"), list)
+        for sentence in strain
+    ]
 
 
 async def quorum_health(node: LocalNode, deadline: float) -> QuorumHealth | None:
@@ -116,7 +128,11 @@ async def show_quorum(node: LocalNode, request: Request) -> Result:
 def replica_rows(node: LocalNode) -> list[Row]:
     """The voters and observers, as far as this node knows them."""
     driver, environment = node.driver, node.driver.environment
-    return health.replica_rows(driver.core.statistics(environment.now()), driver.leader_id, environment.peer_address)
+    rows = health.replica_rows(driver.core.statistics(environment.now()), driver.leader_id, environment.peer_address)
+    for row in rows:
+        if row.pairs["role"] == "leader" and row.pairs["id"] == node.node_id and (strain := node.strain()):
+            row.pairs["strain"] = [*strain]
+    return rows
 
 
 def _assess(node: LocalNode, rows: Sequence[Row]) -> QuorumHealth:

@@ -1,0 +1,53 @@
+"""Logs why each election begins: at the node that stops leading, and at each node that stands for election."""
+
+from yakt.logger import logger
+from yakt.node.replica.driver import Driver
+from yakt.raft import events
+from yakt.raft.roles import Candidate, Follower, Leader, LeaderContact, Prospective, Resigned, Role
+
+
+class ElectionLog:
+    """Follows the roles of one driver."""
+
+    def __init__(self, driver: Driver) -> None:
+        self._driver = driver
+        self._cause = "no node has led since this one started"
+        """Why this node would stand for election now."""
+        driver.on_role_change = self._note
+
+    def _note(self, before: Role, after: Role, event: events.Event) -> None:
+        epoch = self._driver.core.epoch
+        if isinstance(before, Leader):
+            self._cause = self._why_not_leading(before, after, event)
+            logger.info("this node no longer leads", epoch=epoch, because=self._cause)
+        elif isinstance(before, Follower) and before.leader_contact is not LeaderContact.LOST:
+            self._cause = _why_not_following(before, after)
+        elif isinstance(before, Candidate) and isinstance(after, Prospective):
+            self._cause = f"the election in epoch {epoch} had no winner"
+        if isinstance(after, Candidate):
+            logger.info("this node begins an election", epoch=epoch, because=self._cause)
+
+    def _why_not_leading(self, before: Leader, after: Role, event: events.Event) -> str:
+        core = self._driver.core
+        if not isinstance(after, Resigned):
+            return "another node has begun a later epoch"
+        if isinstance(event, events.ShutdownRequested):
+            return "it is being stopped"
+        if not core.is_voter:
+            return "it is no voter any more"
+        if core.statistics(self._driver.environment.now()).verdicts.gave_way_in == core.epoch:
+            return "a sync of its disk took too long"
+        if before.transfer is not None and after.preferred_successors[:1] == (before.transfer.to,):
+            return f"it was asked to hand over to node {before.transfer.to}"
+        return "too few voters have fetched from it in time: they are down, cut off, or short of CPU time"
+
+
+def _why_not_following(before: Follower, after: Role) -> str:
+    leader = f"node {before.leader_id}"
+    if before.has_leader_resigned:
+        return f"{leader} has resigned, and its log says why"
+    if not isinstance(after, Prospective):
+        return f"a later epoch than that of {leader} has begun, and has no leader"
+    if before.leader_contact is LeaderContact.UNCONFIRMED:
+        return f"the connection to {leader} was lost, or it has never answered"
+    return f"{leader} has answered no fetch within fetch_timeout_ms: it hangs, is cut off, or is short of CPU time"

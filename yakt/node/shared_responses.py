@@ -1,0 +1,82 @@
+"""The responses to observers' fetches. One is read from the log and encoded once, for all that ask for the same."""
+
+from collections.abc import Callable, Hashable
+from typing import Any, TypeAlias
+
+from msgspec.structs import replace
+
+from yakt.node.interface import Shared
+from yakt.raft.core import RaftCore
+from yakt.raft.messages import Error, FetchRequest, FetchResponse, FetchSnapshotRequest, FetchSnapshotResponse, Message
+
+KEPT_BYTES = 32 * 1024 * 1024
+KEPT_RESPONSES = 256
+"""So many bytes of records and responses are kept to be shared. Their encodings take as much again."""
+
+Request: TypeAlias = FetchRequest | FetchSnapshotRequest
+
+
+class SharedResponses:
+    """`ask_core` returns the response to a request, with its bytes."""
+
+    def __init__(self, ask_core: Callable[[Request], Message]) -> None:
+        self.size = 0
+        """The bytes that are kept."""
+        self._ask_core = ask_core
+        self._is_used = False
+        self._kept: dict[Hashable, tuple[Shared[Any], int]] = {}
+        """Responses with their sizes, by what was asked. The one that was made first comes first."""
+
+    def get(self, request: Request, core: RaftCore) -> Shared[Any]:
+        """The response to a request that the core has admitted, with the high watermark of this moment."""
+        self._is_used, committed = True, core.leader_high_watermark
+        if isinstance(request, FetchRequest):
+            key: Hashable = (request.epoch, request.fetch_offset, request.max_bytes)
+        else:
+            key = replace(request, replica=None)
+        kept = self._kept.get(key) if committed is not None and request.epoch == core.epoch else None
+        if kept is None or (isinstance(request, FetchRequest) and kept[0].message.high_watermark != committed):
+            return self._keep(key, self._respond(request, None if kept is None else kept[0].message, core))
+        return kept[0]
+
+    def drop_if_unused(self) -> None:
+        """Drop all, if none was asked for since the last call."""
+        if not self._is_used:
+            self._kept.clear()
+            self.size = 0
+        self._is_used = False
+
+    def _respond(self, request: Request, outdated: FetchResponse | None, core: RaftCore) -> Any:
+        """A new response. `outdated` is one to the same request, with an earlier high watermark."""
+        if outdated is not None and _is_full(outdated):
+            return replace(outdated, high_watermark=core.leader_high_watermark)
+        return self._ask_core(replace(request, replica=None))  # the core has noted this fetch already
+
+    def _keep(self, key: Hashable, response: FetchResponse | FetchSnapshotResponse) -> Shared[Any]:
+        made, size = Shared(response), _size_of(response)
+        self._drop(key)
+        if response.error is Error.NONE and (isinstance(response, FetchSnapshotResponse) or not response.snapshot_id):
+            self._kept[key] = made, size
+            self.size += size
+        while self.size > KEPT_BYTES or len(self._kept) > KEPT_RESPONSES:
+            self._drop(next(iter(self._kept)))
+        return made
+
+    def _drop(self, key: Hashable) -> None:
+        if key in self._kept:
+            self.size -= self._kept.pop(key)[1]
+
+
+def _is_full(response: FetchResponse) -> bool:
+    """Whether there was no room for all committed records. Then later commits add none to it."""
+    records = response.records
+    assert isinstance(records, list | tuple)
+    return bool(records) and records[-1].end_offset < (response.high_watermark or 0)
+
+
+def _size_of(response: FetchResponse | FetchSnapshotResponse) -> int:
+    if isinstance(response, FetchSnapshotResponse):
+        assert isinstance(response.data, bytes)
+        return len(response.data)
+    assert isinstance(response.records, list | tuple)
+    return sum(len(batch.body) for batch in response.records)
