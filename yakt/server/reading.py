@@ -8,7 +8,7 @@ from pathlib import Path
 import trio
 
 from yakt.config.settings import AccessConfig, ClusterConfig, Config, Listener, LogConfig, NodeConfig, TlsConfig
-from yakt.errors import ConfigError, YaktError
+from yakt.errors import YaktError
 from yakt.logfiles.findings import doubts_about
 from yakt.logger import logger
 from yakt.net.address import Address
@@ -20,7 +20,7 @@ from yakt.node.log_view import READER_ID
 from yakt.node.reads import ReadService
 from yakt.server import memory
 from yakt.server.client_listeners import client_listeners, start_listeners
-from yakt.server.listeners import OpenListener, open_listener
+from yakt.server.listeners import ListenError, OpenListener, open_listener
 from yakt.server.running_node import RunningNode
 
 STOP_S = 3.0
@@ -57,9 +57,8 @@ async def open_client_listeners(config: Config) -> Mapping[str, OpenListener]:
     """The listeners for lines and HTTP. If an address cannot be used, raises YaktError that names its option."""
     try:
         return {name: await open_listener(one, name) for name, one in config.listeners.items() if name != "peer"}
-    except ConfigError as exc:
-        problem, _, key = exc.problems[0].partition(" @ $.")
-        raise YaktError(f"--{key.partition('.')[0]}: {problem}") from None
+    except ListenError as exc:
+        raise YaktError(f"--{exc.table}: {exc.reason}") from None
 
 
 async def serve(

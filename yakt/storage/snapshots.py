@@ -316,5 +316,4 @@ def checked_batches(file: Readable, snapshot_id: OffsetAndEpoch) -> Iterator[Rec
         raise StorageError(f"{file.path}: {damage}; the snapshot is damaged") from None
     except CodecError as exc:
         position = file.size if exc.position is None else exc.position
-        reason = str(exc).removesuffix(f" (byte {position})")
-        raise StorageError(f"{file.path}: byte {position}: {reason}; the snapshot is damaged") from None
+        raise StorageError(f"{file.path}: byte {position}: {exc.reason}; the snapshot is damaged") from None

@@ -123,15 +123,15 @@ def open_store(
     holder = disk.lock(fmt.LOCK)
     if holder is not None:
         raise StorageError(
-            f"{disk.path(fmt.LOCK)}: {holder} is using this data directory: "
-            "stop it, or configure another directory for this node (node.data)"
+            f"{disk.path(fmt.LOCK)}: {holder} is using this data directory",
+            ": stop it, or configure another directory for this node ({setting})",
         )
     configured = dict(voters) if isinstance(voters, Mapping) else dict.fromkeys(voters, "")
     try:
         return _open_locked(disk, cluster_id, node_id, random_uuid, configured, limits)
     except DamagedDirectoryError as exc:
         disk.unlock()
-        raise DamagedDirectoryError(f"{exc}. {what_helps(node_id, list(configured))}") from None
+        raise DamagedDirectoryError(str(exc), f". {what_helps(node_id, list(configured))}") from None
     except BaseException:
         disk.unlock()
         raise

@@ -169,12 +169,10 @@ def _open(config: Config) -> Store:
     try:
         store = open_store(config.node.data, config.cluster.id, READER_ID, new_uuid, limits=log_limits(config))
     except DamagedDirectoryError as exc:
-        raise DamagedDirectoryError(
-            f"{str(exc).partition('. Nothing was changed')[0]}. Nothing was changed. Name a new directory with --data; "
-            "yakt open reads what is intact in this one"
-        ) from None
+        advice = "Name a new directory with --data; yakt open reads what is intact in this one"
+        raise DamagedDirectoryError(exc.fault, f". Nothing was changed. {advice}") from None
     except StorageError as exc:
-        raise StorageError(str(exc).replace("(node.data)", "(--data)")) from None
+        raise StorageError(exc.in_words("--data")) from None
     for note in store.recovered.notes:
         logger.warning(note)
     return store
