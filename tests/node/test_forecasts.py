@@ -9,7 +9,7 @@ import trio.testing
 
 from tests.node.client import Client, make_client
 from tests.node.cluster import Cluster
-from yakt.node import forecasts
+from tests.past.pauses import pause_after_each_piece
 from yakt.queries.what_if import Forecast
 
 
@@ -41,7 +41,7 @@ def runs(monkeypatch: pytest.MonkeyPatch) -> list[Forecast]:
         return work_out(forecast, *arguments)
 
     monkeypatch.setattr(Forecast, "work_out", noted)
-    monkeypatch.setattr(forecasts, "SLICE_S", 0)
+    pause_after_each_piece(monkeypatch)
     return begun
 
 

@@ -2,7 +2,6 @@
 
 from contextlib import aclosing
 from random import Random
-from types import SimpleNamespace
 
 import pytest
 import trio
@@ -22,7 +21,9 @@ from yakt.metadata.codec import decode_batch
 from yakt.metadata.entities import CLUSTER
 from yakt.metadata.queries import ReadHistory
 from yakt.metadata.request import Options
-from yakt.past import history, index, log_queries, selected
+from yakt.metadata.tags import OriginReader
+from yakt.past import history, index, log_queries, pieces, selected
+from yakt.past.log_rows import who
 from yakt.queries.history_filter import HistoryFilter
 from yakt.queries.in_words import in_words
 from yakt.queries.selection import Selection
@@ -37,8 +38,8 @@ def some_write(random: Random) -> str:
         (
             f"TOPIC CREATE {topic} partitions={number} replication=2 by=u{number}",
             f"TOPIC CREATE {topic} partitions={number} replication=2 config.retention.ms=1",
-            f"TOPIC DELETE {topic}",
-            f"PARTITION ADD {topic} count={number}",
+            f"TOPIC DELETE {topic} by=u{number}",
+            f"PARTITION ADD {topic} count={number} by=u{number}",
             f"CONFIG SET topic/{topic} retention.ms={number}",
             f"CONFIG DELETE topic/{topic} retention.ms",
             f"CONFIG SET client-metrics/m metrics={number}",
@@ -61,11 +62,18 @@ def plain_history(client: Client, subject: str) -> list[tuple[int, Pairs, str]]:
     found = []
     while start < end:
         [batch] = store.read(start, end, 1)
-        changes = () if batch.control else image.replay(start, batch.leader_epoch, 1, decode_batch(batch.body))
+        records = [] if batch.control else decode_batch(batch.body)
+        changes = image.replay(start, batch.leader_epoch, 1, records) if records else ()
+        senders = list(map(who, map(OriginReader().next, records)))
         shown = [one for one in changes if (not one.implied if about is None else about.shows(one))]
-        found += [(one.offset, describe(one), in_words(one)) for one in shown]
+        found += [(one.offset, with_sender(one, senders[one.offset - start]), in_words(one)) for one in shown]
         start = batch.end_offset
     return found
+
+
+def with_sender(change: Change, sender: Pairs) -> Pairs:
+    pairs = describe(change)
+    return {**pairs, **{f"by_{key}" if key in pairs else key: value for key, value in sender.items()}}
 
 
 async def all_pages(client: Client, line: str) -> list[Pairs]:
@@ -88,7 +96,8 @@ async def check_histories(client: Client, random: Random) -> int:
         rows = await all_pages(client, f"HISTORY {subject} say=true limit={random.choice((3, 1000))}")
         rows = rows[::-1] if subject == "cluster" else rows
         assert [(row["offset"], row["say"]) for row in rows] == [(offset, said) for offset, _, said in expected]
-        assert all(pairs.items() <= row.items() for row, (_, pairs, _) in zip(rows, expected, strict=True))
+        for row, (offset, pairs, said) in zip(rows, expected, strict=True):
+            assert row == {"offset": offset, "time": row["time"], **pairs, "say": said}
         assert await all_pages(client, f"HISTORY {subject} say=true newest=true limit=4") == rows[::-1]
         if rows:
             assert await all_pages(client, f"BLAME {subject} say=true") == rows[-1:]
@@ -120,17 +129,28 @@ async def check_states(client: Client, random: Random) -> None:
             assert found == expected, line
 
 
+def damaged(data: bytes, earlier: bytes, random: Random) -> bytes:
+    """What a start may find in place of the index that was written."""
+    at = random.randrange(len(data) + 1)
+    flipped = data[:at] + bytes(byte ^ 1 << random.randrange(8) for byte in data[at : at + 1]) + data[at + 1 :]
+    hole = data[:at] + bytes(len(data[at : at + 64])) + data[at + 64 :]
+    return random.choice(
+        (data, data, flipped, hole, data[:at], earlier, earlier[:at] + data[at:], random.randbytes(99))
+    )
+
+
 @pytest.mark.slow
 @pytest.mark.parametrize("seed", range(6))
 async def test_answers_are_those_of_plain_replay(
     seed: int, autojump_clock: trio.testing.MockClock, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     random, compared = Random(seed), 0
-    monkeypatch.setattr(index, "PIECE_RECORDS", random.choice((2, 5, 250)))
+    monkeypatch.setattr(pieces, "PIECE_RECORDS", random.choice((2, 5, 250)))
     monkeypatch.setattr(index, "READ_BYTES", random.choice((1, 1000, 65536)))
     cluster = Cluster(size=1, trio_clock=True, limits=LogLimits(segment_bytes=4096, retention_bytes=9000))
     [node] = cluster.up()
-    for _ in range(3):
+    earlier = b""
+    for _ in range(4):
         async with trio.open_nursery() as nursery:
             client = make_client(node, nursery)
             nursery.start_soon(client.service.node.history.run)
@@ -148,9 +168,13 @@ async def test_answers_are_those_of_plain_replay(
                 await check_states(client, random)
                 compared += await check_histories(client, random)
             nursery.cancel_scope.cancel()
+        data = node.store.index_file.read()
         cluster.kill(node)
         node.boot()
+        node.store.index_file.write(0, damaged(data, earlier, random))
+        earlier = data or earlier
     assert compared > 200
+    assert earlier
     assert node.store.start_offset > 0
 
 
@@ -163,7 +187,7 @@ async def test_a_question_reads_only_the_pieces_that_it_needs(
         await client.say(*(f"CONFIG SET client-metrics/m{number} metrics={Random().random()}" for number in range(100)))
     nursery.start_soon(client.service.node.history.run)
     await trio.sleep(3 * history.QUIET_S)
-    monkeypatch.setattr(index, "PIECE_RECORDS", 10_000)  # what is indexed only now would be looked at as a whole
+    monkeypatch.setattr(pieces, "PIECE_RECORDS", 10_000)  # what is indexed only now would be looked at as a whole
     looked_at: list[r.Record] = []
     needs = Selection.needs
     monkeypatch.setattr(Selection, "needs", lambda self, record: looked_at.append(record) or needs(self, record))
@@ -171,21 +195,18 @@ async def test_a_question_reads_only_the_pieces_that_it_needs(
     assert 0 < len(looked_at) <= 500
 
 
-@pytest.mark.parametrize(("busy", "steps"), [(0.0, range(100, 1000)), (0.9, range(1, 6))])
-async def test_indexing_does_not_slow_a_node_that_is_busy_with_reads(nursery, autojump_clock, monkeypatch, busy, steps):
+async def test_indexing_leaves_most_of_the_time_to_other_work(nursery, autojump_clock, monkeypatch):
     client = make_client(Cluster(size=1, trio_clock=True).up()[0], nursery)
-    begun = []
+    steps = []
 
-    async def grow_index(self):
-        begun.append(trio.current_time())
-        await trio.sleep(0.01)
+    async def grow(self, end):
+        steps.append(autojump_clock.jump(0.005))
         return True
 
-    monkeypatch.setattr(history.History, "grow_index", grow_index)
-    monkeypatch.setattr(history, "time", SimpleNamespace(process_time=lambda: busy * trio.current_time()))
+    monkeypatch.setattr(index.PastIndex, "grow", grow)
     nursery.start_soon(client.service.node.history.run)
-    await trio.sleep(4 * history.QUIET_S)
-    assert len(begun) in steps
+    await trio.sleep(2 * history.QUIET_S)
+    assert 0.05 < len(steps) * 0.005 / history.QUIET_S < 0.3
 
 
 async def test_an_old_fencing_was_told_as_that_of_an_unregistered_broker(

@@ -12,6 +12,7 @@ import trio.testing
 
 from tests.node.client import Client, make_client
 from tests.node.cluster import Cluster
+from tests.past.pauses import pause_after_each_piece
 from yakt.errors import RefusedError
 from yakt.line import grammar
 from yakt.metadata.answers import Answer, Row
@@ -368,7 +369,7 @@ async def test_every_query_of_a_deleted_offset_is_refused_as_compacted(
 async def test_a_query_during_which_the_log_is_trimmed_is_refused_as_compacted(
     nursery: trio.Nursery, autojump_clock: object, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(history, "SLICE_S", 0.0)
+    pause_after_each_piece(monkeypatch)
     monkeypatch.setattr(index, "READ_BYTES", 1)
     client = await live(Cluster(size=1, trio_clock=True, limits=SMALL), nursery)
     node = client.node
@@ -462,6 +463,7 @@ async def test_diff_over_a_large_log_does_not_delay_commits(client: Living, nurs
     client.node.driver.loader.image.recent_changes.begin_at(client.service.applied_end_offset)
     end = client.service.applied_end_offset
     assert end > 30_000
+    trio.lowlevel.current_clock().rate = 1  # the budget goes by this clock
     gaps, commits = Gaps(), 0
     found: list[Answer] = []
 
@@ -484,7 +486,7 @@ async def test_diff_over_a_large_log_does_not_delay_commits(client: Living, nurs
 
 
 async def test_queries_of_past_states_run_one_after_the_other(client: Client, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(history, "SLICE_S", 0.0)
+    pause_after_each_piece(monkeypatch)
     for number in range(300):
         client.node.write(f"CONFIG SET client-metrics/m metrics={number}")
     under_way, most = 0, 0

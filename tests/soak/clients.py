@@ -6,6 +6,7 @@ After each round, a line of JSON says how much has been done so far.
 
 import itertools
 import json
+import os
 import sys
 import time
 from collections import Counter, deque
@@ -57,7 +58,7 @@ def run(servers: str) -> None:
             done["read"] += sum(message.error() is None for message in consumer.consume(1000, 0.05))
             if len(topics) > TOPICS:
                 count("deleted", admin.delete_topics([topics.popleft()]))
-            print(json.dumps(done), flush=True)
+            os.write(1, json.dumps(done).encode() + b"\n")
             time.sleep(max(0, ends - time.monotonic()))
         consumer.close()
 

@@ -221,6 +221,10 @@ class OriginReader:
         self._left -= 1
         return self._origin if self._left >= 0 else None
 
+    def skip(self, count: int) -> None:
+        """Pass over records of which none has an origin of its own."""
+        self._left -= count
+
 
 def remembered_request(origin: OriginTag, offset: int) -> RememberedRequest:
     """The row for the request whose operation begins at `offset`; its time is filled in when it is committed."""

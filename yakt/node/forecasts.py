@@ -1,19 +1,18 @@
 """WHATIF at one node: works out forecasts in slices, on a pinned image, and keeps the last ones for further pages."""
 
-import time
 from collections.abc import Awaitable, Callable, Hashable
 
 import attrs
 import msgspec
 import trio
 
+from yakt import budget
 from yakt.errors import RefusedError
 from yakt.image.access import Viewer
 from yakt.metadata.answers import Answer
 from yakt.metadata.limits import WHAT_IF_MS
 from yakt.metadata.request import DEFAULT_OPTIONS, Options
 from yakt.node.log_view import LogView
-from yakt.past.history import SLICE_S
 from yakt.queries import what_if
 from yakt.queries.quorum_outlook import Outlook, Reports, survey
 from yakt.queries.what_if import Circumstances, Forecast, Question
@@ -83,11 +82,8 @@ class Forecasts:
             self._view.settings, node_id=-1 if leader is None else leader, unclean_leader_election=False
         )
         with state:
-            began = time.perf_counter()
             for _ in forecast.work_out(state, topics, settings, completions):
-                if time.perf_counter() - began >= SLICE_S:
-                    await trio.lowlevel.checkpoint()
-                    began = time.perf_counter()
+                await budget.wait(budget.BULK)
         if len(self._kept) >= KEPT_MAX:
             del self._kept[next(iter(self._kept))]
         self._kept[key] = forecast

@@ -1,12 +1,11 @@
 """Past states: the metadata as it was at an offset, and all changes since an offset, from the kept snapshots and log.
 
 Both are made by replaying the log on a scratch image: only the records that the index finds for a question about a few
-things, and all of them otherwise. There is one reader at a time, and it lets other tasks run every few milliseconds, so
-that commits are not delayed. A whole scratch image is kept for a while, because the next query is often about a later
+things, and all of them otherwise. There is one reader at a time, and it draws on `yakt.budget`, so that commits
+are not delayed. A whole scratch image is kept for a while, because the next query is often about a later
 offset and can go on from there.
 """
 
-import time
 from collections.abc import AsyncGenerator, AsyncIterator, Sequence
 from contextlib import aclosing, asynccontextmanager
 from typing import Protocol
@@ -15,6 +14,7 @@ from weakref import ref
 import attrs
 import trio
 
+from yakt import budget
 from yakt.batch import SnapshotHeader
 from yakt.errors import RefusedError
 from yakt.ids import Offset, OffsetAndEpoch
@@ -27,18 +27,14 @@ from yakt.metadata import errors
 from yakt.metadata.codec import decode_pieces
 from yakt.metadata.moments import Moment, Time
 from yakt.metadata.tags import OriginReader
-from yakt.past.index import PastIndex
+from yakt.past.index import READ_BYTES, PastIndex
+from yakt.past.pieces import PIECE_RECORDS
 from yakt.past.record_times import first_at
 from yakt.past.selected import SelectedReader, Step
 from yakt.past.service_store import ServiceStore
 from yakt.queries.selection import Selection
 from yakt.wire.batch import timestamp_ms
 
-READ_BYTES = 64 * 1024
-PIECE_RECORDS = 100
-"""How many records are replayed between two looks at the clock: about a millisecond of work."""
-SLICE_S = 0.002
-"""How long this works before other tasks run."""
 CHUNK_CHANGES = 20_000
 """How many changes are read for a watcher before another reader may go on."""
 IDLE_S = 30.0
@@ -46,8 +42,6 @@ IDLE_S = 30.0
 QUIET_S = 2.0
 QUIET_RECORDS = 1000
 """The index grows by itself only while fewer than so many records are applied in QUIET_S, so it slows no busy node."""
-INDEX_PACE = 2.0
-"""It then pauses for this many times as long as it has worked."""
 RETRY_S = 600.0
 """How long it waits after an error."""
 
@@ -79,7 +73,8 @@ class History:
         """The scratch image that the last reader left. It ends with a whole operation; see `_keep`."""
         self._index: tuple[ref[MetadataImage], PastIndex] | None = None
         self._used = trio.Event()
-        self._slice_began = 0.0
+        self._is_idle_work = False
+        """Whether the task that has the turn works for nobody."""
 
     @property
     def end_offset(self) -> Offset:
@@ -103,39 +98,55 @@ class History:
             await self._drop_unused()
 
     async def _index_while_quiet(self) -> None:
-        is_quiet = False
         while True:
-            before, until = self.end_offset, trio.current_time() + QUIET_S
+            before = self.end_offset
+            await trio.sleep(QUIET_S)
+            until = trio.current_time() + QUIET_S
             try:
-                async with self._turn:
-                    self._reader().index.trim()
-                while is_quiet and (started := trio.current_time()) < until:
-                    if not await self.grow_index():
-                        break
-                    await _give_way(min((trio.current_time() - started) * INDEX_PACE, QUIET_S))
-            except (RefusedError, LookupError):
+                if self.end_offset - before < QUIET_RECORDS:
+                    while trio.current_time() < until and await self.grow_index():
+                        pass
+                await self.save_index()
+            except RefusedError:
                 pass  # what was being indexed has been deleted
             except Exception as exc:
-                logger.warning("the history cannot be indexed, so questions about it may be slow", reason=str(exc))
-                until += RETRY_S
-            await trio.sleep_until(until)
-            is_quiet = self.end_offset - before < QUIET_RECORDS
+                logger.warning("the index of the past is not kept, so questions about it may be slow", reason=repr(exc))
+                await trio.sleep(RETRY_S)
 
     async def grow_index(self) -> bool:
-        """Index for some milliseconds. Returns whether more is left."""
-        async with self._turn:
-            index, until = self._reader().index, time.perf_counter() + 5 * SLICE_S
-            while await index.grow(self.end_offset):
-                if time.perf_counter() >= until:
-                    return True
-            return False
+        """Index a little. Returns whether more may be left."""
+        async with self._idle_turn() as index:
+            return await index.grow(self.end_offset)
 
-    def _reader(self) -> SelectedReader:
+    async def save_index(self) -> None:
+        """Bring the index's file up to date, if this node has one. Raises OSError."""
+        async with self._idle_turn() as index:
+            index.trim()
+            await index.save()
+
+    @asynccontextmanager
+    async def _idle_turn(self) -> AsyncIterator[PastIndex]:
+        await budget.wait(budget.BACKGROUND)
+        async with self._turn:
+            self._is_idle_work = True
+            try:
+                yield (await self._reader()).index
+            finally:
+                self._is_idle_work = False
+
+    async def _pause_in_turn(self) -> None:
+        """Work for nobody becomes urgent when a question waits for its turn."""
+        is_background = self._is_idle_work and not self._turn.statistics().tasks_waiting
+        await budget.wait(budget.BACKGROUND if is_background else budget.BULK)
+
+    async def _reader(self) -> SelectedReader:
         """For whoever has the turn. If a snapshot has replaced the log and the image, the index begins anew."""
+        await self._pause_in_turn()
         is_lenient = self.present.is_lenient
         if self._index is None or self._index[0]() is not self.present:
-            self._index = ref(self.present), PastIndex(self._store, self.pause, lenient=is_lenient)
-        return SelectedReader(self._store, self._index[1], self.pause, is_lenient)
+            self._index = ref(self.present), PastIndex(self._store, self._pause_in_turn, lenient=is_lenient)
+        await self._index[1].load()
+        return SelectedReader(self._store, self._index[1], is_lenient)
 
     async def _drop_unused(self) -> None:
         while True:
@@ -199,9 +210,9 @@ class History:
             yield self.present
             return
         async with self._turn:
+            reader = await self._reader()
             self.check(end_offset, "at")  # the log may have been trimmed while another reader was at work
             if selection is not None:
-                reader = self._reader()
                 image = await reader.load(self._base(end_offset), selection)
                 async for _ in reader.replay(image, end_offset, selection):
                     pass
@@ -227,7 +238,9 @@ class History:
         if since >= end_offset:
             return
         async with self._turn:
-            reader = self._reader()
+            reader = await self._reader()
+            if since >= self.start_offset and reader.index.is_without_changes(since, end_offset):
+                return
             batch_end = reader.batch_at(end_offset - 1).end_offset
             stop = batch_end if for_words else end_offset
             if selection is None and (keys := await reader.keys_between(since, end_offset)) is not None:
@@ -249,7 +262,7 @@ class History:
         """An offset after which about `count` records below `end_offset` changed something; or the first that is
         kept."""
         async with self._turn:
-            index = self._reader().index
+            index = (await self._reader()).index
             while end_offset > self.start_offset:
                 start = self.start_of_span(end_offset)
                 for piece in reversed([piece async for piece in index.log_pieces(start, end_offset)]):
@@ -262,7 +275,7 @@ class History:
     async def ranges_with_changes(self, start: int, end_offset: int) -> list[tuple[int, int]]:
         """The parts of the kept log in `[start, end_offset)` that are not runs of NoOps. Raises as `steps`."""
         async with self._turn:
-            pieces = self._reader().index.log_pieces(max(start, self.start_offset), end_offset)
+            pieces = (await self._reader()).index.log_pieces(max(start, self.start_offset), end_offset)
             return [(piece.start, piece.end) async for piece in pieces]
 
     async def chunks(self, since: int, end_offset: int) -> AsyncGenerator[tuple[Sequence[Change], int], None]:
@@ -293,7 +306,6 @@ class History:
 
     async def _scratch(self, at: int) -> MetadataImage:
         """An image that ends at `at`, or with the last batch before it; the caller may change it."""
-        self._slice_began = time.perf_counter()
         base = self._base(at)
         kept, self._kept = self._kept, None
         lowest = max(self.start_offset, 0 if base is None else base.offset)
@@ -321,7 +333,7 @@ class History:
         batches = self._store.snapshot_batches(snapshot_id)
         loading = SnapshotImage(snapshot_id, batches, self._loader.old_images, lenient=self.present.is_lenient)
         while loading.load_slice():
-            await self.pause()
+            await budget.wait(budget.BULK)
         return loading.image
 
     async def _replay(
@@ -352,26 +364,10 @@ class History:
                     )
                     steps.append(Step(at, time_ms, changes, whose, image.end_offset == batch.end_offset))
                     at += len(records)
-                    await self.pause()
+                    await budget.wait(budget.BULK)
                 for step in steps:
                     yield step
-                    await self.pause()
-
-    async def pause(self) -> None:
-        """Let other tasks run if this one has worked for SLICE_S."""
-        if time.perf_counter() - self._slice_began >= SLICE_S:
-            await trio.lowlevel.checkpoint()
-            self._slice_began = time.perf_counter()
-
-
-async def _give_way(seconds: float) -> None:
-    """Pause, and go on pausing while other work, such as reads or fetches, takes more than half of the time."""
-    until = trio.current_time() + QUIET_S
-    while True:
-        before = time.process_time()
-        await trio.sleep(seconds)
-        if not seconds or time.process_time() - before < seconds / 2 or trio.current_time() >= until:
-            return
+                    await budget.wait(budget.BULK)
 
 
 def _between(step: Step, since: int, end_offset: int) -> Step:

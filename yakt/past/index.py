@@ -1,106 +1,105 @@
 """The index of the past: which pieces of the kept log and snapshots have records with which keys.
 
-A piece has at most PIECE_RECORDS records. For each piece the index has where it is, and four bytes for each key in it;
-runs of NoOps have no piece. It only says where to look: answers are made from the records themselves.
+For each piece the index has where it is, and four bytes for each key in it; runs of NoOps have no piece. It only says
+where to look: answers are made from the records themselves. What is missing is indexed by whoever reads there first.
+One task at a time may use it.
 
-It is in memory alone. So it cannot be damaged, or be of another history than the log, and it needs no room on the disk
-and no permission to write. What is missing is indexed by whoever reads there first. One task at a time may use it.
+A node keeps a copy in a file, so that the past answers at once after a restart. Nothing in that file is used before it
+was compared with the log or the snapshot, which may have been replaced meanwhile. A snapshot is compared batch by
+batch. For the log the last indexed batch is enough: logs that have the same batch at an offset are the same below it
+(Raft paper, 5.3), and all that one file says is about one log, because it is written anew when anything is dropped.
 """
 
-from array import array
 from bisect import bisect_right
-from collections.abc import AsyncGenerator, Awaitable, Callable, Iterable
-from copy import copy
+from collections.abc import AsyncGenerator, Awaitable, Callable, Iterator
+from contextlib import contextmanager
+from operator import attrgetter
 
-import attrs
-
-from yakt.batch import RecordBatch
+from yakt.batch import HEAD_SIZE, RecordBatch
 from yakt.errors import CodecError
 from yakt.ids import Offset, OffsetAndEpoch
+from yakt.logger import logger
 from yakt.metadata import errors
-from yakt.metadata.codec import decode_piece
-from yakt.metadata.records import Record
-from yakt.metadata.tags import OriginReader
-from yakt.past.service_store import ServiceStore
-from yakt.queries.selection import Key, digest, keys_of
-from yakt.wire.batch import LENGTH_END, RECORDS_START, batch_size, read_batch
+from yakt.past import pieces
+from yakt.past.index_format import BatchMark, Frames, Stretch
+from yakt.past.pieces import NO_OP_SIZE, Piece
+from yakt.past.service_store import OwnStore, ServiceStore
+from yakt.wire.batch import LENGTH_END, batch_size, read_batch
 
-PIECE_RECORDS = 250
 READ_BYTES = 64 * 1024
-
-
-@attrs.define(eq=False)
-class Piece:
-    """The records `[start, end)`: some whole batches of the log, or a part of one batch.
-
-    In a snapshot they are counted from the beginning of the batch that is at `file_position`.
-    """
-
-    start: int
-    end: int
-    digests: "array[int]"
-    count: int
-    """How many of the records are in batches that have a key."""
-    position: int = RECORDS_START
-    """Where the first record is in the body of its batch."""
-    origins: OriginReader | None = None
-    """As it is before the first record, if that is within a batch."""
-    file_position: int = 0
-
-
-@attrs.define(eq=False)
-class _Stretch:
-    """What is indexed without a gap: offsets of the log, or the bytes of a snapshot."""
-
-    start: int
-    end: int
-    pieces: list[Piece] = attrs.Factory(list)
+"""How much of the log or a snapshot is indexed in one step; four times as much if it is nothing but NoOps."""
+_END = attrgetter("end")
 
 
 class PastIndex:
-    """`pause` lets other tasks run, if it is time for that. For `lenient`, see `MetadataImage`."""
+    """`pause` lets other tasks run, if it is time for that. For `lenient`, see `MetadataImage`.
+
+    The methods raise RefusedError (OFFSET_COMPACTED) if what they are to index has been deleted.
+    """
 
     def __init__(self, store: ServiceStore, pause: Callable[[], Awaitable[None]], *, lenient: bool) -> None:
         self._store = store
+        self._own = store if isinstance(store, OwnStore) else None
         self._pause = pause
         self._is_lenient = lenient
-        self._stretches: list[_Stretch] = []
-        self._snapshots: dict[OffsetAndEpoch, _Stretch] = {}
+        self._log: list[Stretch] = []
+        """In the order of their offsets. There may be gaps between them."""
+        self._whole_to = 0
+        """The kept log has no gap below this offset."""
+        self._snapshots: dict[OffsetAndEpoch, list[Stretch]] = {}
+        """Each from its first byte on, without a gap."""
+        self._unchecked: set[OffsetAndEpoch] = set()
+        """Snapshots whose stretches come from the file, and were not compared with them yet."""
+        self._is_loaded = self._own is None
+        self._frames: Frames | None = None
+        """Those of the file; None if it has to be written anew."""
+        self._unsaved: list[Stretch] = []
 
     async def log_pieces(self, start: int, end: int) -> AsyncGenerator[Piece, None]:
         """The pieces with records in `[start, end)`, in order. A batch begins at `start`, and `end` is committed."""
         while start < end:
-            stretch = self._stretch_at(start)
-            if stretch.end == start:
-                await self._index_log(stretch, end)
-            pieces = stretch.pieces
-            for place in range(bisect_right(pieces, start, key=lambda piece: piece.end), len(pieces)):
-                if pieces[place].start >= end:
-                    return
-                yield pieces[place]
+            stretch = self._stretch_at(start) or await self._index_log(start, end)
+            for piece in stretch.pieces:
+                if piece.end > start and piece.start < end:
+                    yield piece
             start = stretch.end
-
-    async def snapshot_pieces(self, snapshot_id: OffsetAndEpoch) -> list[Piece]:
-        """All pieces of a snapshot. Raises LookupError if it was deleted, and CodecError if it is damaged."""
-        while await self._index_snapshot(snapshot_id):
             await self._pause()
-        return self._snapshots[snapshot_id].pieces
+
+    def is_without_changes(self, start: int, end: int) -> bool:
+        """Whether `[start, end)` is already known to have no piece."""
+        while start < end:
+            stretch = self._stretch_at(start)
+            if stretch is None or any(piece.end > start and piece.start < end for piece in stretch.pieces):
+                return False
+            start = stretch.end
+        return True
+
+    async def snapshot_pieces(self, snapshot_id: OffsetAndEpoch) -> AsyncGenerator[Piece, None]:
+        """All pieces of a snapshot. Raises CodecError if it is damaged."""
+        while await self._index_snapshot(snapshot_id):
+            pass
+        for stretch in self._snapshots[snapshot_id]:
+            for piece in stretch.pieces:
+                yield piece
+            await self._pause()
 
     def snapshot_batch(self, snapshot_id: OffsetAndEpoch, position: int) -> RecordBatch:
         """The batch at a position in the file of a snapshot. Raises as `snapshot_pieces`."""
-        size = batch_size(self._store.read_snapshot(snapshot_id, position, LENGTH_END)) or 0
-        batch = read_batch(self._store.read_snapshot(snapshot_id, position, size), data_position=position)
+        with self._unless_deleted(snapshot_id):
+            size = batch_size(self._store.read_snapshot(snapshot_id, position, LENGTH_END)) or 0
+            data = self._store.read_snapshot(snapshot_id, position, size)
+        batch = read_batch(data, data_position=position)
         if batch is None:
             raise CodecError("the snapshot ends within a batch", position)
         return batch
 
     async def grow(self, end: int) -> bool:
         """Index a little of what is missing below `end`. Returns False if nothing is, or only the last few records."""
-        at = int(self._store.start_offset)
-        while (stretch := self._stretch_at(at)).end > at:
-            at = stretch.end
-        if at + PIECE_RECORDS < end:
-            await self._index_log(stretch, end)
+        self._whole_to = max(self._whole_to, self._store.start_offset)
+        while (stretch := self._stretch_at(self._whole_to)) is not None:
+            self._whole_to = stretch.end
+        if self._whole_to + pieces.PIECE_RECORDS < end:
+            await self._index_log(self._whole_to, end)
             return True
         for snapshot_id, _ in reversed(self._store.snapshots):
             if await self._index_snapshot(snapshot_id):
@@ -109,74 +108,156 @@ class PastIndex:
 
     def trim(self) -> None:
         """Forget what is no longer kept."""
-        start, kept = int(self._store.start_offset), dict(self._store.snapshots)
-        self._snapshots = {known: stretch for known, stretch in self._snapshots.items() if known in kept}
-        self._stretches = [stretch for stretch in self._stretches if stretch.end >= start]
-        for stretch in self._stretches[:1]:
-            del stretch.pieces[: bisect_right(stretch.pieces, start, key=lambda piece: piece.end)]
+        gone = self._snapshots.keys() - dict(self._store.snapshots).keys()
+        count = bisect_right(self._log, self._store.start_offset, key=_END)
+        if gone or count:
+            self._frames = None
+            self._unchecked -= gone
+            del self._log[:count]
+            for snapshot_id in gone:
+                del self._snapshots[snapshot_id]
 
-    def _stretch_at(self, offset: int) -> _Stretch:
-        """The stretch that has this offset or ends at it; a new one if there is none."""
-        place = bisect_right(self._stretches, offset, key=lambda stretch: stretch.start)
-        if not place or self._stretches[place - 1].end < offset:
-            self._stretches.insert(place, _Stretch(offset, offset))
-            return self._stretches[place]
-        return self._stretches[place - 1]
+    # --- the file
 
-    async def _index_log(self, stretch: _Stretch, end: int) -> None:
-        """Add the next batches to a stretch. If this is cancelled, it adds none."""
-        if stretch.end < self._store.start_offset:
+    async def load(self) -> None:
+        """Take over from the file what is still true, unless that was done before. If this is cancelled, it is not."""
+        if self._is_loaded or self._own is None:
+            return
+        frames, log, snapshots = Frames(lenient=self._is_lenient), [], dict[OffsetAndEpoch, list[Stretch]]()
+        try:
+            data = self._own.index_file.read()
+        except OSError:
+            data = b""  # `save` says what is wrong, if it cannot replace the file
+        for stretch in frames.decode(data):
+            if stretch.snapshot_id is None:
+                log.append(stretch)
+            else:
+                snapshots.setdefault(stretch.snapshot_id, []).append(stretch)
+            await self._pause()
+        log.sort(key=_END)
+        is_true = frames.size == len(data)
+        while log and not self._is_in_log(self._own, log[-1]):
+            del log[-1]
+            is_true = False
+            await self._pause()
+        if not is_true:
+            logger.info("a part of the index of the past is rebuilt", file=self._own.index_file.path)
+        self._log, self._snapshots, self._unchecked = log, snapshots, set(snapshots)
+        self._frames, self._is_loaded = frames if is_true else None, True
+
+    async def save(self) -> None:
+        """Bring the file up to date. Raises OSError; then there is no file, so that it takes no room from the log."""
+        frames, stretches, self._frames, self._unsaved = self._frames, self._unsaved, None, []
+        if self._own is None:
+            return
+        if frames is None or (stretches and self._own.index_file.size() != frames.size):
+            self._own.index_file.remove()
+            frames = Frames(lenient=self._is_lenient)
+            stretches = [*self._log, *(one for some in self._snapshots.values() for one in some)]
+        try:
+            for stretch in stretches:
+                self._own.index_file.write(frames.size, frames.encode(stretch))
+                await self._pause()
+        except OSError:
+            self._own.index_file.remove()
+            raise
+        self._frames = frames
+
+    def _is_in_log(self, store: OwnStore, stretch: Stretch) -> bool:
+        if not store.start_offset < stretch.end <= store.end_offset:
+            return False
+        last = store.read(Offset(stretch.end - 1), Offset(stretch.end), 1)[0]
+        return stretch.marks == [BatchMark(last.base_offset, last.leader_epoch, last.crc)]
+
+    async def _check_snapshot(self, snapshot_id: OffsetAndEpoch) -> None:
+        for stretch in self._snapshots[snapshot_id]:
+            with self._unless_deleted(snapshot_id):
+                heads = [self._store.read_snapshot(snapshot_id, mark.at, HEAD_SIZE) for mark in stretch.marks]
+            if [int.from_bytes(head[-4:]) for head in heads] != [mark.crc for mark in stretch.marks]:
+                self._snapshots[snapshot_id], self._frames = [], None
+                break
+            await self._pause()
+        self._unchecked.remove(snapshot_id)
+
+    # --- indexing. A step that is cancelled adds nothing.
+
+    def _stretch_at(self, offset: int) -> Stretch | None:
+        place = bisect_right(self._log, offset, key=_END)
+        return self._log[place] if place < len(self._log) and self._log[place].start <= offset else None
+
+    async def _index_log(self, start: int, end: int) -> Stretch:
+        """Index the first batches of the gap at `start`."""
+        if start < self._store.start_offset:
             raise errors.offset_compacted(self._store.start_offset)
-        end = min([end, *(other.start for other in self._stretches if other.start > stretch.start)])
-        batches = self._store.read(Offset(stretch.end), Offset(end), READ_BYTES)
+        place = bisect_right(self._log, start, key=_END)
+        if place < len(self._log):
+            end = min(end, self._log[place].start)
         found: list[Piece] = []
-        may_join = False
-        for batch in batches:
-            for piece in await self._pieces_of(batch, batch.base_offset):
-                is_whole = piece.end - piece.start == batch.count
-                if may_join and is_whole and piece.end - found[-1].start <= PIECE_RECORDS:
-                    found[-1].end = piece.end
-                    found[-1].count += piece.count
-                    found[-1].digests.extend(one for one in piece.digests if one not in found[-1].digests)
-                else:
-                    found.append(piece)
-                may_join = is_whole
-        stretch.pieces += found
-        stretch.end = batches[-1].end_offset
-        await self._pause()
+        last = self._last_no_op(start, end)
+        if last is None:
+            batches = self._store.read(Offset(start), Offset(end), READ_BYTES)
+            last, may_join = batches[-1], False
+            for batch in batches:
+                for piece in await self._pieces_of(batch, batch.base_offset):
+                    is_whole = piece.end - piece.start == batch.count
+                    if may_join and is_whole and piece.end - found[-1].start <= pieces.PIECE_RECORDS:
+                        found[-1].join(piece)
+                    else:
+                        found.append(piece)
+                    may_join = is_whole
+            for piece in found:
+                piece.drop_repeated_digests()
+        stretch = Stretch(
+            None, start, last.end_offset, [BatchMark(last.base_offset, last.leader_epoch, last.crc)], found
+        )
+        self._log.insert(place, stretch)
+        self._unsaved.append(stretch)
+        return stretch
+
+    def _last_no_op(self, start: int, end: int) -> RecordBatch | None:
+        """The last batch of a long run of NoOps that begins at `start`. The others are not even cut apart."""
+        if self._own is None or end - start < pieces.PIECE_RECORDS:
+            return None
+        data = self._own.read_bytes(Offset(start), min(4 * READ_BYTES, (end - start) * NO_OP_SIZE))
+        count = pieces.count_no_ops(data)
+        return read_batch(data, (count - 1) * NO_OP_SIZE) if count >= pieces.PIECE_RECORDS else None
 
     async def _index_snapshot(self, snapshot_id: OffsetAndEpoch) -> bool:
-        """Index the next batch of a snapshot. Returns False if there is none."""
-        stretch = self._snapshots.get(snapshot_id)
-        if stretch is None:
-            stretch = self._snapshots[snapshot_id] = _Stretch(0, 0)
-        if stretch.end >= self._store.snapshot_size(snapshot_id):
+        """Index the next batches of a snapshot. Returns False if there are none."""
+        if snapshot_id in self._unchecked:
+            await self._check_snapshot(snapshot_id)
+        stretches = self._snapshots.setdefault(snapshot_id, [])
+        start = stretches[-1].end if stretches else 0
+        with self._unless_deleted(snapshot_id):
+            stop = min(start + READ_BYTES, self._store.snapshot_size(snapshot_id))
+        if start >= stop:
             return False
-        batch = self.snapshot_batch(snapshot_id, stretch.end)
-        for piece in await self._pieces_of(batch, 0):
-            piece.file_position = stretch.end
-            stretch.pieces.append(piece)
-        stretch.end += batch.size
+        stretch = Stretch(snapshot_id, start, start, [], [])
+        while stretch.end < stop:
+            batch = self.snapshot_batch(snapshot_id, stretch.end)
+            for piece in await self._pieces_of(batch, 0):
+                piece.file_position = stretch.end
+                stretch.pieces.append(piece)
+            stretch.marks.append(BatchMark(stretch.end, batch.leader_epoch, batch.crc))
+            stretch.end += batch.size
+        stretches.append(stretch)
+        self._unsaved.append(stretch)
         return True
 
     async def _pieces_of(self, batch: RecordBatch, base_offset: int) -> list[Piece]:
-        pieces: list[Piece] = []
-        origins, position, count = OriginReader(), RECORDS_START, batch.count
-        for start in range(0, 0 if batch.control else count, PIECE_RECORDS):
-            end = min(start + PIECE_RECORDS, count)
-            records, _, after = decode_piece(batch.body, start, end, position, lenient=self._is_lenient)
-            if keys := keys_in(records):
-                before = copy(origins) if start else None
-                digests = array("I", map(digest, keys))
-                pieces.append(Piece(base_offset + start, base_offset + end, digests, end - start, position, before))
-            if end < count:
-                for record in records:
-                    origins.next(record)
-                await self._pause()
-            position = after
-        return pieces
+        found = []
+        for piece in pieces.cut(batch, base_offset, lenient=self._is_lenient):
+            if piece.digests:
+                found.append(piece)
+            await self._pause()
+        return found
 
-
-def keys_in(records: Iterable[Record]) -> set[Key]:
-    """The keys of all these records."""
-    return {key for record in records for key in keys_of(record)}
+    @contextmanager
+    def _unless_deleted(self, snapshot_id: OffsetAndEpoch) -> Iterator[None]:
+        """Around a call of the store. Any other LookupError is a fault, and must not look like the retention."""
+        try:
+            yield
+        except LookupError:
+            if snapshot_id in dict(self._store.snapshots):
+                raise
+            raise errors.offset_compacted(self._store.start_offset) from None

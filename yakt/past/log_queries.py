@@ -6,6 +6,7 @@ from collections import deque
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextlib import aclosing
 
+from yakt import budget
 from yakt.image.access import UNRESTRICTED, Viewer
 from yakt.image.describe import describe
 from yakt.image.image import MetadataImage
@@ -19,6 +20,7 @@ from yakt.metadata.request import Options, Request
 from yakt.metadata.rows import TOPIC_CONFIG
 from yakt.past.history import History
 from yakt.past.log_rows import who
+from yakt.past.pieces import PIECE_RECORDS
 from yakt.past.selected import Step
 from yakt.queries import changes
 from yakt.queries.difference import LastChange, NetChanges
@@ -26,8 +28,6 @@ from yakt.queries.history_filter import HistoryFilter
 from yakt.queries.in_words import in_words
 from yakt.queries.selection import Key, Selection
 
-PIECE = 250
-"""How many rows are handled between two looks at the clock."""
 NET_MAX = 500_000
 """How many entities may differ between two states that are compared; so many need some hundred megabytes."""
 
@@ -151,7 +151,7 @@ async def _last_rows(history: History, command: ReadHistory | Blame, count: int,
                         found.popleft()
         for step, change in reversed(found):
             rows.append(_row(step, change, say=command.say))
-            await history.pause()
+            await budget.wait(budget.BULK)
         end = start
     return rows
 
@@ -213,7 +213,7 @@ async def compare(history: History, command: Compare, viewer: Viewer) -> Answer:
         raise errors.bad_argument(
             "from", f"more than {NET_MAX} entities changed in between; compare offsets that are closer together"
         )
-    shown, following = await _page(history, net.differing(), -1 if after is None else after, command.limit, viewer)
+    shown, following = await _page(net.differing(), -1 if after is None else after, command.limit, viewer)
     pairs: Pairs = {"count": len(shown), "offset": end}
     if following is not None:
         pairs["next"] = str(following - 1)
@@ -230,7 +230,7 @@ async def fetch(history: History, query: FetchChanges, end_offset: int, viewer: 
         reason = None if since is None else "ahead" if since > end_offset else "compacted"
         async with history.state_at(end_offset) as image:
             return changes.whole_state(image, query, viewer, reason)
-    shown, following = await _page(history, net.changed(view=query.view), since - 1, query.limit, viewer)
+    shown, following = await _page(net.changed(view=query.view), since - 1, query.limit, viewer)
     return Answer({"next": end_offset if following is None else following, "high_watermark": end_offset}, shown)
 
 
@@ -239,9 +239,9 @@ async def _net(history: History, since: int, end_offset: int) -> NetChanges | No
     net, recent = NetChanges(since), history.present.recent_changes
     if since >= recent.start_offset:
         changes = recent.since(since)
-        for start in range(0, len(changes), PIECE):
-            net.add(change for change in changes[start : start + PIECE] if change.offset < end_offset)
-            await history.pause()
+        for start in range(0, len(changes), PIECE_RECORDS):
+            net.add(change for change in changes[start : start + PIECE_RECORDS] if change.offset < end_offset)
+            await budget.wait(budget.BULK)
         return net if len(net) <= NET_MAX else None
     async with aclosing(history.steps(since, end_offset)) as steps:
         async for step in steps:
@@ -251,19 +251,17 @@ async def _net(history: History, since: int, end_offset: int) -> NetChanges | No
     return net
 
 
-async def _page(
-    history: History, found: Iterable[LastChange], after: int, limit: int, viewer: Viewer
-) -> tuple[list[Row], int | None]:
+async def _page(found: Iterable[LastChange], after: int, limit: int, viewer: Viewer) -> tuple[list[Row], int | None]:
     """The first rows after offset `after`, about `limit` of them, and the offset at which the next page begins, if
     there is one. There may be very many, so only the smallest offsets are kept while the rest is looked through."""
     first: list[LastChange] = []
     for count, placed in enumerate(found, 1):
         if placed[0] > after and _is_seen(placed.change, viewer):
             first.append(placed)
-        if len(first) > 2 * limit + PIECE:
+        if len(first) > 2 * limit + PIECE_RECORDS:
             first = _cut(first, limit)
-        if count % PIECE == 0:
-            await history.pause()
+        if count % PIECE_RECORDS == 0:
+            await budget.wait(budget.BULK)
     first = _cut(first, limit)
     following = None
     if len(first) > limit and first[-1][0] != first[limit - 1][0]:
@@ -271,8 +269,8 @@ async def _page(
     rows: list[Row] = []
     for placed in first:
         rows.append(placed.as_row())
-        if len(rows) % PIECE == 0:
-            await history.pause()
+        if len(rows) % PIECE_RECORDS == 0:
+            await budget.wait(budget.BULK)
     return rows, None if following is None else int(str(rows[-1].pairs["offset"])) + 1
 
 

@@ -5,8 +5,7 @@ from collections import OrderedDict
 from collections.abc import Sequence
 from typing import Protocol
 
-import trio
-
+from yakt import budget
 from yakt.batch import RecordBatch
 from yakt.ids import Offset
 from yakt.image.image import MetadataImage
@@ -14,8 +13,6 @@ from yakt.wire.batch import timestamp_ms
 
 KNOWN_MAX = 20_000
 """How many times are cached: the same rows are often shown again, and committed records never change."""
-SLICE_LOOKUPS = 32
-"""How many times are looked up in the log before other tasks run."""
 
 
 class LogPart(Protocol):
@@ -44,12 +41,11 @@ class RecordTimes:
         """The time of each offset, all of them below the image's end. An offset that is no longer kept gets the time of
         the first one that is."""
         found: list[int] = []
-        for position, offset in enumerate(offsets, 1):
+        for offset in offsets:
             known = self._known.get(offset)
             if known is None:
                 known = self._look_up(offset, image)
-                if position % SLICE_LOOKUPS == 0:
-                    await trio.lowlevel.checkpoint()
+                await budget.wait(budget.BULK)
             found.append(known)
         return found
 
@@ -70,7 +66,7 @@ class RecordTimes:
 
     async def first_at(self, time_ms: int, end_offset: int) -> int:
         """See `first_at` of this module."""
-        await trio.lowlevel.checkpoint()
+        await budget.wait(budget.BULK)
         return first_at(self._store, time_ms, end_offset)
 
 

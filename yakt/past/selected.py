@@ -1,11 +1,11 @@
 """Replays only the records that a selection needs, which the index finds. The image then lacks everything else."""
 
-from collections.abc import AsyncGenerator, Awaitable, Callable, Iterator, Sequence
+from collections.abc import AsyncGenerator, Iterator, Sequence
 from contextlib import aclosing
-from copy import copy
 
 import attrs
 
+from yakt import budget
 from yakt.batch import RecordBatch
 from yakt.ids import Offset, OffsetAndEpoch
 from yakt.image.image import MetadataImage
@@ -14,8 +14,9 @@ from yakt.image.tables import Change
 from yakt.metadata import errors
 from yakt.metadata.codec import decode_piece
 from yakt.metadata.records import NoOpRecord, Record
-from yakt.metadata.tags import ORIGIN, OriginReader, OriginTag
-from yakt.past.index import READ_BYTES, PastIndex, Piece, keys_in
+from yakt.metadata.tags import ORIGIN, OriginTag
+from yakt.past.index import READ_BYTES, PastIndex
+from yakt.past.pieces import Piece, keys_in
 from yakt.past.service_store import ServiceStore
 from yakt.queries.selection import EVERYTHING, Key, Selection
 from yakt.wire.batch import timestamp_ms
@@ -47,7 +48,6 @@ class SelectedReader:
 
     store: ServiceStore
     index: PastIndex
-    pause: Callable[[], Awaitable[None]]
     is_lenient: bool
     _batch: RecordBatch | None = None
     """The last batch that was read from the log: a large one has many pieces."""
@@ -57,18 +57,16 @@ class SelectedReader:
         image = MetadataImage(lenient=self.is_lenient)
         if snapshot_id is not None:
             loader = SnapshotLoader(snapshot_id.offset, snapshot_id.epoch, lenient=self.is_lenient)
-            try:
-                position, body = -1, b""
-                for piece in await self.index.snapshot_pieces(snapshot_id):
-                    if not selection.digests.isdisjoint(piece.digests):
+            position, body = -1, b""
+            async with aclosing(self.index.snapshot_pieces(snapshot_id)) as pieces:
+                async for piece in pieces:
+                    if piece.has_any(selection.digests):
                         if piece.file_position != position:
                             position = piece.file_position
                             body = self.index.snapshot_batch(snapshot_id, position).body
                         records = decode_piece(body, piece.start, piece.end, piece.position, lenient=self.is_lenient)[0]
                         loader.add([record for record in records if selection.needs(record)])
-                    await self.pause()
-            except LookupError:
-                raise errors.offset_compacted(self.store.start_offset) from None
+                        await budget.wait(budget.BULK)
             image = loader.finish()
         image.recent_changes.recording = False
         image.is_partial = True
@@ -83,19 +81,19 @@ class SelectedReader:
         batch_offset = -1
         async with aclosing(self.index.log_pieces(image.end_offset, end_offset)) as pieces:
             async for piece in pieces:
-                if not selection.digests.isdisjoint(piece.digests):
+                if piece.has_any(selection.digests):
                     for batch, at, records in self._records(piece, image.end_offset, end_offset):
                         if batch.base_offset != batch_offset:
                             for step in held:
                                 yield step
                             held, batch_offset = [], batch.base_offset
                             image.operation_offset = image.batch_offset = batch_offset
-                        origins = copy(piece.origins) or OriginReader()
+                        origins = piece.origins(batch)
                         wanted = [one if selection.needs(one) else _stand_in(one) for one in records]
                         time_ms = timestamp_ms(batch.body)
                         if changes := image.replay(at, batch.leader_epoch, time_ms, wanted, goes_on=True):
                             held.append(Step(at, time_ms, changes, list(map(origins.next, records)), False))
-                await self.pause()
+                        await budget.wait(budget.BULK)
         image.skip(end_offset, image.epoch)
         for step in held:
             yield step
@@ -111,7 +109,7 @@ class SelectedReader:
                     keys |= keys_in(records[max(0, since - at) :])
                 if len(keys) > KEYS_MAX or EVERYTHING in keys:
                     return None
-                await self.pause()
+                await budget.wait(budget.BULK)
         return keys
 
     def batch_at(self, offset: int) -> RecordBatch:

@@ -4,10 +4,11 @@
 """
 
 from collections.abc import Iterator, Sequence
-from typing import Protocol
+from typing import Protocol, runtime_checkable
 
 from yakt.batch import RecordBatch
 from yakt.ids import Offset, OffsetAndEpoch
+from yakt.storage.derived_file import DerivedFile
 from yakt.storage.snapshots import SnapshotFile
 
 
@@ -32,3 +33,14 @@ class ServiceStore(Protocol):
     def snapshot_size(self, snapshot_id: OffsetAndEpoch) -> int: ...
     def read_snapshot(self, snapshot_id: OffsetAndEpoch, position: int, max_bytes: int) -> bytes: ...
     def begin_snapshot(self, snapshot_id: OffsetAndEpoch) -> NewSnapshot: ...
+
+
+@runtime_checkable
+class OwnStore(ServiceStore, Protocol):
+    """A store on a directory that this process may write to."""
+
+    @property
+    def end_offset(self) -> Offset: ...
+    @property
+    def index_file(self) -> DerivedFile: ...
+    def read_bytes(self, start_offset: Offset, max_bytes: int) -> bytes: ...

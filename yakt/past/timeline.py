@@ -11,6 +11,7 @@ from operator import attrgetter
 import msgspec
 import trio
 
+from yakt import budget
 from yakt.batch import RecordBatch
 from yakt.ids import Offset
 from yakt.metadata import errors
@@ -20,12 +21,12 @@ from yakt.metadata.codec import decode_pieces
 from yakt.metadata.moments import Moment, Time
 from yakt.metadata.queries import ShowTimeline
 from yakt.past.history import History
+from yakt.past.pieces import PIECE_RECORDS
 from yakt.past.service_store import ServiceStore
 from yakt.wire.batch import timestamp_ms
 
 MARKS_MAX = 20_000
 READ_BYTES = 16 * 1024
-PIECE_RECORDS = 100
 STRIDE_RECORDS = 20_000
 """For how many records the index is asked at a time. Other readers of the past wait meanwhile."""
 
@@ -99,7 +100,7 @@ class Timeline:
                             await self._mark(batch)
                         self._end_offset = batch.end_offset
             self._end_offset = max(self._end_offset, end)
-            await self._history.pause()
+            await budget.wait(budget.BULK)
 
     async def _mark(self, batch: RecordBatch) -> None:
         changes = brokers = 0
@@ -107,7 +108,7 @@ class Timeline:
             for record in records:
                 changes += not isinstance(record, _NO_CHANGES)
                 brokers += isinstance(record, _OF_BROKERS)
-            await self._history.pause()
+            await budget.wait(budget.BULK)
         if not changes:
             return
         marks = self._marks

@@ -3,6 +3,7 @@
 Each record has keys, which name what it is about. Records without a common key have no effect on one another.
 """
 
+import zlib
 from collections.abc import Hashable, Iterable
 from typing import TypeAlias
 
@@ -66,8 +67,8 @@ def _keys_of_client(record: Record) -> tuple[Key, ...]:
 
 
 def digest(key: Key) -> int:
-    """32 bits that stand for a key in this process. Two keys may have the same."""
-    return hash(key) & 0xFFFF_FFFF
+    """32 bits that stand for a key. Two keys may have the same. They are stored: see `yakt.past.index_format`."""
+    return zlib.crc32(key if isinstance(key, bytes) else ascii(key).encode())
 
 
 class Selection:

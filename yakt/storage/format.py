@@ -23,11 +23,12 @@ VOTER_DIRECTORIES = "yakt.voter-directories"
 VOTERS = "yakt.voters"
 HISTORY = "yakt.history"
 HIGH_WATERMARK = "yakt.high-watermark"
+INDEX = "yakt.index"
 CLEAN_SHUTDOWN = ".kafka_cleanshutdown"
 QUORUM_STATE = f"{LOG_DIRECTORY}/quorum-state"
 EPOCH_CHECKPOINT = f"{LOG_DIRECTORY}/leader-epoch-checkpoint"
 PARTITION_METADATA = f"{LOG_DIRECTORY}/partition.metadata"
-TOP_LEVEL_FILES = (META_PROPERTIES, LOCK, RECOVERY_POINT, VOTER_DIRECTORIES, VOTERS, HISTORY, HIGH_WATERMARK)
+TOP_LEVEL_FILES = (META_PROPERTIES, LOCK, RECOVERY_POINT, VOTER_DIRECTORIES, VOTERS, HISTORY, HIGH_WATERMARK, INDEX)
 """YAKt's files outside of LOG_DIRECTORY."""
 BOOTSTRAP_SNAPSHOT_ID = OffsetAndEpoch(Epoch(0), Offset(0))
 """The checkpoint that `kafka-storage format` writes. It belongs to one node: it is not sent to others."""

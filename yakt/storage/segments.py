@@ -311,6 +311,12 @@ class SegmentedLog:
         _, last = _range(data, head.position, start_offset, end_offset, max_bytes)
         return wire.split(data[: last - head.position])
 
+    def read_bytes(self, start_offset: Offset, max_bytes: int) -> bytes:
+        """See `Store.read_bytes`."""
+        segment = self._segment_of(start_offset)
+        position = self._head_of(segment, start_offset).position
+        return self._opened(segment).read(position, min(max_bytes, segment.size - position))
+
     def bytes_from(self, offset: Offset) -> int:
         """The size of the log from the batch on that contains `offset`."""
         if offset >= self.end_offset:

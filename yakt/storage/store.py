@@ -20,6 +20,7 @@ from yakt.ids import ZERO_UUID, Epoch, NodeId, Offset, OffsetAndEpoch, ReplicaKe
 from yakt.logger import logger
 from yakt.storage import format as fmt
 from yakt.storage import truncated
+from yakt.storage.derived_file import DerivedFile
 from yakt.storage.directory import has_records, kafka_indexes, open_directory, parsed, tidy
 from yakt.storage.disk import FailStopDisk, FileSystem
 from yakt.storage.files import OsFiles
@@ -338,6 +339,15 @@ class Store:
         crosses the end of a segment. Raises StorageError if the file is damaged.
         """
         return self._log.read(start_offset, end_offset, max_bytes)
+
+    def read_bytes(self, start_offset: Offset, max_bytes: int) -> bytes:
+        """Unchecked bytes of a segment, from the batch on that contains `start_offset`. They may end within a batch."""
+        return self._log.read_bytes(start_offset, max_bytes)
+
+    @property
+    def index_file(self) -> DerivedFile:
+        """Where `yakt.past.index` is kept."""
+        return DerivedFile(self._disk, fmt.INDEX)
 
     def truncate(self, end_offset: Offset) -> None:
         """Remove all records from `end_offset` on, at which a batch must start. The result is durable."""

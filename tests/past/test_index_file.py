@@ -1,0 +1,254 @@
+"""The index outlives a restart, and its file is never believed without a look at the log and the snapshots."""
+
+import shutil
+from pathlib import Path
+from types import SimpleNamespace
+
+import pytest
+import trio
+
+from yakt.batch import LeaderChange, RecordBatch
+from yakt.errors import RefusedError
+from yakt.ids import OffsetAndEpoch
+from yakt.image.access import UNRESTRICTED
+from yakt.image.image import MetadataImage
+from yakt.image.old_images import OldImages
+from yakt.image.snapshot import SnapshotLoader
+from yakt.metadata import records as r
+from yakt.metadata.codec import decode_batch, encode
+from yakt.metadata.entities import Entity, TopicPartition
+from yakt.metadata.queries import Blame
+from yakt.metadata.request import Options
+from yakt.metadata.tags import OriginTag, with_origin
+from yakt.past import history, log_queries, pieces
+from yakt.past.history import History
+from yakt.past.index_format import BatchMark, Frames, Stretch
+from yakt.queries.selection import BROKERS, EVERYTHING, digest, keys_of
+from yakt.storage import store as storage
+from yakt.wire.batch import seal, seal_control
+from yakt.wire.snapshot import SnapshotEncoder
+
+ID = b"t" * 16
+
+
+class Node:
+    """A store on real files, and the image of its log."""
+
+    def __init__(self, directory):
+        limits = storage.LogLimits(segment_bytes=100_000, retention_ms=1)
+        self.store = storage.open_store(directory, "c", 1, lambda: b"d" * 16, voters=[1], limits=limits)
+        self.file = directory / "yakt.index"
+        if not self.store.end_offset:
+            self.store.save_election(1, None, None)
+            opening = (LeaderChange(1, (1,), (1,)),)
+            self.store.append([RecordBatch(0, 1, 1, *seal_control(opening, 1), opening)])
+        self.restart()
+
+    def restart(self):
+        present = SimpleNamespace(image=MetadataImage(), end_offset=self.store.end_offset, old_images=OldImages())
+        self.present, self.history = present, History(self.store, present)
+
+    def write(self, *batches):
+        for records in batches:
+            sealed = seal(list(map(encode, records)), 1)
+            self.store.append([RecordBatch(self.store.end_offset, 1, len(records), *sealed)])
+        self.present.end_offset = self.store.end_offset
+
+    def snapshot(self, *records):
+        writer, encoder = self.store.begin_snapshot(OffsetAndEpoch(1, self.store.end_offset)), SnapshotEncoder(1, 1)
+        writer.write(encoder.header() + b"".join(encoder.data([encode(one)]) for one in records) + encoder.footer())
+        writer.sync()
+        writer.finish()
+
+    async def index(self):
+        while await self.history.grow_index():
+            pass
+        await self.history.save_index()
+
+    async def blame(self, subject):
+        subject = Entity("client-metrics", subject) if isinstance(subject, str) else subject
+        return (await log_queries.answer(self.history, Blame(subject), Options(), UNRESTRICTED)).rows[0].pairs
+
+
+@pytest.fixture
+def nodes(tmp_path):
+    opened = [Node(tmp_path / name) for name in "ab"]
+    yield opened
+    for one in opened:
+        one.store.close()
+
+
+@pytest.fixture
+def node(nodes):
+    return nodes[0]
+
+
+def config(name, value="x"):
+    return r.ConfigRecord(16, name, "metrics", value)
+
+
+def partition(number):
+    return r.PartitionRecord(number, ID, (1,), (1,), (), (), 1, 0, 0, (b"d" * 16,))
+
+
+def count_cuts(monkeypatch):
+    cut, batches = pieces.cut, []
+    monkeypatch.setattr(pieces, "cut", lambda batch, *rest, **more: batches.append(batch) or cut(batch, *rest, **more))
+    return batches
+
+
+async def test_the_first_blame_after_a_restart_indexed_everything_again(node, monkeypatch):
+    node.write([config("m")])
+    node.snapshot(config("m"))
+    node.write([config("m", "y")], *([config(f"other{number}")] for number in range(2000)))
+    await node.index()
+    node.restart()
+    indexed = count_cuts(monkeypatch)
+    assert (await node.blame("m"))["value"] == "y"
+    assert len(indexed) <= pieces.PIECE_RECORDS
+
+
+async def test_an_idle_cluster_without_an_index_decoded_each_no_op(node, monkeypatch):
+    idle = [[r.NoOpRecord()]] * 5000
+    node.write(*idle, [config("m")], *idle)
+    indexed = count_cuts(monkeypatch)
+    assert (await node.blame("m"))["offset"] == 5001
+    assert len(indexed) < 2500
+
+
+async def test_the_index_of_another_log_is_not_believed(nodes):
+    for one, names in zip(nodes, ("mn", "nm"), strict=True):
+        one.write([config(names[0])] * 300, [config(names[1])] * 300)
+        await one.index()
+    shutil.copy(nodes[0].file, nodes[1].file)
+    nodes[1].restart()
+    assert [(await nodes[1].blame(name))["offset"] for name in "nm"] == [300, 600]
+    await nodes[1].index()
+    assert nodes[1].file.read_bytes() != nodes[0].file.read_bytes()
+
+
+async def test_the_index_of_records_that_the_log_has_lost_is_not_believed(node):
+    node.write([config("m")] * 300)
+    await node.index()
+    node.write([config("n")] * 300)
+    await node.index()
+    node.store.truncate(301)
+    node.restart()
+    assert (await node.blame("m"))["offset"] == 300
+    node.write([config("m", "y")] * 300)
+    assert (await node.blame("m"))["offset"] == 600
+
+
+async def test_the_index_of_another_snapshot_with_the_same_name_is_not_believed(nodes):
+    records = [r.TopicRecord("t", ID), partition(0), config("m")]
+    for one, order in zip(nodes, (records, records[2:] + records[:2]), strict=True):
+        one.write(records)
+        one.snapshot(*order)
+        one.write([r.PartitionChangeRecord(0, ID, leader=-1)])
+        await one.index()
+    shutil.copy(nodes[0].file, nodes[1].file)
+    nodes[1].restart()
+    assert (await nodes[1].blame(TopicPartition("t", 0)))["offset"] == 4
+
+
+async def test_the_file_shrinks_with_the_log(node):
+    sizes = []
+    for turn in range(8):
+        node.write([config(f"m{turn}-{number}") for number in range(1000)])
+        node.snapshot(config("m"))
+        await node.index()
+        node.store.clean(10**6)
+        await node.index()
+        sizes.append(node.file.stat().st_size)
+    assert sizes[-1] < 100 < sizes[0]
+
+
+async def test_a_file_that_cannot_be_written_does_not_end_the_node(node):
+    node.file.mkdir()
+    node.write([config("m")] * 300)
+    with pytest.raises(IsADirectoryError):
+        await node.index()
+    node.write([config("m", "y")])
+    assert (await node.blame("m"))["value"] == "y"
+
+
+async def test_a_file_that_was_deleted_under_a_running_node_is_written_again(node):
+    node.write([config("m")] * 300)
+    await node.index()
+    node.file.unlink()
+    node.write([config("n")] * 300)
+    await node.index()
+    assert [one.end for one in Frames(lenient=False).decode(node.file.read_bytes())] == [301, 601]
+
+
+async def test_blame_lost_the_sender_after_the_first_piece_of_a_batch(node):
+    first = [with_origin(r.TopicRecord("t", ID), OriginTag(601, by="ann")), *map(partition, range(600))]
+    node.write([config("m"), *first, *map(partition, range(600, 900))])
+    for _ in range(2):
+        senders = [(await node.blame(TopicPartition("t", number))).get("by") for number in (0, 300, 599, 600, 899)]
+        assert senders == ["ann", "ann", "ann", None, None]
+        await node.index()
+        node.restart()
+
+
+@pytest.mark.parametrize("fault", [KeyError, IndexError])
+async def test_a_fault_while_a_snapshot_is_loaded_was_answered_as_offset_compacted(node, monkeypatch, fault):
+    def fail(*_arguments, **_options):
+        raise fault("a fault")
+
+    node.write([config("m")])
+    node.snapshot(config("m"))
+    node.write([config("m", "y")])
+    for owner, name in ((SnapshotLoader, "add"), (pieces, "keys_in"), (storage.Store, "read_snapshot")):
+        node.restart()
+        with monkeypatch.context() as patch, pytest.raises(fault):  # noqa: PT012
+            patch.setattr(owner, name, fail)
+            await node.blame("m")
+
+
+async def test_a_fault_while_indexing_was_dropped_without_a_log_line(node, monkeypatch, nursery, autojump_clock):
+    warned = []
+    monkeypatch.setattr(history, "logger", SimpleNamespace(warning=lambda _, reason: warned.append(reason)))
+    monkeypatch.setattr(pieces, "keys_in", lambda _: {}["key"])
+    node.write([config("m")] * 300)
+    nursery.start_soon(node.history.run)
+    await trio.sleep(3 * history.QUIET_S)
+    assert warned == ["KeyError('key')"]
+
+
+async def test_a_snapshot_that_is_deleted_while_it_is_read_is_compacted(node, monkeypatch):
+    node.write([config("m")])
+    node.snapshot(config("m"), config("m"))
+    node.write([config("m", "y")])
+    add = SnapshotLoader.add
+
+    def delete_meanwhile(loader, records):
+        node.snapshot(config("m", "y"))
+        for now_ms in (10**6, 10**7, 10**8):
+            node.store.clean(now_ms)
+        add(loader, records)
+
+    monkeypatch.setattr(SnapshotLoader, "add", delete_meanwhile)
+    with pytest.raises(RefusedError) as refused:
+        await node.blame("m")
+    assert refused.value.code == "OFFSET_COMPACTED"
+
+
+def test_the_keys_of_partitions_are_found_without_decoding():
+    records = [partition(7), r.PartitionChangeRecord(1, b"u" * 16, leader=2), partition(8), config("m")]
+    batch = RecordBatch(0, 1, 4, *seal(list(map(encode, records)), 1))
+    [piece] = pieces.cut(batch, 0, lenient=False)
+    expected = sorted({digest(key) for record in decode_batch(batch.body) for key in keys_of(record)})
+    assert piece.digests == b"".join(one.to_bytes(4) for one in expected)
+
+
+def test_the_bytes_are_those_of_the_specification():
+    """If this fails because keys have changed, raise `index_format.VERSION`."""
+    batch = RecordBatch(5, 1, 1, *seal([encode(r.TopicRecord("t", ID))], 1))
+    stretch = Stretch(None, 5, 6, [BatchMark(5, 1, batch.crc)], list(pieces.cut(batch, 5, lenient=False)))
+    data = Frames(lenient=False).encode(stretch)
+    assert data.hex(" ") in " ".join((Path(storage.__file__).parent / "FORMAT.md").read_text().split()), data.hex(" ")
+    assert list(Frames(lenient=False).decode(data)) == [stretch]
+    assert list(Frames(lenient=True).decode(data)) == []
+    assert not any(list(Frames(lenient=False).decode(data[:size])) for size in range(len(data)))
+    assert (digest(BROKERS), digest(EVERYTHING), digest(("user", "ä"))) == (74793602, 4277770672, 3677727751)

@@ -1,0 +1,70 @@
+"""The bytes of `yakt.index`, which `yakt/storage/FORMAT.md` describes."""
+
+import struct
+import zlib
+from collections.abc import Iterator
+from typing import NamedTuple
+
+import msgspec
+
+from yakt import __version__
+from yakt.ids import OffsetAndEpoch
+from yakt.past.pieces import Piece
+
+VERSION = 1
+"""To be raised with any change of the bytes, and of the keys that records have. A file of another one is rebuilt."""
+_HEAD = struct.Struct(">II")
+
+
+class BatchMark(NamedTuple):
+    """Tells a batch from any other that could be in its place: at an offset of the log, or a position in a snapshot."""
+
+    at: int
+    epoch: int
+    crc: int
+
+
+class Stretch(msgspec.Struct, array_like=True):
+    """What was indexed in one step: offsets `[start, end)` of the log, or these bytes of a snapshot."""
+
+    snapshot_id: OffsetAndEpoch | None
+    start: int
+    end: int
+    marks: list[BatchMark]
+    """Of the last batch in the log, and of each in a snapshot."""
+    pieces: list[Piece]
+
+
+_DECODER = msgspec.msgpack.Decoder(Stretch)
+
+
+class Frames:
+    """Reads or writes the frames of one file, in order. Each checksum goes on from the one before.
+
+    A `lenient` reader finds no keys in records that its release does not know, so no other release uses its file.
+    """
+
+    def __init__(self, *, lenient: bool) -> None:
+        self._crc = zlib.crc32(f"yakt.index {VERSION}{f' {__version__}' if lenient else ''}".encode())
+        self.size = 0
+        """Of all frames so far."""
+
+    def encode(self, stretch: Stretch) -> bytes:
+        """The next frame."""
+        body = msgspec.msgpack.encode(stretch)
+        self._crc, self.size = zlib.crc32(body, self._crc), self.size + _HEAD.size + len(body)
+        return _HEAD.pack(len(body), self._crc) + body
+
+    def decode(self, data: bytes) -> Iterator[Stretch]:
+        """The stretches in a whole file, up to the first frame that is incomplete, damaged or of another version."""
+        while (start := self.size + _HEAD.size) <= len(data):
+            length, crc = _HEAD.unpack_from(data, self.size)
+            body = data[start : start + length]
+            if zlib.crc32(body, self._crc) != crc:
+                return
+            try:
+                stretch = _DECODER.decode(body)
+            except msgspec.DecodeError:
+                return
+            self._crc, self.size = crc, start + length
+            yield stretch

@@ -1,0 +1,52 @@
+"""A file whose contents can be made again from the log. It is never synced, and no error with it ends the node."""
+
+from collections.abc import Iterator
+from contextlib import contextmanager, suppress
+
+import attrs
+
+from yakt.storage.disk import FailStopDisk
+
+
+@attrs.frozen
+class DerivedFile:
+    """After a crash it may have any part of what was written. Its methods raise OSError."""
+
+    _disk: FailStopDisk
+    _name: str
+
+    @property
+    def path(self) -> str:
+        """The full path, for messages."""
+        return self._disk.path(self._name)
+
+    def read(self) -> bytes:
+        """All of it; nothing if it does not exist."""
+        with suppress(FileNotFoundError), self._opened(create=False) as handle:
+            return self._disk.files.read(handle, 0, self._disk.files.size(handle))
+        return b""
+
+    def size(self) -> int:
+        """In bytes; 0 if it does not exist."""
+        with suppress(FileNotFoundError), self._opened(create=False) as handle:
+            return self._disk.files.size(handle)
+        return 0
+
+    def write(self, position: int, data: bytes) -> None:
+        """Write at its end, which is at `position`. At 0, the file begins anew."""
+        with self._opened(create=position == 0) as handle:
+            if self._disk.files.write(handle, position, (data,)) != len(data):
+                raise OSError("there is no room for all of it")
+
+    def remove(self) -> None:
+        """Delete it, if that is possible."""
+        with suppress(OSError):
+            self._disk.files.unlink(self._name)
+
+    @contextmanager
+    def _opened(self, *, create: bool) -> Iterator[int]:
+        handle = self._disk.files.open(self._name, create)
+        try:
+            yield handle
+        finally:
+            self._disk.files.close(handle)
