@@ -1,7 +1,8 @@
 """What questions about the past cost: python -m tests.bench.past [--beside RELEASE] [CLUSTER ...]
 
-A cluster's log and snapshots are written directly. A process of its own then loads them as a node does, and asks each
-question once. That part also runs on the sources of an earlier release, so it imports only what they have too.
+A cluster's log and snapshots are written directly. Processes of their own then load them as a node does, and ask each
+question once: one after a start without an index, which it then builds, and the next after a restart. They also run on
+the sources of an earlier release, so they import only what those have too.
 """
 
 import argparse
@@ -11,8 +12,8 @@ import sys
 import tempfile
 import time
 from collections.abc import Iterator, Sequence
+from contextlib import suppress
 from importlib import import_module
-from importlib.util import find_spec
 from pathlib import Path
 from typing import Any
 
@@ -21,13 +22,11 @@ import trio
 from yakt.batch import LeaderChange, RecordBatch
 from yakt.ids import OffsetAndEpoch
 from yakt.image import access
-from yakt.image.from_log import load_image
 from yakt.metadata import queries as q
 from yakt.metadata import records as r
 from yakt.metadata.codec import encode
 from yakt.metadata.entities import Entity, TopicPartition
 from yakt.metadata.request import Options, Request
-from yakt.node.replica.loader import Loader
 from yakt.queries.answer import answer
 from yakt.storage.store import Store, open_store
 from yakt.wire.batch import seal, seal_control
@@ -119,44 +118,69 @@ def _peak_mib() -> int:
     return next(int(line.split()[1]) for line in lines if line.startswith("VmHWM:")) >> 10
 
 
-async def measure(directory: Path) -> None:
+def _module(*names: str) -> Any:
+    """The first of these that the release has."""
+    for name in names[:-1]:
+        with suppress(ModuleNotFoundError):
+            return import_module(name)
+    return import_module(names[-1])
+
+
+def _past(name: str) -> Any:
+    return _module(f"yakt.node.past.{name}", f"yakt.node.{name}", f"yakt.past.{name}")
+
+
+async def measure(directory: Path, is_restart: bool) -> None:
     """Print the CPU time of each question, and the most memory that the process has had until then."""
     gc.disable()  # a node's collector does not look through the image either
-    package = "yakt.node" if find_spec("yakt.node.history") else "yakt.past"
-    log_queries = import_module(f"{package}.log_queries")
+    log_queries = _past("log_queries")
     viewer = [access.UNRESTRICTED] if hasattr(access, "UNRESTRICTED") else []
     store = _open(directory)
     newest = store.snapshots[-1][0]
-    loader = Loader(load_image(newest, store.snapshot_batches(newest)), store, None)
+    image = _module("yakt.node.snapshot_image", "yakt.image.from_log").load_image(
+        newest, store.snapshot_batches(newest)
+    )
+    loader = _module("yakt.node.loader", "yakt.node.replica.loader").Loader(image, store, None)
     while loader.advance(store.end_offset):
         pass
-    history = import_module(f"{package}.history").History(store, loader)
-    middle = (store.snapshots[0][0].offset + store.end_offset) // 2
+    history = _past("history").History(store, loader)
+    first = store.snapshots[0][0].offset
+    middle, early = (first + store.end_offset) // 2, first + (store.end_offset - first) // 20
 
     async def index() -> None:
-        while await history.grow_index():
+        while hasattr(history, "grow_index") and await history.grow_index():
             pass
+        if hasattr(history, "save_index"):
+            await history.save_index()
 
-    async def topic_at() -> None:
-        request = Request(q.ShowTopic("t0"), options=Options(at_offset=middle))
+    async def ask_at(command: Any, offset: int) -> None:
+        request = Request(command, options=Options(at_offset=offset))
         if hasattr(log_queries, "answers_at"):
-            await log_queries.answers_at(history, [request], *viewer, lambda at, _: [answer(at, request.command)])
+            await log_queries.answers_at(history, [request], *viewer, lambda at, _: [answer(at, command)])
         else:
-            async with history.state_at(middle) as image:
-                answer(image, request.command)
+            async with history.state_at(offset) as image:
+                answer(image, command)
+
+    async def several() -> None:
+        async with trio.open_nursery() as nursery:
+            for offset in (first + 1, first):  # neither can go on from the state before
+                nursery.start_soon(ask_at, q.ShowSummary(), offset)
+                await trio.lowlevel.checkpoint()
 
     def ask(command: Any) -> Any:
         return lambda: log_queries.answer(history, command, Options(), *viewer)
 
-    questions = {
-        "BLAME t0:3": ask(q.Blame(TopicPartition("t0", 3), say=True)),
-        "HISTORY topic/t0": ask(q.ReadHistory(Entity("topic", "t0"), say=True)),
-        "TOPIC SHOW t0 at=": topic_at,
-        "DIFF of 5 records": ask(q.Compare(middle - 5, middle)),
-    }
-    if hasattr(history, "grow_index"):
-        time_line = ask(q.ReadHistory(Entity("cluster", ""), say=True, limit=100))
-        questions = {"building the index": index, **questions, "HISTORY cluster limit=100": time_line}
+    blame = ask(q.Blame(TopicPartition("t0", 3), say=True))
+    questions = {"BLAME t0:3, no index yet": blame, "the rest of the index": index}
+    if is_restart:
+        questions = {
+            "BLAME t0:3 after a restart": blame,
+            "HISTORY topic/t0": ask(q.ReadHistory(Entity("topic", "t0"), say=True)),
+            "TOPIC SHOW t0 at=": lambda: ask_at(q.ShowTopic("t0"), middle),
+            "DIFF of 5 records": ask(q.Compare(middle - 5, middle)),
+            "TOPIC LIST at=": lambda: ask_at(q.ListTopics(), early),
+            "two SUMMARY at= at once": several,
+        }
     print(f"    {'the loaded node':<28}{'':>11}{_peak_mib():>6} MiB")
     for name, question in questions.items():
         began = time.process_time()
@@ -170,9 +194,10 @@ def main() -> None:
     parser.add_argument("clusters", nargs="*", metavar="CLUSTER", help=f"{', '.join(CLUSTERS)} (default: all)")
     parser.add_argument("--beside", metavar="RELEASE", help="measure this commit too")
     parser.add_argument("--measure", type=Path, help=argparse.SUPPRESS)
+    parser.add_argument("--restart", action="store_true", help=argparse.SUPPRESS)
     arguments = parser.parse_args()
     if arguments.measure:
-        trio.run(measure, arguments.measure)
+        trio.run(measure, arguments.measure, arguments.restart)
         return
     if unknown := set(arguments.clusters) - set(CLUSTERS):
         parser.error(f"there is no cluster {min(unknown)}; choose among {', '.join(CLUSTERS)}")
@@ -189,7 +214,11 @@ def main() -> None:
                     print(f"  {label}", flush=True)
                     program = f"import runpy, sys; sys.path.insert(0, {str(tree)!r}); "
                     program += f"runpy.run_path({__file__!r}, run_name='__main__')"
-                    subprocess.run([sys.executable, "-c", program, "--measure", data], check=True)
+                    command = [sys.executable, "-c", program, "--measure", data]
+                    if (tree / "yakt" / "past").exists():  # earlier releases keep no index, so every start is the first
+                        subprocess.run(command, check=True)
+                        print(f"    the index has {Path(data, 'yakt.index').stat().st_size >> 10} KiB", flush=True)
+                    subprocess.run([*command, "--restart"], check=True)
 
 
 if __name__ == "__main__":

@@ -47,7 +47,7 @@ class SnapshotImage:
     """The image of one snapshot, while it is being made.
 
     `batches` are those of the snapshot. `old_images` frees the image after its use, even if it was never finished.
-    For `lenient`, see `MetadataImage`.
+    For `lenient` and `packed`, see `MetadataImage`.
     """
 
     def __init__(
@@ -57,8 +57,10 @@ class SnapshotImage:
         old_images: OldImages | None = None,
         *,
         lenient: bool = False,
+        packed: bool = False,
     ) -> None:
         self._is_lenient = lenient
+        self._is_packed = packed
         self._old_images = old_images
         self.snapshot_id = snapshot_id
         self.record_count = 0
@@ -98,7 +100,12 @@ class SnapshotImage:
             header = batch.control[0]
             time_ms = header.last_contained_log_timestamp if isinstance(header, SnapshotHeader) else 0
             self._loader = SnapshotLoader(
-                self.snapshot_id.offset, self.snapshot_id.epoch, time_ms, batch.control, lenient=self._is_lenient
+                self.snapshot_id.offset,
+                self.snapshot_id.epoch,
+                time_ms,
+                batch.control,
+                lenient=self._is_lenient,
+                packed=self._is_packed,
             )
             if self._old_images is not None:
                 self._old_images.add(self._loader.image)

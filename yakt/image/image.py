@@ -14,6 +14,7 @@ from yakt.errors import CodecError, ReplayError
 from yakt.image.acl_table import AclTable
 from yakt.image.bounded_tables import ClosedBrokerTable, RequestTable
 from yakt.image.circumstances import ZK_MIGRATION, Circumstances
+from yakt.image.packed_partitions import PackedPartitions
 from yakt.image.partition_table import PartitionTable, PinnedPartitions
 from yakt.image.recent_changes import RecentChanges
 from yakt.image.replay import REPLAY
@@ -52,9 +53,10 @@ class MetadataImage(State):
     clock is wrong, or jumps, makes nothing expire. It stands still while nothing is written.
 
     A `lenient` image is that of a node that only reads. It skips each record that is unknown or does not fit.
+    A `packed` one keeps its partitions in less memory, and is slower: see `yakt.image.packed_partitions`.
     """
 
-    def __init__(self, *, lenient: bool = False) -> None:
+    def __init__(self, *, lenient: bool = False, packed: bool = False) -> None:
         self.is_lenient = lenient
         self.skipped = 0
         """How many records were skipped. If any were, the image may differ from the cluster's metadata."""
@@ -102,7 +104,8 @@ class MetadataImage(State):
         self.topic_names = table("topic id")
         self.topics_by_metric_name = table("metric name")
         self.directories = table("directory")
-        self.partitions = self.partition_table = PartitionTable(journal)
+        partitions = PackedPartitions(journal, self.topic_names.get) if packed else PartitionTable(journal)
+        self.partitions = self.partition_table = partitions
         self.configs = table("config", hash_config, watched=True)
         self.quotas = table("quota", hash_record_row, watched=True)
         self.next_producer_id = table("producer ids", hash_next_producer_id)

@@ -16,7 +16,8 @@ class OldImages:
 
     def add(self, image: MetadataImage) -> None:
         """Leave it to `free_slice` to free the rows of this image, which may still be used and changed."""
-        self._kept += [(ref(table), contents) for table in image.tables for contents in table.contents()]
+        tables = (table for table in image.tables if table is not image.brokers)  # sentences about changes need those
+        self._kept += [(ref(table), contents) for table in tables for contents in table.contents()]
 
     def free_slice(self) -> bool:
         """Free some rows. Returns whether there may be more to free."""
@@ -25,6 +26,6 @@ class OldImages:
             if table() is None:
                 while contents and room > 0:
                     _, value = contents.popitem()
-                    room -= len(value) if type(value) is list else 1
+                    room -= len(value) if type(value) in (list, dict) else 1
         self._kept = [(table, contents) for table, contents in self._kept if contents or table() is not None]
         return room <= 0

@@ -139,12 +139,16 @@ class PartitionTable(Table[PartitionKey, PartitionRow], Partitions):
         """The length of `of_broker`, without making the list."""
         return len(self._by_broker.get(broker_id, ())) - self._stale.get(broker_id, 0)
 
+    def of_broker_by_name(self, broker_id: int) -> Iterable[PartitionRow]:
+        """`of_broker`, by topic and number."""
+        return sorted(self.of_broker(broker_id), key=lambda row: (row.topic, row.partition))
+
     def keys_having(self, condition: int) -> dict[PartitionKey, None]:
         """The index itself: do not change it, or keep it while the table changes."""
         return self._by_condition[condition]
 
     def having(self, condition: int) -> list[PartitionRow]:
-        return [self.items[key] for key in self._by_condition[condition]]
+        return [self.items[key] for key in self.keys_having(condition)]
 
 
 def _keys_of(base: PartitionTable, differing: Collection[PartitionKey], broker_id: int) -> Collection[PartitionKey]:

@@ -133,8 +133,9 @@ class SnapshotLoader:
         control: Iterable[ControlRecord] = (),
         *,
         lenient: bool = False,
+        packed: bool = False,
     ) -> None:
-        self.image = MetadataImage(lenient=lenient)
+        self.image = MetadataImage(lenient=lenient, packed=packed)
         """It is not complete before `finish`."""
         self.image.take_control(control)
         self.image.begin_batch(timestamp_ms)

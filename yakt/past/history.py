@@ -3,12 +3,12 @@
 Both are made by replaying the log on a scratch image: only the records that the index finds for a question about a few
 things, and all of them otherwise. There is one reader at a time, and it draws on `yakt.budget`, so that commits
 are not delayed. A whole scratch image is kept for a while, because the next query is often about a later
-offset and can go on from there.
+offset and can go on from there. There is only one, its partitions are packed, and it is given up if memory runs short.
 """
 
 from collections.abc import AsyncGenerator, AsyncIterator, Sequence
 from contextlib import aclosing, asynccontextmanager
-from typing import Protocol
+from typing import Any, Protocol
 from weakref import ref
 
 import attrs
@@ -18,16 +18,17 @@ from yakt import budget
 from yakt.batch import SnapshotHeader
 from yakt.errors import RefusedError
 from yakt.ids import Offset, OffsetAndEpoch
-from yakt.image.from_log import SnapshotImage
+from yakt.image.from_log import SLICE_RECORDS, SnapshotImage
 from yakt.image.image import MetadataImage
 from yakt.image.old_images import OldImages
-from yakt.image.tables import Change
+from yakt.image.tables import Change, Table
 from yakt.logger import logger
 from yakt.metadata import errors
 from yakt.metadata.codec import decode_pieces
 from yakt.metadata.moments import Moment, Time
 from yakt.metadata.tags import OriginReader
 from yakt.past.index import READ_BYTES, PastIndex
+from yakt.past.memory_room import check_room
 from yakt.past.pieces import PIECE_RECORDS
 from yakt.past.record_times import first_at
 from yakt.past.selected import SelectedReader, Step
@@ -37,6 +38,8 @@ from yakt.wire.batch import timestamp_ms
 
 CHUNK_CHANGES = 20_000
 """How many changes are read for a watcher before another reader may go on."""
+ROOM_RECORDS = 20_000
+"""After so many records, some megabytes, a scratch image grows only if there is memory left."""
 IDLE_S = 30.0
 """How long the scratch image is kept for the next query."""
 QUIET_S = 2.0
@@ -73,6 +76,7 @@ class History:
         """The scratch image that the last reader left. It ends with a whole operation; see `_keep`."""
         self._index: tuple[ref[MetadataImage], PastIndex] | None = None
         self._used = trio.Event()
+        self._unchecked_records = 0
         self._is_idle_work = False
         """Whether the task that has the turn works for nobody."""
 
@@ -296,7 +300,8 @@ class History:
                             break
                 at = image.end_offset
                 self._keep(image)
-            yield found, at
+                del image
+            yield _without_rows(found), at
 
     # --- the scratch image --------------------------------------------------------------------------------------------
 
@@ -306,19 +311,10 @@ class History:
 
     async def _scratch(self, at: int) -> MetadataImage:
         """An image that ends at `at`, or with the last batch before it; the caller may change it."""
-        base = self._base(at)
-        kept, self._kept = self._kept, None
-        lowest = max(self.start_offset, 0 if base is None else base.offset)
-        if kept is not None and lowest <= kept.end_offset <= at:
-            image = kept
-        else:
-            del kept
-            if base is None:
-                image = MetadataImage(lenient=self.present.is_lenient)
-                self._loader.old_images.add(image)
-            else:
-                image = await self._load(base)
-            image.recent_changes.recording = False
+        image, self._kept = self._kept, None
+        if image is None or not self.start_of_span(at + 1) <= image.end_offset <= at:
+            del image
+            image = await self._load(at)
         async for _ in self._replay(image, at, whole=True):
             pass
         return image
@@ -328,13 +324,33 @@ class History:
         ids = [snapshot_id for snapshot_id, _ in self._store.snapshots if snapshot_id.offset <= at]
         return max(ids, default=None, key=lambda snapshot_id: snapshot_id.offset)
 
-    async def _load(self, snapshot_id: OffsetAndEpoch) -> MetadataImage:
-        """The image of a snapshot. Raises StorageError if the snapshot is damaged."""
-        batches = self._store.snapshot_batches(snapshot_id)
-        loading = SnapshotImage(snapshot_id, batches, self._loader.old_images, lenient=self.present.is_lenient)
-        while loading.load_slice():
+    async def _load(self, at: int) -> MetadataImage:
+        """A new image, of the last snapshot at or below `at`. Raises StorageError if that is damaged."""
+        old_images, is_lenient = self._loader.old_images, self.present.is_lenient
+        while old_images.free_slice():  # so that there is never more than one
             await budget.wait(budget.BULK)
-        return loading.image
+        self._unchecked_records = 0
+        base = self._base(at)
+        if base is None:
+            image = MetadataImage(lenient=is_lenient, packed=True)
+            old_images.add(image)
+        else:
+            loading = SnapshotImage(
+                base, self._store.snapshot_batches(base), old_images, lenient=is_lenient, packed=True
+            )
+            while loading.load_slice():
+                await self._grew(SLICE_RECORDS)
+            image = loading.image
+        image.recent_changes.recording = False
+        return image
+
+    async def _grew(self, records: int) -> None:
+        """The scratch image has taken so many more records. Raises RefusedError if it would starve the node."""
+        self._unchecked_records += records
+        if self._unchecked_records >= ROOM_RECORDS:
+            self._unchecked_records = 0
+            check_room()
+        await budget.wait(budget.BULK)
 
     async def _replay(
         self, image: MetadataImage, end_offset: int, *, whole: bool = False
@@ -364,10 +380,20 @@ class History:
                     )
                     steps.append(Step(at, time_ms, changes, whose, image.end_offset == batch.end_offset))
                     at += len(records)
-                    await budget.wait(budget.BULK)
+                    await self._grew(len(records))
                 for step in steps:
                     yield step
                     await budget.wait(budget.BULK)
+
+
+def _without_rows(changes: list[Change]) -> list[Change]:
+    """Let changes refer to empty tables, so that a slow watcher does not keep a whole scratch image alive."""
+    empty: dict[str, Table[Any, Any]] = {}
+    for change in changes:
+        if (noun := change.table.noun) not in empty:
+            empty[noun] = Table(noun, change.table.journal, watched=True)
+        change.table = empty[noun]
+    return changes
 
 
 def _between(step: Step, since: int, end_offset: int) -> Step:

@@ -170,7 +170,7 @@ def _partitions_after(
     """
     broker_id = query.leader if query.broker is None else query.broker
     if broker_id is not None and query.topic is None:
-        rows = sorted(image.partitions.of_broker(broker_id), key=lambda row: (row.topic, row.partition))
+        rows = image.partition_table.of_broker_by_name(broker_id)
         yield from (row for row in rows if after is None or (row.topic, row.partition) > after)
         return
     counts = image.partition_table.counts

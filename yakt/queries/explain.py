@@ -3,6 +3,7 @@
 Each line is a sentence or two, or `Type: ` followed by a command.
 """
 
+import heapq
 import re
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from typing import Protocol
@@ -17,6 +18,7 @@ from yakt.image.effective_configs import (
     effective_topic_config,
     is_unclean_election_allowed,
 )
+from yakt.image.image import MetadataImage
 from yakt.image.lookups import find_partition
 from yakt.image.state import State
 from yakt.metadata import errors
@@ -108,7 +110,7 @@ class OutsideContext(ExplainContext, frozen=True, kw_only=True):
         return iter(())
 
 
-def entity(state: State, context: ExplainContext, subject: Entity | TopicPartition) -> list[str]:
+def entity(state: MetadataImage, context: ExplainContext, subject: Entity | TopicPartition) -> list[str]:
     """EXPLAIN of a partition or a broker. Raises RefusedError if there is none."""
     if isinstance(subject, TopicPartition):
         return partition(state, context, subject.topic, subject.partition)
@@ -412,7 +414,7 @@ def _registration(context: ExplainContext, broker_id: int, closed: ClosedBroker 
     return f"BROKER REGISTER {broker_id} host={as_word(closed.host)} port={closed.port}"
 
 
-def broker(state: State, context: ExplainContext, broker_id: int) -> list[str]:
+def broker(state: MetadataImage, context: ExplainContext, broker_id: int) -> list[str]:
     """Explain whether a broker is alive, since when and why; its session, and the partitions that it holds.
 
     Raises RefusedError for a broker that was never registered.
@@ -431,7 +433,7 @@ def broker(state: State, context: ExplainContext, broker_id: int) -> list[str]:
     return _in_its_time(context, lines)
 
 
-def _broker(state: State, context: ExplainContext, row: BrokerRow) -> Iterator[str]:
+def _broker(state: MetadataImage, context: ExplainContext, row: BrokerRow) -> Iterator[str]:
     point = row.end_points[0] if row.end_points else None
     address = f"{point.host}:{point.port}" if point is not None else "no address"
     rack = f", rack {row.rack}" if row.rack is not None else ""
@@ -514,19 +516,19 @@ def _session(context: ExplainContext, row: BrokerRow) -> Iterator[str]:
         yield f"Its session lasts {length} from each heartbeat, and ends in {duration(left_s)} if no other arrives."
 
 
-def _replicas(state: State, context: ExplainContext, broker_id: int) -> Iterator[str]:
+def _replicas(state: MetadataImage, context: ExplainContext, broker_id: int) -> Iterator[str]:
     """How many replicas the broker has, and those that have a problem."""
-    rows = list(state.partitions.of_broker(broker_id))
-    if not rows:
+    counts, held = state.partition_table.counts, state.partition_table.count_of(broker_id)
+    if not held:
         yield "It holds no replica."
         return
-    leads = sum(row.leader == broker_id for row in rows)
-    in_sync = [row for row in rows if broker_id in row.isr]
-    behind = [row for row in rows if broker_id not in row.isr]
-    waiting = [row for row in in_sync if row.leader == NO_LEADER]
+    short = (row for rows in counts.under_replicated.values() for row in rows.values())
+    behind = [row for row in short if broker_id in row.replicas and broker_id not in row.isr]
+    waiting = [row for rows in counts.leaderless.values() for row in rows.values() if broker_id in row.isr]
+    leads, in_sync = counts.led[broker_id], held - len(behind)
     yield (
-        f"It holds {len(rows)} replica{'s'[: len(rows) != 1]}, of which {leads} lead{'s'[: leads == 1]} and "
-        f"{len(in_sync)} {'is' if len(in_sync) == 1 else 'are'} in sync."
+        f"It holds {held} replica{'s'[: held != 1]}, of which {leads} lead{'s'[: leads == 1]} and "
+        f"{in_sync} {'is' if in_sync == 1 else 'are'} in sync."
     )
     if waiting:
         yield f"Without a leader until this broker leads: {_names(context, waiting)}."
@@ -537,8 +539,8 @@ def _replicas(state: State, context: ExplainContext, broker_id: int) -> Iterator
 
 
 def _first_names(context: ExplainContext, rows: Sequence[PartitionRow]) -> list[str]:
-    seen = sorted((row.topic, row.partition, row.name) for row in rows if context.viewer.sees_topic(row.topic))
-    return [name for _, _, name in seen[:NAMES_MAX]]
+    seen = ((row.topic, row.partition) for row in rows if context.viewer.sees_topic(row.topic))
+    return [f"{topic}:{number}" for topic, number in heapq.nsmallest(NAMES_MAX, seen)]
 
 
 def _names(context: ExplainContext, rows: Sequence[PartitionRow]) -> str:
