@@ -22,7 +22,7 @@ from yakt.metadata.request import Options
 from yakt.metadata.tags import OriginTag, with_origin
 from yakt.past import history, log_queries, pieces
 from yakt.past.history import History
-from yakt.past.index_format import BatchMark, Frames, Stretch
+from yakt.past.index_format import BatchMark, Frames, IndexEntry
 from yakt.queries.selection import BROKERS, EVERYTHING, digest, keys_of
 from yakt.storage import store as storage
 from yakt.wire.batch import seal, seal_control
@@ -245,10 +245,10 @@ def test_the_keys_of_partitions_are_found_without_decoding():
 def test_the_bytes_are_those_of_the_specification():
     """If this fails because keys have changed, raise `index_format.VERSION`."""
     batch = RecordBatch(5, 1, 1, *seal([encode(r.TopicRecord("t", ID))], 1))
-    stretch = Stretch(None, 5, 6, [BatchMark(5, 1, batch.crc)], list(pieces.cut(batch, 5, lenient=False)))
-    data = Frames(lenient=False).encode(stretch)
+    entry = IndexEntry(None, 5, 6, [BatchMark(5, 1, batch.crc)], list(pieces.cut(batch, 5, lenient=False)))
+    data = Frames(lenient=False).encode(entry)
     assert data.hex(" ") in " ".join((Path(storage.__file__).parent / "FORMAT.md").read_text().split()), data.hex(" ")
-    assert list(Frames(lenient=False).decode(data)) == [stretch]
+    assert list(Frames(lenient=False).decode(data)) == [entry]
     assert list(Frames(lenient=True).decode(data)) == []
     assert not any(list(Frames(lenient=False).decode(data[:size])) for size in range(len(data)))
     assert (digest(BROKERS), digest(EVERYTHING), digest(("user", "ä"))) == (74793602, 4277770672, 3677727751)

@@ -611,6 +611,7 @@ async def test_log_during_which_the_log_is_trimmed_is_refused_as_compacted(
     nursery: trio.Nursery, autojump_clock: object, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(admin, "LOG_READ_BYTES", 1)
+    pause_after_each_piece(monkeypatch)
     client = await live(Cluster(size=1, trio_clock=True, limits=SMALL), nursery)
     for _ in range(2):
         for number in range(200):

@@ -21,9 +21,9 @@ from yakt.ids import Offset, OffsetAndEpoch
 from yakt.logger import logger
 from yakt.metadata import errors
 from yakt.past import pieces
-from yakt.past.index_format import BatchMark, Frames, Stretch
+from yakt.past.index_format import BatchMark, Frames, IndexEntry
 from yakt.past.pieces import NO_OP_SIZE, Piece
-from yakt.past.service_store import OwnStore, ServiceStore
+from yakt.past.service_store import IndexedStore, ServiceStore
 from yakt.wire.batch import LENGTH_END, batch_size, read_batch
 
 READ_BYTES = 64 * 1024
@@ -39,47 +39,47 @@ class PastIndex:
 
     def __init__(self, store: ServiceStore, pause: Callable[[], Awaitable[None]], *, lenient: bool) -> None:
         self._store = store
-        self._own = store if isinstance(store, OwnStore) else None
+        self._own = store if isinstance(store, IndexedStore) else None
         self._pause = pause
         self._is_lenient = lenient
-        self._log: list[Stretch] = []
+        self._log: list[IndexEntry] = []
         """In the order of their offsets. There may be gaps between them."""
         self._whole_to = 0
         """The kept log has no gap below this offset."""
-        self._snapshots: dict[OffsetAndEpoch, list[Stretch]] = {}
+        self._snapshots: dict[OffsetAndEpoch, list[IndexEntry]] = {}
         """Each from its first byte on, without a gap."""
         self._unchecked: set[OffsetAndEpoch] = set()
-        """Snapshots whose stretches come from the file, and were not compared with them yet."""
+        """Snapshots whose entries come from the file, and were not compared with them yet."""
         self._is_loaded = self._own is None
         self._frames: Frames | None = None
         """Those of the file; None if it has to be written anew."""
-        self._unsaved: list[Stretch] = []
+        self._unsaved: list[IndexEntry] = []
 
     async def log_pieces(self, start: int, end: int) -> AsyncGenerator[Piece, None]:
         """The pieces with records in `[start, end)`, in order. A batch begins at `start`, and `end` is committed."""
         while start < end:
-            stretch = self._stretch_at(start) or await self._index_log(start, end)
-            for piece in stretch.pieces:
+            entry = self._entry_at(start) or await self._index_log(start, end)
+            for piece in entry.pieces:
                 if piece.end > start and piece.start < end:
                     yield piece
-            start = stretch.end
+            start = entry.end
             await self._pause()
 
     def is_without_changes(self, start: int, end: int) -> bool:
         """Whether `[start, end)` is already known to have no piece."""
         while start < end:
-            stretch = self._stretch_at(start)
-            if stretch is None or any(piece.end > start and piece.start < end for piece in stretch.pieces):
+            entry = self._entry_at(start)
+            if entry is None or any(piece.end > start and piece.start < end for piece in entry.pieces):
                 return False
-            start = stretch.end
+            start = entry.end
         return True
 
     async def snapshot_pieces(self, snapshot_id: OffsetAndEpoch) -> AsyncGenerator[Piece, None]:
         """All pieces of a snapshot. Raises CodecError if it is damaged."""
         while await self._index_snapshot(snapshot_id):
             pass
-        for stretch in self._snapshots[snapshot_id]:
-            for piece in stretch.pieces:
+        for entry in self._snapshots[snapshot_id]:
+            for piece in entry.pieces:
                 yield piece
             await self._pause()
 
@@ -96,8 +96,8 @@ class PastIndex:
     async def grow(self, end: int) -> bool:
         """Index a little of what is missing below `end`. Returns False if nothing is, or only the last few records."""
         self._whole_to = max(self._whole_to, self._store.start_offset)
-        while (stretch := self._stretch_at(self._whole_to)) is not None:
-            self._whole_to = stretch.end
+        while (entry := self._entry_at(self._whole_to)) is not None:
+            self._whole_to = entry.end
         if self._whole_to + pieces.PIECE_RECORDS < end:
             await self._index_log(self._whole_to, end)
             return True
@@ -123,16 +123,16 @@ class PastIndex:
         """Take over from the file what is still true, unless that was done before. If this is cancelled, it is not."""
         if self._is_loaded or self._own is None:
             return
-        frames, log, snapshots = Frames(lenient=self._is_lenient), [], dict[OffsetAndEpoch, list[Stretch]]()
+        frames, log, snapshots = Frames(lenient=self._is_lenient), [], dict[OffsetAndEpoch, list[IndexEntry]]()
         try:
             data = self._own.index_file.read()
         except OSError:
             data = b""  # `save` says what is wrong, if it cannot replace the file
-        for stretch in frames.decode(data):
-            if stretch.snapshot_id is None:
-                log.append(stretch)
+        for entry in frames.decode(data):
+            if entry.snapshot_id is None:
+                log.append(entry)
             else:
-                snapshots.setdefault(stretch.snapshot_id, []).append(stretch)
+                snapshots.setdefault(entry.snapshot_id, []).append(entry)
             await self._pause()
         log.sort(key=_END)
         is_true = frames.size == len(data)
@@ -147,33 +147,33 @@ class PastIndex:
 
     async def save(self) -> None:
         """Bring the file up to date. Raises OSError; then there is no file, so that it takes no room from the log."""
-        frames, stretches, self._frames, self._unsaved = self._frames, self._unsaved, None, []
+        frames, entries, self._frames, self._unsaved = self._frames, self._unsaved, None, []
         if self._own is None:
             return
-        if frames is None or (stretches and self._own.index_file.size() != frames.size):
+        if frames is None or (entries and self._own.index_file.size() != frames.size):
             self._own.index_file.remove()
             frames = Frames(lenient=self._is_lenient)
-            stretches = [*self._log, *(one for some in self._snapshots.values() for one in some)]
+            entries = [*self._log, *(one for some in self._snapshots.values() for one in some)]
         try:
-            for stretch in stretches:
-                self._own.index_file.write(frames.size, frames.encode(stretch))
+            for entry in entries:
+                self._own.index_file.write(frames.size, frames.encode(entry))
                 await self._pause()
         except OSError:
             self._own.index_file.remove()
             raise
         self._frames = frames
 
-    def _is_in_log(self, store: OwnStore, stretch: Stretch) -> bool:
-        if not store.start_offset < stretch.end <= store.end_offset:
+    def _is_in_log(self, store: IndexedStore, entry: IndexEntry) -> bool:
+        if not store.start_offset < entry.end <= store.end_offset:
             return False
-        last = store.read(Offset(stretch.end - 1), Offset(stretch.end), 1)[0]
-        return stretch.marks == [BatchMark(last.base_offset, last.leader_epoch, last.crc)]
+        last = store.read(Offset(entry.end - 1), Offset(entry.end), 1)[0]
+        return entry.marks == [BatchMark(last.base_offset, last.leader_epoch, last.crc)]
 
     async def _check_snapshot(self, snapshot_id: OffsetAndEpoch) -> None:
-        for stretch in self._snapshots[snapshot_id]:
+        for entry in self._snapshots[snapshot_id]:
             with self._unless_deleted(snapshot_id):
-                heads = [self._store.read_snapshot(snapshot_id, mark.at, HEAD_SIZE) for mark in stretch.marks]
-            if [int.from_bytes(head[-4:]) for head in heads] != [mark.crc for mark in stretch.marks]:
+                heads = [self._store.read_snapshot(snapshot_id, mark.at, HEAD_SIZE) for mark in entry.marks]
+            if [int.from_bytes(head[-4:]) for head in heads] != [mark.crc for mark in entry.marks]:
                 self._snapshots[snapshot_id], self._frames = [], None
                 break
             await self._pause()
@@ -181,11 +181,11 @@ class PastIndex:
 
     # --- indexing. A step that is cancelled adds nothing.
 
-    def _stretch_at(self, offset: int) -> Stretch | None:
+    def _entry_at(self, offset: int) -> IndexEntry | None:
         place = bisect_right(self._log, offset, key=_END)
         return self._log[place] if place < len(self._log) and self._log[place].start <= offset else None
 
-    async def _index_log(self, start: int, end: int) -> Stretch:
+    async def _index_log(self, start: int, end: int) -> IndexEntry:
         """Index the first batches of the gap at `start`."""
         if start < self._store.start_offset:
             raise errors.offset_compacted(self._store.start_offset)
@@ -207,12 +207,12 @@ class PastIndex:
                     may_join = is_whole
             for piece in found:
                 piece.drop_repeated_digests()
-        stretch = Stretch(
+        entry = IndexEntry(
             None, start, last.end_offset, [BatchMark(last.base_offset, last.leader_epoch, last.crc)], found
         )
-        self._log.insert(place, stretch)
-        self._unsaved.append(stretch)
-        return stretch
+        self._log.insert(place, entry)
+        self._unsaved.append(entry)
+        return entry
 
     def _last_no_op(self, start: int, end: int) -> RecordBatch | None:
         """The last batch of a long run of NoOps that begins at `start`. The others are not even cut apart."""
@@ -226,22 +226,22 @@ class PastIndex:
         """Index the next batches of a snapshot. Returns False if there are none."""
         if snapshot_id in self._unchecked:
             await self._check_snapshot(snapshot_id)
-        stretches = self._snapshots.setdefault(snapshot_id, [])
-        start = stretches[-1].end if stretches else 0
+        entries = self._snapshots.setdefault(snapshot_id, [])
+        start = entries[-1].end if entries else 0
         with self._unless_deleted(snapshot_id):
             stop = min(start + READ_BYTES, self._store.snapshot_size(snapshot_id))
         if start >= stop:
             return False
-        stretch = Stretch(snapshot_id, start, start, [], [])
-        while stretch.end < stop:
-            batch = self.snapshot_batch(snapshot_id, stretch.end)
+        entry = IndexEntry(snapshot_id, start, start, [], [])
+        while entry.end < stop:
+            batch = self.snapshot_batch(snapshot_id, entry.end)
             for piece in await self._pieces_of(batch, 0):
-                piece.file_position = stretch.end
-                stretch.pieces.append(piece)
-            stretch.marks.append(BatchMark(stretch.end, batch.leader_epoch, batch.crc))
-            stretch.end += batch.size
-        stretches.append(stretch)
-        self._unsaved.append(stretch)
+                piece.file_position = entry.end
+                entry.pieces.append(piece)
+            entry.marks.append(BatchMark(entry.end, batch.leader_epoch, batch.crc))
+            entry.end += batch.size
+        entries.append(entry)
+        self._unsaved.append(entry)
         return True
 
     async def _pieces_of(self, batch: RecordBatch, base_offset: int) -> list[Piece]:

@@ -24,7 +24,7 @@ class BatchMark(NamedTuple):
     crc: int
 
 
-class Stretch(msgspec.Struct, array_like=True):
+class IndexEntry(msgspec.Struct, array_like=True):
     """What was indexed in one step: offsets `[start, end)` of the log, or these bytes of a snapshot."""
 
     snapshot_id: OffsetAndEpoch | None
@@ -35,7 +35,7 @@ class Stretch(msgspec.Struct, array_like=True):
     pieces: list[Piece]
 
 
-_DECODER = msgspec.msgpack.Decoder(Stretch)
+_DECODER = msgspec.msgpack.Decoder(IndexEntry)
 
 
 class Frames:
@@ -49,22 +49,22 @@ class Frames:
         self.size = 0
         """Of all frames so far."""
 
-    def encode(self, stretch: Stretch) -> bytes:
+    def encode(self, entry: IndexEntry) -> bytes:
         """The next frame."""
-        body = msgspec.msgpack.encode(stretch)
+        body = msgspec.msgpack.encode(entry)
         self._crc, self.size = zlib.crc32(body, self._crc), self.size + _HEAD.size + len(body)
         return _HEAD.pack(len(body), self._crc) + body
 
-    def decode(self, data: bytes) -> Iterator[Stretch]:
-        """The stretches in a whole file, up to the first frame that is incomplete, damaged or of another version."""
+    def decode(self, data: bytes) -> Iterator[IndexEntry]:
+        """The entries in a whole file, up to the first frame that is incomplete, damaged or of another version."""
         while (start := self.size + _HEAD.size) <= len(data):
             length, crc = _HEAD.unpack_from(data, self.size)
             body = data[start : start + length]
             if zlib.crc32(body, self._crc) != crc:
                 return
             try:
-                stretch = _DECODER.decode(body)
+                entry = _DECODER.decode(body)
             except msgspec.DecodeError:
                 return
             self._crc, self.size = crc, start + length
-            yield stretch
+            yield entry

@@ -36,7 +36,7 @@ class ServiceStore(Protocol):
 
 
 @runtime_checkable
-class OwnStore(ServiceStore, Protocol):
+class IndexedStore(ServiceStore, Protocol):
     """A store on a directory that this process may write to."""
 
     @property

@@ -28,7 +28,7 @@ HANDSHAKES_PER_HOST_MAX = 16
 """The same, from one host."""
 
 
-class Handshakes:
+class AwaitedHellos:
     """Counts the accepted connections that have not finished their hello, by host."""
 
     def __init__(self) -> None:
@@ -48,14 +48,14 @@ class Handshakes:
                 del self._by_host[host]
 
 
-async def serve_accepted(end: LocalEnd, handshakes: Handshakes, stream: trio.abc.Stream) -> None:
+async def serve_accepted(end: LocalEnd, hellos: AwaitedHellos, stream: trio.abc.Stream) -> None:
     """Exchange hellos on an accepted connection, and serve it if it comes from a member."""
     host, address = remote_address(stream)
     keep_alive(stream)
     async with AsyncExitStack() as closing:
         closing.push_async_exit(stream)
         try:
-            with handshakes.one_more(host):
+            with hellos.one_more(host):
                 connection = await _greet(end, stream, closing)
         except trio.TooSlowError:
             _refuse(end, host, address, f"no hello within {end.limits.hello_timeout_s:g} s")

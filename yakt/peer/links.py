@@ -24,7 +24,7 @@ import trio
 
 from yakt.ids import NodeId
 from yakt.peer import codec
-from yakt.peer.accepting import Handshakes, serve_accepted
+from yakt.peer.accepting import AwaitedHellos, serve_accepted
 from yakt.peer.addresses import Member, Members
 from yakt.peer.connection import (
     DEFAULT_LIMITS,
@@ -155,7 +155,7 @@ class Links:
             for node, member in self.members.items():
                 self.members.dial_if_named(node, member)
             nursery.start_soon(_prepare_codecs)
-            serve = partial(serve_accepted, self._end, Handshakes())
+            serve = partial(serve_accepted, self._end, AwaitedHellos())
             await trio.serve_listeners(serve, list(listeners), handler_nursery=nursery)
 
 

@@ -43,6 +43,9 @@ async def test_a_controller_of_kafka_starts_on_the_directory_of_a_restored_node(
         await restore(node, tmp_path / "backup")
         await start(cluster, 1)
         await ok(node, "CONFIG SET broker/ message.max.bytes=888000 timeout=60000")
+        with trio.fail_after(60):
+            while not (data / fmt.INDEX).exists():  # noqa: ASYNC110
+                await trio.sleep(0.1)
     segment = max((data / fmt.LOG_DIRECTORY).glob("*.log"))
     shutil.copy(segment, data / fmt.truncated_name(1, Offset(int(segment.stem))))  # a lone node never truncates
     assert {"yakt.voters", "yakt.history", "yakt.high-watermark"} <= {path.name for path in data.iterdir()}
