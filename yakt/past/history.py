@@ -7,7 +7,7 @@ offset and can go on from there. There is only one, its partitions are packed, a
 """
 
 from collections.abc import AsyncGenerator, AsyncIterator, Sequence
-from contextlib import aclosing, asynccontextmanager
+from contextlib import aclosing, asynccontextmanager, suppress
 from typing import Any, Protocol
 from weakref import ref
 
@@ -102,20 +102,23 @@ class History:
             await self._drop_unused()
 
     async def _index_while_quiet(self) -> None:
+        is_quiet = False  # until that is known; the file is read meanwhile, so that the first question finds it
         while True:
-            before = self.end_offset
-            await trio.sleep(QUIET_S)
-            until = trio.current_time() + QUIET_S
+            before, until = self.end_offset, trio.current_time() + QUIET_S
             try:
-                if self.end_offset - before < QUIET_RECORDS:
-                    while trio.current_time() < until and await self.grow_index():
+                with suppress(RefusedError):  # what was being indexed has been deleted
+                    while is_quiet and trio.current_time() < until and await self.grow_index():
                         pass
-                await self.save_index()
-            except RefusedError:
-                pass  # what was being indexed has been deleted
             except Exception as exc:
-                logger.warning("the index of the past is not kept, so questions about it may be slow", reason=repr(exc))
-                await trio.sleep(RETRY_S)
+                logger.warning("the past cannot be indexed, so questions about it may be slow", reason=repr(exc))
+                until += RETRY_S
+            try:
+                await self.save_index()
+            except Exception as exc:
+                logger.warning("the index of the past is not saved, so a restart has to rebuild it", reason=repr(exc))
+                until += RETRY_S
+            await trio.sleep_until(until)
+            is_quiet = self.end_offset - before < QUIET_RECORDS
 
     async def grow_index(self) -> bool:
         """Index a little. Returns whether more may be left."""
@@ -327,7 +330,7 @@ class History:
     async def _load(self, at: int) -> MetadataImage:
         """A new image, of the last snapshot at or below `at`. Raises StorageError if that is damaged."""
         old_images, is_lenient = self._loader.old_images, self.present.is_lenient
-        while old_images.free_slice():  # so that there is never more than one
+        while old_images.free_slice():  # the scratch image before this one
             await budget.wait(budget.BULK)
         self._unchecked_records = 0
         base = self._base(at)
