@@ -31,7 +31,7 @@ What happens to nodes:
     keep 1 / roll_back 1           copy the disk of node 1; put that copy back while the node is down
     recover 1                      node 1, which is down, becomes the only voter of a new history
     unname 1                       the history of node 1 has no name, as after an earlier release
-    restore 1                      node 1, which is down, gets a new disk with a backup
+    restore 1                      node 1, which is down, gets a new disk with a backup, and the voters of its file
     hang 1 / block 1 300ms         the syncs of node 1 last until `flush 1`; its last step has waited for the disk
     probe 1                        node 1 starts a sync of no records
     bytes 1 -> 2                   a part of a response of node 1 arrives at node 2
@@ -430,8 +430,8 @@ class ScriptedCluster:
 
     def do_restore(self, number: str) -> None:
         node = self._node(number)
-        node.disk = Disk(life=chr(ord(node.disk.life) + 1), voters=self.voters)
-        self._begin_history(node, b"restored-history")
+        node.disk = Disk(life=chr(ord(node.disk.life) + 1), voters=node.configured or self.voters)
+        self._begin_history(node, b"from-monday-%04d" % len(node.disk.voters))
 
     def _begin_history(self, node: Node, name: bytes) -> None:
         disk = node.disk

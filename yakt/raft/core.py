@@ -49,6 +49,7 @@ from yakt.raft.events import (
     Blocked,
     BytesArrived,
     Event,
+    FileChanged,
     Flushed,
     LinkLost,
     LinkOpened,
@@ -99,7 +100,7 @@ from yakt.raft.roles import (
     Role,
     Unattached,
 )
-from yakt.raft.trust.rules import OwnStanding
+from yakt.raft.trust.rules import SIDELINED
 from yakt.raft.trust.state import Trust
 from yakt.raft.voters import VoterSet
 
@@ -172,7 +173,9 @@ class RaftCore:
         if quorum.high_watermark > 0:
             effects.add(Commit(quorum.high_watermark))
         if quorum.is_voter and not quorum.voters.others:
-            if quorum.log.end_offset == 0 and quorum.config.founding_wait and isinstance(quorum.role, Unattached):
+            log = quorum.log
+            is_new = not log.end_offset or (log.end_offset == log.start_offset and not quorum.voters.is_in_log)
+            if is_new and quorum.config.founding_wait and isinstance(quorum.role, Unattached):
                 quorum.role.deadline = Instant(now + quorum.config.founding_wait)
             else:
                 vote.start_election(quorum, effects)
@@ -206,7 +209,7 @@ class RaftCore:
             self._propose(effects, event)
         else:
             self._take_rare(effects, event)
-            if quorum.trust.own is OwnStanding.SECOND_CLUSTER:
+            if quorum.trust.own in SIDELINED:
                 transitions.become_observer(quorum, effects)
         if voters.record is not voters_before:
             effects.add(ChangeVoters())
@@ -246,6 +249,8 @@ class RaftCore:
                 quorum.pace.is_probing = True
             case RoomChanged(has_room=has_room):
                 quorum.lacks_room = not has_room
+            case FileChanged(voters=voters):
+                quorum.trust.named_in_file = tuple(sorted(voters))
             case Blocked(seconds=seconds):
                 slow_disk.on_blocked(quorum, effects, seconds)
             case VoterRecordsRequested(kraft_version=kraft_version):

@@ -86,6 +86,12 @@ class RoomChanged(msgspec.Struct, frozen=True):
     has_room: bool
 
 
+class FileChanged(msgspec.Struct, frozen=True):
+    """The node's configuration names these voters now. They are only told to the other nodes."""
+
+    voters: tuple[NodeId, ...]
+
+
 class Blocked(msgspec.Struct, frozen=True):
     """The effects of the last step have waited for the disk for so many seconds, and nothing else ran meanwhile."""
 
@@ -202,6 +208,7 @@ RareEvent: TypeAlias = (
     | BytesArrived
     | ProbeStarted
     | RoomChanged
+    | FileChanged
     | Blocked
     | PeerMet
     | StrangerMet

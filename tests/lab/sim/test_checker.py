@@ -526,13 +526,19 @@ def test_s24_a_change_rests_on_a_disk_that_was_lost_before(cluster_with_leader: 
         cluster_with_leader.put(voters(1, 1, 1, 2), 1)
 
 
-def test_a_rollback_excuses_a_second_leader_but_no_vote_that_is_not_durable(cluster: Cluster) -> None:
+def roll_back(cluster: Cluster, node: int) -> None:
+    cluster[node].disk = SimulatedDisk()
+    cluster.checker.disk_rolled_back(cluster[node])
+
+
+def test_a_second_leader_is_excused_only_if_a_disk_that_was_rolled_back_has_voted_again(cluster: Cluster) -> None:
     cluster.elect(1, 1, on=(1, 2))
-    cluster[2].disk = SimulatedDisk()
-    cluster.checker.disk_rolled_back(cluster[2])
-    with caught("S4"):
+    cluster[2].disk.quorum_state = SavedElection(Epoch(1), None, cluster[1].key)
+    roll_back(cluster, 2)
+    with caught("S1"):
+        cluster.elect(3, 1, on=(3,))
+    cluster.checker.saving_election(cluster[2], Epoch(1), cluster[3].key)
+    cluster.checker.became_leader(cluster[3])
+    assert cluster.checker.excuse.startswith("S1 ElectionSafety, since a disk that was rolled back voted in an epoch")
+    with caught("S4"):  # The checks of what a node owes by itself go on.
         cluster.checker.sent(cluster[2], NodeId(3), BeginQuorumEpochRequest(epoch=Epoch(1), leader_id=NodeId(1)), 0)
-    assert cluster.checker.split is None
-    cluster.elect(3, 1, on=(3,))
-    assert cluster.checker.split is not None
-    assert cluster.checker.split.check == "S1 ElectionSafety"

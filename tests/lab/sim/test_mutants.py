@@ -113,6 +113,18 @@ CRASHES_WITHIN_STEPS: Mapping[str, Any] = {
 """A leader crashes between an append and the messages about it, and little else goes wrong."""
 QUIET: Mapping[str, Any] = {"roll_back_every": None, "edit_every": None, "repair_every": None, "wipe_every": None}
 """No directory is touched by anybody but its node."""
+RESTORES: Mapping[str, Any] = {
+    **QUIET,
+    "nodes": 3,
+    "repair_every": 1.0,
+    "change_voters_every": None,
+    "keeps_files": False,
+}
+"""Backups are restored again and again, on one node or on all, and sometimes with a file that names only its node."""
+GROWS: Mapping[str, Any] = {
+    **QUIET, "nodes": 1, "spares": 2, "change_voters_every": 0.1, "wipe_every": 1.0, "crash_all_every": 1.0
+}  # fmt: skip
+"""A cluster begins with one node, grows, and loses power and disks."""
 
 TRUNCATES_ANYTHING: Edit = (
     "yakt/raft/fetch.py",
@@ -608,7 +620,7 @@ MUTANTS = (
             ),
         ),
         checks=frozenset({"S10", "S23"}),
-        shape={**QUIET, "nodes": 1, "spares": 2, "change_voters_every": 0.1, "wipe_every": 1.0, "crash_all_every": 1.0},
+        shape={**GROWS, "keeps_files": False},
     ),
     Mutant(
         name="M54-a-healthy-majority-follows-a-recovered-node",
@@ -621,7 +633,7 @@ MUTANTS = (
         edits=(TRUNCATES_ANYTHING,),
         checks=frozenset({"S10"}),
         first=9,
-        shape={**QUIET, **SCATTERED, "roll_back_every": 0.5},
+        shape={**QUIET, **SCATTERED, "roll_back_every": 0.5, "keeps_files": False},
     ),
     Mutant(
         name="M56-a-leader-whose-disk-hangs-leads-on",
@@ -688,6 +700,42 @@ MUTANTS = (
         checks=frozenset({"S24"}),
         first=35,
         shape={**QUIET, **VOTERS_CHANGE, "wipe_every": 0.2},
+    ),
+    Mutant(
+        name="M70-restores-with-other-voters-have-the-same-name",
+        edits=(("yakt/ops/backup/restored_state.py", "str(sorted(voters))", "str()"),),
+        checks=frozenset({"S23"}),
+        first=4,
+        shape=RESTORES,
+    ),
+    Mutant(
+        name="M71-a-node-that-was-restored-alone-leads-beside-the-others",
+        edits=(("yakt/raft/trust/rules.py", "    return is_same_source and", "    return False and"),),
+        checks=frozenset({"L13"}),
+        seeds=100,
+        first=65,
+        shape={**RESTORES, "core_only": False},
+    ),
+    Mutant(
+        name="M72-the-file-of-the-first-node-stays-as-it-is-when-the-cluster-grows",
+        edits=(("yakt/raft/trust/rules.py", "everybody if len(named) < 3 or is_minority(named, everybody) else ", ""),),
+        checks=frozenset({"S26"}),
+        first=12,
+        shape={**GROWS, "keeps_files": True},
+    ),
+    Mutant(
+        name="M73-the-marks-of-epochs-are-not-compared",
+        edits=(("yakt/raft/log.py", "        if mark and (", "        if False and ("),),
+        checks=frozenset({"S5"}),
+        first=20,
+        seeds=100,
+        shape={**QUIET, **SCATTERED, "roll_back_every": 0.3, "keeps_files": False, "snapshot_every": None},
+    ),
+    Mutant(
+        name="M74-a-recovery-makes-a-fixed-jump",
+        edits=(("yakt/ops/backup/only_voter.py", "again, now_ms)", "again)"),),
+        checks=frozenset({"S25"}),
+        shape=RESTORES,
     ),
     Mutant(
         name="M80-the-leader-does-its-own-work-only-while-no-command-waits",

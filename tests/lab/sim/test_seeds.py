@@ -36,5 +36,10 @@ def test_a_disk_that_is_rolled_back_to_empty_may_lead_alone_if_its_file_says_so(
     check(1504448, 1, "fast")
 
 
+@pytest.mark.parametrize("seed", [2484, 3753])
+def test_a_copy_of_a_candidates_disk_may_win_the_same_election_again(seed: int) -> None:
+    check(seed, 1, "fast")
+
+
 def test_an_observer_is_no_stranger_after_the_first_leader_has_lost_its_first_record() -> None:
     check(1504999, 1, "fast")

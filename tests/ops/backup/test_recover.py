@@ -21,7 +21,7 @@ from yakt.metadata.codec import encode
 from yakt.metadata.records import ControllerEndpoint, FeatureLevelRecord, ProducerIdsRecord, RegisterControllerRecord
 from yakt.ops.backup.only_voter import recovered_state
 from yakt.ops.backup.recover import OLD_LOG, install_recovery
-from yakt.ops.backup.restored_state import EPOCH_JUMP, OFFSET_JUMP, PRODUCER_ID_JUMP, RestoredState
+from yakt.ops.backup.restored_state import CLOCK_ZERO_MS, OFFSET_JUMP, PRODUCER_ID_JUMP, RestoredState
 from yakt.storage.store import Store, open_store
 from yakt.wire import batch as wire
 
@@ -69,26 +69,30 @@ def image_of(log: list[RecordBatch]) -> MetadataImage:
     return image
 
 
+RECOVERED_MS = 1_800_000_000_000
+CLOCK_S = (RECOVERED_MS - CLOCK_ZERO_MS) // 1000
+
+
 def recovery(log: list[RecordBatch], me: ReplicaKey = ME) -> tuple[MetadataImage, RestoredState]:
     image = image_of(log)
-    return image, recovered_state(image, me, Epoch(7), HISTORY)
+    return image, recovered_state(image, me, Epoch(7), HISTORY, RECOVERED_MS)
 
 
 @pytest.mark.parametrize(("kraft_version", "endpoint"), [(0, ("CONTROLLER", "a.local", 7401)), (1, ("C", "h", 1))])
 def test_the_snapshot_of_the_only_voter(kraft_version: int, endpoint: tuple[str, str, int]) -> None:
     log = old_log(kraft_version)
     image, state = recovery(log)
-    assert state.snapshot_id == (7 + EPOCH_JUMP, log[-1].end_offset + OFFSET_JUMP)
-    assert state.epoch == 7 + EPOCH_JUMP
+    assert state.snapshot_id == (CLOCK_S, CLOCK_S * 10**6)
+    assert state.epoch == CLOCK_S
     assert image.quorum_records == (KRaftVersion(1), Voters((Voter(ME.id, ME.directory_id, (Endpoint(*endpoint),)),)))
-    assert image.next_producer_id.get(0).next == PRODUCER_ID_JUMP
+    assert image.next_producer_id.get(0).next == CLOCK_S * 10**6
 
 
 def test_a_cluster_that_was_recovered_before_gives_no_producer_id_twice() -> None:
-    used = 3 * PRODUCER_ID_JUMP + 5000
+    used = 3 * CLOCK_S * 10**6
     crc, body = wire.seal([encode(ProducerIdsRecord(11, 4, used))], 1_700_000_000_000)
     image, _ = recovery([*old_log(), RecordBatch(Offset(3), Epoch(5), 1, crc, body)])
-    assert image.next_producer_id.get(0).next == used + PRODUCER_ID_JUMP
+    assert image.next_producer_id.get(0).next > used + PRODUCER_ID_JUMP
 
 
 def test_a_new_disk_that_had_not_become_a_voter_yet_is_the_one_that_votes() -> None:
@@ -99,8 +103,8 @@ def test_a_new_disk_that_had_not_become_a_voter_yet_is_the_one_that_votes() -> N
 
 def test_brokers_do_not_ignore_recovered_partitions_for_their_old_epochs() -> None:
     image = small_image()
-    recovered_state(image, ME, Epoch(7), HISTORY)
-    assert {(row.leader_epoch, row.partition_epoch) for row in image.partitions.rows()} == {(EPOCH_JUMP, EPOCH_JUMP)}
+    recovered_state(image, ME, Epoch(7), HISTORY, RECOVERED_MS)
+    assert {(row.leader_epoch, row.partition_epoch) for row in image.partitions.rows()} == {(CLOCK_S, CLOCK_S)}
 
 
 def survivors(seed: int) -> list[Callable[[int], int]]:
@@ -191,16 +195,16 @@ def test_the_records_before_the_recovery_can_still_be_read(directory: Path, caps
     assert capsys.readouterr().out == before
 
 
-def test_each_recovery_begins_another_history(directory: Path) -> None:
+def test_a_second_survivor_that_is_recovered_does_not_continue_the_log_of_the_first(directory: Path) -> None:
     copy = shutil.copytree(directory, directory.with_name("copy"))
     found = []
-    for one, again in ((directory, "0"), (copy, "1")):
-        assert cli.main(["recover", str(one), "--only-voter", "--yes", "--again", again]) == 0
+    for one in (directory, copy):
+        assert cli.main(["recover", str(one), "--only-voter", "--yes"]) == 0
         store = open_store(one, "demo", ME.id, lambda: ME.directory_id, voters=OLD_VOTERS)
         found.append(store.recovered)
         store.close()
     assert len({ZERO_UUID, *(recovered.history_id for recovered in found)}) == 3
-    assert [recovered.start_offset for recovered in found] == [3 + OFFSET_JUMP, 3 + 2 * OFFSET_JUMP]
+    assert OFFSET_JUMP < found[0].start_offset < found[1].start_offset
 
 
 def test_it_says_that_it_could_not_check_voters_without_addresses(

@@ -11,6 +11,7 @@ from yakt.ops.backup.restored_state import (
     EPOCH_MAX,
     OFFSET_JUMP,
     PRODUCER_ID_JUMP,
+    Jump,
     jump_counters,
     jumped_epoch,
     restore_state,
@@ -66,8 +67,9 @@ def test_other_metadata_begins_another_history() -> None:
         restore_state(small_image(), later, 0),
         restore_state(MetadataImage(), SNAPSHOT_ID, 0),
         restore_state(small_image(), SNAPSHOT_ID, 0, again=1),
+        restore_state(small_image(), SNAPSHOT_ID, 0, voters=[1]),
     ]
-    assert len({ZERO_UUID, *(state.history_id for state in states)}) == 5
+    assert len({ZERO_UUID, *(state.history_id for state in states)}) == 6
 
 
 @pytest.mark.parametrize("again", [1, 2])
@@ -77,11 +79,11 @@ def test_the_same_file_restored_again_goes_above_the_earlier_restores(again: int
     last, image = small_image(), small_image()
     earlier = restore_state(last, SNAPSHOT_ID, last.timestamp_ms + 10**12, again - 1)
     state = restore_state(image, SNAPSHOT_ID, 0, again)
-    assert state.snapshot_id.offset == earlier.snapshot_id.offset + OFFSET_JUMP
-    assert state.snapshot_id.epoch == earlier.epoch + EPOCH_JUMP
-    assert image.next_producer_id.get(0).next == last.next_producer_id.get(0).next + PRODUCER_ID_JUMP
+    assert state.snapshot_id.offset >= earlier.snapshot_id.offset + OFFSET_JUMP
+    assert state.snapshot_id.epoch >= earlier.epoch + EPOCH_JUMP
+    assert image.next_producer_id.get(0).next >= last.next_producer_id.get(0).next + PRODUCER_ID_JUMP
     for row, old in zip(image.partitions.rows(), last.partitions.rows(), strict=True):
-        assert (row.leader_epoch - old.leader_epoch, row.partition_epoch - old.partition_epoch) == (EPOCH_JUMP,) * 2
+        assert min(row.leader_epoch - old.leader_epoch, row.partition_epoch - old.partition_epoch) >= EPOCH_JUMP
 
 
 def test_a_restore_with_again_counts_for_all_its_jumps() -> None:
@@ -93,6 +95,51 @@ def test_a_restore_with_again_counts_for_all_its_jumps() -> None:
     last = restore_state(MetadataImage(), recovered, 0, again=3 + 1)
     assert recovered.epoch < back.snapshot_id.epoch <= back.epoch < last.snapshot_id.epoch
     assert recovered.offset < back.snapshot_id.offset < last.snapshot_id.offset
+
+
+SAVED_MS, MINUTE_MS, DAY_MS = 1_800_000_000_000, 60_000, 86_400_000
+
+
+def counters(jump: Jump, source: tuple[int, int]) -> tuple[int, int]:
+    return jump.epoch(source[0]), jump.offset(source[1])
+
+
+def is_above(later: tuple[int, int], earlier: tuple[int, int]) -> bool:
+    """With room for what the earlier cluster can have counted in a minute."""
+    return later[0] >= earlier[0] + 30 and later[1] >= earlier[1] + 1_000_000
+
+
+@pytest.mark.parametrize("source", [(4, 1230), (300_000_000, 10**15)], ids=["behind the clock", "ahead of it"])
+def test_each_jump_by_the_clock_goes_above_all_earlier_ones_whatever_its_source_is(source: tuple[int, int]) -> None:
+    """Each lineage is saved at once, and then any of the backups so far is restored a minute later."""
+    backups, last, now_ms = [(source, SAVED_MS)], source, SAVED_MS + DAY_MS
+    for choice in (0, 0, 1, 3, 0, 4, 2, 7, 0):
+        saved, saved_ms = backups[choice]
+        start = counters(Jump(saved_ms, now_ms=now_ms), saved)
+        assert is_above(start, last)
+        last = start[0] + 5, start[1] + 1000
+        backups.append((last, now_ms + 1000))
+        now_ms += MINUTE_MS
+
+
+def test_a_restore_on_all_nodes_with_again_goes_above_a_recovery() -> None:
+    recovered = counters(Jump(SAVED_MS, now_ms=SAVED_MS + 300 * DAY_MS), (4, 1230))
+    restored = counters(Jump(SAVED_MS, again=1), (4, 1230))
+    assert is_above(restored, recovered)
+    assert is_above(counters(Jump(SAVED_MS, again=2, now_ms=SAVED_MS + DAY_MS), (4, 1230)), restored)
+
+
+@pytest.mark.parametrize("now_ms", [0, 10**13], ids=["1970", "2286"])
+def test_a_wrong_clock_still_makes_a_fixed_jump(now_ms: int) -> None:
+    epoch, offset = counters(Jump(SAVED_MS, now_ms=now_ms), (4, 1230))
+    assert EPOCH_JUMP <= epoch < EPOCH_MAX // 2
+    assert offset >= OFFSET_JUMP
+
+
+def test_the_highest_again_leaves_epochs_and_offsets_that_json_can_count() -> None:
+    epoch, offset = counters(Jump(SAVED_MS, again=100), (4, 1230))
+    assert jumped_epoch(epoch, 100) < EPOCH_MAX
+    assert offset < 2**53
 
 
 def test_thousands_of_restores_overflow_no_epoch() -> None:

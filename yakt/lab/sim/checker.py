@@ -24,17 +24,18 @@
 - S23 HistoriesNeverMix: a node with a log takes no epoch, vote or record from a node of another history.
 - S24 ChangeConfirmed: no change of the voters rests on a disk that was lost before the change was asked for.
 - S25 CountersJump: a restored or recovered cluster uses no offset and no epoch again.
+- S26 NoMinorityFounds: where the files were kept as the manual says, no minority with empty disks founds a cluster.
 
-S16 and S17 are in `yakt.lab.sim.client_history`, S23 in `yakt.lab.sim.node`, S25 in `yakt.lab.sim.repairs`, and the
-liveness properties in `yakt.lab.sim.liveness` and `yakt.lab.sim.trials`.
+S16 and S17 are in `yakt.lab.sim.client_history`, S23 and S26 in `yakt.lab.sim.node`, S25 in `yakt.lab.sim.repairs`, and
+the liveness properties in `yakt.lab.sim.liveness` and `yakt.lab.sim.trials`.
 
 A checker sees all nodes of one history at once. It remembers which records belong to each offset and epoch, what is
 committed, and who led and got votes in each epoch. The cost of a check depends only on what has changed.
 
-**A disk that is rolled back** forgets votes and records that others rely on. No Raft can prevent that it then helps to
-elect a second leader of an epoch, or one that lacks committed records. So after a rollback, the first such violation
-marks the history as split, and ends these checks. What `yakt.lab.sim.node` checks is still demanded: no node truncates
-below the high watermark that it knows, histories never mix, and no node ends (but see `has_twin_records`).
+**A disk that is rolled back** can split a lineage, and `yakt.lab.sim.rollbacks` says when that excuses a violation.
+After a split the nodes no longer agree on what is committed, so the checks of that agreement end. All others go on:
+among them, equal offsets, epochs and marks mean equal logs, no node truncates below the high watermark that it knows,
+and no node ends.
 """
 
 from collections.abc import Callable, Collection, Iterable, Mapping
@@ -48,9 +49,10 @@ from yakt.errors import ViolationError
 from yakt.ids import ZERO_UUID, Epoch, NodeId, Offset, OffsetAndEpoch, ReplicaKey
 from yakt.lab.sim.disk import SimulatedDisk
 from yakt.lab.sim.message_checks import CheckedNode, MessageChecks
+from yakt.lab.sim.rollbacks import Rollbacks
 from yakt.lab.sim.state_machine import WriteId
 from yakt.raft.events import Source
-from yakt.raft.messages import Message
+from yakt.raft.messages import FetchRequest, Message
 
 SAME_EPOCH = frozenset(
     {
@@ -76,22 +78,23 @@ WritesOf: TypeAlias = Callable[[RecordBatch], Iterable[WriteId | None]]
 
 
 BEGINNING = OffsetAndEpoch(Epoch(0), Offset(0))
-NEVER_EXCUSED = frozenset({"S2", "S3", "S4", "S14", "S19", "S20"})
-"""What a node owes by its own disk and memory alone, so that no rollback of a disk explains a violation."""
+EXCUSABLE = frozenset({"S1", "S6", "S7", "S8", "S9", "S10", "S15", "S17"})
+"""What a promise that was forgotten can lead to first."""
 
 P = ParamSpec("P")
+Check: TypeAlias = Callable[Concatenate["Checker", CheckedNode, P], None]
 
 
-def excusable(check: Callable[Concatenate["Checker", P], None]) -> Callable[Concatenate["Checker", P], None]:
-    """Make a check go through `Checker.report`, and leave it out once the history has split."""
+def of_agreement(check: Check[P]) -> Check[P]:
+    """A check of what the nodes agree on: it goes through `Checker.report`, and ends when the lineage has split."""
 
     @wraps(check)
-    def checked(checker: "Checker", /, *arguments: P.args, **keywords: P.kwargs) -> None:
+    def checked(checker: "Checker", node: CheckedNode, /, *arguments: P.args, **keywords: P.kwargs) -> None:
         if checker.split is None:
             try:
-                check(checker, *arguments, **keywords)
+                check(checker, node, *arguments, **keywords)
             except ViolationError as violation:
-                checker.report(violation)
+                checker.report(violation, min(node.epoch, checker._last_seen[node.id][1]))
 
     return checked
 
@@ -107,14 +110,16 @@ class Checker:
         """Those of the configuration, which are in force on a node whose log names none. Each has the first disk that
         has stored a record."""
         self.start = start
-        self.rolled_back: set[ReplicaKey] = set()
+        self.rolled_back = Rollbacks()
         self.split: ViolationError | None = None
         """The violation that a rollback has led to."""
+        self.excuse = ""
+        """Why it was excused."""
         self.leaders: dict[Epoch, NodeId] = {}
         self._elected: set[Epoch] = set()
         self._messages = MessageChecks(self._record_leader)
-        self.hashes: dict[tuple[Offset, Epoch], int] = {}
-        """The hash of every log that ends with a record of this epoch at this end offset."""
+        self.hashes: dict[tuple[Offset, Epoch, int], int] = {}
+        """The hash of every log, by its end offset, the epoch of its last record, and the epoch's mark."""
         self.committed_end = start.offset
         self.committed: dict[Offset, tuple[Epoch, int]] = {start.offset: (start.epoch, log_hash)}
         """By end offset of each committed batch: its epoch, and the hash of the log up to that offset."""
@@ -138,11 +143,14 @@ class Checker:
         self._voters_may_differ: set[NodeId] = set()
         """Nodes whose log has changed in a way that may concern the voter set."""
 
-    def report(self, violation: ViolationError) -> None:
-        """Raise it, unless a disk that was rolled back can explain it."""
-        if not self.rolled_back or violation.check.split()[0] in NEVER_EXCUSED:
+    def report(self, violation: ViolationError, epoch: Epoch) -> None:
+        """Raise a violation by a node in `epoch`, unless a disk that was rolled back took part in it."""
+        if self.split is not None:
+            return
+        breach = self.rolled_back.breach_since(min(epoch, max(self._committed_in, default=epoch)))
+        if breach is None or violation.check.split()[0] not in EXCUSABLE:
             raise violation
-        self.split = self.split or violation
+        self.split, self.excuse = violation, f"{violation.check}, since a disk that was rolled back {breach}"
 
     # --- the nodes of this history
 
@@ -165,13 +173,12 @@ class Checker:
 
     def disk_rolled_back(self, node: CheckedNode) -> None:
         """A node has an earlier copy of its disk, and cannot know what it has promised since."""
-        self.rolled_back.add(node.key)
+        self.rolled_back.rolled_back(node.key, self._disks[node.key])
         self.joined(node)
         self._messages.votes = {at: vote for at, vote in self._messages.votes.items() if at[0] != node.key.directory_id}
 
     # --- roles and epochs
 
-    @excusable
     def started(self, node: CheckedNode) -> None:
         """A node has read its disk and sent nothing yet."""
         if node.epoch < self._highest[node.id]:
@@ -183,7 +190,6 @@ class Checker:
         self._last_seen[node.id] = (node.role, node.epoch)
         self._leader_known(node)
 
-    @excusable
     def stepped(self, node: CheckedNode) -> None:
         """A step of the core and all its effects are done."""
         role, epoch = now = (node.role, node.epoch)
@@ -215,6 +221,8 @@ class Checker:
         return now[0] == "candidate" and before[0] == "prospective" and now[1] == before[1] + 1
 
     def _leader_known(self, node: CheckedNode) -> None:
+        if node.role == "leader":  # An only voter leads before it has stored its vote.
+            self.rolled_back.voted(node.key, node.disk, node.epoch, node.disk)
         if node.leader_id is not None:
             # The address of a leader that was added as a voter since may be unknown.
             if node.role == "unattached" and node.leader_id in node.disk.voters:
@@ -227,11 +235,13 @@ class Checker:
 
     def _record_leader(self, epoch: Epoch, leader: NodeId) -> None:
         if self.leaders.setdefault(epoch, leader) != leader:
-            raise ViolationError("S1 ElectionSafety", f"epoch {epoch} is led by {self.leaders[epoch]} and by {leader}")
+            problem = f"epoch {epoch} is led by {self.leaders[epoch]} and by {leader}"
+            self.report(ViolationError("S1 ElectionSafety", problem), epoch)
 
-    @excusable
+    @of_agreement
     def became_leader(self, node: CheckedNode) -> None:
         """A node has become leader, and has appended at most its LeaderChange."""
+        self.rolled_back.voted(node.key, node.disk, node.epoch, node.disk)  # The copy may be that of a candidate.
         self._record_leader(node.epoch, node.id)
         if node.epoch in self._elected:
             raise ViolationError("S1 ElectionSafety", f"node {node.id} is elected in epoch {node.epoch} a second time")
@@ -243,9 +253,11 @@ class Checker:
                 "S6 LeaderCompleteness", f"node {node.id} leads {node.epoch} without all committed below {end}"
             )
 
-    @excusable
-    def saving_election(self, node: CheckedNode, epoch: Epoch) -> None:
+    def saving_election(self, node: CheckedNode, epoch: Epoch, voted: ReplicaKey | None = None) -> None:
         """quorum-state is about to be replaced by one of `epoch`."""
+        stored = node.disk.quorum_state
+        if voted is not None and (epoch, voted) != (stored.epoch, stored.voted):
+            self.rolled_back.voted(node.key, node.disk, epoch, self._disks.get(voted, node.disk))
         if epoch < node.disk.quorum_state.epoch:
             raise ViolationError(
                 "S2 MonotonicEpoch", f"node {node.id} saves {epoch} over {node.disk.quorum_state.epoch}"
@@ -253,25 +265,29 @@ class Checker:
 
     # --- messages
 
-    @excusable
     def sent(self, node: CheckedNode, to: Source, message: Message, correlation: int) -> None:
         """A node sends a message."""
+        if (
+            type(message) is FetchRequest
+            and isinstance(to, int)
+            and self._last_seen.get(to) == ("leader", message.epoch)
+        ):
+            self.rolled_back.fetched(node.key, message.epoch)
         self._messages.sent(node, to, message, correlation)
 
     # --- the log
 
-    @excusable
     def appended(self, node: CheckedNode, batches: Iterable[RecordBatch]) -> None:
         """A node has appended `batches`."""
-        disk = node.disk
+        disk, marks = node.disk, node.disk.marks
         for batch in batches:
-            key = (batch.end_offset, batch.leader_epoch)
+            key = (batch.end_offset, batch.leader_epoch, marks.get(batch.leader_epoch, 0))
             log_hash = disk.hash_at(batch.end_offset)
             assert log_hash is not None
             if self.hashes.setdefault(key, log_hash) != log_hash:
                 raise ViolationError(
                     "S5 LogMatching",
-                    f"node {node.id} has other records below {key} than another node",
+                    f"node {node.id} has other records below {key[:2]} than another node",
                 )
             if batch.leader_epoch < disk.epoch_at(batch.base_offset) or batch.leader_epoch > node.epoch:
                 raise ViolationError(
@@ -285,7 +301,7 @@ class Checker:
                     self._voters_appended(node, batch, record)
                     self._voters_may_differ.add(node.id)
 
-    @excusable
+    @of_agreement
     def turn_ended(self, node: CheckedNode) -> None:
         """A turn has ended. The voter set in force must be the last one in the log."""
         if node.id in self._voters_may_differ:
@@ -298,6 +314,7 @@ class Checker:
                     f"node {node.id} uses the voters {node.voters_in_force}, but its log has {last}",
                 )
 
+    @of_agreement
     def _voters_appended(self, node: CheckedNode, batch: RecordBatch, record: Voters) -> None:
         """A leader that has committed in its epoch may add or remove one voter at a time (KIP-853)."""
         check = "S15 VoterSetSafety"
@@ -352,7 +369,7 @@ class Checker:
         """Whether the log on this disk has every committed record."""
         return self._holds(disk, self.committed_end, self.committed[self.committed_end][1], disk.end_offset)
 
-    @excusable
+    @of_agreement
     def truncating(self, node: CheckedNode, end_offset: Offset) -> None:
         """The node is about to remove everything from `end_offset` on."""
         disk = node.disk
@@ -366,7 +383,7 @@ class Checker:
 
     # --- committed records
 
-    @excusable
+    @of_agreement
     def committing(self, node: CheckedNode, high_watermark: Offset) -> None:
         """The node is about to raise its high watermark."""
         disk = node.disk
@@ -410,8 +427,8 @@ class Checker:
                 )
             return
         voters = self.voters_of(node.disk)
-        disks = self._disks
-        holders = [one.id for one in voters if one in disks and self._holds(disks[one], high_watermark, log_hash)]
+        disks = [(one, self._disks[one]) for one in voters if one in self._disks] + self.rolled_back.lost
+        holders = {one.id for one, disk in disks if one in voters and self._holds(disk, high_watermark, log_hash)}
         if len(holders) <= len(voters) // 2:
             raise ViolationError(
                 "S9 MajorityReachedHW",
@@ -447,7 +464,6 @@ class Checker:
                 self._check_refused(write)
             offset = Offset(offset + 1)
 
-    @excusable
     def write_refused(self, write: WriteId) -> None:
         """Every attempt to apply this write was refused for certain."""
         self._refused.add(write)
@@ -460,7 +476,7 @@ class Checker:
                 f"write {write} was refused for certain, and is committed at {self.writes[write]}",
             )
 
-    @excusable
+    @of_agreement
     def applied(self, node: CheckedNode, offset: Offset, state: int) -> None:
         """A node has applied everything below `offset`; `state` is the hash of the result."""
         if offset > node.high_watermark:
@@ -478,7 +494,7 @@ class Checker:
 
     # --- snapshots
 
-    @excusable
+    @of_agreement
     def snapshot_taken(
         self, node: CheckedNode, snapshot_id: OffsetAndEpoch, control: tuple[ControlRecord, ...] = ()
     ) -> None:
@@ -493,7 +509,7 @@ class Checker:
                 f"committed below {node.high_watermark}",
             )
 
-    @excusable
+    @of_agreement
     def snapshot_installed(self, node: CheckedNode, snapshot_id: OffsetAndEpoch) -> None:
         """A node has installed a snapshot of another node. `applied` checks its contents."""
         self._check_snapshot_end(node, snapshot_id)
@@ -501,7 +517,6 @@ class Checker:
         if node.role == "leader":
             raise ViolationError("S14 LeaderNeverLoadsSnapshot", f"leader {node.id} loads {snapshot_id}")
 
-    @excusable
     def log_start_changed(self, node: CheckedNode) -> None:
         """The log of a node starts at another offset, or the node has started."""
         start = node.disk.start_offset

@@ -5,7 +5,7 @@ comparison of offsets is enough to check that the history is linearizable.
 """
 
 from yakt.errors import ViolationError
-from yakt.ids import Offset
+from yakt.ids import Epoch, Offset
 from yakt.lab.sim.checker import Checker
 from yakt.lab.sim.state_machine import WriteId
 
@@ -28,20 +28,17 @@ class ClientHistory:
         """A node says that `write` is committed at `offset`. `acked_before`: see `ClientWrites`."""
         self.acknowledged += 1
         committed_at = self.checker.writes.get(write)
+        if self.checker.split is not None:
+            return
         if committed_at != offset or offset >= self.checker.committed_end:
-            self.checker.report(
-                ViolationError(
-                    "S16 AckedNotLost",
-                    f"write {write} is acknowledged at {offset}, but it is committed at {committed_at}; "
-                    f"the committed log ends at {self.checker.committed_end}",
-                )
+            raise ViolationError(
+                "S16 AckedNotLost",
+                f"write {write} is acknowledged at {offset}, but it is committed at {committed_at}; "
+                f"the committed log ends at {self.checker.committed_end}",
             )
         if offset <= acked_before:
-            self.checker.report(
-                ViolationError(
-                    "S17 Linearizable",
-                    f"write {write} is at {offset}, but {acked_before} was acknowledged before it began",
-                )
+            raise ViolationError(
+                "S17 Linearizable", f"write {write} is at {offset}, but {acked_before} was acknowledged before it began"
             )
         self.last_acknowledged = max(self.last_acknowledged, offset)
 
@@ -54,9 +51,6 @@ class ClientHistory:
         """A node answers a read with the state below `end_offset`. `acked_before`: see `ClientRead`."""
         self.answered += 1
         if end_offset <= acked_before:
-            self.checker.report(
-                ViolationError(
-                    "S17 Linearizable",
-                    f"node {node} reads the state below {end_offset}; {acked_before} was acknowledged before the read",
-                )
-            )
+            problem = f"node {node} reads the state below {end_offset}; {acked_before} was acknowledged before the read"
+            epoch, _ = self.checker.committed.get(end_offset, (Epoch(0), 0))
+            self.checker.report(ViolationError("S17 Linearizable", problem), epoch)

@@ -6,6 +6,7 @@ import json
 import multiprocessing
 import sys
 import time
+from collections import Counter
 from collections.abc import Iterator
 from functools import partial
 
@@ -54,12 +55,14 @@ def run(arguments: argparse.Namespace) -> int:
     began = last = time.monotonic()
     done = events = committed = reads = 0
     failures: list[Outcome] = []
+    excuses: Counter[str] = Counter()
     try:
         for outcome in _outcomes(arguments):
             done += 1
             events += outcome.events
             committed += outcome.committed
             reads += outcome.reads
+            excuses.update(outcome.excuses)
             if outcome.check is not None:
                 failures.append(outcome)
                 _print_failure(arguments, outcome)
@@ -85,8 +88,11 @@ def run(arguments: argparse.Namespace) -> int:
         "events_per_second": round(events / seconds) if seconds else 0,
     }
     if arguments.json:
-        print(json.dumps({"summary": summary}), flush=True)
+        print(json.dumps({"summary": summary | {"excuses": dict(excuses.most_common())}}), flush=True)
     else:
+        for reason, count in excuses.most_common():
+            print(f"excused {count:>5}: {reason}")
+        summary["excuses"] = excuses.total()
         print("  ".join(f"{key}={value}" for key, value in summary.items()), flush=True)
     return FAILED if failures else 0
 

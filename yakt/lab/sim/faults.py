@@ -122,7 +122,7 @@ class FaultInjector:
 
     def _repair_if_needed(self) -> None:
         if not self.operator.can_go_on():
-            self.repairs.begin_anew()
+            self.repairs.begin_anew("during the faults")
 
     def _hang(self) -> None:
         node = self._choose_node()

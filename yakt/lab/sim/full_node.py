@@ -11,7 +11,7 @@ import attrs
 
 from yakt.batch import Endpoint, RecordBatch
 from yakt.controller.active import SLICE_RECORDS, ActiveController
-from yakt.errors import RefusedError, ReplayError
+from yakt.errors import RefusedError
 from yakt.ids import Epoch, Instant, NodeId, Offset, OffsetAndEpoch, ReplicaKey, Uuid
 from yakt.image import snapshot
 from yakt.image.from_log import load_image, replay
@@ -229,10 +229,6 @@ class FullNode(SimulatedNode):
             self._take_snapshot_if_due()
         except CrashedError as reason:
             self.crash(str(reason))
-        except ReplayError:
-            if not self.history.has_twin_records:
-                raise
-            self.crash("because its metadata differs from the leader's")
         if self.is_up and self.incarnation == incarnation:
             self.checker.turn_ended(self)
             self.set_timer()
@@ -451,7 +447,6 @@ class FullNode(SimulatedNode):
                 self._snapshot_end = snapshot_id.offset
             case do.ChangeLeader(leader_id=leader_id) if leader_id == self.id:
                 checker.became_leader(self)
-                self.history.leaders[self.epoch] += 1
                 if self.crash_chance_as_leader and self.scheduler.random.random() < self.crash_chance_as_leader:
                     raise CrashedError("having become leader")
             case _:

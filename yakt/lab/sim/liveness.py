@@ -64,11 +64,12 @@ def heal_and_wait(simulation: Simulation) -> None:
             except ViolationError as violation:
                 if not violation.check.startswith("L") or _can_go_on(simulation, nodes):
                     raise
+                simulation.histories.excuse(f"{violation.check}, since the connected voters had become too few")
             else:
                 return
         simulation.network.block(frozenset())
         _restart_nodes(simulation, simulation.nodes)
-    simulation.repairs.begin_anew()
+    simulation.repairs.begin_anew("to end the run")
     _restart_nodes(simulation, simulation.nodes)
     _check_progress(simulation, simulation.nodes, late, unit)
 
@@ -103,12 +104,25 @@ def _check_progress(simulation: Simulation, members: Collection[NodeId], late: f
     wait(simulation, late + 2 * LEADER_WITHIN * unit, lambda: _has_leader(simulation, connected), check, "no leader")
     wait_for_commits(simulation, COMMITS, late + COMMITS_WITHIN * unit, check)
     if is_whole:
+        _check_one_restore_serves(simulation, late + COMMITS_WITHIN * unit)
         run_trials(simulation, late, unit)
         simulation.repairs.empty_strangers()
         for node in connected:
             if not node.is_up:
                 simulation.faults.restart(node)
         _check_idle(simulation, connected, late, unit)
+
+
+def _check_one_restore_serves(simulation: Simulation, limit: float) -> None:
+    """A node that was restored with a file that names only itself must not lead beside the others."""
+    alone = simulation.repairs.restored_alone.get(simulation.histories.main)
+
+    def is_done() -> bool:
+        return not any(
+            node.history is alone and node.is_up and node.role == "leader" for node in simulation.nodes.values()
+        )
+
+    wait(simulation, limit, is_done, "L13 OneRestoreServes", "two leaders of one restore")
 
 
 def _check_idle(simulation: Simulation, nodes: list[SimulatedNode], late: float, unit: float) -> None:

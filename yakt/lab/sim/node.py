@@ -95,7 +95,7 @@ class SimulatedNode(ABC):
         self.disks = 0
         """How many disks the node has had before this one."""
         self.disk = SimulatedDisk()
-        self.key = self._new_key()
+        self.key = self._key_of(self.disks)
         self.history = histories.main
         self.checker = self.history.checker
         self.checker.joined(self)
@@ -127,8 +127,13 @@ class SimulatedNode(ABC):
         self._sender: SenderFacts | None = None
         """Of the message that the next step handles."""
 
-    def _new_key(self) -> ReplicaKey:
-        return ReplicaKey(self.id, Uuid(UUID(int=(0x4000_8000 << 64) | (self.disks << 16) | self.id).bytes))
+    @property
+    def next_key(self) -> ReplicaKey:
+        """The node with the disk that `replace_disk` will give it."""
+        return self._key_of(self.disks + 1)
+
+    def _key_of(self, disk: int) -> ReplicaKey:
+        return ReplicaKey(self.id, Uuid(UUID(int=(0x4000_8000 << 64) | (disk << 16) | self.id).bytes))
 
     # --- state that others look at
 
@@ -311,7 +316,7 @@ class SimulatedNode(ABC):
         """Give a node that is down another disk, by default an empty one, and with it a new directory id."""
         assert self.core is None
         self.disks += 1
-        self.move_to(history or self.histories.begin(self.voters), disk or SimulatedDisk(), self._new_key())
+        self.move_to(history or self.histories.begin(self.voters), disk or SimulatedDisk(), self._key_of(self.disks))
         self.log("has a new disk")
 
     def move_to(
@@ -488,9 +493,22 @@ class SimulatedNode(ABC):
         if has_changed:
             self._last_role = quorum.role
             self.checker.stepped(self)
+            if self.parameters.keeps_files and isinstance(quorum.role, Leader) and not quorum.role.epoch_start_offset:
+                self._check_founding()
         if has_changed or self.steps % CHECK_EVERY == 0:
             self.checker.check_queues(self.id, self._core_queues() | self.queues())
             invariants.check(quorum)
+
+    def _check_founding(self) -> None:
+        main, founders = self.histories.main, set(self.disk.voters)
+        voter_sets = [{voter.id for voter in voters} for voters in main.checker.active_voter_sets()]
+        if (
+            self.history is not main
+            and voter_sets
+            and all(founders < one and 2 * len(founders) <= len(one) for one in voter_sets)
+        ):
+            problem = f"{sorted(founders)} found a cluster beside the voters {sorted(voter_sets[0])}"
+            raise ViolationError("S26 NoMinorityFounds", problem)
 
     def queues(self) -> dict[str, tuple[int, int]]:
         """The sizes of the node's queues besides those of its core, and their bounds."""

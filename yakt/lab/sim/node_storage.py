@@ -69,7 +69,7 @@ class NodeStorage:
 
     def save_election(self, epoch: Epoch, leader_id: NodeId | None, voted: ReplicaKey | None) -> None:
         """Replace quorum-state."""
-        self._node.checker.saving_election(self._node, epoch)
+        self._node.checker.saving_election(self._node, epoch, voted)
         self.disk.quorum_state = SavedElection(epoch, leader_id, voted)
         self._node.sync(REPLACE_SYNCS)
 

@@ -11,6 +11,7 @@ from yakt.lab.sim.histories import Histories
 from yakt.lab.sim.node import SimulatedNode, VoterChange
 from yakt.lab.sim.scheduler import Scheduler
 from yakt.raft.events import AddVoterRequested, RemoveVoterRequested
+from yakt.raft.trust.rules import voters_to_name
 
 
 class Operator:
@@ -100,6 +101,10 @@ class Operator:
 
     def _ask(self, leader: SimulatedNode, change: VoterChange) -> None:
         self.scheduler.log("sim", f"asks node {leader.id} for {change}")
+        if isinstance(change, AddVoterRequested) and leader.parameters.keeps_files:
+            known = {change.voter.id, *(voter.id for voter in _voters_of(leader))}
+            for node in self.nodes.values():
+                node.voters = voters_to_name(node.voters, known)
         leader.change_voters(change)
 
     def _lost(self, leader: SimulatedNode) -> list[ReplicaKey]:

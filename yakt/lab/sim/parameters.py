@@ -135,6 +135,9 @@ class Parameters:
     repair_every: float | None = None
     """Mean time between restores and recoveries, of which some are mistakes beside a healthy majority."""
 
+    keeps_files: bool = False
+    """Whoever adds a voter changes `voters` in the files as `yakt example-config --join` does. Otherwise they stay."""
+
     def line(self) -> str:
         """All parameters that differ from their defaults, on one line."""
         pieces = [f"nodes={self.nodes}"]
@@ -215,6 +218,8 @@ def draw(seed: int, nodes: int | None = None) -> Parameters:
         rot=maybe(0.05, 0.5, 0.2),
         ailment="hung-disk" if random.random() < 0.25 else None,
     )
+    if parameters.edit_every is None and parameters.roll_back_every is None:
+        parameters = attrs.evolve(parameters, keeps_files=seed % 2 == 0)
     if parameters.nodes == 1:
         # Nearly every event is a write here. To replay all of them at each start would take most of the time.
         every_records = max(parameters.snapshot_every or 100, 10)

@@ -4,11 +4,12 @@ The new log is the one that the pure parts of `yakt.ops.backup` compute. Their g
 could be reached while the command ran. Nobody keeps the old nodes from starting again, as systemd would not.
 """
 
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from functools import partial
+from typing import TypeAlias
 
-from yakt.errors import ReplayError, ViolationError
-from yakt.ids import Epoch, NodeId, Offset, OffsetAndEpoch, Uuid
+from yakt.errors import ViolationError
+from yakt.ids import Epoch, NodeId, Offset, OffsetAndEpoch, ReplicaKey, Uuid
 from yakt.image.image import MetadataImage
 from yakt.lab.sim.disk import SavedElection, SimulatedDisk, StoredSnapshot
 from yakt.lab.sim.histories import SimulatedHistory
@@ -19,6 +20,12 @@ from yakt.ops.backup.restored_state import RestoredState, restore_state
 
 AGAIN_MAX = 8
 """No operator keeps count of more jumps than these."""
+REPAIR_MS = 4 * 3600 * 1000
+"""Each repair takes so long by the clock on the wall. The cluster is down meanwhile, so no simulated time passes."""
+SPEED = 100
+"""A simulated cluster has as many elections in a second as a real one in so many."""
+
+Repair: TypeAlias = Callable[[MetadataImage], RestoredState]
 
 
 class Repairs:
@@ -30,12 +37,20 @@ class Repairs:
         self.histories = operator.histories
         self.nodes = operator.nodes
         self.voters = voters
-        self._backup: tuple[SimulatedHistory, SimulatedDisk, Offset] | None = None
-        """A copy of a disk of that history, and the end of what its node knew to be committed."""
+        self._backup: tuple[SimulatedHistory, SimulatedDisk, Offset, int] | None = None
+        """A copy of a disk of that history, the end of what its node knew to be committed, and the time."""
         self._restored: set[Uuid] = set()
         self._has_lost_count = False
         self._made: dict[SimulatedHistory, int] = {}
         """By all restores and recoveries so far, each with the number of jumps that it counts as."""
+        self._fixed: set[SimulatedHistory] = set()
+        """Those of them that have made a fixed jump: on all nodes, or with `again`."""
+        self.restored_alone: dict[SimulatedHistory, SimulatedHistory] = {}
+        """By a restore: the lineage of the one node of it whose file named only itself."""
+
+    @property
+    def _now_ms(self) -> int:
+        return START_MS + int(self.scheduler.now * 1000 * SPEED) + len(self._made) * REPAIR_MS
 
     def repair_at_random(self) -> None:
         """Recover or restore, after a disaster or by mistake. Then save a backup for the next time."""
@@ -44,14 +59,17 @@ class Repairs:
         if not members or not self.histories.main.checker.committed_end:
             return
         node = random.choice(members)
-        newer = node.history, node.disk.copy(), node.high_watermark if node.is_up else Offset(0)
+        newer = node.history, node.disk.copy(), node.high_watermark if node.is_up else Offset(0), self._now_ms
         self._backup = self._backup or newer
         is_mistake = random.random() < 0.5 and self.operator.can_go_on(without=[node])
         if not is_mistake:
             for other in self.operator.members:
                 other.crash("in a disaster")
-        if random.random() < 0.5:
+        history: SimulatedHistory | None
+        if (way := random.random()) < 0.4:
             history = self._recover(node, is_mistake=is_mistake)
+        elif way < 0.6:
+            history = self._restore_one(node, is_mistake=is_mistake)
         else:
             count = random.randint(len(self.voters) // 2 + 1, len(self.voters))
             chosen = [self.nodes[voter] for voter in random.sample(self.voters, count)]
@@ -63,13 +81,15 @@ class Repairs:
                 if other.history is not history and random.random() < 0.4:
                     self._empty(other)
 
-    def begin_anew(self) -> None:
+    def begin_anew(self, when: str) -> None:
         """The main history cannot go on: recover the node whose log ends last. If none has a log, start all anew."""
+        checker = self.histories.main.checker
+        why = "a rollback had split the lineage" if checker.split else "too few voters had all that they had stored"
         members = [node for node in self.operator.members if node.disk.end_offset]
-        for node in sorted(members, key=lambda node: (node.disk.last_epoch, node.disk.end_offset), reverse=True):
-            if (history := self._recover(node)) is not None:
-                self._make_main(history)
-                return
+        self.histories.excuse(f"{'a node was recovered' if members else 'all nodes were emptied'} {when}, since {why}")
+        if members:
+            self._make_main(self._recover(max(members, key=lambda node: (node.disk.last_epoch, node.disk.end_offset))))
+            return
         self._make_main(self.histories.begin(self.voters))
         for node in self.nodes.values():
             node.crash("to be emptied")
@@ -94,54 +114,88 @@ class Repairs:
         self.scheduler.log("sim", f"goes on with the history that starts at {history.checker.start}")
         self.histories.main = history
 
-    def _recover(self, node: SimulatedNode, *, is_mistake: bool = False) -> SimulatedHistory | None:
-        """None if its log cannot be replayed."""
+    def _recover(self, node: SimulatedNode, *, is_mistake: bool = False) -> SimulatedHistory:
         node.crash("to be recovered")
-        old, history_id = node.disk, Uuid(self.scheduler.random.randbytes(16))
+        old = node.disk
         since = [] if is_mistake else self._made_since(node.history)
-        epoch = old.quorum_state.epoch
-        repair = partial(recovered_state, me=node.key, epoch=epoch, history_id=history_id, again=self._jumps(since))
-        try:
-            state, snapshot = node.rewrite(old, old.end_offset, repair)
-        except ReplayError:
-            if not node.history.has_twin_records:
-                raise
-            return None
-        history = self._begin([node.history, *since], [node.id], state, snapshot)
+        repair = self._only_voter(node.key, old.quorum_state.epoch, since)
+        state, snapshot = node.rewrite(old, old.end_offset, _at(self._now_ms, repair))
+        history = self._begin([node.history, *since], [node.id], state, snapshot, self._again(since))
         disk = _disk_with(state, snapshot, old.voters)
         disk.directories = dict(old.directories)
         node.move_to(history, disk)
         node.log(f"is recovered at {state.snapshot_id}")
         return history
 
-    def _restore(self, nodes: Sequence[SimulatedNode], *, is_mistake: bool) -> SimulatedHistory | None:
-        """None if the backup is of a cluster that had not begun or is in doubt, or if an equal one was restored."""
+    def _only_voter(self, me: ReplicaKey, epoch: Epoch, since: Sequence[SimulatedHistory]) -> Repair:
+        name, now_ms = Uuid(self.scheduler.random.randbytes(16)), self._now_ms + REPAIR_MS // 2
+        return partial(recovered_state, me=me, epoch=epoch, history_id=name, now_ms=now_ms, again=self._again(since))
+
+    def _restore_one(self, node: SimulatedNode, *, is_mistake: bool) -> SimulatedHistory | None:
+        """None if the backup is of a cluster that had not begun."""
         assert self._backup is not None
-        source, saved, end_offset = self._backup
-        if end_offset <= source.checker.start.offset or source.has_twin_records:
+        source, saved, end_offset, saved_ms = self._backup
+        if end_offset <= source.checker.start.offset:
             return None
-        now_ms = START_MS + int(self.scheduler.now * 1000)
         since = [] if is_mistake else self._made_since(source)
-        state, snapshot = nodes[0].rewrite(
-            saved, end_offset, partial(_restored, now_ms=now_ms, again=self._jumps(since))
-        )
-        if state.history_id in self._restored:
-            return None
-        self._restored.add(state.history_id)
-        history = self._begin([source, *since], self.voters, state, snapshot)
-        for node in nodes:
-            node.crash("to be restored")
-            node.voters = self.voters
-            node.replace_disk(history, _disk_with(state, snapshot, self.voters))
-            node.log(f"is restored at {state.snapshot_id}")
+        repair = self._only_voter(node.next_key, saved.epoch_at(end_offset), since)
+        state, snapshot = node.rewrite(saved, end_offset, _at(saved_ms, repair))
+        history = self._begin([source, *since], [node.id], state, snapshot, self._again(since))
+        self._put(node, history, state, snapshot, node.voters)
         return history
 
-    def _made_since(self, history: SimulatedHistory) -> list[SimulatedHistory]:
+    def _restore(self, nodes: Sequence[SimulatedNode], *, is_mistake: bool) -> SimulatedHistory | None:
+        """None if the backup is of a cluster that had not begun, or if an equal one was restored."""
+        assert self._backup is not None
+        source, saved, end_offset, saved_ms = self._backup
+        if end_offset <= source.checker.start.offset:
+            return None
+        since = [] if is_mistake else self._made_since(source, is_fixed=True)
+        repair = partial(_restored, now_ms=self._now_ms, again=self._jumps(since))
+        state, snapshot = nodes[0].rewrite(saved, end_offset, _at(saved_ms, partial(repair, voters=self.voters)))
+        if state.history_id in self._restored:
+            self.histories.excuse("a restore on all nodes was left out, since it would have repeated an earlier one")
+            return None
+        self._restored.add(state.history_id)
+        history = self._begin([source, *since], self.voters, state, snapshot, self._jumps(since))
+        self._fixed.add(history)
+        for node in nodes:
+            self._put(node, history, state, snapshot, self.voters)
+        others = [self.nodes[voter] for voter in self.voters if self.nodes[voter] not in nodes]
+        parameters = nodes[0].parameters
+        if others and not is_mistake and not parameters.keeps_files and parameters.change_voters_every is None:
+            node = others[0]  # Its file names only itself, as in a cluster that grew from this node.
+            state, snapshot = node.rewrite(saved, end_offset, _at(saved_ms, partial(repair, voters=(node.id,))))
+            alone = self.restored_alone[history] = self.histories.begin([node.id], state.snapshot_id, snapshot.log_hash)
+            alone.snapshots[state.snapshot_id, snapshot.data] = snapshot
+            self._put(node, alone, state, snapshot, (node.id,))
+        return history
+
+    def _put(
+        self,
+        node: SimulatedNode,
+        history: SimulatedHistory,
+        state: RestoredState,
+        snapshot: StoredSnapshot,
+        voters: tuple[NodeId, ...],
+    ) -> None:
+        node.crash("to be restored")
+        node.voters = voters
+        node.replace_disk(history, _disk_with(state, snapshot, voters))
+        node.log(f"is restored at {state.snapshot_id}")
+
+    def _made_since(self, history: SimulatedHistory, *, is_fixed: bool = False) -> list[SimulatedHistory]:
         """A careful operator tells the command how many restores and recoveries there were since its source began."""
         made = list(self._made)
         since = made[made.index(history) + 1 :] if history in made else made
-        self._has_lost_count |= self._jumps(since) > AGAIN_MAX
+        self._has_lost_count |= (self._jumps(since) if is_fixed else self._again(since)) > AGAIN_MAX
+        if self._has_lost_count:
+            self.histories.excuse("S25 CountersJump, since the operator had lost count of the restores on all nodes")
         return [] if self._has_lost_count else since
+
+    def _again(self, since: Sequence[SimulatedHistory]) -> int:
+        """For a jump by the clock, the operator counts nothing, unless there was a fixed jump since."""
+        return self._jumps(since) if self._fixed.intersection(since) else 0
 
     def _jumps(self, histories: Sequence[SimulatedHistory]) -> int:
         return sum(self._made[history] for history in histories)
@@ -152,21 +206,34 @@ class Repairs:
         voters: Sequence[NodeId],
         state: RestoredState,
         snapshot: StoredSnapshot,
+        again: int,
     ) -> SimulatedHistory:
         """`earlier` are the history that the snapshot comes from, and those that were made since."""
         start = state.snapshot_id
         for lost in (history.checker for history in earlier):
-            if any(end >= start.offset or epoch >= start.epoch for end, epoch in (*lost.hashes, lost.start[::-1])):
+            if any(end >= start.offset or epoch >= start.epoch for end, epoch, *_ in (*lost.hashes, lost.start[::-1])):
                 raise ViolationError("S25 CountersJump", f"a history starts at {start}, which a lost one has reached")
         history = self.histories.begin(voters, start, snapshot.log_hash)
         history.snapshots[start, snapshot.data] = snapshot
-        self._made[history] = self._jumps(earlier[1:]) + 1
+        self._made[history] = again + 1
+        if again:
+            self._fixed.add(history)
         return history
 
 
-def _restored(image: MetadataImage, now_ms: int, again: int) -> RestoredState:
+def _at(source_ms: int, repair: Repair) -> Repair:
+    """The repair of an image whose last record is of this time."""
+
+    def timed(image: MetadataImage) -> RestoredState:
+        image.timestamp_ms = source_ms
+        return repair(image)
+
+    return timed
+
+
+def _restored(image: MetadataImage, now_ms: int, again: int, voters: Sequence[NodeId]) -> RestoredState:
     """A restored snapshot names no voters: they are those of the configuration."""
-    state = restore_state(image, OffsetAndEpoch(Epoch(image.epoch), Offset(image.end_offset)), now_ms, again)
+    state = restore_state(image, OffsetAndEpoch(Epoch(image.epoch), Offset(image.end_offset)), now_ms, again, voters)
     image.kraft_version, image.voters = 0, None
     return state
 

@@ -45,6 +45,8 @@ class Outcome:
     reads: int
     fingerprint: int
     """The next random number of the run. It differs as soon as anything in two runs differed."""
+    excuses: tuple[str, ...] = ()
+    """The reason for each time that the run was spared a check."""
     check: str | None = None
     """The invariant that was violated, `crash` for any other exception, or None."""
     message: str = ""
@@ -124,6 +126,7 @@ class Simulation:
             refused=answers.refused,
             reads=answers.answered,
             fingerprint=self.scheduler.random.getrandbits(64),
+            excuses=self.histories.excuses,
             check=check,
             message=message,
         )

@@ -1,8 +1,8 @@
-"""The snapshot that makes the survivor of a lost majority the only voter. Pure.
+"""The snapshot that makes one node the only voter: the survivor of a lost majority, or a restored node. Pure.
 
-It has the metadata of the survivor's whole log, and a voter set that names this node alone (KIP-853). So at its next
-start the node is elected by itself. The lost voters may have gone on for a while without this one, so all counters jump
-as they do in a restore: `restored_state` says why.
+It has the metadata of the survivor's log or of the backup, and a voter set that names this node alone (KIP-853). So
+at its next start the node is elected by itself. The lost voters may have gone on for a while, so all counters jump by
+the clock: `restored_state` says why.
 """
 
 import attrs
@@ -35,14 +35,15 @@ class Survivor:
 
 
 def recovered_state(
-    image: MetadataImage, me: ReplicaKey, epoch: Epoch, history_id: Uuid, again: int = 0
+    image: MetadataImage, me: ReplicaKey, epoch: Epoch, history_id: Uuid, now_ms: int, again: int = 0
 ) -> RestoredState:
-    """Change the image of the survivor's whole log to that of the recovered cluster, and say where its log begins.
+    """Change the image of a whole log or a backup to that of a cluster of this node, and say where its log begins.
 
-    `epoch` is the highest that the node knows, and `history_id` a name that no history has had. `again` and the errors
-    are those of `jump_counters`.
+    `epoch` is the highest that the node knows, and `history_id` a name that no lineage has had. The other arguments
+    and the errors are those of `jump_counters`.
     """
-    start = jump_counters(image, OffsetAndEpoch(epoch, Offset(image.end_offset)), again)
+    start = jump_counters(image, OffsetAndEpoch(epoch, Offset(image.end_offset)), again, now_ms)
+    image.timestamp_ms = max(image.timestamp_ms, now_ms)  # The next jump must not find the counters ahead of the clock.
     image.take_control((KRaftVersion(1), Voters((_describe(image, me),))))
     return RestoredState(start, start.epoch, history_id)
 

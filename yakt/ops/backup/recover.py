@@ -4,6 +4,7 @@ import argparse
 import os
 import shutil
 import sys
+import time
 import uuid
 from collections.abc import Iterator
 from contextlib import ExitStack, contextmanager
@@ -85,7 +86,8 @@ def run(arguments: argparse.Namespace) -> int:
         if not arguments.yes and not _is_confirmed(survivor):
             print("Nothing was changed.")
             return REFUSED
-        state = recovered_state(image, survivor.me, store.recovered.epoch, Uuid(uuid.uuid4().bytes), arguments.again)
+        name, now_ms = Uuid(uuid.uuid4().bytes), int(time.time() * 1000)
+        state = recovered_state(image, survivor.me, store.recovered.epoch, name, now_ms, arguments.again)
         _keep_old_log(directory)
         install_recovery(store, image, state)
     print(

@@ -77,7 +77,8 @@ def run(arguments: argparse.Namespace) -> int:
         )
     check_empty(config.node.data)
     backup, latest, merged = _read_sources(arguments)
-    state = restore_state(backup.image, latest.snapshot_id, int(time.time() * 1000), arguments.again)
+    voters = [voter.id for voter in config.cluster.voters]
+    state = restore_state(backup.image, latest.snapshot_id, int(time.time() * 1000), arguments.again, voters)
     others = {voter.id: str(voter.address) for voter in config.cluster.voters if voter.id != config.node.id}
     check_voters(
         others,

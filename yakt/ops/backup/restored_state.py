@@ -2,29 +2,36 @@
 
 The lost cluster may have gone on after the last record that is left of it. Brokers, clients and copies of its log still
 know offsets, epochs and producer ids from that time. If the new cluster used them again, a broker would go on from its
-offset in another history, and would ignore every change of a partition whose epoch is below the one that it knows. So
+offset in another lineage, and would ignore every change of a partition whose epoch is below the one that it knows. So
 all counters jump far above what the lost cluster can have reached:
 
 - The log begins with a snapshot at a much higher offset. Brokers load it, and watches and guards are told that the log
   no longer has their offset. (Users of etcd were hurt by revisions that went back:
   https://github.com/etcd-io/etcd/issues/16028.) The epoch of a broker is the offset of its registration, so it follows.
-- The epoch of the quorum, and the leader epoch and partition epoch of each partition, jump by a million. They have 32
-  bits, so the jump gets smaller when more than half of them are used.
+- So do the epoch of the quorum, and the leader epoch and partition epoch of each partition.
 - Producers get ids that no other has had.
 
-All nodes that are restored from one source have the same log, as far as Raft compares it: so any majority of them can
-begin, and the others follow later. That is why the log depends on nothing but the source and `again`.
+A recovery and the restore of one node take the counters **from the clock**: an epoch for each second, and a million
+offsets. No cluster counts that fast for long, so each of them begins above all earlier ones, whatever its source is.
+
+All nodes that are restored from one source must have the same log, as far as Raft compares it: any majority of them can
+then begin, and the others follow later. So that log cannot depend on the time. Its counters make a **fixed jump** from
+those of the source, and `again` says how many earlier jumps to go above. Epochs have 32 bits, so that jump gets smaller
+when more than half of them are used.
 """
 
 import hashlib
+from collections.abc import Collection
+from functools import cache
 
 import attrs
 from msgspec.structs import replace
 
 from yakt.errors import RefusedError
-from yakt.ids import Epoch, Offset, OffsetAndEpoch, Uuid
+from yakt.ids import Epoch, NodeId, Offset, OffsetAndEpoch, Uuid
 from yakt.image.image import MetadataImage
 from yakt.metadata.rows import NextProducerIdRow
+from yakt.raft.trust.rules import RESTORED, SOURCE_SIZE
 
 OFFSET_JUMP = 1_000_000_000
 """More records than a cluster writes between two backups."""
@@ -38,51 +45,105 @@ JUMP_SHARE = 1024
 """A jump takes at most one in so many of the epochs that are left. So they last for more than 8,000 jumps."""
 AGE_SHARE = 64
 """The same for the age of a backup, which counts one epoch a second: at first, for up to a year."""
+CLOCK_ZERO_MS = 1_672_531_200_000
+"""The start of 2023. The clock has used half of the epochs in 2057; after that, only fixed jumps are made."""
+OFFSETS_A_SECOND = 1_000_000
+ERA_S = 2**25
+"""About a year. A counter that is ahead of the clock, as after a fixed jump, stays ahead by whole eras."""
+BURST_S = 3600
+"""A counter may be so far ahead of the clock just because it has counted fast for a moment."""
+SKEW_MS = 60_000
+"""A clock that is further behind the last record of the source is wrong. The jump is then at least the fixed one."""
 
 
 @attrs.frozen
 class RestoredState:
-    """The snapshot that the new log begins with, the epoch in which the node starts, and the name of the history."""
+    """The snapshot that the new log begins with, the epoch in which the node starts, and the name of the lineage."""
 
     snapshot_id: OffsetAndEpoch
     epoch: Epoch
     history_id: Uuid
 
 
-def restore_state(image: MetadataImage, snapshot_id: OffsetAndEpoch, now_ms: int, again: int = 0) -> RestoredState:
-    """Change the image of a backup to that of a restored cluster, and say where its log begins.
+def restore_state(
+    image: MetadataImage, snapshot_id: OffsetAndEpoch, now_ms: int, again: int = 0, voters: Collection[NodeId] = ()
+) -> RestoredState:
+    """Change the image of a backup to that of a cluster whose `voters` are all restored, and say where its log begins.
 
-    `again` is as in `jump_counters`. In case it was forgotten, the first leader's epoch also depends on the time, so
-    that Raft never takes the records of two restores for the same. The node's own epoch may differ from that of the
-    others, as after elections that failed. Raises RefusedError if the epochs are used up.
+    `again` is as in `Jump`. In case it was forgotten, the first leader's epoch also depends on the time, so that Raft
+    never takes the records of two restores for the same. The node's own epoch may differ from that of the others, as
+    after elections that failed. Raises RefusedError if the epochs are used up.
     """
     start = jump_counters(image, snapshot_id, again)
     age_s = min(max(0, now_ms - image.timestamp_ms) // 1000, _age_max_s(start.epoch))
-    name = hashlib.sha256(f"{start.epoch} {start.offset} {image.hash}".encode()).digest()[:16]
-    return RestoredState(start, Epoch(start.epoch + age_s), Uuid(name))
+    source = RESTORED + hashlib.sha256(f"{start.epoch} {start.offset} {image.hash}".encode()).digest()
+    name = source[:SOURCE_SIZE] + hashlib.sha256(str(sorted(voters)).encode()).digest()
+    return RestoredState(start, Epoch(start.epoch + age_s), Uuid(name[:16]))
 
 
-def jump_counters(image: MetadataImage, end: OffsetAndEpoch, again: int = 0) -> OffsetAndEpoch:
+@attrs.frozen
+class Jump:
+    """Where counters go on whose last record is of `source_ms`: by the clock at `now_ms`, or else by a fixed jump.
+
+    `again` is the number of restores and recoveries that the cluster has had since, where one that had an `again`
+    itself counts that many times more. The jump goes above them all, if they were made within a year of the source.
+    """
+
+    source_ms: int
+    again: int = 0
+    now_ms: int | None = None
+
+    def offset(self, value: int, fixed: int = OFFSET_JUMP) -> int:
+        """An offset or a producer id."""
+        for _ in range(self.again):
+            value = self._by_clock(value, OFFSETS_A_SECOND, self.source_ms) + fixed + ERA_S * OFFSETS_A_SECOND
+        if self.now_ms is None:
+            return value + fixed
+        by_clock = self._by_clock(value, OFFSETS_A_SECOND, self.now_ms)
+        return by_clock if self.now_ms >= self.source_ms - SKEW_MS else max(by_clock, value + fixed)
+
+    def epoch(self, value: int) -> int:
+        """An epoch of 32 bits. Raises RefusedError if they are used up."""
+        for _ in range(self.again):
+            by_clock = self._by_clock(value, 1, self.source_ms)
+            value = jumped_epoch(by_clock if by_clock <= EPOCH_MAX // 2 else value)
+            value += _age_max_s(value)
+        if self.now_ms is None:
+            return jumped_epoch(value)
+        by_clock = self._by_clock(value, 1, self.now_ms)
+        if by_clock > EPOCH_MAX // 2:
+            value = jumped_epoch(value)
+            return value + min(max(0, self.now_ms - self.source_ms) // 1000, _age_max_s(value))
+        return by_clock if self.now_ms >= self.source_ms - SKEW_MS else max(by_clock, jumped_epoch(value))
+
+    def _by_clock(self, value: int, rate: int, at_ms: int) -> int:
+        """What a counter that advances by `rate` a second shows at this time, in the era of the source's `value`."""
+        ahead = value - _clock(self.source_ms + 1000 * BURST_S, rate)
+        eras = max(0, -(-ahead // (ERA_S * rate)))
+        return max(eras * ERA_S * rate + _clock(at_ms, rate), value + 1)
+
+
+def _clock(at_ms: int, rate: int) -> int:
+    return max(0, at_ms - CLOCK_ZERO_MS) * rate // 1000
+
+
+def jump_counters(
+    image: MetadataImage, end: OffsetAndEpoch, again: int = 0, now_ms: int | None = None
+) -> OffsetAndEpoch:
     """Make the counters of an image jump, whose log ended at `end`; returns the id of its snapshot in the new log.
 
-    `again` is the number of restores and recoveries that the cluster has had since `end`, where one that had an
-    `again` itself counts that many times more. This jump goes above them all.
-    Raises RefusedError if the epochs are used up.
+    `again` and `now_ms` are those of `Jump`. Raises RefusedError if the epochs are used up.
     """
-    jumps, offset = again + 1, end.offset - 1
-    epoch = int(end.epoch)
-    for _ in range(again):
-        epoch = jumped_epoch(epoch)
-        epoch += _age_max_s(epoch)
-    start = OffsetAndEpoch(Epoch(jumped_epoch(epoch)), Offset(end.offset + jumps * OFFSET_JUMP))
+    jump, offset = Jump(image.timestamp_ms, again, now_ms), end.offset - 1
+    next_epoch = cache(jump.epoch)
+    start = OffsetAndEpoch(Epoch(jump.epoch(end.epoch)), Offset(jump.offset(end.offset)))
     used = image.next_producer_id.get(0)
-    next_id = jumps * PRODUCER_ID_JUMP + (0 if used is None else used.next)
+    next_id = jump.offset(0 if used is None else used.next, PRODUCER_ID_JUMP)
     image.next_producer_id.put(0, NextProducerIdRow(next_id, offset), offset)
     image.recent_changes.recording = False
     for _, topic in image.topics.each():
         for row in list(image.partitions_of(topic)):
-            leader_epoch = jumped_epoch(row.leader_epoch, jumps)
-            partition_epoch = jumped_epoch(row.partition_epoch, jumps)
+            leader_epoch, partition_epoch = next_epoch(row.leader_epoch), next_epoch(row.partition_epoch)
             image.partitions.put(
                 row.key, replace(row, leader_epoch=leader_epoch, partition_epoch=partition_epoch), offset
             )

@@ -11,13 +11,17 @@ has none, that disk is **unproven**: the voter may have lost records that only a
 counts only together with the votes of all others, until the voter has a log or this node leads.
 """
 
+from collections.abc import Collection
 from enum import Enum, Flag, auto
 
-from yakt.ids import ZERO_UUID, Uuid
+from yakt.ids import ZERO_UUID, NodeId, Uuid
 from yakt.raft.messages import Standing
 
 FOUNDED = b"new-"
 """The name that a first leader gives to its lineage begins with these bytes."""
+RESTORED, SOURCE_SIZE = b"from", 12
+"""The name of a restore on all nodes begins with these bytes. So many of them stand for its source, and the rest for
+its voters."""
 
 
 class This(Enum):
@@ -75,6 +79,7 @@ class OwnStanding(Enum):
     SOUND = auto()
     OTHER_DISK = auto()  # It cannot know what its earlier disk promised, so it votes only if the log names this one.
     SECOND_CLUSTER = auto()  # It has begun a cluster beside its own, or was about to. It neither votes nor leads.
+    SMALLER_RESTORE = auto()  # Its source was also restored with more voters. It neither votes nor leads.
 
 
 class Finding(Enum):
@@ -82,7 +87,8 @@ class Finding(Enum):
 
     KNOWN_BY_OTHER_DISK = auto()  # from a node of its lineage: replaced_disk_makes_an_observer
     KNOWN_BY_THIS_DISK = auto()  # from a leader: voter_is_known_by_a_disk_from_before_the_first_election
-    CLUSTER_WAS_THERE = auto()  # before the one that it began alone: first_node_returns_with_an_empty_disk
+    CLUSTER_WAS_THERE = auto()  # before the one that a minority began: first_node_returns_with_an_empty_disk
+    LARGER_RESTORE = auto()  # of the same source, which could serve too: one_file_of_a_restore_names_only_its_node
     JOINED = auto()  # It had no log, and takes a leader's: first_node_is_told_before_it_begins_a_cluster
 
 
@@ -91,9 +97,35 @@ NEXT_STANDING = {
     (OwnStanding.OTHER_DISK, Finding.KNOWN_BY_THIS_DISK): OwnStanding.SOUND,
     (OwnStanding.SOUND, Finding.CLUSTER_WAS_THERE): OwnStanding.SECOND_CLUSTER,
     (OwnStanding.OTHER_DISK, Finding.CLUSTER_WAS_THERE): OwnStanding.SECOND_CLUSTER,
+    (OwnStanding.SOUND, Finding.LARGER_RESTORE): OwnStanding.SMALLER_RESTORE,
     (OwnStanding.SECOND_CLUSTER, Finding.JOINED): OwnStanding.OTHER_DISK,
 }
 """Any other finding changes nothing."""
+SIDELINED = frozenset({OwnStanding.SECOND_CLUSTER, OwnStanding.SMALLER_RESTORE})
+"""These standings last until the node is restarted, if it has a log."""
+
+
+def is_minority(named: Collection[NodeId], voters: Collection[NodeId]) -> bool:
+    """Whether nodes whose files name only `named` could found a cluster with empty disks, though they are too few to
+    speak for `voters`."""
+    return 2 * len(named) <= len(voters)
+
+
+def voters_to_name(named: Collection[NodeId], nodes: Collection[NodeId]) -> tuple[NodeId, ...]:
+    """Which voters a file must name when its cluster grows to `nodes`: all, if it names too few to be left as it is."""
+    everybody = {*named, *nodes}
+    return tuple(sorted(everybody if len(named) < 3 or is_minority(named, everybody) else named))
+
+
+def gives_way(mine: Standing, other: Standing) -> bool:
+    """Whether one source was restored with two sets of voters that can have majorities without a common node, and
+    `mine` has the smaller set."""
+    if mine.history_id is None or other.history_id is None or not mine.history_id.startswith(RESTORED):
+        return False
+    ours, theirs = mine.voters, other.voters
+    can_both_serve = len(ours) // 2 + len(theirs) // 2 + 2 <= len({*ours, *theirs})
+    is_same_source = mine.history_id[:SOURCE_SIZE] == other.history_id[:SOURCE_SIZE]
+    return is_same_source and can_both_serve and (len(ours), ours) < (len(theirs), theirs)
 
 
 def are_strangers(one: Uuid | None, other: Standing | None) -> bool:

@@ -189,15 +189,22 @@ class Trust:
         self.judge_peers()
 
     def on_stranger_met(self, effects: Effects, replica: ReplicaKey, said: Standing | None) -> None:
-        """Remember a node of another lineage for the operator, and see whether its cluster was there first."""
+        """Remember a node of another lineage for the operator, and see whether to give way to its cluster."""
         self.strangers.pop(replica.id, None)
         self.strangers[replica.id] = Peer(replica, said, effects.now)
         if len(self.strangers) > STRANGERS_MAX:
             del self.strangers[next(iter(self.strangers))]
-        me = self.me
-        has_begun_alone = self.history_id in (_name_by(me), me.directory_id) and self.voters.ids == (me.id,)
-        if has_begun_alone and said is not None and any(disk.id == me.id and disk != me for disk in said.disks):
+        if said is None:
+            return
+        me, voters = self.me, self.voters.ids
+        if voters == (me.id,):
+            is_too_few = self.history_id in (_name_by(me), me.directory_id)
+        else:
+            is_too_few = self.history_id.startswith(FOUNDED) and rules.is_minority(voters, said.voters)
+        if is_too_few and any(disk.id == me.id and disk != me for disk in said.disks):
             self.note(Finding.CLUSTER_WAS_THERE)
+        elif rules.gives_way(self.standing, said):
+            self.note(Finding.LARGER_RESTORE)
 
     def on_not_recognized(self, effects: Effects, node: NodeId) -> None:
         """`node` does not count this replica as a voter. That matters if it knows this id by another disk."""
