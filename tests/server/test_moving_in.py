@@ -76,10 +76,12 @@ async def test_a_cluster_that_cannot_move_is_refused_by_every_command(
     stop.set()
     with pytest.raises(StorageError, match=why):
         await node.run(config, stop=stop)
-    commands = [["log", data, "--verify"], ["check-config", str(own)], ["recover", data, "--only-voter", "--yes"]]
+    commands = [["check-config", str(own)], ["recover", data, "--only-voter", "--yes"]]
     for words in commands + [["snapshot", "restore", data, "--config", str(other)]] * (records != [BROKER]):
         assert cli.main(words) != 0
         assert why in "".join(capsys.readouterr()), words
+    assert cli.main(["log", data, "--verify"]) == 0, "the log is healthy, so that is only a remark"
+    assert why in capsys.readouterr().out
     assert files_of(config.node.data) == before
 
 

@@ -20,8 +20,8 @@ class Finding(msgspec.Struct, frozen=True):
 
     text: str
     harm: Literal["incomplete", "unsure", "none"]
-    is_last_batch: bool = False
-    """Only the last batch of the log is damaged, as a power failure can leave it."""
+    is_at_end: bool = False
+    """Only the end of the log is lost, as after a power failure or a copy that left files out. A restore goes on."""
 
 
 def doubts_about(image: MetadataImage) -> list[Finding]:

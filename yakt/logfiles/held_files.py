@@ -10,6 +10,7 @@ import stat
 from bisect import bisect_right, insort
 from collections.abc import Sequence
 from contextlib import ExitStack, suppress
+from itertools import islice
 from pathlib import Path
 
 import attrs
@@ -19,7 +20,8 @@ from yakt.errors import CodecError
 from yakt.ids import Offset, OffsetAndEpoch
 from yakt.logfiles.files import LogFileError, OpenFile, UnreadableError
 from yakt.logfiles.findings import Finding
-from yakt.logfiles.streams import copy_stream, is_stream, not_a_log
+from yakt.logfiles.streams import HEAD_BYTES, copy_stream, is_stream, packed
+from yakt.logfiles.traces import Trace, find_traces, what_is_missing
 from yakt.metadata.tags import BackupTag, backup_tag_of
 from yakt.net import open_files
 from yakt.storage import format as fmt
@@ -27,6 +29,8 @@ from yakt.storage.scan import Damage, walk
 
 LISTINGS_MAX = 5
 """How often a directory is listed while a running server deletes one of its files each time."""
+SEARCHED_MAX = 500
+BOOTSTRAP = "bootstrap.checkpoint"
 WHAT_TO_NAME = f"name a directory that has {fmt.LOG_DIRECTORY}, that directory itself, a snapshot or a backup"
 _ID_IN_NAME = re.compile(r"(\d{20})-\d{10}")
 
@@ -46,13 +50,16 @@ class HeldFiles:
     """What the header of the newest backup says, if there is one."""
     ends_with_segment: bool = False
     """The path is a segment: the past is wanted, even if a snapshot has a later state."""
+    formatted: list[OpenFile] = attrs.Factory(list)
+    """The snapshots that `kafka-storage format` has written. They count only while the log is empty."""
+    traces: list[Trace] = attrs.Factory(list)
     findings: list[Finding] = attrs.Factory(list)
 
     def add(self, path: Path, closing: ExitStack) -> bool:
         """Open a file if it has the name of a segment or a snapshot; False if not. Raises UnreadableError."""
         truncated = fmt.parse_truncated_name(path.name)
         if (base_offset := truncated[1] if truncated else fmt.parse_segment_name(path.name)) is not None:
-            insort(self.segments, (base_offset, _open(path, closing)), key=lambda one: one[0])
+            insort(self.segments, (base_offset, _open(path, closing)), key=_offset_of)
         elif (snapshot_id := fmt.parse_snapshot_name(path.name)) is not None:
             insort(self.snapshots, (snapshot_id, _open(path, closing)), key=lambda one: (one[0].offset, one[0].epoch))
         else:
@@ -61,7 +68,7 @@ class HeldFiles:
 
     def segments_from(self, offset: int) -> list[tuple[Offset, OpenFile]]:
         """The segments without those that end before an offset."""
-        return self.segments[max(0, bisect_right(self.segments, offset, key=lambda one: one[0]) - 1) :]
+        return self.segments[max(0, bisect_right(self.segments, offset, key=_offset_of) - 1) :]
 
 
 def hold_files(path: Path, closing: ExitStack) -> HeldFiles:
@@ -75,33 +82,45 @@ def hold_files(path: Path, closing: ExitStack) -> HeldFiles:
         directory = inner if os.path.lexists(inner) else path
         held = _hold_directory(directory, closing)
     elif (base_offset := fmt.parse_segment_name(path.name)) is not None:
-        held, directory = _hold_directory(path.parent, closing), path.parent
-        held.segments, held.ends_with_segment = [one for one in held.segments if one[0] <= base_offset], True
+        directory = path.parent
+        held = _up_to(base_offset, _open(path, closing), _hold_directory(directory, closing))
     else:
         held, directory = hold_alone(path, closing), path.parent
-    held.name, directory = str(path), directory.resolve()
+        if held.segments and held.segments[0][0] and not is_stream(path):
+            with suppress(UnreadableError):  # what came before this segment may lie beside it
+                held = _up_to(*held.segments[0], _hold_directory(directory, closing))
+    held.name = str(path)
     if held.backup is not None:
         held.cluster_id = held.backup.cluster
-    if not held.cluster_id and (directory.name == fmt.LOG_DIRECTORY or held.directory is not None):
-        held.cluster_id = _cluster_id(directory.parent / fmt.META_PROPERTIES)
+    for place in (Path(os.path.abspath(directory)), directory.resolve()):  # it may be a link to another disk
+        if place.name == fmt.LOG_DIRECTORY or held.segments:
+            held.cluster_id = held.cluster_id or _cluster_id(place.parent / fmt.META_PROPERTIES)
+    if held.formatted:
+        held.cluster_id = held.cluster_id or _cluster_id(directory / fmt.META_PROPERTIES)
     return held
 
 
+def _up_to(base_offset: Offset, file: OpenFile, held: HeldFiles) -> HeldFiles:
+    """The log of a directory, which ends with this segment."""
+    earlier = [one for one in held.segments if one[0] < base_offset]
+    return attrs.evolve(held, segments=[*earlier, (base_offset, file)], ends_with_segment=True, traces=[])
+
+
 def hold_logs(paths: Sequence[Path], closing: ExitStack) -> list[HeldFiles]:
-    """One log for each directory or stream, and one for all named files of the same directory, without the files
-    beside them. Raises UnreadableError."""
+    """One log for each path, but one for all files of the same directory that have the names of its log. No file
+    is read that was not named. Raises UnreadableError."""
     logs: list[HeldFiles] = []
     named: dict[Path, HeldFiles] = {}
     for path in paths:
-        if not path.is_file() or is_stream(path):
+        log = named.get(path.parent) or HeldFiles(str(path))
+        if is_stream(path) or not path.is_file():
             logs.append(hold_files(path, closing))
-            continue
-        if path.parent in named:
-            named[path.parent].name = str(path.parent)
+        elif not log.add(path, closing):
+            logs.append(hold_alone(path, closing))
+        elif path.parent in named:
+            log.name = str(path.parent)
         else:
-            logs.append(named.setdefault(path.parent, HeldFiles(str(path))))
-        if not named[path.parent].add(path, closing):
-            raise UnreadableError(f"{path}: not a file of a log: their names are offsets, such as {0:020}.log")
+            logs.append(named.setdefault(path.parent, log))
     return logs
 
 
@@ -120,34 +139,63 @@ def _hold_listed(directory: Path, closing: ExitStack) -> HeldFiles:
     except OSError as exc:
         raise _unreadable(directory, exc) from None
     open_files.raise_limit()
-    held = HeldFiles(str(directory), directory)
+    held = HeldFiles(str(directory), directory, traces=list(find_traces(directory, names)))
     for name in names:
         held.add(directory / name, closing)
+    for name in () if held.segments else (name for name in names if name.endswith(".log")):
+        with suppress(UnreadableError):  # a copy may have given them other names
+            held.segments = sorted([*held.segments, *hold_alone(directory / name, closing).segments], key=_offset_of)
+    is_named = fmt.LOG_DIRECTORY in (directory.name, directory.resolve().name)
+    held.formatted = [file for snapshot_id, file in held.snapshots if snapshot_id.offset == 0]
+    if not any(file.size for _, file in held.segments):
+        with suppress(UnreadableError):
+            held.formatted.append(
+                _open((Path(os.path.abspath(directory)).parent if is_named else directory) / BOOTSTRAP, closing)
+            )
     # The partitions of topics have such segments too, and nothing tells an empty one from that of a new controller.
-    is_named = directory.resolve().name == fmt.LOG_DIRECTORY
-    if not held.snapshots and not any(is_named or file.size for _, file in held.segments):
-        inner = [name for name in names if os.path.isdir(directory / name / fmt.LOG_DIRECTORY)]
-        advice = f"name a directory that has one, such as {directory / inner[0]}" if inner else WHAT_TO_NAME
+    if not held.snapshots and not held.formatted and not any(is_named or file.size for _, file in held.segments):
+        if is_named and (missing := what_is_missing(held.traces, (), 0)):
+            raise UnreadableError(f"{directory}: {missing}, and there is no snapshot: copy the whole directory")
+        below = _data_directory_below(directory)
+        advice = WHAT_TO_NAME if below is None else f"name a directory that has one, such as {below}"
         raise UnreadableError(f"{directory}: there is no metadata log here: {advice}")
     for _, file in held.snapshots:  # a directory may be one of backups
         held.backup = _backup_tag(file) or held.backup
     return held
 
 
+def _offset_of(segment: tuple[Offset, OpenFile]) -> Offset:
+    return segment[0]
+
+
+def _data_directory_below(top: Path) -> Path | None:
+    """The nearest directory below this one that has a metadata log. It gives up after SEARCHED_MAX directories."""
+    waiting = [top]
+    for directory in islice(waiting, SEARCHED_MAX):  # the list grows meanwhile
+        with suppress(OSError), os.scandir(directory) as entries:
+            for inner in sorted(Path(entry) for entry in islice(entries, SEARCHED_MAX) if os.path.isdir(entry)):
+                if os.path.isdir(inner / fmt.LOG_DIRECTORY):
+                    return inner
+                waiting.append(inner)
+    return None
+
+
 def hold_alone(path: Path, closing: ExitStack) -> HeldFiles:
-    """One snapshot or backup, whatever its name is; of a stream, also a segment. Raises UnreadableError."""
+    """One snapshot, backup or segment, whatever its name is. Raises UnreadableError."""
     file = copy_stream(path, closing) if is_stream(path) else _open(path, closing)
     try:
         _, first = next(walk(file))
     except StopIteration:
         raise LogFileError(f"{path}: the file is empty") from None
     except Damage as damage:
-        raise LogFileError(f"{path}: {damage}; {not_a_log(file.read(0, 2))}: {WHAT_TO_NAME}") from None
+        other = f"{damage}; this is no snapshot and no segment, or its start is damaged: {WHAT_TO_NAME}"
+        raise LogFileError(f"{path}: {packed(file.read(0, HEAD_BYTES), path) or other}") from None
     held = HeldFiles(str(path), backup=_backup_tag(file))
     if not first.control or not isinstance(first.control[0], SnapshotHeader):
-        if not is_stream(path):
-            raise LogFileError(f"{path}: byte 0: this is no snapshot: it does not begin with a header")
         held.segments.append((first.base_offset, file))
+        return held
+    if first.leader_epoch == 0 and held.backup is None:  # no leader has written it
+        held.snapshots, held.formatted = [(fmt.BOOTSTRAP_SNAPSHOT_ID, file)], [file]
         return held
     named = _ID_IN_NAME.search(path.name)
     end_offset = held.backup.end_offset if held.backup else int(named[1]) if named else 1

@@ -3,8 +3,9 @@
 The caller chooses what findings mean: `yakt open` warns of them, and a restore refuses a state that lacks records.
 """
 
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterator, Sequence
 from contextlib import ExitStack
+from itertools import chain
 from pathlib import Path
 
 import attrs
@@ -21,6 +22,7 @@ from yakt.logfiles.files import LogFileError, OpenFile, as_text
 from yakt.logfiles.findings import Finding
 from yakt.logfiles.held_files import HeldFiles, hold_files
 from yakt.logfiles.store import HeldStore
+from yakt.metadata.moments import Time
 from yakt.storage.format import BOOTSTRAP_SNAPSHOT_ID
 from yakt.storage.snapshots import checked_batches
 
@@ -60,10 +62,10 @@ def open_state(path: Path, closing: ExitStack, report: Report = lambda _what, _s
 
 def whole_state(files: HeldFiles, closing: ExitStack) -> LogState:
     """The latest state for a node to go on from, read from the newest intact snapshot on. It ends before records of
-    an unsupported level of a feature. Raises LogFileError if more than the last batch of the log is missing."""
+    an unsupported level of a feature. Raises LogFileError if more than the end of the log is missing."""
     store = HeldStore(files, closing, lambda _size: None, with_past=False)
     for finding in store.findings:
-        if finding.harm == "incomplete" and not finding.is_last_batch:
+        if finding.harm == "incomplete" and not finding.is_at_end:
             raise LogFileError(finding.text)
     return _replay(files, store, lambda _what, _share: None, lenient=False)
 
@@ -75,16 +77,16 @@ def load_image(path: Path) -> MetadataImage:
 
 
 def load_snapshot(
-    file: OpenFile,
+    parts: Sequence[OpenFile],
     snapshot_id: OffsetAndEpoch,
     count_bytes: Callable[[int], None] = lambda _size: None,
     *,
     lenient: bool = False,
 ) -> from_log.SnapshotImage:
-    """Load a whole snapshot. Raises LogFileError."""
+    """Load a whole snapshot. Only that of a formatted directory has several parts. Raises LogFileError."""
 
     def batches() -> Iterator[RecordBatch]:
-        for batch in checked_batches(file, snapshot_id):
+        for batch in chain.from_iterable(checked_batches(file, snapshot_id) for file in parts):
             count_bytes(batch.size)
             yield batch
 
@@ -93,16 +95,18 @@ def load_snapshot(
         while loading.load_slice():
             pass
     except StorageError as exc:
-        raise LogFileError(f"{file.path}: {exc.__cause__}" if exc.__cause__ else str(exc)) from None
+        raise LogFileError(f"{parts[0].path}: {exc.__cause__}" if exc.__cause__ else str(exc)) from None
     return loading
 
 
 def _replay(files: HeldFiles, store: HeldStore, report: Report, *, lenient: bool) -> LogState:
-    image, findings = MetadataImage(lenient=lenient), [replace(one, text=as_text(one.text)) for one in store.findings]
-    snapshot_id = store.snapshots[-1][0] if store.snapshots else None if lenient else BOOTSTRAP_SNAPSHOT_ID
-    if snapshot_id is not None and (file := dict(files.snapshots).get(snapshot_id)) is not None:
-        count_bytes = _counter(report, "loading the snapshot", file.size)
-        image = load_snapshot(file, snapshot_id, count_bytes, lenient=lenient).image
+    image = MetadataImage(lenient=lenient)
+    if store.snapshots:
+        snapshot_id, size = store.snapshots[-1]
+        file, count_bytes = dict(files.snapshots)[snapshot_id], _counter(report, "loading the snapshot", size)
+        image = load_snapshot([file], snapshot_id, count_bytes, lenient=lenient).image
+    elif files.formatted and not store.end_offset:
+        image = load_snapshot(files.formatted, BOOTSTRAP_SNAPSHOT_ID, lenient=lenient).image
     count_records = _counter(report, "replaying the log", store.end_offset - image.end_offset)
     try:
         while (start := Offset(image.end_offset)) < store.end_offset:
@@ -112,6 +116,7 @@ def _replay(files: HeldFiles, store: HeldStore, report: Report, *, lenient: bool
     except (CodecError, ReplayError) as exc:
         if not any(unsupported_features(feature_levels(image))):  # which would explain why the record is unknown
             raise LogFileError(f"{files.name}: the batch at offset {image.end_offset}: {exc}") from None
+    findings = [_dated(finding, image) for finding in store.findings]
     if image.transaction is not None:
         text = (
             f"the log ends inside a transaction of Kafka's controllers, whose {len(image.transaction)} records were "
@@ -119,6 +124,14 @@ def _replay(files: HeldFiles, store: HeldStore, report: Report, *, lenient: bool
         )
         findings.append(Finding(text, "unsure"))
     return LogState(files, store, image, findings)
+
+
+def _dated(finding: Finding, image: MetadataImage) -> Finding:
+    """The finding as it is shown. If records are missing, it says of when the state is."""
+    text = as_text(finding.text)
+    if finding.harm == "incomplete" and image.end_offset and image.timestamp_ms > 0:
+        text += f". The state is that of {Time(image.timestamp_ms)}"
+    return replace(finding, text=text)
 
 
 def _counter(report: Report, what: str, total: int) -> Callable[[int], None]:

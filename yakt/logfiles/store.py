@@ -19,6 +19,7 @@ from yakt.logfiles.files import LogFileError, OpenFile
 from yakt.logfiles.findings import Finding
 from yakt.logfiles.held_files import HeldFiles
 from yakt.logfiles.stretches import Break, Stretch, find_stretches
+from yakt.logfiles.traces import what_is_missing
 from yakt.storage.snapshots import SnapshotFile, checked_batches
 
 FINDINGS_MAX = 6
@@ -46,6 +47,7 @@ class HeldStore:
             self._files = {one: file for one, file in self._files.items() if one.offset <= wanted}
             damaged = {reason: offset for reason, offset in damaged.items() if offset <= wanted}
         self._log = self._choose(files, stretches, [*damaged, *(one.reason for one in breaks)])
+        self._stretches = [*(one for one in stretches if one.end_offset <= self._log.start_offset), self._log]
         self.end_offset = self._log.end_offset
         self.start_offset = Offset(0)
         if self._log.start_offset > 0:
@@ -65,7 +67,11 @@ class HeldStore:
         found += [self._describe(one, starts) for one in breaks]
         if self._files and all(one.harm == "none" for one in found):
             found += self._misfit(files, stretches, starts)
-        found.sort(key=lambda one: (one.harm == "none", one.is_last_batch))
+        missing = what_is_missing(files.traces, [base_offset for base_offset, _ in files.segments], self.end_offset)
+        if missing is not None and all(one.harm == "none" for one in found):
+            text = f"{files.name}: {missing}; only what lies before offset {self.end_offset} is read"
+            found.append(Finding(f"{text}: copy the whole directory to get the rest", "incomplete", is_at_end=True))
+        found.sort(key=lambda one: (one.harm == "none", one.is_at_end))
         self.findings = [*files.findings, *found[:FINDINGS_MAX]]
 
     def _choose(self, files: HeldFiles, stretches: list[Stretch], faults: list[str]) -> Stretch:
@@ -110,8 +116,14 @@ class HeldStore:
             )
 
     def read(self, start_offset: Offset, end_offset: Offset, max_bytes: int) -> list[RecordBatch]:
-        """See `Store.read`."""
-        return self._log.read(start_offset, end_offset, max_bytes)
+        """See `Store.read`. It also reads the records before `start_offset` that `next_record` finds."""
+        stretch = next(one for one in self._stretches if start_offset < one.end_offset)
+        return stretch.read(start_offset, end_offset, max_bytes)
+
+    def next_record(self, offset: int) -> int:
+        """The first offset from this one on whose record is intact, whether or not the state there is known."""
+        starts = (one.start_offset for one in self._stretches if offset < one.end_offset)
+        return max(offset, next(starts, self.end_offset))
 
     @property
     def snapshots(self) -> tuple[tuple[OffsetAndEpoch, int], ...]:

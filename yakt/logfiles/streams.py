@@ -1,6 +1,7 @@
 """Paths that are no regular files: `-`, /dev/stdin, pipes. They can be read once, from their start to their end."""
 
 import os
+import shlex
 import shutil
 import stat
 import tempfile
@@ -12,7 +13,14 @@ from yakt.logfiles.files import OpenFile, UnreadableError
 STDIN, STDOUT = Path("/dev/stdin"), Path("/dev/stdout")
 _MAGIC_AT, _MAGIC = 16, b"\x02"
 """Every record batch has this byte, and so has every file of a log."""
-_GZIP = b"\x1f\x8b"
+HEAD_BYTES = 262
+"""So much of a file tells what it is."""
+_COMPRESSORS = {
+    b"\x1f\x8b": ("gzip", "gunzip"),
+    b"\xfd7zXZ\0": ("xz", "unxz"),
+    b"BZh": ("bzip2", "bunzip2"),
+    b"\x28\xb5\x2f\xfd": ("zstd", "unzstd"),
+}
 
 
 def input_path(text: str) -> Path:
@@ -45,9 +53,10 @@ def copy_stream(path: Path, closing: ExitStack) -> OpenFile:
         with open(os.dup(0) if path == STDIN else path, "rb") as stream:
             if stream.isatty():
                 raise UnreadableError(f"{path}: this is a terminal: name a file, or send one through a pipe")
-            head = stream.read(_MAGIC_AT + 1)
-            if head[_MAGIC_AT:] != _MAGIC and head:
-                raise UnreadableError(f"{path}: {not_a_log(head)}")
+            head = stream.read(HEAD_BYTES)
+            if head[_MAGIC_AT : _MAGIC_AT + 1] != _MAGIC and head:
+                other = "this is no snapshot and no log, or it is damaged"
+                raise UnreadableError(f"{path}: {packed(head, path) or other}")
             copy.write(head)
             shutil.copyfileobj(stream, copy)
             copy.flush()
@@ -56,8 +65,18 @@ def copy_stream(path: Path, closing: ExitStack) -> OpenFile:
         raise UnreadableError(f"{path}: it could not be copied to a temporary file: {exc.strerror}") from exc
 
 
-def not_a_log(head: bytes) -> str:
-    """What to say of a file that begins with these bytes, and not with a record batch."""
-    if head.startswith(_GZIP):
-        return "this is compressed with gzip: send it through gunzip, and name - as the file"
-    return "this is no snapshot and no log, or it is damaged"
+def packed(head: bytes, path: Path) -> str | None:
+    """What to do with a file that begins with these bytes, if it is an archive or compressed; None if it is neither."""
+    name = "FILE" if is_stream(path) else shlex.quote(str(path))
+    then = "and name the directory that comes out"
+    if head.startswith(b"PK\x03\x04"):
+        return f"this is a zip archive: unpack it with unzip {name}, {then}"
+    if head[257:] == b"ustar":
+        return f"this is a tar archive: unpack it with tar -xf {name}, {then}"
+    for start, (program, unpacker) in _COMPRESSORS.items():
+        if head.startswith(start):
+            return (
+                f"this is compressed with {program}: if it is a tar archive, unpack it with tar -xf {name}, {then}; "
+                f"if it is one file, send it through {unpacker}, and name - as the file"
+            )
+    return None

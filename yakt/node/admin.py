@@ -150,8 +150,7 @@ async def read_log(view: LogView, start: int, limit: int) -> Answer:
     rows: list[Row] = []
     at = Offset(start)
     _check_kept(view, at)
-    while at < end and len(rows) < limit:
-        _check_kept(view, at)  # it may have been trimmed while other tasks ran
+    while at < end and len(rows) < limit and view.next_record(at) == at:  # or there is a gap, or it was trimmed
         for batch in view.store.read(at, end, LOG_READ_BYTES):
             for row in rows_of(batch, start):
                 rows.append(row)
@@ -167,11 +166,13 @@ async def read_log(view: LogView, start: int, limit: int) -> Answer:
         following = int(rows[-1].pairs["offset"]) + 1  # type: ignore[arg-type]
         if following < end:
             pairs["next"] = following
+    elif at < end:
+        pairs["next"] = at  # the next page says what is missing
     return Answer(pairs=pairs, rows=rows)
 
 
 def _check_kept(view: LogView, offset: int) -> None:
-    oldest = view.store.start_offset
+    oldest = view.next_record(offset)
     if offset < oldest:
         raise RefusedError(
             "OFFSET_COMPACTED",

@@ -155,6 +155,10 @@ class LogView(ABC):
     def progress(self) -> Progress:
         """How far the log has come."""
 
+    def next_record(self, offset: int) -> int:
+        """The first offset from this one on whose record can be read."""
+        return max(offset, self.store.start_offset)
+
     def findings(self) -> list[Finding]:
         """What is wrong with the log, or with the way in which it is read."""
         return doubts_about(self.present.image)

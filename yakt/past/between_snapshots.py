@@ -4,8 +4,10 @@ from collections.abc import AsyncGenerator, Iterator
 from contextlib import aclosing
 from typing import Any
 
+from yakt.errors import RefusedError
 from yakt.image.image import MetadataImage
 from yakt.image.tables import Change, Table
+from yakt.logfiles.store import HeldStore
 from yakt.past.history import History
 from yakt.past.selected import Step
 from yakt.queries.selection import Selection
@@ -14,11 +16,21 @@ from yakt.queries.selection import Selection
 class HeldHistory(History):
     """Also has the state at each snapshot before the log's start, and the differences between those."""
 
+    _store: HeldStore
+
     def check(self, offset: int, key: str) -> None:
         """See `History.check`."""
         is_snapshot = any(snapshot_id.offset == offset for snapshot_id, _ in self._store.snapshots)
-        if not is_snapshot or key not in ("at", "from", "to"):
-            super().check(offset, key)
+        if is_snapshot and key in ("at", "from", "to"):
+            return
+        if 0 <= offset < self.start_offset and self._store.next_record(offset) == offset:
+            raise RefusedError(
+                "OFFSET_COMPACTED",
+                f"the state at offset {offset} is not known, since no snapshot leads to it; the records are there",
+                hint=f"LOG from={offset}",
+                details={"oldest": self.start_offset},
+            )
+        super().check(offset, key)
 
     async def steps(
         self, since: int, end_offset: int, selection: Selection | None = None, *, for_words: bool = False

@@ -236,6 +236,7 @@ def test_progress_is_reported_for_each_step(rich: Path) -> None:
 
 
 def test_a_torn_end_is_ignored(rich: Path) -> None:
+    remove(rich, f"{LOG}/{555:020}.snapshot")  # Kafka writes it when it stops, after the last batch
     (rich / LAST_SEGMENT).write_bytes((rich / LAST_SEGMENT).read_bytes()[:-3])
     found = opened(rich)
     assert 505 < found.image.end_offset < 555

@@ -21,7 +21,7 @@ from yakt.metadata.answers import Answer
 from yakt.metadata.queries import ShowSummary
 from yakt.metadata.tags import BackupTag
 from yakt.queries.answer import answer
-from yakt.storage.format import snapshot_name
+from yakt.storage.format import parse_snapshot_name, snapshot_name
 
 
 @attrs.frozen
@@ -68,9 +68,11 @@ def read_backup(path: Path) -> Backup:
         for finding in files.findings:
             raise LogFileError(finding.text)
         if not files.snapshots:
-            raise LogFileError(f"{path}: byte 0: this is no snapshot: it does not begin with a header")
+            raise LogFileError(f"{path}: byte 0: this is no snapshot, but a segment of a log: name its directory")
+        if files.formatted and parse_snapshot_name(path.name) is None:
+            raise LogFileError(f"{path}: kafka-storage format has written this, so it has no metadata of a cluster yet")
         [(snapshot_id, file)] = files.snapshots
-        loaded = load_snapshot(file, snapshot_id)
+        loaded = load_snapshot([file], snapshot_id)
     image, tag = loaded.image, files.backup or BackupTag(snapshot_id.offset)
     voters, count = _voters_of(image) or tuple(sorted(tag.voters)), loaded.record_count
     return Backup(path, snapshot_id, image, tag.cluster, voters, file.size, count, is_saved=files.backup is not None)

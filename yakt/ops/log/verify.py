@@ -27,6 +27,7 @@ from yakt.logfiles.files import LogFileError, OpenFile, UnreadableError
 from yakt.logfiles.held_files import HeldFiles, hold_logs
 from yakt.logfiles.state import load_snapshot
 from yakt.logfiles.stretches import NORMAL, Break, scan
+from yakt.logfiles.traces import what_is_missing
 from yakt.metadata.codec import decode, decode_values, encode, kind_of, shown_record
 from yakt.metadata.records import NoOpRecord, Record, ZkMigrationStateRecord
 from yakt.metadata.tags import ORIGIN, state_tag_of
@@ -66,7 +67,7 @@ def _verify(files: HeldFiles) -> Iterator[Result]:
     loaded: dict[OffsetAndEpoch, MetadataImage] = {}
     for snapshot_id, file in files.snapshots:
         try:
-            one, path = load_snapshot(file, snapshot_id), file.path
+            one, path = load_snapshot([file], snapshot_id), file.path
         except LogFileError as trouble:
             yield _trouble(str(trouble))
             continue
@@ -83,18 +84,24 @@ def _verify(files: HeldFiles) -> Iterator[Result]:
             f"{path}: intact, {one.record_count} records, image hash {hashed}",
             {**pairs, "image_hash": hashed},
         )
-    if files.segments:
-        yield from _Rebuild(files, loaded).run()
-    else:
-        yield from _check_newest(files, loaded)
+    rebuild = _Rebuild(files, loaded)
+    yield from rebuild.run() if files.segments else _check_newest(files, loaded)
+    end_offset = max([rebuild.end_offset, *(snapshot_id.offset for snapshot_id, _ in files.snapshots)])
+    missing = what_is_missing(files.traces, [base_offset for base_offset, _ in files.segments], end_offset)
+    if missing is not None and not rebuild.failed:
+        yield _trouble(f"{files.name}: {missing}")
 
 
 def _check_newest(files: HeldFiles, loaded: Mapping[OffsetAndEpoch, MetadataImage]) -> Iterator[Result]:
     """Whether a node can go on from the newest snapshot, where no records follow it."""
     if loaded:
-        image = loaded[max(loaded)]
-        for problem in (*unsupported_features(feature_levels(image)), *obstacles_in(image)):
-            yield _trouble(f"{files.name}: {problem}")
+        yield from _check_levels(files, loaded[max(loaded)])
+
+
+def _check_levels(files: HeldFiles, image: MetadataImage) -> Iterator[Result]:
+    """A level that is not known may have been misread. What only keeps the cluster from moving is no error."""
+    yield from (_trouble(f"{files.name}: {problem}") for problem in unsupported_features(feature_levels(image)))
+    yield from (_note(f"{files.name}: no error, but a node cannot start here: {one}") for one in obstacles_in(image))
 
 
 @attrs.define
@@ -144,8 +151,7 @@ class _Rebuild:
             return
         for snapshot_id in self.loaded:
             yield _note(f"{self.files.name}: snapshot {_name(snapshot_id)} ends outside of the log: not compared")
-        for problem in (*unsupported_features(feature_levels(self.image)), *obstacles_in(self.image)):
-            yield _trouble(f"{self.files.name}: {problem}")
+        yield from _check_levels(self.files, self.image)
         pairs = {"from": began, "to": self.image.end_offset, "hashes": self.hashes}
         hashed = f"{self.image.hash:#018x}"
         yield Result(

@@ -15,6 +15,7 @@ from yakt.metadata.answers import Answer, Pairs, Row
 from yakt.metadata.errors import bad_argument
 from yakt.metadata.request import Options
 from yakt.metadata.settings import ControllerSettings
+from yakt.net.address import Address
 from yakt.node.log_view import READER_ID, LogView
 from yakt.node.reads import ReadService
 from yakt.node.replica.request_groups import ReadGroup
@@ -45,6 +46,9 @@ class FilesView(LogView):
     def voter_ids(self) -> tuple[int, ...] | None:
         return self.opened.voter_ids()
 
+    def next_record(self, offset: int) -> int:
+        return self.opened.store.next_record(offset)
+
     def progress(self) -> Progress:
         return Progress(
             now=self.now(),
@@ -63,9 +67,19 @@ class FilesView(LogView):
         """What the log says of the quorum. Nobody leads here; `last_leader` led when the log ended."""
         change, image = self.opened.store.leader_change, self.opened.image
         directories = {voter.id: voter.directory_id for voter in image.voters.voters} if image.voters else {}
-        unknown: Pairs = dict.fromkeys(("role", "end", "lag", "last_fetch_ms", "address"))
+        listeners = {one.id: one.endpoints[0] for one in (image.voters.voters if image.voters else ()) if one.endpoints}
+        addresses = {voter: str(Address(at.host, at.port)) for voter, at in listeners.items()}
+        unknown: Pairs = dict.fromkeys(("role", "end", "lag", "last_fetch_ms"))
         rows = [
-            Row("voter", {"id": one, **unknown, "directory": format_uuid(directories[one]) if directories else None})
+            Row(
+                "voter",
+                {
+                    "id": one,
+                    **unknown,
+                    "address": addresses.get(one),
+                    "directory": format_uuid(directories[one]) if directories else None,
+                },
+            )
             for one in map(NodeId, self.voter_ids() or ())
         ]
         pairs: Pairs = {

@@ -1,0 +1,53 @@
+"""What the other files of a directory say of its log. They tell of lost segments, which leave no gap at its end."""
+
+import re
+from collections.abc import Iterator, Sequence
+from contextlib import suppress
+from pathlib import Path
+
+import attrs
+
+from yakt.errors import CodecError
+from yakt.storage import format as fmt
+
+_OF_A_SEGMENT = re.compile(r"(\d{20})\.(index|timeindex|snapshot)")
+"""Kafka's two indexes have the offset of their segment. A `.snapshot` has an offset at which the log once ended."""
+
+
+@attrs.frozen
+class Trace:
+    """The file `name` shows that the log has reached `offset`, and with `is_segment` that a segment began there."""
+
+    name: str
+    offset: int
+    is_segment: bool = False
+
+
+def find_traces(directory: Path, names: Sequence[str]) -> Iterator[Trace]:
+    """Call this before the segments are opened: a running server only ever goes on from what is found here."""
+    for name in names:
+        if found := _OF_A_SEGMENT.fullmatch(name):
+            yield Trace(name, int(found[1]), is_segment=found[2] != "snapshot")
+    epochs = Path(fmt.EPOCH_CHECKPOINT).name
+    with suppress(OSError, CodecError):
+        for start in fmt.parse_epoch_checkpoint(_small_file(directory / epochs))[-1:]:
+            yield Trace(epochs, start.offset)
+    if directory.name == fmt.LOG_DIRECTORY:
+        with suppress(OSError, CodecError):
+            stored = fmt.parse_high_watermark(_small_file(directory.parent / fmt.HIGH_WATERMARK))
+            yield Trace(fmt.HIGH_WATERMARK, stored.offset)
+
+
+def _small_file(path: Path) -> bytes:
+    return path.read_bytes() if path.is_file() else b""  # a pipe of this name must not block
+
+
+def what_is_missing(traces: Sequence[Trace], base_offsets: Sequence[int], end_offset: int) -> str | None:
+    """Why the log may have gone on after `end_offset`, if it has segments at these offsets; None if nothing says so."""
+    if lost := sorted({one.offset for one in traces if one.is_segment and one.offset > max(base_offsets, default=-1)}):
+        more = f" and {len(lost) - 1} more are" if len(lost) > 1 else " is"
+        return f"the segment {lost[0]:020}.log{more} missing, though Kafka's indexes are there"
+    furthest = max(traces, key=lambda one: one.offset, default=None)
+    if furthest is not None and furthest.offset > end_offset:
+        return f"the end of the log is missing: {furthest.name} shows that it has reached offset {furthest.offset}"
+    return "all .log files are missing" if traces and not base_offsets else None
