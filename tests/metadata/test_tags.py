@@ -95,6 +95,8 @@ def test_the_header_of_a_backup_is_that_of_the_spec() -> None:
     assert isinstance(decoded, SnapshotHeader)
     assert backup_tag_of(decoded) == tag
     assert backup_tag_of(SnapshotHeader(0)) is None
+    part = with_backup(header, msgspec.structs.replace(tag, missing="gap"))
+    assert encode_control(part)[1] == quoted.replace(b"\x1b", b"\x21")[:-1] + bytes.fromhex("01000404676170")
 
 
 def test_what_the_examples_say() -> None:

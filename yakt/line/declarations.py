@@ -186,6 +186,7 @@ _NODE = (
                 type=Choice(("fresh", "local")),
                 text="local: of what this node has applied, without asking the leader",
             ),
+            Option(key="partial", type=Boolean(), text="true: at yakt open, also of files that lack records"),
         ),
         reply=("id", "offset", "bytes", "records"),
         notes=("It has everything that was acknowledged before the request, on every node.",),

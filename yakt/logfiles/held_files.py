@@ -22,6 +22,7 @@ from yakt.logfiles.files import LogFileError, OpenFile, UnreadableError
 from yakt.logfiles.findings import Finding
 from yakt.logfiles.streams import HEAD_BYTES, copy_stream, is_stream, packed
 from yakt.logfiles.traces import Trace, find_traces, what_is_missing
+from yakt.metadata.printable import printable
 from yakt.metadata.tags import BackupTag, backup_tag_of
 from yakt.net import open_files
 from yakt.storage import format as fmt
@@ -161,6 +162,7 @@ def _hold_listed(directory: Path, closing: ExitStack) -> HeldFiles:
         raise UnreadableError(f"{directory}: there is no metadata log here: {advice}")
     for _, file in held.snapshots:  # a directory may be one of backups
         held.backup = _backup_tag(file) or held.backup
+    held.findings += _if_part(held)
     return held
 
 
@@ -191,6 +193,7 @@ def hold_alone(path: Path, closing: ExitStack) -> HeldFiles:
         other = f"{damage}; this is no snapshot and no segment, or its start is damaged: {WHAT_TO_NAME}"
         raise LogFileError(f"{path}: {packed(file.read(0, HEAD_BYTES), path) or other}") from None
     held = HeldFiles(str(path), backup=_backup_tag(file))
+    held.findings += _if_part(held)
     if not first.control or not isinstance(first.control[0], SnapshotHeader):
         held.segments.append((first.base_offset, file))
         return held
@@ -213,6 +216,14 @@ def hold_alone(path: Path, closing: ExitStack) -> HeldFiles:
         )
         held.findings.append(Finding(text, "unsure"))
     return held
+
+
+def _if_part(held: HeldFiles) -> list[Finding]:
+    """The finding of a backup that was saved with --partial."""
+    if held.backup is None or not held.backup.missing:
+        return []
+    text = f"{held.name}: this backup has only a part of the metadata. When it was saved: {held.backup.missing}"
+    return [Finding(printable(text), "incomplete", is_at_end=True)]
 
 
 def _backup_tag(file: OpenFile) -> BackupTag | None:

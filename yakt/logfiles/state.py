@@ -116,7 +116,7 @@ def _replay(files: HeldFiles, store: HeldStore, report: Report, *, lenient: bool
     except (CodecError, ReplayError) as exc:
         if not any(unsupported_features(feature_levels(image))):  # which would explain why the record is unknown
             raise LogFileError(f"{files.name}: the batch at offset {image.end_offset}: {exc}") from None
-    findings = [_dated(finding, image) for finding in store.findings]
+    findings = [_dated(finding, files, image) for finding in store.findings]
     if image.transaction is not None:
         text = (
             f"the log ends inside a transaction of Kafka's controllers, whose {len(image.transaction)} records were "
@@ -126,10 +126,10 @@ def _replay(files: HeldFiles, store: HeldStore, report: Report, *, lenient: bool
     return LogState(files, store, image, findings)
 
 
-def _dated(finding: Finding, image: MetadataImage) -> Finding:
+def _dated(finding: Finding, files: HeldFiles, image: MetadataImage) -> Finding:
     """The finding as it is shown. If records are missing, it says of when the state is."""
     text = as_text(finding.text)
-    if finding.harm == "incomplete" and image.end_offset and image.timestamp_ms > 0:
+    if finding.harm == "incomplete" and finding not in files.findings and image.end_offset and image.timestamp_ms > 0:
         text += f". The state is that of {Time(image.timestamp_ms)}"
     return replace(finding, text=text)
 

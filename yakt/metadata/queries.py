@@ -360,10 +360,12 @@ class CreateSnapshot(msgspec.Struct, frozen=True, gc=False):
     """SNAPSHOT CREATE. `wait` delays the answer until the snapshot is complete.
 
     If `read` is "fresh", the snapshot has all that was acknowledged before; if "local", what the node has applied.
+    `partial` allows one of files that lack records.
     """
 
     wait: bool = False
     read: str = "fresh"
+    partial: bool = False
 
 
 class ListSnapshots(msgspec.Struct, frozen=True, gc=False):

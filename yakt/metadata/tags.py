@@ -110,12 +110,14 @@ class BackupTag(msgspec.Struct, frozen=True, gc=False):
     """On the header of a snapshot that `yakt snapshot save` has stored: what else a cluster is restored from.
 
     `end_offset` is that of the snapshot's id, which is otherwise only in the name of the file. `cluster` is the id of
-    the cluster, and `voters` are the ids of its voters; both are empty if they were not known.
+    the cluster, and `voters` are the ids of its voters; both are empty if they were not known. `missing` is empty
+    unless the backup has only a part of the metadata: then it says what its source lacked.
     """
 
     end_offset: int
     cluster: str = ""
     voters: tuple[int, ...] = ()
+    missing: str = ""
 
 
 def _answer_to_wire(answer: Mapping[str, Value]) -> list[AnswerPair]:
@@ -174,7 +176,7 @@ _STATE = struct_of(
     clock_ms=field(INT64, tag=3),
 )
 
-_BACKUP = struct_of(BackupTag, end_offset=INT64, cluster=STRING, voters=ARRAY(INT32))
+_BACKUP = struct_of(BackupTag, end_offset=INT64, cluster=STRING, voters=ARRAY(INT32), missing=field(STRING, tag=0))
 
 
 def encode_origin(origin: OriginTag) -> Tags:

@@ -189,6 +189,10 @@ async def create_snapshot(view: LogView, command: queries.CreateSnapshot, option
     """
     if command.read == "fresh":
         await view.confirm(options)
+    missing = [finding.text for finding in view.findings() if finding.harm == "incomplete"]
+    if missing and not command.partial and not view.present.image.skipped:  # `view.snapshots` refuses those in any case
+        message = "the files lack records, so a snapshot would have only a part of the metadata"
+        raise RefusedError("CONFLICT", message, details={"missing": missing[0]}, hint="SNAPSHOT CREATE partial=true")
     if not command.wait:
         return Answer(pairs=view.snapshots.request().pairs)
     row = await view.snapshots.take()

@@ -41,6 +41,8 @@ class Backup:
     """With control records; None for a directory."""
     notes: tuple[str, ...] = ()
     """What was left out of a log, in words."""
+    is_part: bool = False
+    """Whether it lacks records that its cluster has written, or may lack them. `notes` say which."""
     is_saved: bool = False
     """Whether `yakt snapshot save` has made it, so that the cluster has moved to YAKt already."""
 
@@ -65,8 +67,8 @@ def read_backup(path: Path) -> Backup:
         if path.is_dir():
             return _of_directory(path, whole_state(hold_files(path, closing), closing))
         files = hold_alone(path, closing)
-        for finding in files.findings:
-            raise LogFileError(finding.text)
+        if doubts := [finding.text for finding in files.findings if not finding.is_at_end]:
+            raise LogFileError(doubts[0])
         if not files.snapshots:
             raise LogFileError(f"{path}: byte 0: this is no snapshot, but a segment of a log: name its directory")
         if files.formatted and parse_snapshot_name(path.name) is None:
@@ -75,7 +77,19 @@ def read_backup(path: Path) -> Backup:
         loaded = load_snapshot([file], snapshot_id)
     image, tag = loaded.image, files.backup or BackupTag(snapshot_id.offset)
     voters, count = _voters_of(image) or tuple(sorted(tag.voters)), loaded.record_count
-    return Backup(path, snapshot_id, image, tag.cluster, voters, file.size, count, is_saved=files.backup is not None)
+    notes = tuple(finding.text for finding in files.findings)
+    return Backup(
+        path,
+        snapshot_id,
+        image,
+        tag.cluster,
+        voters,
+        file.size,
+        count,
+        notes,
+        bool(tag.missing),
+        is_saved=files.backup is not None,
+    )
 
 
 def _of_directory(path: Path, state: LogState) -> Backup:
@@ -84,8 +98,9 @@ def _of_directory(path: Path, state: LogState) -> Backup:
         raise LogFileError(f"{path}: its log has no metadata yet: take the directory of another broker or node")
     if state.store.unfinished is not None:
         notes.append(f"{state.store.unfinished.reason}, {NORMAL}: it was left out")
+    is_part = any(finding.harm == "incomplete" for finding in state.findings)
     end = OffsetAndEpoch(Epoch(image.epoch), state.end_offset)
-    return Backup(path, end, image, state.files.cluster_id, _voters_of(image), notes=tuple(notes))
+    return Backup(path, end, image, state.files.cluster_id, _voters_of(image), notes=tuple(notes), is_part=is_part)
 
 
 def _voters_of(image: MetadataImage) -> tuple[int, ...]:

@@ -2,6 +2,7 @@
 
 import argparse
 import json
+import os
 import signal
 import sys
 from pathlib import Path
@@ -11,12 +12,13 @@ from yakt.client.login import ask_login
 from yakt.client.output import complain
 from yakt.client.servers import find_servers
 from yakt.client.tls import add_tls_options, use_tls_options
-from yakt.errors import NotReachedError
+from yakt.errors import NotReachedError, RefusedError
 from yakt.logfiles.files import LogFileError
 from yakt.logfiles.streams import input_path, is_stream, output_path
+from yakt.metadata.printable import printable
 from yakt.ops.backup import restore_command
 from yakt.ops.backup.backup_file import describe, read_backup
-from yakt.ops.backup.download import node_name
+from yakt.ops.backup.download import IncompleteError, node_name
 from yakt.ops.backup.save import save
 
 
@@ -33,7 +35,6 @@ yakt help snapshot create explains them."""
     saving = commands.add_parser("save", help="save the metadata of a running cluster in a file")
     saving.add_argument(
         "file",
-        type=output_path,
         help="the new file; a directory, in which the file gets its Kafka name; or - for standard output",
     )
     saving.add_argument(
@@ -54,6 +55,11 @@ yakt help snapshot create explains them."""
         action="store_true",
         help="save what one node has applied, which needs no leader, but may lack what was acknowledged last",
     )
+    saving.add_argument(
+        "--partial",
+        action="store_true",
+        help="with yakt open, save what is left of damaged or missing files; the backup then says that it is a part",
+    )
     verifying = commands.add_parser("verify", help="check a backup completely, and show what it holds")
     verifying.add_argument(
         "file",
@@ -68,7 +74,9 @@ yakt help snapshot create explains them."""
 
 
 def run(arguments: argparse.Namespace) -> int:
-    """Carry out the command; the exit status. It is 5 if `verify` finds a fault. Raises YaktError."""
+    """Carry out the command; the exit status. It is 5 if `verify` finds a fault, or `save` that records are missing.
+
+    Raises YaktError."""
     match arguments.action:
         case "save":
             return _save(arguments)
@@ -84,14 +92,27 @@ def _save(arguments: argparse.Namespace) -> int:
     except ValueError as exc:
         complain(f"yakt snapshot: {exc}")
         return USAGE
+    if os.path.basename(arguments.file) in ("", ".") and not os.path.isdir(arguments.file):
+        raise RefusedError("BAD_ARGUMENT", f"{arguments.file} is no directory: make it first, or name a file")
     signal.signal(signal.SIGTERM, lambda number, _: sys.exit(128 + number))  # so that no unfinished file is left
     try:
-        saved = save(arguments.file, servers, overwrite=arguments.overwrite, is_local=arguments.local, login=login)
+        saved = save(
+            output_path(arguments.file),
+            servers,
+            overwrite=arguments.overwrite,
+            is_local=arguments.local,
+            takes_part=arguments.partial,
+            login=login,
+        )
     except NotReachedError as exc:
         complain(f"yakt: {exc}")
         return NOT_REACHED
+    except IncompleteError as exc:
+        complain(f"yakt: {printable(str(exc))}")
+        return TROUBLE
+    what = "only a part of the metadata: what lies" if saved.missing else "everything"
     print(
-        f"{saved.path}: saved everything below offset {saved.snapshot_id.offset}, epoch {saved.snapshot_id.epoch}, "
+        f"{saved.path}: saved {what} below offset {saved.snapshot_id.offset}, epoch {saved.snapshot_id.epoch}, "
         f"from {node_name(saved.node)}: {saved.size} bytes",
         file=sys.stderr if is_stream(saved.path) else sys.stdout,
     )
@@ -106,15 +127,16 @@ def _verify(path: Path, *, as_json: bool) -> int:
         return TROUBLE
     held = describe(backup)
     if as_json:
-        print(json.dumps({"file": str(path), **held, "problems": backup.problems}))
+        print(json.dumps({"file": str(path), **held, "complete": not backup.is_part, "problems": backup.problems}))
     else:
         state = "read up to its last intact record" if backup.notes else "complete, all checksums are correct"
+        state = "NOT complete, it has only a part of the metadata" if backup.is_part else state
         print(f"{path}: {state}, and the metadata can be loaded")
         for name, value in held.items():
             shown = ", ".join(map(str, value)) if isinstance(value, list) else "not known" if value is None else value
             print(f"  {name:13} {shown}")
     for note in backup.notes:
-        complain(f"warning: {note}")
+        complain(f"warning: {printable(note)}")
     for problem in backup.problems:
         complain(f"{path}: {problem}")
-    return TROUBLE if backup.problems else DONE
+    return TROUBLE if backup.problems or backup.is_part else DONE

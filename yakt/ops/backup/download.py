@@ -32,6 +32,8 @@ MARGIN_S = 10.0
 """A node that is busy may need so much longer for a reply."""
 WRITE_S = 3600.0
 """A snapshot that is not written by then never will be."""
+MISSING_MAX = 2000
+"""So many characters of the reason why a backup is only a part are stored in it."""
 
 Report = Callable[[str], None]
 """Shows how far the download is."""
@@ -42,6 +44,8 @@ class Downloaded(NamedTuple):
 
     snapshot_id: OffsetAndEpoch
     node: int
+    missing: str = ""
+    """What its files lacked, if it is only a part."""
 
 
 def node_name(node: int) -> str:
@@ -49,17 +53,28 @@ def node_name(node: int) -> str:
     return "a node that only reads" if node == -1 else f"node {node}"
 
 
+class IncompleteError(YaktError):
+    """The source has only a part of the metadata."""
+
+
 class _LostError(YaktError):
     """This download cannot go on, but another may succeed."""
 
 
 def download(
-    servers: Sequence[Address], file: BinaryIO, report: Report, *, is_local: bool = False, login: Login | None = None
+    servers: Sequence[Address],
+    file: BinaryIO,
+    report: Report,
+    *,
+    is_local: bool = False,
+    takes_part: bool = False,
+    login: Login | None = None,
 ) -> Downloaded:
     """Write a new snapshot to `file`, from the first server that can send one.
 
     It has everything that was acknowledged before the call; with `is_local`, only what the node has applied, but no
-    leader is needed. Raises NotReachedError if no server answers, and RefusedError if none can make a snapshot.
+    leader is needed. Raises NotReachedError if no server answers, RefusedError if none can make a snapshot, and
+    IncompleteError if the files of `yakt open` lack records, unless it `takes_part`.
     """
     problems: dict[Address, YaktError] = {}
     progress_at = time.monotonic()
@@ -77,7 +92,7 @@ def download(
                 continue
             try:
                 with connection:
-                    return _Download(connection, file, report).run(is_local=is_local)
+                    return _Download(connection, file, report).run(is_local=is_local, takes_part=takes_part)
             except OSError as exc:
                 problems[server] = _LostError(f"lost before the end of the snapshot: {exc.strerror or exc}")
             except (_LostError, RefusedError) as exc:
@@ -115,16 +130,24 @@ class _Download:
         self._file = file
         self._report = report
 
-    def run(self, *, is_local: bool) -> Downloaded:
+    def run(self, *, is_local: bool, takes_part: bool) -> Downloaded:
         hello = self._connection.hello
         node = hello.value("node", int)
-        created = self._ask(f"SNAPSHOT CREATE{' read=local' if is_local else ''}", CONFIRM_MS)
+        create, missing = f"SNAPSHOT CREATE{' read=local' if is_local else ''}", ""
+        try:
+            created = self._ask(create, CONFIRM_MS)
+        except RefusedError as refusal:
+            if not (missing := str(refusal.details.get("missing", ""))):
+                raise
+            if not takes_part:
+                raise IncompleteError(f"nothing was saved: {missing}. To save what is left, add --partial") from None
+            created = self._ask(f"{create} partial=true", CONFIRM_MS)
         name = created.value("id", str)
         snapshot_id = parse_snapshot_name(f"{name}.checkpoint")
         if snapshot_id is None:
             raise _LostError(f"{name} is not the id of a snapshot")
         voters = tuple(row.value("id", int) for row in self._ask("QUORUM SHOW", CONFIRM_MS).rows if row.kind == "voter")
-        tag = BackupTag(snapshot_id.offset, hello.value("cluster", str), voters)
+        tag = BackupTag(snapshot_id.offset, hello.value("cluster", str), voters, missing[-MISSING_MAX:])
         part = self._first_part(name, node, hello.value("server", str))
         received = b""
         is_marked = False
@@ -143,7 +166,7 @@ class _Download:
             if position is None:
                 if not is_marked:
                     raise _LostError("the snapshot has no complete header")
-                return Downloaded(snapshot_id, node)
+                return Downloaded(snapshot_id, node, missing)
             part = self._ask(f"SNAPSHOT READ {name} from={position}", WAIT_MS)
 
     def _first_part(self, name: str, node: int, release: str) -> Reply:

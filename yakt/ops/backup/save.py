@@ -31,6 +31,8 @@ class Saved(NamedTuple):
     snapshot_id: OffsetAndEpoch
     size: int
     node: int
+    missing: str
+    """What the source lacked, if the backup is only a part."""
 
 
 def save(
@@ -39,6 +41,7 @@ def save(
     *,
     overwrite: bool = False,
     is_local: bool = False,
+    takes_part: bool = False,
     login: Login | None = None,
 ) -> Saved:
     """Store a new backup as `path`, or under its name in a data directory if `path` is a directory, or send it to
@@ -49,7 +52,7 @@ def save(
     progress = Progress()
 
     def fill(file: BinaryIO) -> Downloaded:
-        done = download(servers, file, progress.show, is_local=is_local, login=login)
+        done = download(servers, file, progress.show, is_local=is_local, takes_part=takes_part, login=login)
         progress.show("checking the backup")
         file.flush()
         check_whole(OpenFile(str(path), file.tell(), file.fileno()), done.snapshot_id)
@@ -78,7 +81,7 @@ def _store(path: Path, fill: Callable[[BinaryIO], Downloaded], *, overwrite: boo
         _check_free(path, overwrite=overwrite or is_directory)
         temporary.rename(path)
         sync_path(path.parent)
-    return Saved(path, done.snapshot_id, size, done.node)
+    return Saved(path, done.snapshot_id, size, done.node, done.missing)
 
 
 def _send(path: Path, fill: Callable[[BinaryIO], Downloaded]) -> Saved:
@@ -95,7 +98,7 @@ def _send(path: Path, fill: Callable[[BinaryIO], Downloaded]) -> Saved:
         stream.flush()
         if path.is_file():  # the shell has opened it
             sync_file(stream.fileno())
-    return Saved(path, done.snapshot_id, size, done.node)
+    return Saved(path, done.snapshot_id, size, done.node, done.missing)
 
 
 def _check_free(path: Path, *, overwrite: bool) -> None:

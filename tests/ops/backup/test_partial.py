@@ -1,0 +1,56 @@
+"""A backup of damaged files is made only on request, and never passes for a complete one."""
+
+import json
+import shutil
+from pathlib import Path
+
+import pytest
+
+from tests.ops.open.test_command import yakt_open
+from tests.ops.open.test_node import LOG, flip, opened, reading, remove
+from yakt import cli
+from yakt.lab.dev.configs import dev_configs, format_config
+
+
+@pytest.fixture
+def damaged(kafka_logs: Path, tmp_path: Path) -> Path:
+    path = shutil.copytree(kafka_logs / "3.9.1-rich", tmp_path / "damaged")
+    remove(path, f"{LOG}/*.checkpoint")
+    flip(path / LOG / f"{0:020}.log", 6000)
+    return path
+
+
+async def test_no_client_gets_a_snapshot_of_a_part_without_asking_for_it(damaged: Path) -> None:
+    async with reading(damaged) as ask:
+        refusal = await ask("SNAPSHOT CREATE")
+        assert (refusal.code, refusal.retry) == ("CONFLICT", False)
+        assert (await ask(refusal.hint)).pairs["offset"] < 140
+
+
+@pytest.mark.processes
+@pytest.mark.slow
+def test_a_damaged_log_does_not_become_a_complete_backup(
+    damaged: Path, tmp_path: Path, capsys: pytest.CaptureFixture[str]
+) -> None:
+    backup, config = tmp_path / "backup", tmp_path / "node.toml"
+    refused = yakt_open(damaged, "snapshot", "save", backup)
+    assert (refused.returncode, backup.exists()) == (5, False)
+    assert "add --partial" in refused.stderr
+    saved = yakt_open(damaged, "snapshot", "save", backup, "--partial")
+    assert (saved.returncode, "only a part" in saved.stdout) == (0, True)
+    assert [one.harm for one in opened(backup).findings] == ["incomplete"], "so a copy of it is a part too"
+    assert cli.main(["snapshot", "verify", str(backup)]) == 5
+    assert "NOT complete" in capsys.readouterr().out
+    assert cli.main(["snapshot", "verify", str(backup), "--json"]) == 5
+    assert json.loads(capsys.readouterr().out)["complete"] is False
+    config.write_text(format_config(dev_configs(tmp_path, nodes=1, base_port=0)[0]))
+    assert cli.main(["snapshot", "restore", str(backup), "--config", str(config)]) == 0
+    assert "only a part of the metadata" in capsys.readouterr().err
+
+
+@pytest.mark.processes
+@pytest.mark.slow
+def test_a_directory_that_does_not_exist_does_not_become_a_file(kafka_logs: Path, tmp_path: Path) -> None:
+    said = yakt_open(kafka_logs / "3.9.1-rich", "snapshot", "save", f"{tmp_path}/daily/")
+    assert (said.returncode, list(tmp_path.iterdir())) == (1, [])
+    assert "is no directory" in said.stderr
