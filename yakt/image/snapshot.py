@@ -19,8 +19,16 @@ from yakt.image.image import MetadataImage, PinnedImage
 from yakt.image.replay import REPLAY, producers
 from yakt.image.replay.function import runs, untagged_values
 from yakt.metadata import codec
-from yakt.metadata.features import METADATA_VERSION
-from yakt.metadata.records import ConfigRecord, NoOpRecord, Record, ZkMigrationStateRecord
+from yakt.metadata.directories import MIGRATING
+from yakt.metadata.features import CONTROLLED_SHUTDOWN_LEVEL, DIRECTORIES_LEVEL, METADATA_VERSION, MIGRATION_LEVEL
+from yakt.metadata.records import (
+    ConfigRecord,
+    NoOpRecord,
+    PartitionRecord,
+    Record,
+    RegisterBrokerRecord,
+    ZkMigrationStateRecord,
+)
 from yakt.metadata.tags import ProducerState, RegistrationTag, StateTag, state_record, state_tag_of, with_registration
 
 BATCH_RECORDS_MAX = 250
@@ -106,9 +114,10 @@ def values_of(state: MetadataImage | PinnedImage) -> Iterator[list[bytes]]:
     size = 0
     level = state.metadata_version
     for record in records(state):
-        value = (
-            codec.encode_version(record, 0) if type(record) is ZkMigrationStateRecord else codec.encode(record, level)
-        )
+        if type(record) is ZkMigrationStateRecord:
+            value = codec.encode_version(record, 0)
+        else:
+            value = codec.encode(record, level) if level >= DIRECTORIES_LEVEL else _encode_for_old_kafka(record, level)
         values.append(value)
         size += len(value)
         if len(values) >= BATCH_RECORDS_MAX or size >= BATCH_SIZE:
@@ -116,6 +125,19 @@ def values_of(state: MetadataImage | PinnedImage) -> Iterator[list[bytes]]:
             values, size = [], 0
     if values:
         yield values
+
+
+def _encode_for_old_kafka(record: Record, level: int) -> bytes:
+    """The value in the version of a level below DIRECTORIES_LEVEL, which a backup of Kafka's controllers may have.
+
+    An earlier release of YAKt may have written directories at such a level. Those are kept.
+    """
+    if type(record) is PartitionRecord and all(one == MIGRATING for one in record.directories):
+        return codec.encode_version(msgspec.structs.replace(record, directories=()), 0)
+    if type(record) is RegisterBrokerRecord and not record.log_dirs:
+        has_shutdown = level >= CONTROLLED_SHUTDOWN_LEVEL or record.in_controlled_shutdown
+        return codec.encode_version(record, 2 if level >= MIGRATION_LEVEL else 1 if has_shutdown else 0)
+    return codec.encode(record, level)
 
 
 class SnapshotLoader:

@@ -64,6 +64,14 @@ class KafkaError(YaktError):
     """A controller cannot be used now. The message names it, and says what to do."""
 
 
+class UnreachedError(KafkaError):
+    """There is no connection. `is_refused`: the host has said that nothing listens at the address."""
+
+    def __init__(self, address: Address, reason: str, *, is_refused: bool) -> None:
+        super().__init__(f"{address} cannot be reached ({reason}): check that a controller listens there")
+        self.reason, self.is_refused = reason, is_refused
+
+
 class KafkaRefusalError(KafkaError):
     """The same, but it will stay so until somebody changes a setting."""
 
@@ -208,7 +216,8 @@ async def open_connection(address: Address, settings: ClientSettings) -> Connect
             stream = await trio.open_tcp_stream(address.host, address.port)
     except (OSError, UnicodeError, trio.TooSlowError) as exc:
         reason = connect_error(exc).strerror if isinstance(exc, OSError) else "no answer"
-        raise KafkaError(f"{address} cannot be reached ({reason}): check that a controller listens there") from None
+        is_refused = isinstance(exc, OSError) and isinstance(connect_error(exc), ConnectionRefusedError)
+        raise UnreachedError(address, str(reason), is_refused=is_refused) from None
     try:
         connection = Connection(stream, address, settings)
         await connection.greet()

@@ -14,6 +14,8 @@ KRAFT_VERSION = "kraft.version"
 ELR_VERSION = "eligible.leader.replicas.version"
 METADATA_LEVEL = 21
 """The metadata.version of a new cluster: the highest that Kafka 3.9 supports."""
+CONTROLLED_SHUTDOWN_LEVEL, MIGRATION_LEVEL, DIRECTORIES_LEVEL = 7, 8, 17
+"""From each of these on, the records of brokers have another field; from the last, so have those of partitions."""
 ELR_LEVEL = 23
 """From this metadata.version on, the records of partitions have eligible leader replicas (KIP-966)."""
 CORDONED_LEVEL = 30

@@ -62,3 +62,8 @@ def _is_ipv4(host: str) -> bool:
     """Whether digits and dots are four numbers from 0 to 255, without zeros before them, which some read as octal."""
     numbers = host.split(".")
     return len(numbers) == 4 and all(number.isdecimal() and str(min(int(number), 255)) == number for number in numbers)
+
+
+def parse_controllers(text: str) -> tuple[Address, ...]:
+    """Addresses separated by commas; also the value of controller.quorum.voters, with its ids. Raises ValueError."""
+    return tuple(dict.fromkeys(Address.parse(re.sub(r"^[0-9]+@", "", one.strip())) for one in text.split(",")))

@@ -1,18 +1,30 @@
 """`yakt snapshot restore --kafka`; tests/kafka/real/test_follow.py starts Kafka on what it writes."""
 
+import socket
+import tempfile
+from collections.abc import Awaitable, Callable
+from functools import partial
 from pathlib import Path
 
 import attrs
 import pytest
+import trio
 
 from tests.ops.backup.snapshots import NAME, SNAPSHOT_ID, small_image, snapshot_bytes
+from tests.ops.follow.scripted_controller import ScriptedController
 from yakt import cli
-from yakt.batch import KRaftVersion, Voter, Voters
+from yakt.batch import Endpoint, KRaftVersion, Voter, Voters
 from yakt.errors import RefusedError
 from yakt.ids import format_uuid
+from yakt.metadata import records as r
+from yakt.metadata.codec import decode_versioned, encode
+from yakt.metadata.directories import MIGRATING
+from yakt.net.address import Address
 from yakt.ops.backup import for_kafka
 from yakt.ops.backup.backup_file import read_backup
 from yakt.ops.backup.restored_state import OFFSET_JUMP
+from yakt.wire import batch as wire
+from yakt.wire.snapshot import SnapshotEncoder
 
 DISK = bytes(range(16))
 
@@ -50,3 +62,70 @@ def test_a_directory_of_another_cluster_or_of_no_voter_is_refused(
     foreign = attrs.evolve(read_backup(backup), cluster="other")
     with pytest.raises(RefusedError, match="is of cluster other"):
         for_kafka.check_backup(foreign, directory, for_kafka.check_directory(directory))
+
+
+@pytest.mark.parametrize(("level", "versions"), [(6, (0, 0)), (7, (1, 0)), (14, (2, 0)), (16, (2, 0)), (17, (3, 1))])
+def test_records_have_the_versions_that_the_controllers_of_their_level_know(
+    tmp_path: Path, level: int, versions: tuple[int, int]
+) -> None:
+    backup, directory = prepare(tmp_path, 7)
+    records = [
+        r.FeatureLevelRecord("metadata.version", level),
+        r.RegisterBrokerRecord(1, DISK, 1, (), (), None),
+        r.TopicRecord("a", DISK),
+        r.PartitionRecord(0, DISK, (1,), (1,), (), (), 1, 0, 0, (MIGRATING,)),
+    ]
+    encoder = SnapshotEncoder(SNAPSHOT_ID.epoch, 1)
+    backup.write_bytes(encoder.header() + encoder.data([encode(one) for one in records]) + encoder.footer())
+    assert cli.main(["snapshot", "restore", str(backup), "--kafka", str(directory)]) == 0
+    [written] = directory.glob("*/*.checkpoint")
+    values = [
+        value for batch in wire.split(written.read_bytes()) if not batch.control for value in wire.values(batch.body)
+    ]
+    found = {type(record): version for record, version in map(decode_versioned, values)}
+    assert (found[r.RegisterBrokerRecord], found[r.PartitionRecord]) == versions
+
+
+async def restoring(tmp_path: Path, address: str, *more: str) -> tuple[int, bool]:
+    """The status of a restore whose backup names a voter at this address, and whether it has written a log."""
+    backup, directory = prepare(Path(tempfile.mkdtemp(dir=tmp_path)), 7)
+    place = Address.parse(address)
+    voters = Voters((Voter(7, DISK, ()), Voter(8, DISK[::-1], (Endpoint("CONTROLLER", place.host, place.port),))))
+    backup.write_bytes(snapshot_bytes(small_image(), KRaftVersion(1), voters))
+    words = ["snapshot", "restore", str(backup), "--kafka", str(directory), *more]
+    return await trio.to_thread.run_sync(cli.main, words), (directory / "__cluster_metadata-0").exists()
+
+
+async def listening(nursery: trio.Nursery, serve: Callable[[trio.SocketStream], Awaitable[None]]) -> str:
+    [listener] = await nursery.start(partial(trio.serve_tcp, serve, 0, host="127.0.0.1"))
+    return f"127.0.0.1:{listener.socket.getsockname()[1]}"
+
+
+async def test_a_controller_is_not_restored_beside_a_quorum_that_works(
+    tmp_path: Path, nursery: trio.Nursery, capsys: pytest.CaptureFixture[str]
+) -> None:
+    leader = await listening(nursery, ScriptedController([(1, ""), (1, "a")], 2).serve)
+    assert await restoring(tmp_path, leader, "--unchecked") == (1, False)
+    assert "the quorum works" in capsys.readouterr().err
+    with socket.socket() as stopped:
+        stopped.bind(("127.0.0.1", 0))
+        nobody = f"127.0.0.1:{stopped.getsockname()[1]}"
+        assert await restoring(tmp_path, nobody, "--controllers", f"7@{nobody},8@{leader}") == (1, False)
+        capsys.readouterr()
+        assert await restoring(tmp_path, nobody) == (0, True)
+        assert "could not check whether the voters 7 still run" in capsys.readouterr().err
+        assert await restoring(tmp_path, leader, "--controllers", nobody) == (0, True)
+        assert "could not check" not in capsys.readouterr().err
+
+
+async def test_a_controller_that_cannot_be_asked_is_not_taken_for_stopped(
+    tmp_path: Path, nursery: trio.Nursery, capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch
+) -> None:
+    proxy = await listening(nursery, lambda stream: stream.aclose())
+    assert await restoring(tmp_path, proxy) == (0, True)
+    assert f"could not check whether a controller still runs at {proxy}" in capsys.readouterr().err
+    monkeypatch.setattr("yakt.ops.backup.running_controllers.ANSWER_S", 0.2)
+    paused = await listening(nursery, lambda stream: trio.Event().wait())
+    assert await restoring(tmp_path, paused) == (1, False)
+    assert "add --unchecked" in capsys.readouterr().err
+    assert await restoring(tmp_path, paused, "--unchecked") == (0, True)

@@ -1,5 +1,6 @@
 """Restores a backup into the formatted directory of one of Kafka's own controllers."""
 
+import argparse
 import shutil
 from collections.abc import Iterator
 from pathlib import Path
@@ -8,6 +9,7 @@ from yakt.batch import KRaftVersion
 from yakt.errors import CodecError, RefusedError, StorageError
 from yakt.ids import format_uuid
 from yakt.image.image import MetadataImage
+from yakt.net.address import Address, parse_controllers
 from yakt.ops.backup.backup_file import Backup
 from yakt.ops.backup.owner import keeping_owner
 from yakt.ops.backup.restore import snapshot_parts
@@ -15,6 +17,43 @@ from yakt.ops.backup.restored_state import RestoredState
 from yakt.storage import format as fmt
 from yakt.storage.files import sync_file, sync_path
 from yakt.storage.format import MetaProperties, QuorumState
+
+
+def add_arguments(parser: argparse.ArgumentParser) -> None:
+    """Declare how a restore with --kafka reaches the other controllers."""
+    parser.add_argument(
+        "--controllers",
+        type=_addresses,
+        default=(),
+        metavar="HOST:PORT[,…]",
+        help="with --kafka, the controllers that must be stopped (default: those that the backup names)",
+    )
+    parser.add_argument(
+        "--command-config",
+        type=Path,
+        metavar="FILE",
+        help="with --kafka, the properties of Kafka's tools, to ask controllers that need TLS or SASL",
+    )
+
+
+def _addresses(text: str) -> tuple[Address, ...]:
+    try:
+        return parse_controllers(text)
+    except ValueError as exc:
+        raise argparse.ArgumentTypeError(str(exc)) from None
+
+
+def check_stopped(arguments: argparse.Namespace, backup: Backup, cluster_id: str, state: RestoredState) -> None:
+    """Raise RefusedError if the quorum still works."""
+    # Kafka's protocol and Trio take long to import, and `yakt snapshot save` needs neither.
+    from yakt.kafka.client import ClientSettings
+    from yakt.ops.backup.running_controllers import check_controllers
+    from yakt.ops.follow.client_settings import load_client_settings
+
+    settings = ClientSettings() if arguments.command_config is None else load_client_settings(arguments.command_config)
+    check_controllers(
+        backup, arguments.controllers, settings, cluster_id, state.snapshot_id, is_unchecked=arguments.unchecked
+    )
 
 
 def check_directory(directory: Path) -> MetaProperties:

@@ -59,6 +59,7 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
         help="go back to the backup, but take brokers, replicas, ISRs and leaders from this directory of a broker or "
         "node, so that the brokers lose no records",
     )
+    for_kafka.add_arguments(parser)
     add_shared_arguments(parser)
 
 
@@ -66,6 +67,8 @@ def run(arguments: argparse.Namespace) -> int:
     """Make the data directory of one node; the exit status. Raises YaktError."""
     if arguments.kafka is not None:
         return _restore_kafka(arguments)
+    if arguments.controllers or arguments.command_config:
+        raise RefusedError("BAD_ARGUMENT", "--controllers and --command-config are for --kafka: leave them out")
     config_path: Path = arguments.config
     config = load_config(config_path)
     if config.node.id not in {voter.id for voter in config.cluster.voters}:
@@ -104,6 +107,7 @@ def _restore_kafka(arguments: argparse.Namespace) -> int:
     backup, latest, merged = _read_sources(arguments)
     for_kafka.check_backup(backup, directory, properties)
     state = restore_state(backup.image, latest.snapshot_id, int(time.time() * 1000), arguments.again)
+    for_kafka.check_stopped(arguments, backup, properties.cluster_id, state)
     if _has_kafka_brokers(latest, properties.cluster_id):
         complain(_warning(latest))
     for_kafka.restore_for_kafka(backup.image, state, directory)

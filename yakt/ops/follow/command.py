@@ -14,7 +14,7 @@ from yakt.config.settings import ControllerConfig
 from yakt.errors import YaktError
 from yakt.kafka.client import ClientSettings
 from yakt.logger import logger
-from yakt.net.address import Address
+from yakt.net.address import Address, parse_controllers
 from yakt.ops.follow import node
 from yakt.ops.follow.client_settings import load_client_settings
 from yakt.ops.follow.node_settings import load_node_settings
@@ -58,8 +58,10 @@ def _address(text: str) -> Address:
 
 
 def _controllers(text: str) -> tuple[Address, ...]:
-    """The value of controller.quorum.voters, with its ids, is taken too."""
-    return tuple(dict.fromkeys(_address(re.sub(r"^[0-9]+@", "", one.strip())) for one in text.split(",")))
+    try:
+        return parse_controllers(text)
+    except ValueError as exc:
+        raise argparse.ArgumentTypeError(str(exc)) from None
 
 
 def _min_isr(text: str) -> int:

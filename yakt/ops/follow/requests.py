@@ -26,6 +26,10 @@ _CONTROLLERS = 2
 """The endpoint type of DescribeCluster."""
 
 
+class OtherClusterError(KafkaRefusalError):
+    """The controller belongs to another cluster."""
+
+
 @attrs.frozen
 class Leader:
     """A connection to the controller that leads `epoch`. Its methods raise KafkaError, also if it no longer leads."""
@@ -110,7 +114,7 @@ async def fetch(
     if ErrorCode.CLUSTER_AUTHORIZATION_FAILED in codes:
         raise _not_permitted(connection, "ClusterAction")
     if ErrorCode.INCONSISTENT_CLUSTER_ID in codes:
-        raise KafkaRefusalError(
+        raise OtherClusterError(
             f"{connection.address} belongs to another cluster than {cluster_id}: check the address and --cluster-id, "
             "and use a --data directory of its own for each cluster"
         )

@@ -1,0 +1,162 @@
+"""Asks Kafka's controllers whether they run, before one of them is restored.
+
+The restored one comes with an epoch that is a million higher, so it would take over a quorum that works, and all that
+is newer than the backup would be lost. `running_voters` does the same for YAKt's own nodes, and has the same answers.
+"""
+
+import ssl
+from collections.abc import Iterator, Sequence
+
+import attrs
+import trio
+
+from yakt.client.output import complain
+from yakt.errors import RefusedError
+from yakt.ids import Epoch, NodeId, OffsetAndEpoch
+from yakt.kafka.client import ClientSettings, Connection, KafkaError, KafkaRefusalError, UnreachedError, connect
+from yakt.kafka.messages.fetch import FetchPartition
+from yakt.net.address import Address
+from yakt.ops.backup.backup_file import Backup
+from yakt.ops.backup.running_voters import NotReached, Silent
+from yakt.ops.follow import requests
+from yakt.ops.follow.search import ASK_AGAIN_S, ELECTION_S
+
+ANSWER_S = 5.0
+_ANY_HOST = ("", "0.0.0.0", "::")
+
+
+@attrs.frozen
+class Answered:
+    """A controller of this cluster runs. `has_restore`: it leads, and its log begins with this very restore."""
+
+    leader_id: int | None
+    epoch: int
+    has_restore: bool = False
+
+
+def check_controllers(
+    backup: Backup,
+    named: Sequence[Address],
+    settings: ClientSettings,
+    cluster_id: str,
+    restored: OffsetAndEpoch,
+    *,
+    is_unchecked: bool,
+) -> None:
+    """Ask the controllers that the user has `named`, or else those of the backup, and warn of what stays unknown.
+
+    Raises RefusedError beside a leader, unless that goes on from the snapshot `restored`; and unless `is_unchecked`,
+    for an address at which something runs and cannot be asked.
+    """
+    known = {} if named else _addresses_in(backup)
+    addresses = list(dict.fromkeys(named or known.values()))
+    settings = attrs.evolve(settings, client_id="yakt-restore", silence_s=ANSWER_S)
+    found = trio.run(_ask_all, addresses, settings, cluster_id, restored)
+    answers = [one for one in found.values() if isinstance(one, Answered)]
+    restored_epochs = {one.epoch for one in answers if one.has_restore}
+    for address, one in found.items():
+        if isinstance(one, Answered) and one.leader_id is not None and one.epoch not in restored_epochs:
+            raise RefusedError(
+                "CONFLICT",
+                f"nothing was changed: the quorum works: the controller at {address} runs, and says that node "
+                f"{one.leader_id} leads epoch {one.epoch}. If only this controller has lost its log, it needs no "
+                "backup: it fetches the log from the leader. To go back to the backup, stop all controllers first",
+            )
+    for address, one in found.items():
+        if isinstance(one, Silent) and not is_unchecked:
+            raise RefusedError(
+                "CONFLICT",
+                f"nothing was changed: a controller may still run: something listens at {address}, but could not be "
+                f"asked ({one.why}). If you are sure that it is no controller of this cluster, add --unchecked",
+            )
+    for warning in _warnings(found, [] if named else [one for one in backup.voters if one not in known]):
+        complain(f"warning: {warning}")
+
+
+def _warnings(found: dict[Address, Answered | Silent | NotReached | None], unnamed: list[int]) -> Iterator[str]:
+    if unnamed or not found:
+        who = f"the voters {', '.join(map(str, unnamed))}" if unnamed else "the other controllers"
+        yield (
+            f"could not check whether {who} still run, because the backup does not have their addresses. Make sure "
+            "that they are stopped, or name all controllers with --controllers HOST:PORT,…"
+        )
+    for address, one in found.items():
+        if isinstance(one, Silent | NotReached):
+            yield (
+                f"could not check whether a controller still runs at {address} ({one.why}). Make sure on its machine "
+                "that it is stopped, and stays so."
+            )
+        elif one is not None and one.leader_id is None:
+            yield f"a controller runs at {address}, without a leader. Unless it was restored alike, stop it first."
+
+
+def _addresses_in(backup: Backup) -> dict[int, Address]:
+    """Where the voters listen: from their record at kraft.version 1, and from the controllers' registrations."""
+    image = backup.image
+    places = {
+        row.record.controller_id: [(at.host, at.port) for at in row.record.end_points]
+        for row in image.controllers.rows()
+        if not backup.voters or row.record.controller_id in backup.voters
+    }
+    for voter in () if image.voters is None else image.voters.voters:
+        places[voter.id] = [(at.host, at.port) for at in voter.endpoints] + places.get(voter.id, [])
+    usable = {node: [at for at in ats if at[0] not in _ANY_HOST and at[1]] for node, ats in places.items()}
+    return {node: Address(*ats[0]) for node, ats in sorted(usable.items()) if ats}
+
+
+async def _ask_all(
+    addresses: Sequence[Address], settings: ClientSettings, cluster_id: str, restored: OffsetAndEpoch
+) -> dict[Address, Answered | Silent | NotReached | None]:
+    """What runs at each address. None: nothing listens there, or a controller of another cluster does."""
+    found: dict[Address, Answered | Silent | NotReached | None] = dict.fromkeys(addresses)
+
+    async def ask(address: Address) -> None:
+        began, has_greeted = trio.current_time(), False
+        try:
+            with trio.fail_after(ELECTION_S + 3 * ANSWER_S):
+                async with connect(address, settings) as connection:
+                    has_greeted = True
+                    found[address] = await _look(connection, cluster_id, restored)
+        except UnreachedError as exc:
+            found[address] = None if exc.is_refused else NotReached(exc.reason)
+        except requests.OtherClusterError:
+            pass
+        except trio.TooSlowError:
+            found[address] = Silent("it does not finish its answer")
+        except KafkaError as exc:
+            # A proxy for a controller that is gone accepts the connection, and closes it at once.
+            is_there = has_greeted or isinstance(exc, KafkaRefusalError) or trio.current_time() - began >= ANSWER_S
+            found[address] = Silent(str(exc)) if is_there or await _speaks_tls(address) else NotReached(str(exc))
+
+    async with trio.open_nursery() as nursery:
+        for address in addresses:
+            nursery.start_soon(ask, address)
+    return found
+
+
+async def _look(connection: Connection, cluster_id: str, restored: OffsetAndEpoch) -> Answered:
+    """Ask until the controller names a leader, or for as long as an election takes."""
+    until = trio.current_time() + ELECTION_S
+    while True:
+        result, _ = await requests.fetch(connection, cluster_id, FetchPartition(0, 0, requests.PAST_THE_END, 0))
+        leader_id, epoch = result.current_leader.leader_id, result.current_leader.leader_epoch
+        if leader_id >= 0:
+            leader = requests.Leader(connection, cluster_id, NodeId(leader_id), Epoch(epoch))
+            is_later = epoch >= restored.epoch
+            return Answered(leader_id, epoch, is_later and await leader.fetch_snapshot(restored, 0, 1) is not None)
+        if trio.current_time() >= until:
+            return Answered(None, epoch)
+        await trio.sleep(ASK_AGAIN_S)
+
+
+async def _speaks_tls(address: Address) -> bool:
+    """Whether a handshake succeeds, with any certificate. Nothing is sent after it."""
+    anybody = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
+    anybody.check_hostname, anybody.verify_mode = False, ssl.CERT_NONE
+    try:
+        with trio.fail_after(ANSWER_S):
+            async with await trio.open_tcp_stream(address.host, address.port) as plain:
+                await trio.SSLStream(plain, anybody).do_handshake()
+    except (OSError, trio.BrokenResourceError, trio.TooSlowError):
+        return False
+    return True
