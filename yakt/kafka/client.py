@@ -91,6 +91,8 @@ class Connection:
         self._log_in_at = inf
         """When to log in again, because the server ends logins after a time (KIP-368)."""
         self._versions = {apis.API_VERSIONS.key: API_VERSIONS_VERSION}
+        self.offered_keys: frozenset[int] = frozenset()
+        """The keys of all APIs of the other side, also of those that YAKt does not know."""
         self.on_bytes: Callable[[], None] = lambda: None
         """Called when a part of a response has arrived, and more is to come."""
 
@@ -162,6 +164,7 @@ class Connection:
         """Agree on versions, and log in. Raises KafkaError."""
         offered = await self.ask(apis.API_VERSIONS, wire.ApiVersionsRequest("yakt", __version__))
         theirs = {one.api_key: one for one in offered.api_keys}
+        self.offered_keys = frozenset(theirs)
         for api in self.settings.sendable:
             one = theirs.get(api.key)
             if one is not None and one.min_version <= api.max_version and api.min_version <= one.max_version:

@@ -55,7 +55,7 @@ class ScriptedController:
     async def _answer(self, api: apis.Api, body: Any) -> Any:
         match api:
             case apis.API_VERSIONS:
-                newest = {key: one.max_version for key, one in apis.APIS.items()} | {1: self.fetch_version}
+                newest = {key: one.max_version for key, one in apis.APIS.items()} | {1: self.fetch_version, 52: 0}
                 offered = tuple(connections.ApiVersion(key, 0, version) for key, version in newest.items())
                 return connections.ApiVersionsResponse(api_keys=offered)
             case apis.DESCRIBE_CLUSTER:

@@ -22,6 +22,8 @@ from yakt.ops.follow import requests
 from yakt.ops.follow.search import ASK_AGAIN_S, ELECTION_S
 
 ANSWER_S = 5.0
+VOTE_KEY = 52
+"""That of the API with which Kafka's controllers elect their leader."""
 _ANY_HOST = ("", "0.0.0.0", "::")
 
 
@@ -32,6 +34,8 @@ class Answered:
     leader_id: int | None
     epoch: int
     has_restore: bool = False
+    takes_votes: bool = True
+    """False at a node of YAKt. No controller of Kafka's can take over its quorum, so its leader does not count."""
 
 
 def check_controllers(
@@ -86,6 +90,8 @@ def _warnings(found: dict[Address, Answered | Silent | NotReached | None], unnam
                 f"could not check whether a controller still runs at {address} ({one.why}). Make sure on its machine "
                 "that it is stopped, and stays so."
             )
+        elif one is not None and not one.takes_votes:
+            yield f"a node of YAKt runs at {address}: stop it before Kafka starts. What it commits is not restored."
         elif one is not None and one.leader_id is None:
             yield f"a controller runs at {address}, without a leader. Unless it was restored alike, stop it first."
 
@@ -140,6 +146,8 @@ async def _look(connection: Connection, cluster_id: str, restored: OffsetAndEpoc
     while True:
         result, _ = await requests.fetch(connection, cluster_id, FetchPartition(0, 0, requests.PAST_THE_END, 0))
         leader_id, epoch = result.current_leader.leader_id, result.current_leader.leader_epoch
+        if VOTE_KEY not in connection.offered_keys:
+            return Answered(None, epoch, takes_votes=False)
         if leader_id >= 0:
             leader = requests.Leader(connection, cluster_id, NodeId(leader_id), Epoch(epoch))
             is_later = epoch >= restored.epoch
