@@ -67,6 +67,12 @@ class HeldFiles:
             return False
         return True
 
+    def missing_after(self, end_offset: int) -> str | None:
+        """Why the log may have gone on after this offset and after all snapshots; None if nothing says so."""
+        reached = max([end_offset, *(snapshot_id.offset for snapshot_id, _ in self.snapshots)])
+        missing = what_is_missing(self.traces, [base_offset for base_offset, _ in self.segments], reached)
+        return missing and f"{self.name}: {missing}"
+
     def segments_from(self, offset: int) -> list[tuple[Offset, OpenFile]]:
         """The segments without those that end before an offset."""
         return self.segments[max(0, bisect_right(self.segments, offset, key=_offset_of) - 1) :]
@@ -143,7 +149,9 @@ def _hold_listed(directory: Path, closing: ExitStack) -> HeldFiles:
     held = HeldFiles(str(directory), directory, traces=list(find_traces(directory, names)))
     for name in names:
         held.add(directory / name, closing)
-    for name in () if held.segments else (name for name in names if name.endswith(".log")):
+    for name in (
+        () if held.segments else (name for name in names if name.endswith(".log") and (directory / name).is_file())
+    ):
         with suppress(UnreadableError):  # a copy may have given them other names
             held.segments = sorted([*held.segments, *hold_alone(directory / name, closing).segments], key=_offset_of)
     is_named = fmt.LOG_DIRECTORY in (directory.name, directory.resolve().name)

@@ -19,7 +19,6 @@ from yakt.logfiles.files import LogFileError, OpenFile
 from yakt.logfiles.findings import Finding
 from yakt.logfiles.held_files import HeldFiles
 from yakt.logfiles.stretches import Break, Stretch, find_stretches
-from yakt.logfiles.traces import what_is_missing
 from yakt.storage.snapshots import SnapshotFile, checked_batches
 
 FINDINGS_MAX = 6
@@ -67,9 +66,9 @@ class HeldStore:
         found += [self._describe(one, starts) for one in breaks]
         if self._files and all(one.harm == "none" for one in found):
             found += self._misfit(files, stretches, starts)
-        missing = what_is_missing(files.traces, [base_offset for base_offset, _ in files.segments], self.end_offset)
+        missing = files.missing_after(self.end_offset)
         if missing is not None and all(one.harm == "none" for one in found):
-            text = f"{files.name}: {missing}; only what lies before offset {self.end_offset} is read"
+            text = f"{missing}; only what lies before offset {self.end_offset} is read"
             found.append(Finding(f"{text}: copy the whole directory to get the rest", "incomplete", is_at_end=True))
         found.sort(key=lambda one: (one.harm == "none", one.is_at_end))
         self.findings = [*files.findings, *found[:FINDINGS_MAX]]

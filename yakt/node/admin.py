@@ -87,7 +87,8 @@ async def answer(view: LogView, request: Request, viewer: Viewer) -> Result:
 
 
 async def show_health(view: LogView, *, as_voter: bool) -> Answer:
-    """HEALTH. A view is ready if it answers reads, whatever the leader says of the voters."""
+    """HEALTH. A view is ready if it answers reads, whatever the leader says of the voters. Files are not if they
+    lack records, which will never come."""
     reasons = []
     try:
         await view.confirm(Options(timeout_ms=int(HEALTH_S * 1000)))
@@ -98,7 +99,8 @@ async def show_health(view: LogView, *, as_voter: bool) -> Answer:
     if as_voter:
         reasons.append("this node only reads, and never votes")
     problems += [finding.text for finding in view.findings()] + view.strain()
-    return Answer({"ready": not reasons, "reasons": reasons + problems, "tolerates": tolerates, "read_only": True})
+    is_ready = not reasons and (view.is_live or all(finding.harm != "incomplete" for finding in view.findings()))
+    return Answer({"ready": is_ready, "reasons": reasons + problems, "tolerates": tolerates, "read_only": True})
 
 
 def explain_write(view: LogView) -> Answer:

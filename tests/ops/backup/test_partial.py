@@ -22,6 +22,7 @@ def damaged(kafka_logs: Path, tmp_path: Path) -> Path:
 
 async def test_no_client_gets_a_snapshot_of_a_part_without_asking_for_it(damaged: Path) -> None:
     async with reading(damaged) as ask:
+        assert (await ask("HEALTH")).pairs["ready"] is False
         refusal = await ask("SNAPSHOT CREATE")
         assert (refusal.code, refusal.retry) == ("CONFLICT", False)
         assert (await ask(refusal.hint)).pairs["offset"] < 140

@@ -41,6 +41,8 @@ def test_missing_segments_do_not_pass_for_the_end_of_the_log(
     assert read_backup(rich).notes == (finding.text,), "a restore goes on, and warns"
     assert cli.main(["log", str(rich), "--verify"]) == 5
     assert words in capsys.readouterr().out
+    assert cli.main(["log", str(rich)]) == 5
+    assert words in capsys.readouterr().err
 
 
 def test_an_emptied_last_segment_is_noticed(rich: Path, tmp_path: Path) -> None:

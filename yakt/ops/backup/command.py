@@ -92,7 +92,7 @@ def _save(arguments: argparse.Namespace) -> int:
     except ValueError as exc:
         complain(f"yakt snapshot: {exc}")
         return USAGE
-    if os.path.basename(arguments.file) in ("", ".") and not os.path.isdir(arguments.file):
+    if arguments.file and os.path.basename(arguments.file) in ("", ".") and not os.path.isdir(arguments.file):
         raise RefusedError("BAD_ARGUMENT", f"{arguments.file} is no directory: make it first, or name a file")
     signal.signal(signal.SIGTERM, lambda number, _: sys.exit(128 + number))  # so that no unfinished file is left
     try:
@@ -130,8 +130,8 @@ def _verify(path: Path, *, as_json: bool) -> int:
         print(json.dumps({"file": str(path), **held, "complete": not backup.is_part, "problems": backup.problems}))
     else:
         state = "read up to its last intact record" if backup.notes else "complete, all checksums are correct"
-        state = "NOT complete, it has only a part of the metadata" if backup.is_part else state
-        print(f"{path}: {state}, and the metadata can be loaded")
+        part = "NOT complete: it has only a part of the metadata, which can be loaded"
+        print(f"{path}: {part}" if backup.is_part else f"{path}: {state}, and the metadata can be loaded")
         for name, value in held.items():
             shown = ", ".join(map(str, value)) if isinstance(value, list) else "not known" if value is None else value
             print(f"  {name:13} {shown}")

@@ -106,13 +106,18 @@ def _batches(log: HeldFiles, start: int) -> Iterator[tuple[str, RecordBatch]]:
     """The batches up to the first break, with their files. Snapshots are printed only if they were named."""
     for snapshot_id, file in log.snapshots if log.directory is None else ():
         yield from ((file.path, batch) for batch in checked_batches(file, snapshot_id))
-    for found in scan(log.segments_from(start)):
+    segments = log.segments_from(start)
+    end_offset = segments[0][0] if segments else 0
+    for found in scan(segments):
         if not isinstance(found, Break):
+            end_offset = found[2].end_offset
             yield found[0].path, found[2]
         elif found.is_unfinished:
             print(f"yakt log: {found.reason}, {NORMAL}", file=sys.stderr)
         else:
             raise LogFileError(found.reason)
+    if missing := log.missing_after(end_offset):
+        raise LogFileError(missing)
 
 
 def format_record(row: Row) -> str:

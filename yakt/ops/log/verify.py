@@ -27,7 +27,6 @@ from yakt.logfiles.files import LogFileError, OpenFile, UnreadableError
 from yakt.logfiles.held_files import HeldFiles, hold_logs
 from yakt.logfiles.state import load_snapshot
 from yakt.logfiles.stretches import NORMAL, Break, scan
-from yakt.logfiles.traces import what_is_missing
 from yakt.metadata.codec import decode, decode_values, encode, kind_of, shown_record
 from yakt.metadata.records import NoOpRecord, Record, ZkMigrationStateRecord
 from yakt.metadata.tags import ORIGIN, state_tag_of
@@ -86,10 +85,8 @@ def _verify(files: HeldFiles) -> Iterator[Result]:
         )
     rebuild = _Rebuild(files, loaded)
     yield from rebuild.run() if files.segments else _check_newest(files, loaded)
-    end_offset = max([rebuild.end_offset, *(snapshot_id.offset for snapshot_id, _ in files.snapshots)])
-    missing = what_is_missing(files.traces, [base_offset for base_offset, _ in files.segments], end_offset)
-    if missing is not None and not rebuild.failed:
-        yield _trouble(f"{files.name}: {missing}")
+    if not rebuild.failed and (missing := files.missing_after(rebuild.end_offset)):
+        yield _trouble(missing)
 
 
 def _check_newest(files: HeldFiles, loaded: Mapping[OffsetAndEpoch, MetadataImage]) -> Iterator[Result]:
