@@ -37,7 +37,9 @@ PUBLIC: dict[str, str | None] = {
         f"errors:{name}Error": None
         for name in ("Yakt", "NotReached", "RemoteProtocol", "Storage", "DamagedDirectory", "Replay")
     },
-    "testing:KafkaCluster": "brokers nodes *memory *timeout",
+    "testing:KafkaCluster": "brokers nodes *memory *timeout *config *advertise *security_protocol *users",
+    "testing:KafkaCluster.client_config": "self library *user *mechanism",
+    "testing:KafkaCluster.advertised_servers": None,
     "testing:KafkaCluster.address": "self broker_id",
     "testing:KafkaCluster.create_topic": "self name partitions *replication *assignment *configs",
     "testing:KafkaCluster.partition": "self topic partition *until",

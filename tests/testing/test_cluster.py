@@ -12,6 +12,7 @@ import pytest
 from tests.lab.broker.benchmark import children_of
 from tests.lab.broker.wire import WAIT_S, eventually
 from yakt.errors import RefusedError
+from yakt.lab.broker.config import SETTINGS
 from yakt.testing import KafkaCluster, KafkaClusterError
 
 pytestmark = pytest.mark.processes
@@ -21,8 +22,8 @@ ROOT = Path(__file__).parents[2]
 
 @pytest.mark.slow
 def test_the_tests_in_the_manual_pass_side_by_side(tmp_path: Path) -> None:
-    [code] = re.findall(r"^```python\n(.*?)^```$", (ROOT / "docs" / "testing.md").read_text(), re.MULTILINE | re.DOTALL)
-    (tmp_path / "test_copied.py").write_text(code)
+    blocks = re.findall(r"^```python\n(.*?)^```$", (ROOT / "docs" / "testing.md").read_text(), re.MULTILINE | re.DOTALL)
+    (tmp_path / "test_copied.py").write_text("\n".join(blocks))
     (tmp_path / "tmp").mkdir()
     done = subprocess.run(
         [sys.executable, "-m", "pytest", "-p", "yakt.testing.fixtures", "-p", "xdist", "-n", "2"],
@@ -38,8 +39,72 @@ def test_the_tests_in_the_manual_pass_side_by_side(tmp_path: Path) -> None:
         text=True,
         check=False,
     )
-    assert "3 passed" in done.stdout, done.stdout + done.stderr
+    assert "5 passed" in done.stdout, done.stdout + done.stderr
     assert list((tmp_path / "tmp").glob("yakt*")) == []
+
+
+MARKED = """
+import pytest
+
+pytestmark = pytest.mark.kafka_cluster(config={"num.partitions": 2})
+
+@pytest.mark.kafka_cluster(brokers=2, config={"default.replication.factor": 1})
+def test_marked(kafka_cluster):
+    kafka_cluster.create_topic("t")
+    assert (kafka_cluster.broker_ids, len(kafka_cluster.partition("t", 1).replicas)) == ((11, 12), 1)
+    kafka_cluster.kill([11, 12])
+    raise LookupError
+
+def test_first(module_kafka_cluster, session_kafka_cluster):
+    for cluster in (module_kafka_cluster, session_kafka_cluster):
+        cluster.create_topic("t")
+
+def test_second(module_kafka_cluster, session_kafka_cluster):
+    assert module_kafka_cluster.partition("t", 1).replicas == session_kafka_cluster.partition("t").replicas == (11,)
+"""
+
+
+@pytest.mark.slow
+def test_markers_scopes_and_the_report_of_a_failure_although_python_prints_at_its_start(tmp_path: Path) -> None:
+    (tmp_path / "test_marked.py").write_text(MARKED)
+    (tmp_path / "sitecustomize.py").write_text("print('hello from sitecustomize', flush=True)")
+    (tmp_path / "conftest.py").write_text(
+        "import pytest\n@pytest.fixture(scope='session')\ndef kafka_cluster_options(): return {'brokers': 1}"
+    )
+    done = subprocess.run(
+        [sys.executable, "-m", "pytest", "-p", "yakt.testing.fixtures", "--strict-markers"],
+        cwd=tmp_path,
+        env={**os.environ, "PYTEST_DISABLE_PLUGIN_AUTOLOAD": "1", "PYTHONPATH": str(tmp_path)},
+        capture_output=True,
+        text=True,
+        check=False,
+    )
+    expected = r"(?s)E +LookupError.*The end of the logs of kafka_cluster.*order: kill 11 12.*1 failed, 2 passed"
+    assert re.search(expected, done.stdout), done.stdout + done.stderr
+
+
+@pytest.mark.parametrize(
+    ("arguments", "words"),
+    [
+        ({"config": {"log.retention.ms": 1}}, "no setting log.retention.ms.*num.partitions"),
+        ({"config": {"auto.create.topics.enable": "no"}}, "either true or false"),
+        ({"config": {"group.consumer.session.timeout.ms": 100}}, "is more than"),
+        ({"config": {"sasl.enabled.mechanisms": "PLAIN"}}, "would do nothing"),
+        ({"config": "num.partitions=3"}, "not a dict"),
+        ({"advertise": "kafka:9092"}, "without a port"),
+        ({"security_protocol": "TLS"}, "not one of"),
+        ({"users": {"alice": "secret"}}, "add security_protocol"),
+        ({"users": ["alice"], "security_protocol": "SSL"}, "names with their passwords"),
+    ],
+)
+def test_arguments_that_make_no_sense(arguments: dict[str, object], words: str) -> None:
+    with pytest.raises(ValueError, match=words):
+        KafkaCluster(**arguments)
+
+
+def test_the_manual_names_every_setting() -> None:
+    page = (ROOT / "docs" / "testing.md").read_text()
+    assert [name for name in SETTINGS if f"`{name}`" not in page] == []
 
 
 def test_the_plugin_imports_nothing_until_it_is_used() -> None:

@@ -7,7 +7,7 @@ when the password changes or the user is deleted.
 
 from collections.abc import Awaitable, Callable
 from functools import partial
-from typing import Any, TypeAlias
+from typing import Any, Protocol, TypeAlias
 
 from yakt.errors import RefusedError
 from yakt.image.access import LOGGED_OUT
@@ -17,14 +17,25 @@ from yakt.kafka.error_codes import ErrorCode
 from yakt.kafka.messages import connections as wire
 from yakt.kafka.plan import error_response, refusal
 from yakt.kafka.sasl import PLAIN, ScramExchange, read_client_first, read_plain
+from yakt.metadata.records import UserScramCredentialRecord
 from yakt.metadata.scram import SCRAM_MECHANISMS
-from yakt.node.interface import ControllerService
+from yakt.node.interface import ScramChallenge
 
 _SCRAM_NUMBERS = {name: number for number, name in SCRAM_MECHANISMS.items()}
 MECHANISMS = (*_SCRAM_NUMBERS, PLAIN)
 
 _TakeToken: TypeAlias = Callable[[bytes], Awaitable[bytes]]
 """Takes a token of the client, and returns that of the server. Raises RefusedError."""
+
+
+class LoginService(Protocol):
+    """The part of `ControllerService` that a login needs. The methods are described there."""
+
+    async def authenticate(self, user: str, password: str, address: str) -> str: ...
+    async def scram_challenge(self, user: str, mechanism: int) -> ScramChallenge: ...
+    async def judge_proof(self, credential: UserScramCredentialRecord, address: str, *, is_right: bool) -> None: ...
+    def login_of(self, user: str) -> bytes: ...
+    def open_login(self, user: str, end: Callable[[], None]) -> Callable[[], None]: ...
 
 
 def _nothing() -> None:
@@ -34,7 +45,7 @@ def _nothing() -> None:
 class SaslLogin:
     """Who a client has proved to be. Call `close` when the connection ends."""
 
-    def __init__(self, service: ControllerService, address: str) -> None:
+    def __init__(self, service: LoginService, address: str) -> None:
         self._service = service
         self._address = address
         self._take_token: _TakeToken | None = None

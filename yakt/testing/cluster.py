@@ -2,25 +2,28 @@
 
 import json
 import os
+import secrets
 import selectors
 import shutil
 import socket
 import subprocess
 import tempfile
 import time
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from pathlib import Path
 from typing import Any, Self
 
 from yakt.client.blocking_client import BlockingClient
 from yakt.errors import YaktError
-from yakt.lab.broker.limits import BROKERS_MAX, MEMORY, memory_size
+from yakt.lab.broker.limits import BROKERS_MAX, MEMORY, check_advertised, memory_size
 from yakt.lab.dev.own_command import yakt_command
+from yakt.testing.client_config import client_config
 
 TIMEOUT_S = 60.0
 END_S = 30.0
 LOG_LINES = 20
+PROTOCOLS = ("PLAINTEXT", "SSL", "SASL_PLAINTEXT", "SASL_SSL")
 
 
 class KafkaClusterError(YaktError):
@@ -47,10 +50,23 @@ class KafkaCluster:
     An order returns when clients can see its effect. If that takes more than `timeout` seconds, it raises TimeoutError
     with the end of the logs. An argument that makes no sense raises ValueError. Records may take `memory` bytes, which
     can also be a text such as "64MiB"; beyond that the oldest are deleted.
+
+    `config` has settings of the brokers, by Kafka's names. With `advertise`, each broker has a second port, on all
+    interfaces, for clients that reach this machine under that name. `security_protocol` is one of Kafka's four, and
+    `users` has the password of each user, by default a random one for "admin".
     """
 
     def __init__(
-        self, brokers: int = 3, nodes: int = 1, *, memory: int | str = MEMORY, timeout: float = TIMEOUT_S
+        self,
+        brokers: int = 3,
+        nodes: int = 1,
+        *,
+        memory: int | str = MEMORY,
+        timeout: float = TIMEOUT_S,
+        config: Mapping[str, object] | None = None,
+        advertise: str | None = None,
+        security_protocol: str = "PLAINTEXT",
+        users: Mapping[str, str] | None = None,
     ) -> None:
         if brokers not in range(1, BROKERS_MAX + 1):
             raise ValueError(f"brokers={brokers!r} is not a number from 1 to {BROKERS_MAX}")
@@ -58,8 +74,22 @@ class KafkaCluster:
             raise ValueError(f"nodes={nodes!r} is not 1, 3 or 5")
         if not timeout > 0:
             raise ValueError(f"timeout={timeout!r} is not a positive number of seconds")
+        if security_protocol not in PROTOCOLS:
+            raise ValueError(f"security_protocol={security_protocol!r} is not one of {', '.join(PROTOCOLS)}")
+        if advertise is not None:
+            check_advertised(advertise)
         self.timeout = timeout
-        self._arguments = [str(int(brokers)), str(int(nodes)), str(memory_size(memory))]
+        self._users = _checked_users(users, security_protocol)
+        self._wanted: dict[str, Any] = {
+            "brokers": int(brokers),
+            "nodes": int(nodes),
+            "memory": memory_size(memory),
+            "config": _checked_config(config, brokers, security_protocol),
+            "advertise": advertise,
+            "protocol": security_protocol,
+            "users": self._users,
+        }
+        self._advertised = ""
         self._process: subprocess.Popen[bytes] | None = None
         self._directory: Path | None = None
         self._port = 0
@@ -78,24 +108,8 @@ class KafkaCluster:
             raise KafkaClusterError("this cluster is open already")
         self._directory = Path(tempfile.mkdtemp(prefix="yakt-testing-"))
         try:
-            with (self._directory / "brokers.log").open("wb") as log:
-                self._process = subprocess.Popen(
-                    yakt_command(
-                        str(self._directory), str(os.getpid()), *self._arguments, module="yakt.testing.process"
-                    ),
-                    stdin=subprocess.DEVNULL,
-                    stdout=subprocess.PIPE,
-                    stderr=log,
-                    # The settings of clients, such as a user and a password, are meant for another cluster.
-                    env={name: value for name, value in os.environ.items() if not name.startswith("YAKT_")},
-                    start_new_session=True,  # Ctrl-C is for the tests, which then close the cluster
-                )
-            assert self._process.stdout is not None
-            with self._process.stdout as output, selectors.DefaultSelector() as selector:
-                selector.register(output, selectors.EVENT_READ)
-                if not selector.select(self.timeout):
-                    raise self._too_slow("the start of the cluster")
-                started = self._decode(output.readline())
+            started = self._start(self._directory)
+            self._advertised = started["advertised"]
             self._port = started["port"]
             self._addresses = dict(started["brokers"])
             self._client = BlockingClient(
@@ -105,6 +119,27 @@ class KafkaCluster:
             self.close()
             raise
         return self
+
+    def _start(self, directory: Path) -> Any:
+        """Start the child process; what it reports when all brokers serve."""
+        (directory / "cluster.json").write_text(json.dumps(self._wanted), encoding="ascii")
+        reading, writing = os.pipe()
+        with open(reading, "rb") as report, selectors.DefaultSelector() as selector:
+            with open(writing, "wb"), (directory / "brokers.log").open("wb") as log:
+                self._process = subprocess.Popen(
+                    yakt_command(str(directory), str(os.getpid()), str(writing), module="yakt.testing.process"),
+                    stdin=subprocess.DEVNULL,
+                    stdout=log,
+                    stderr=log,
+                    pass_fds=(writing,),
+                    # The settings of clients, such as a user and a password, are meant for another cluster.
+                    env={name: value for name, value in os.environ.items() if not name.startswith("YAKT_")},
+                    start_new_session=True,  # Ctrl-C is for the tests, which then close the cluster
+                )
+            selector.register(report, selectors.EVENT_READ)
+            if not selector.select(self.timeout):
+                raise self._too_slow("the start of the cluster")
+            return self._decode(report.readline())
 
     def close(self) -> None:
         """End all processes of the cluster, and remove its files."""
@@ -127,6 +162,30 @@ class KafkaCluster:
     def bootstrap_servers(self) -> str:
         """The addresses of all brokers, as `host:port,host:port,…`."""
         return ",".join(self.address(broker_id) for broker_id in self.broker_ids)
+
+    @property
+    def advertised_servers(self) -> str:
+        """As `bootstrap_servers`, for clients in containers or on other machines. It needs `advertise`."""
+        self._check_open()
+        if not self._advertised:
+            raise ValueError(
+                'the brokers listen on loopback only; pass advertise="host.docker.internal" or another name'
+            )
+        return self._advertised
+
+    def client_config(
+        self, library: str = "confluent-kafka", *, user: str | None = None, mechanism: str = "SCRAM-SHA-256"
+    ) -> dict[str, Any]:
+        """The settings with which a client connects and logs in, by default as the first user.
+
+        `library` is "confluent-kafka" (or any other on librdkafka), "kafka-python", "aiokafka" or "java".
+        """
+        servers, user = self.bootstrap_servers, next(iter(self._users), "") if user is None else user
+        if user and user not in self._users:
+            raise ValueError(f"there is no user {user!r}; the users are: {', '.join(self._users) or 'none'}")
+        assert self._directory is not None
+        certs, password = self._directory / "certs", self._users.get(user, "")
+        return client_config(library, servers, self._wanted["protocol"], certs, user, password, mechanism)
 
     @property
     def broker_ids(self) -> tuple[int, ...]:
@@ -189,9 +248,9 @@ class KafkaCluster:
                 return state
             what = f"the wait for a change of {topic}:{partition}, which is {state},"
 
-    # --- orders; all but `lag` and `fail` also take the id of a node
+    # --- orders; all but `lag` and `fail` also take the id of a node, and a list stands for its ids
 
-    def kill(self, *ids: int, wait: bool = True) -> None:
+    def kill(self, *ids: int | Iterable[int], wait: bool = True) -> None:
         """Crash brokers: their ports and connections close, and their logs are kept.
 
         Their sessions are ended at once, so that other replicas lead when this returns. With `wait=False` the sessions
@@ -199,35 +258,35 @@ class KafkaCluster:
         """
         self._order("kill", ids, wait)
 
-    def stop(self, *ids: int) -> None:
+    def stop(self, *ids: int | Iterable[int]) -> None:
         """Shut brokers down in order: they hand over the partitions that they lead, and then close their ports."""
         self._order("stop", ids)
 
-    def start(self, *ids: int) -> None:
+    def start(self, *ids: int | Iterable[int]) -> None:
         """Start brokers again, or end their pause or lag. They are in the ISRs when this returns, but lead nothing that
         another replica leads."""
         self._order("start", ids)
 
-    def pause(self, *ids: int) -> None:
+    def pause(self, *ids: int | Iterable[int]) -> None:
         """Suspend brokers with their connections open. They are fenced when their sessions run out."""
         self._order("pause", ids)
 
-    def resume(self, *ids: int) -> None:
+    def resume(self, *ids: int | Iterable[int]) -> None:
         """End the pause of brokers."""
         self._order("resume", ids)
 
-    def lag(self, *ids: int) -> None:
+    def lag(self, *ids: int | Iterable[int]) -> None:
         """Let brokers answer, but copy nothing until `start`. They leave the ISRs of partitions that others lead."""
         self._order("lag", ids)
 
-    def fail(self, *ids: int, api: str, error: str, count: int = 1) -> None:
+    def fail(self, *ids: int | Iterable[int], api: str, error: str, count: int = 1) -> None:
         """Let the next `count` requests of an API fail at these brokers together, by default at all of them.
 
         `api` and `error` are Kafka's names, such as "Produce" and "NOT_ENOUGH_REPLICAS"; the requests have no effect.
         With the error "disconnect" they are carried out, and the connection closes instead of an answer. A `count` of 0
         ends earlier orders for the API.
         """
-        self._ask("the order to fail", "fail", ids or self.broker_ids, api, error, count)
+        self._ask("the order to fail", "fail", _flat(ids) if ids else self.broker_ids, api, error, count)
 
     def logs(self, lines: int = LOG_LINES) -> str:
         """The last lines in the log of the brokers, which names what they have refused, and in those of the nodes."""
@@ -239,8 +298,8 @@ class KafkaCluster:
 
     # --- the child process
 
-    def _order(self, action: str, ids: Sequence[int], wait: bool = True) -> None:
-        if not ids:
+    def _order(self, action: str, given: Iterable[int | Iterable[int]], wait: bool = True) -> None:
+        if not (ids := _flat(given)):
             raise ValueError(f"{action}() needs the id of a broker, for instance {action}(11)")
         self._ask(f"{action} {' '.join(map(str, ids))}", "order", action, ids, wait)
 
@@ -274,3 +333,34 @@ class KafkaCluster:
         if self._client is None:
             raise KafkaClusterError("this cluster is not open; use it in a `with` statement, or call open()")
         return self._client
+
+
+def _flat(given: Iterable[object]) -> list[object]:
+    ids = [
+        one for item in given for one in (item if isinstance(item, Iterable) and not isinstance(item, str) else [item])
+    ]
+    for one in ids:
+        if not isinstance(one, int):
+            raise ValueError(f"there is no broker {one!r}: an id is a number, such as 11")
+    return ids
+
+
+def _checked_config(config: Mapping[str, object] | None, brokers: int, protocol: str) -> dict[str, str]:
+    if config is None:
+        return {}
+    if not isinstance(config, Mapping):
+        raise ValueError(f"config={config!r} is not a dict, such as {{'num.partitions': 3}}")
+    from yakt.lab.broker.config import BrokerConfig  # most clusters need not wait for this import
+
+    return BrokerConfig(config, brokers, protocol).given
+
+
+def _checked_users(users: object, protocol: str) -> dict[str, str]:
+    if users is None:
+        return {} if protocol == "PLAINTEXT" else {"admin": secrets.token_urlsafe(18)}
+    if protocol == "PLAINTEXT":
+        raise ValueError('users would do nothing without logins; add security_protocol="SASL_PLAINTEXT" or "SASL_SSL"')
+    found = dict(users) if isinstance(users, Mapping) else {}
+    if not found or not all(isinstance(text, str) and 0 < len(text) <= 255 for text in (*found, *found.values())):
+        raise ValueError("users needs names with their passwords, of 1 to 255 characters, such as {'alice': 'secret'}")
+    return found

@@ -1,18 +1,75 @@
 """The pytest plugin. Where YAKt is installed, pytest finds it by itself."""
 
-from collections.abc import Iterator
-from typing import TYPE_CHECKING
+import sys
+from collections.abc import Generator, Iterator, Mapping
+from typing import TYPE_CHECKING, Any
 
 import pytest
 
 if TYPE_CHECKING:
     from yakt.testing.cluster import KafkaCluster
 
+MARKER = "kafka_cluster"
 
-@pytest.fixture
-def kafka_cluster() -> Iterator["KafkaCluster"]:
-    """A new cluster of the simulated Kafka brokers 11, 12 and 13; see `yakt.testing.KafkaCluster`."""
+
+def pytest_configure(config: pytest.Config) -> None:
+    config.addinivalue_line(
+        "markers", f"{MARKER}(**arguments): the arguments of yakt.testing.KafkaCluster for its fixture"
+    )
+
+
+@pytest.hookimpl(hookwrapper=True)
+def pytest_runtest_makereport(item: pytest.Item) -> Generator[None, Any, None]:
+    """Add the end of each cluster's logs to the report of a test that has failed."""
+    report = (yield).get_result()
+    module = sys.modules.get("yakt.testing.cluster")
+    if report.failed and module is not None:
+        for name, value in (getattr(item, "funcargs", None) or {}).items():
+            if isinstance(value, module.KafkaCluster) and (logs := value.logs()):
+                report.sections.append((f"The end of the logs of {name}", logs))
+
+
+def _cluster(request: pytest.FixtureRequest, options: Mapping[str, Any]) -> "KafkaCluster":
+    """Of several markers, the nearest counts for each argument, and for each key of `config`."""
     from yakt.testing.cluster import KafkaCluster
 
-    with KafkaCluster() as cluster:
+    arguments = dict(options)
+    for marker in reversed(list(request.node.iter_markers(MARKER))):
+        if marker.args:
+            raise ValueError(f"the marker {MARKER} takes its arguments by name, such as brokers=5")
+        earlier = arguments.get("config")
+        arguments |= marker.kwargs
+        if earlier:
+            arguments["config"] = {**earlier, **(arguments["config"] or {})}
+    return KafkaCluster(**arguments)
+
+
+@pytest.fixture(scope="session")
+def kafka_cluster_options() -> Mapping[str, Any]:
+    """Arguments of `yakt.testing.KafkaCluster` for all clusters. Override it in conftest.py; markers go before it."""
+    return {}
+
+
+@pytest.fixture
+def kafka_cluster(request: pytest.FixtureRequest, kafka_cluster_options: Mapping[str, Any]) -> Iterator["KafkaCluster"]:
+    """A new cluster of the simulated Kafka brokers 11, 12 and 13; see `yakt.testing.KafkaCluster`."""
+    with _cluster(request, kafka_cluster_options) as cluster:
+        yield cluster
+
+
+@pytest.fixture(scope="module")
+def module_kafka_cluster(
+    request: pytest.FixtureRequest, kafka_cluster_options: Mapping[str, Any]
+) -> Iterator["KafkaCluster"]:
+    """One cluster for all tests of a module, with the arguments in the module's marker."""
+    with _cluster(request, kafka_cluster_options) as cluster:
+        yield cluster
+
+
+@pytest.fixture(scope="session")
+def session_kafka_cluster(
+    request: pytest.FixtureRequest, kafka_cluster_options: Mapping[str, Any]
+) -> Iterator["KafkaCluster"]:
+    """One cluster for all tests, with the arguments of `kafka_cluster_options`."""
+    with _cluster(request, kafka_cluster_options) as cluster:
         yield cluster

@@ -1,6 +1,7 @@
-"""The child process of a `KafkaCluster`: `python -m yakt.testing.process DIRECTORY PARENT BROKERS NODES MEMORY`.
+"""The child process of a `KafkaCluster`: `python -m yakt.testing.process DIRECTORY PARENT PIPE`.
 
-It runs the brokers, and the nodes as its own children. When all serve, it prints their addresses and a port for orders.
+It runs the brokers that `cluster.json` in the directory describes, and the nodes as its own children. When all serve,
+it writes their addresses and a port for orders to the pipe; on standard output, `sitecustomize` could get in between.
 An order is a connection to that port with one line of JSON each way. The process ends on SIGTERM or when its parent
 has, and then removes the directory.
 """
@@ -12,26 +13,33 @@ import shutil
 import sys
 from collections.abc import AsyncIterator, Awaitable, Callable, Sequence
 from functools import partial
+from itertools import product
 from pathlib import Path
 from typing import Any
 
 import attrs
 import trio
 
+from yakt.client.trio_client import open_client
+from yakt.errors import ConfigError
 from yakt.ids import NodeId
+from yakt.lab.broker.access import Access
 from yakt.lab.broker.call import HOST
-from yakt.lab.broker.cluster import SimulatedBrokers, open_brokers
+from yakt.lab.broker.cluster import Layout, SimulatedBrokers, open_brokers
+from yakt.lab.broker.config import BrokerConfig
 from yakt.lab.broker.orders import fail_order
 from yakt.lab.dev.cluster import Cluster, open_cluster
 from yakt.lab.dev.configs import dev_configs, for_brokers
 from yakt.lab.dev.processes import ProcessError
 from yakt.lab.sessions.orders import Action, Order, OrderError
 from yakt.metadata.rows import PartitionRow
+from yakt.metadata.scram import SCRAM_MECHANISMS
 from yakt.terminal import open_ending_signals
 
 PARENT_S = 0.2
 """How often to look whether the parent still runs. A pipe would not tell: processes that it forks keep it open."""
 REQUEST_SIZE_MAX = 65_536
+USERS_S = 60.0
 
 
 @attrs.frozen
@@ -62,8 +70,10 @@ class _Orders:
     async def _obey(self, request: Any) -> object:
         match request:
             case ["order", action, ids, wait]:
+                _report(f"order: {action} {' '.join(map(str, ids))}")
                 await self._order(action, ids, wait)
             case ["fail", ids, str(api), str(error), int(count)]:
+                _report(f"order: fail {' '.join(map(str, ids))} api={api} error={error} count={count}")
                 self.brokers.obey(fail_order(ids, api, error, count))
             case ["settle"]:
                 await self.brokers.wait_settled()
@@ -115,25 +125,41 @@ class _Orders:
         return row.leader, row.leader_epoch, row.replicas, row.isr, row.partition_epoch
 
 
-async def _run(directory: Path, broker_count: int, node_count: int, memory: int) -> None:
-    without_http = [attrs.evolve(one, http=None) for one in dev_configs(directory, nodes=node_count, base_port=0)]
-    configs, ports = for_brokers(without_http, broker_count)
+def _access(directory: Path, wanted: Any) -> Access:
+    protocol, certificate = wanted["protocol"], None
+    if protocol.endswith("SSL"):
+        from yakt.lab.dev.secure import simulated_certificate  # most clusters need not wait for this import
+
+        users = list(wanted["users"]) if protocol == "SSL" else []
+        certificate = simulated_certificate(directory / "certs", wanted["advertise"], users)
+    return Access(protocol, wanted["advertise"], certificate)
+
+
+async def _run(directory: Path, wanted: Any, access: Access, pipe: int) -> None:
+    config = BrokerConfig(wanted["config"], wanted["brokers"], access.protocol)
+    without_http = [attrs.evolve(one, http=None) for one in dev_configs(directory, nodes=wanted["nodes"], base_port=0)]
+    configs, ports = for_brokers(without_http, wanted["brokers"], config.given)
     async with (
         open_cluster(configs, directory, _report) as nodes,
-        open_brokers(configs, dict.fromkeys(ports, 0), memory, _report) as brokers,
+        open_brokers(configs, Layout(dict.fromkeys(ports, 0), wanted["memory"], config, access), _report) as brokers,
     ):
         try:
             for node_id in nodes.nodes:
                 nodes.start(node_id)
             await nodes.wait_serving()
+            if access.has_sasl:
+                async with open_client([one.line.advertised for one in configs], timeout=USERS_S) as client:
+                    for (user, password), mechanism in product(wanted["users"].items(), SCRAM_MECHANISMS.values()):
+                        await client.ask("SCRAM SET", user, password=password, mechanism=mechanism)
             await brokers.start(is_new=True)
             [listener] = await trio.open_tcp_listeners(0, host=HOST)
             started = {
                 "port": listener.socket.getsockname()[1],
-                "brokers": [(broker_id, str(broker.port.address)) for broker_id, broker in brokers.brokers.items()],
+                "brokers": [(broker_id, str(one.session.address)) for broker_id, one in brokers.brokers.items()],
+                "advertised": ",".join(map(str, brokers.advertised.values())),
                 "servers": ",".join(str(node.line_address) for node in nodes.nodes.values()),
             }
-            print(json.dumps({"result": started}), flush=True)
+            _tell(pipe, result=started)
             await trio.serve_listeners(_Orders(nodes, brokers).serve, [listener])
         finally:
             nodes.kill_all()  # their data is of no use any more
@@ -153,6 +179,11 @@ async def _run_until_ended(parent: int, work: Callable[[], Awaitable[None]]) -> 
             nursery.cancel_scope.cancel()
 
 
+def _tell(pipe: int, **answer: object) -> None:
+    with open(pipe, "w", encoding="ascii") as file:
+        print(json.dumps(answer), file=file)
+
+
 def _report(line: str) -> None:
     print(line, file=sys.stderr, flush=True)
 
@@ -160,8 +191,15 @@ def _report(line: str) -> None:
 def main() -> None:
     """Run the cluster. If it fails, the directory stays, so that the parent can read the logs."""
     directory = Path(sys.argv[1])
-    parent, brokers, nodes, memory = map(int, sys.argv[2:])
-    trio.run(_run_until_ended, parent, partial(_run, directory, brokers, nodes, memory))
+    parent, pipe = map(int, sys.argv[2:])
+    os.set_inheritable(pipe, False)
+    wanted = json.loads((directory / "cluster.json").read_bytes())
+    try:
+        access = _access(directory, wanted)
+    except ConfigError as exc:
+        _tell(pipe, refused=f"the certificates cannot be made: {exc}")
+    else:
+        trio.run(_run_until_ended, parent, partial(_run, directory, wanted, access, pipe))
     shutil.rmtree(directory, ignore_errors=True)
 
 

@@ -1,5 +1,5 @@
 // Counts the words of the topic `lines` into the topic `words`, as a streams group (KIP-1071).
-// Arguments: the brokers, and a directory for its state. It runs until its standard input ends.
+// Arguments: the brokers, a directory for its state, and further settings as KEY=VALUE. It runs until its standard input ends.
 
 import java.util.Arrays;
 import java.util.Map;
@@ -25,6 +25,9 @@ public class WordCount {
             "auto.offset.reset", "earliest",
             "statestore.cache.max.bytes", "0",  // each count is sent on, not only the last one
             "commit.interval.ms", "100"));
+        for (String setting : Arrays.copyOfRange(arguments, 2, arguments.length)) {
+            properties.put(setting.split("=")[0], setting.split("=")[1]);
+        }
         StreamsBuilder builder = new StreamsBuilder();
         builder.stream("lines", Consumed.with(Serdes.String(), Serdes.String()))
             .flatMapValues(line -> Arrays.asList(line.split(" ")))

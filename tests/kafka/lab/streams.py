@@ -34,9 +34,9 @@ def find_streams(release: Release) -> Path:
 
 
 @contextmanager
-def counting_words(release: Release, bootstrap: str, directory: Path) -> Iterator[None]:
+def counting_words(release: Release, bootstrap: str, directory: Path, *settings: str) -> Iterator[None]:
     """Run WordCount.java, which counts the words of the topic `lines` into the topic `words`."""
-    command = release.command(str(_SOURCE), bootstrap, str(directory))
+    command = release.command(str(_SOURCE), bootstrap, str(directory), *settings)
     command[command.index("-cp") + 1] += f":{find_streams(release)}"
     with (
         (directory / "streams.log").open("w") as log,

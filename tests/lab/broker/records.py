@@ -9,6 +9,7 @@ from yakt.lab.broker.batches import Batch, read_batch
 from yakt.wire.varint import encode_varint, read_varint
 
 NOW_MS = 1_700_000_000_000
+TRANSACTIONAL, CONTROL = 0x10, 0x20
 
 
 def encoded(
@@ -17,12 +18,14 @@ def encoded(
     times: Sequence[int] = (),
     attributes: int = 0,
     count: int | None = None,
+    key: bytes | None = None,
 ) -> bytes:
     """A batch of these records. `producer` is id, epoch and first sequence number; `times` are after NOW_MS."""
     times = times or [0] * len(values)
     records = b""
     for delta, (value, time) in enumerate(zip(values, times, strict=True)):
-        numbers = b"".join(map(encode_varint, (time - times[0], delta, -1, len(value))))
+        numbers = b"".join(map(encode_varint, (time - times[0], delta, -1 if key is None else len(key))))
+        numbers += (key or b"") + encode_varint(len(value))
         records += encode_varint(len(numbers + value) + 2) + b"\0" + numbers + value + b"\0"
     first, last = NOW_MS + times[0], NOW_MS + max(times)
     count = len(values) if count is None else count
@@ -45,10 +48,28 @@ def decoded(data: bytes) -> list[tuple[int, bytes]]:
         while position < 12 + length:
             size, start = read_varint(data, position)
             numbers, at = [], start + 1
-            for _ in range(4):
+            for index in range(4):
                 number, at = read_varint(data, at)
                 numbers.append(number)
+                at += max(number, 0) if index == 2 else 0  # the key
             found.append((base_offset + numbers[1], data[at : at + numbers[3]]))
             position = start + size
+        data = data[12 + length :]
+    return found
+
+
+def committed(data: bytes, aborted: Sequence[tuple[int, int]]) -> list[tuple[int, bytes]]:
+    """What a consumer with read_committed makes of batches, given the producer id and first offset of aborted ones."""
+    found, ahead, skipped = [], sorted(aborted, key=lambda one: one[1]), set()
+    while data:
+        base_offset, length, _, _, _, attributes, last_delta, _, _, producer_id = struct.unpack_from(
+            ">qiibIhiqqq", data
+        )
+        while ahead and ahead[0][1] <= base_offset + last_delta:
+            skipped.add(ahead.pop(0)[0])
+        if attributes & CONTROL and data[66:70] == bytes(4):  # the key of a marker that aborts
+            skipped.discard(producer_id)
+        elif not attributes & CONTROL and not (attributes & TRANSACTIONAL and producer_id in skipped):
+            found += decoded(data[: 12 + length])
         data = data[12 + length :]
     return found

@@ -6,6 +6,7 @@ from typing import Any
 
 from tests.kafka.lab import cluster as lab
 from tests.lab.broker.wire import Wire, eventually
+from yakt.lab.broker.coordinator import INTERNAL_TOPICS
 from yakt.lab.broker.messages.descriptions import MetadataResponsePartition
 from yakt.testing import KafkaCluster
 
@@ -34,6 +35,22 @@ class Stage(ABC):
 
     def wire(self, broker_id: int) -> Wire:
         return Wire(self.address(broker_id))
+
+    def coordinator(self, group: str) -> Wire:
+        """A connection to the coordinator of a group, once that is ready."""
+        with self.wire(min(set(BROKERS) - self.down)) as any_broker:
+            wire = self.wire(eventually(lambda: any_broker.coordinator(group), lambda one: one not in self.down))
+        eventually(lambda: wire.group(group, 0).error_code == 0)  # a real one loads its groups first
+        return wire
+
+    def heal(self) -> None:
+        """Start the brokers that are down, and wait until all replicas are in sync."""
+        self.start(*self.down)
+        with self.wire(BROKERS[0]) as wire:
+            eventually(
+                lambda: [one for topic in wire.metadata(*INTERNAL_TOPICS).topics for one in topic.partitions],
+                lambda found: all(len(one.isr_nodes) == len(BROKERS) for one in found),
+            )
 
     def kill(self, *ids: int) -> None:
         self._order("kill", ids)

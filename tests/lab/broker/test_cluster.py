@@ -22,7 +22,7 @@ from yakt.kafka.error_codes import ErrorCode as E
 from yakt.kafka.messages import connections, security, topics
 from yakt.lab.broker import apis, dispatch
 from yakt.lab.broker.controller import Controller
-from yakt.lab.broker.messages import descriptions, logs
+from yakt.lab.broker.messages import descriptions, groups, logs
 from yakt.lab.dev.cluster import open_cluster
 from yakt.lab.dev.configs import dev_configs, for_brokers
 from yakt.testing import KafkaCluster
@@ -170,8 +170,6 @@ def test_every_api_can_fail(cluster: KafkaCluster, leader: Wire) -> None:
     for api in apis.APIS.values():
         cluster.fail(api=api.name, error="KAFKA_STORAGE_ERROR")
         request = sample(api.request, api.max_version, random.Random(1), (0,), "t")
-        if api in (apis.PRODUCE, apis.INIT_PRODUCER_ID):
-            request = msgspec.structs.replace(request, transactional_id=None)
         assert "error_code=56" in repr(leader.ask(api, _answerable(request))), api.name
 
 
@@ -186,19 +184,29 @@ def test_the_oldest_records_go_when_the_memory_is_full(cluster: KafkaCluster, le
 
 
 def test_what_is_left_out_is_refused_at_once_and_by_name(cluster: KafkaCluster, leader: Wire) -> None:
-    settings = {"bootstrap.servers": cluster.bootstrap_servers, "log_level": 0}
-    with pytest.raises(confluent_kafka.KafkaException, match="do not support transactions"):
-        confluent_kafka.Producer({**settings, "transactional.id": "x"}).init_transactions(WAIT_S)
-    assert leader.ask(apis.INIT_PRODUCER_ID, logs.InitProducerIdRequest("x")).error_code == 53
-    consumer = confluent_kafka.Consumer({**settings, "group.id": "g", "group.protocol": "consumer"})
+    settings = {"bootstrap.servers": cluster.bootstrap_servers, "log_level": 0, "group.id": "mixed"}
+    with Wire(cluster.address(leader.coordinator("mixed"))) as wire:
+        classic = groups.JoinGroupRequest(
+            "mixed", 600_000, 600_000, "", None, "consumer", (groups.JoinGroupRequestProtocol("r"),)
+        )
+        assert wire.ask(apis.JOIN_GROUP, classic, 3).error_code == 0
+        request = groups.ConsumerGroupHeartbeatRequest("mixed", "m", 0, None, None, 1, ("t",), None, None, ())
+        assert "do not support mixed groups" in wire.ask(apis.CONSUMER_GROUP_HEARTBEAT, request).error_message
+    consumer = confluent_kafka.Consumer({**settings, "group.protocol": "consumer"})
     consumer.subscribe(["t"])
-    assert "not supported" in consumer.poll(WAIT_S).error().str().lower()
+    assert consumer.poll(WAIT_S).error() is not None
     consumer.close()
-    assert leader.ask(controller_apis.SASL_HANDSHAKE, connections.SaslHandshakeRequest("PLAIN")) is None
+    assert leader.ask(apis.SASL_HANDSHAKE, connections.SaslHandshakeRequest("PLAIN")).error_code == E.ILLEGAL_SASL_STATE
     with Wire(cluster.address(11)) as plain, pytest.raises((ssl.SSLError, ConnectionError)):
         ssl.create_default_context().wrap_socket(plain.socket.dup(), server_hostname="localhost")
-    for feature in ("transactions", "groups with group.protocol=consumer", "logins with SASL", "TLS"):
-        assert cluster.logs(10_000).count(f"do not support {feature};") == 1
+    cluster.client.ask_line("FEATURE SET transaction.version=2")
+    cluster.partition("t")
+    features = leader.ask(apis.API_VERSIONS, connections.ApiVersionsRequest("test", "1")).finalized_features
+    assert connections.FinalizedFeature("transaction.version", 1, 1) in features
+    leader.send_frame(bytes((0, 76)) + bytes(8))
+    assert leader.receive_frame() is None
+    for words in ("mixed groups", "take no logins", "it uses TLS", "transaction.version=2", "share groups"):
+        assert cluster.logs(10_000).count(words) == 1, words
 
 
 def test_acls_are_stored_and_shown(leader: Wire) -> None:

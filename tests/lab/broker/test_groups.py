@@ -8,10 +8,10 @@ import pytest
 
 from yakt.ids import Uuid
 from yakt.kafka.error_codes import ErrorCode as E
-from yakt.lab.broker import group as group_module
+from yakt.lab.broker.consumer_group import Topic
 from yakt.lab.broker.coordinator import Committed, Coordinators
 from yakt.lab.broker.errors import RequestError
-from yakt.lab.broker.group import Group, GroupState, Joiner
+from yakt.lab.broker.group import Group, GroupRules, GroupState, Joiner
 from yakt.lab.broker.messages import groups as wire
 
 SESSION_S, REBALANCE_S = 10, 30
@@ -19,13 +19,13 @@ SESSION_S, REBALANCE_S = 10, 30
 
 def join(
     group: Group, now: float, new_id: str, member_id: str = "", instance: str | None = None, version: int = 3,
-    protocols: str = "r",
+    protocols: str = "r", **rules: int,
 ) -> list[wire.JoinGroupResponse]:  # fmt: skip
     """The list gets the response."""
     offered = tuple(wire.JoinGroupRequestProtocol(name) for name in protocols)
     request = wire.JoinGroupRequest("g", SESSION_S * 1000, REBALANCE_S * 1000, member_id, instance, "consumer", offered)
     responses: list[wire.JoinGroupResponse] = []
-    group.join(now, request, Joiner("c", "/h", version, new_id), responses.append)
+    group.join(now, request, Joiner("c", "/h", version, new_id), responses.append, GroupRules(**rules))
     return responses
 
 
@@ -57,13 +57,21 @@ def test_the_protocol_is_the_one_that_most_members_prefer() -> None:
     assert join(group, 0, "", "a", protocols="xrs")[0].protocol_name == "s"
 
 
-def test_a_group_has_a_limit_of_members(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(group_module, "MEMBERS_MAX", 2)
+def test_a_group_has_a_limit_of_members() -> None:
     group = Group()
     join(group, 0, "a")
     assert join(group, 0, "b", version=9)[0].error_code == E.MEMBER_ID_REQUIRED
     with pytest.raises(RequestError, match="GROUP_MAX_SIZE_REACHED"):
-        join(group, 0, "c")
+        join(group, 0, "c", members_max=2)
+
+
+def test_a_new_group_waits_for_more_members_as_long_as_they_come() -> None:
+    group = Group()
+    first = join(group, 0, "a", delay_ms=3000)
+    join(group, 2, "b", delay_ms=3000)
+    assert (first, group.deadline) == ([], 5)
+    group.expire(5)
+    assert (first[0].generation_id, len(first[0].members)) == (1, 2)
 
 
 def test_time_stands_still_without_a_coordinator() -> None:
@@ -86,10 +94,11 @@ def test_time_stands_still_without_a_coordinator() -> None:
 
 def test_memory_is_counted_and_given_back() -> None:
     coordinators, topic_id = Coordinators(memory=5000), Uuid(b"t" * 16)
+    coordinators.take_topics({topic_id: Topic("t", 1)})
     with coordinators.changing("g") as stored:
         stored.commit((topic_id, 0), Committed(1, 0, "x" * 4000))
     assert coordinators.is_full
-    coordinators.forget_topic(topic_id)
+    coordinators.take_topics({topic_id: None})
     assert (coordinators.is_full, stored.offsets) == (False, {})
     coordinators.delete(stored)
     assert coordinators.used == 0

@@ -19,7 +19,7 @@ def new_log(memory: int = 2**20) -> Log:
 
 def test_every_cut_and_every_changed_byte_of_a_batch_is_refused() -> None:
     data = encoded(b"one", b"two", producer=(7, 0, 0))
-    set_by_leader = {*range(8), *range(12, 16)}
+    set_by_leader = {*range(12, 16)}
     damaged = [data[:at] + bytes([data[at] ^ 0x41]) + data[at + 1 :] for at in set(range(len(data))) - set_by_leader]
     for one in [*damaged, *(data[:end] for end in range(len(data)))]:
         with pytest.raises(RequestError):
@@ -27,7 +27,7 @@ def test_every_cut_and_every_changed_byte_of_a_batch_is_refused() -> None:
 
 
 @pytest.mark.parametrize("attributes", [5, 0x10, 0x20])
-def test_unknown_compressions_transactions_and_control_records_are_refused(attributes: int) -> None:
+def test_unknown_compressions_transactions_without_a_producer_and_control_records_are_refused(attributes: int) -> None:
     with pytest.raises(RequestError, match="INVALID_RECORD"):
         batch(b"a", attributes=attributes)
 
@@ -43,10 +43,10 @@ def test_malformed_records_do_not_break_a_search_by_time(records: bytes, count: 
     assert found is None or 0 <= found[0] < count
 
 
-def test_a_search_by_time_finds_the_start_of_a_compressed_batch() -> None:
+def test_a_search_by_time_finds_the_start_of_a_batch_packed_with_zstd() -> None:
     log = new_log()
     log.append(batch(b"a"))
-    log.append(batch(b"b", b"c", times=(10, 20), attributes=1))
+    log.append(batch(b"b", b"c", times=(10, 20), attributes=4))
     assert log.find_time(NOW_MS + 15) is None  # nothing is committed yet
     log.high_watermark = 3
     assert log.find_time(NOW_MS + 15) == (1, NOW_MS + 20)

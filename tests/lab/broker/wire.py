@@ -5,7 +5,7 @@ import time
 from collections.abc import Callable
 from typing import Any, Self, TypeVar
 
-from tests.lab.broker.records import decoded
+from tests.lab.broker.records import committed, decoded
 from yakt.kafka import codec
 from yakt.kafka.apis import Api
 from yakt.kafka.messages import fetch
@@ -84,10 +84,16 @@ class Wire:
         self.send_records(topic, records, acks, timeout_ms)
         return self.produced()
 
-    def send_fetch(self, topic: str, offset: int = 0, wait_ms: int = 0, min_bytes: int = 1, **more: int) -> None:
+    def send_fetch(
+        self, topic: str, offset: int = 0, wait_ms: int = 0, min_bytes: int = 1, isolation: int = 0, **more: int
+    ) -> None:
         asked = fetch.FetchPartition(**{"fetch_offset": offset, "partition_max_bytes": 2**24, **more})
         topics = (fetch.FetchTopic(topic, partitions=(asked,)),)
-        self.send(apis.FETCH, fetch.FetchRequest(max_wait_ms=wait_ms, min_bytes=min_bytes, topics=topics), 12)
+        self.send(
+            apis.FETCH,
+            fetch.FetchRequest(max_wait_ms=wait_ms, min_bytes=min_bytes, isolation_level=isolation, topics=topics),
+            12,
+        )
 
     def fetch(self, topic: str, offset: int = 0, **more: int) -> fetch.FetchPartitionResult:
         self.send_fetch(topic, offset, **more)
@@ -98,9 +104,17 @@ class Wire:
         assert result.error_code == 0
         return [value for _, value in decoded(result.records)]
 
-    def list_offset(self, topic: str, timestamp: int = -1) -> logs.ListOffsetsPartitionResponse:
+    def stable_values(self, topic: str, offset: int = 0) -> list[bytes]:
+        """What a consumer with read_committed sees."""
+        result = self.fetch(topic, offset, isolation=1)
+        aborted = [(one.producer_id, one.first_offset) for one in result.aborted_transactions or ()]
+        return [value for _, value in committed(result.records, aborted)]
+
+    def list_offset(self, topic: str, timestamp: int = -1, isolation: int = 0) -> logs.ListOffsetsPartitionResponse:
         topics = (logs.ListOffsetsTopic(topic, (logs.ListOffsetsPartition(0, -1, timestamp),)),)
-        return self.ask(apis.LIST_OFFSETS, logs.ListOffsetsRequest(-1, 0, topics, 30_000)).topics[0].partitions[0]
+        return (
+            self.ask(apis.LIST_OFFSETS, logs.ListOffsetsRequest(-1, isolation, topics, 30_000)).topics[0].partitions[0]
+        )
 
     def end_of_epoch(self, topic: str, epoch: int) -> tuple[int, int, int]:
         """The error code, epoch and end offset."""
@@ -116,9 +130,9 @@ class Wire:
         directories = self.ask(apis.DESCRIBE_LOG_DIRS, request).results
         return sum(one.partition_size for each in directories for found in each.topics for one in found.partitions)
 
-    def coordinator(self, group: str) -> int:
-        """The broker that coordinates a group, as soon as there is one."""
-        request = groups.FindCoordinatorRequest(coordinator_keys=(group,))
+    def coordinator(self, group: str, key_type: int = 0) -> int:
+        """The broker that coordinates a group, or with type 1 a transactional id, as soon as there is one."""
+        request = groups.FindCoordinatorRequest(key_type=key_type, coordinator_keys=(group,))
         found = eventually(
             lambda: self.ask(apis.FIND_COORDINATOR, request).coordinators[0], lambda one: not one.error_code
         )

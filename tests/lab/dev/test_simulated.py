@@ -2,15 +2,17 @@
 
 import os
 import resource
+import shutil
 import subprocess
 from collections.abc import Iterator
 from contextlib import contextmanager
 from pathlib import Path
 
 import pytest
+from confluent_kafka.admin import AdminClient, NewTopic
 
 from tests.lab.broker.records import encoded
-from tests.lab.broker.wire import Wire
+from tests.lab.broker.wire import WAIT_S, Wire
 from yakt.cli import main
 from yakt.lab.dev.own_command import yakt_command
 
@@ -34,7 +36,7 @@ class Dev:
 
 
 @contextmanager
-def running(*arguments: str) -> Iterator[Dev]:
+def running(*arguments: str, path: str = "") -> Iterator[Dev]:
     """Without any program on the PATH, and with few files, as many systems allow by default."""
     _, hard = resource.getrlimit(resource.RLIMIT_NOFILE)
     with subprocess.Popen(
@@ -43,7 +45,7 @@ def running(*arguments: str) -> Iterator[Dev]:
         stdout=subprocess.PIPE,
         stderr=subprocess.STDOUT,
         text=True,
-        env={**os.environ, "PATH": ""},
+        env={**os.environ, "PATH": path},
         preexec_fn=lambda: resource.setrlimit(resource.RLIMIT_NOFILE, (100, hard)),
     ) as process:
         try:
@@ -81,13 +83,42 @@ def test_kept_topics_return_empty(tmp_path: Path) -> None:
             assert wire.produce("t", encoded(b"a")) == (0, 0)
 
 
+@pytest.mark.slow
+def test_clients_of_a_secure_cluster_log_in_and_the_controller_knows_who_they_are(tmp_path: Path) -> None:
+    if shutil.which("openssl") is None:
+        pytest.skip("openssl is not installed")
+    arguments = "--simulated=1", "--secure", f"--data={tmp_path}", "--broker-config=num.partitions=2"
+    with running(*arguments, path=os.environ["PATH"]) as dev:
+        settings = {
+            "bootstrap.servers": dev.address,
+            "security.protocol": "SASL_SSL",
+            "ssl.ca.location": str(tmp_path / "certs" / "ca.pem"),
+            "sasl.mechanism": "SCRAM-SHA-512",
+            "sasl.username": "alice",
+            "sasl.password": (tmp_path / "certs" / "alice.password").read_text().strip(),
+        }
+        admin = AdminClient(settings)
+        made = admin.create_topics([NewTopic("orders"), NewTopic("other")])
+        assert made["other"].exception(WAIT_S).args[0].name() == "TOPIC_AUTHORIZATION_FAILED"
+        made["orders"].result(WAIT_S)
+        assert len(admin.list_topics(timeout=WAIT_S).topics["orders"].partitions) == 2
+
+
 @pytest.mark.parametrize(
     ("arguments", "words"),
     [
         ("--simulated 0", "0 is not from 1 to 1000"),
         ("--simulated 1001", "1001 is not from 1 to 1000"),
         ("--simulated 3 --brokers 3", "together with --brokers"),
-        ("--simulated 3 --secure", "together with --secure"),
+        ("--simulated 3 --broker-config num.partition=3", "did you mean num.partitions?"),
+        ("--simulated 3 --broker-config log.retention.ms=3", "they have auto.create.topics.enable, "),
+        ("--simulated 3 --broker-config num.partitions", "not KEY=VALUE"),
+        ("--simulated 3 --broker-config num.partitions=x", "must be a number"),
+        ("--simulated 2 --broker-config default.replication.factor=3", "the cluster has 2"),
+        ("--brokers 1 --broker-config num.partition=3", "no setting num.partition;"),
+        ("--broker-config num.partitions=3", "needs brokers"),
+        ("--simulated 3 --advertise kafka:9092", "without a port"),
+        ("--advertise kafka", "needs --simulated"),
         ("--simulated 3 --tour", "together with --tour"),
         ("--simulated 3 --simulated-memory 5", "such as 64MiB"),
         ("--simulated-memory 1G", "needs --simulated"),

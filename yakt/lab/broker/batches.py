@@ -1,7 +1,8 @@
-"""The record batches of clients (magic 2). They are checked and given their offsets, and never decompressed. Pure."""
+"""The record batches of clients (magic 2). They are checked and given their offsets, and never packed anew. Pure."""
 
 import struct
 from collections.abc import Iterator
+from typing import NamedTuple
 
 import attrs
 import google_crc32c
@@ -9,10 +10,11 @@ import google_crc32c
 from yakt.batch import HEAD_SIZE
 from yakt.errors import CodecError
 from yakt.kafka.error_codes import ErrorCode
+from yakt.lab.broker.compression import ZSTD, unpack
 from yakt.lab.broker.errors import RequestError
-from yakt.wire.varint import read_varint, read_varlong
+from yakt.wire.varint import encode_varint, read_varint, read_varlong
 
-NO_PRODUCER = -1
+NO_PRODUCER = NO_TIMESTAMP = -1
 SEQUENCES = 2**31
 """Sequence numbers begin at 0 again after this many."""
 
@@ -21,9 +23,26 @@ _PLACE = struct.Struct(">qii")
 """The start of the header: base offset, length and leader epoch. The checksum does not cover it."""
 _LENGTH_END = 12
 _MAGIC_AT = 16
-_COMPRESSION, _TRANSACTIONAL, _CONTROL = 0x07, 0x10, 0x20
+_COMPRESSION, _APPEND_TIME, _TRANSACTIONAL, _CONTROL = 0x07, 0x08, 0x10, 0x20
 """Bits of the attributes."""
-_ZSTD = 4
+
+
+class Marker(NamedTuple):
+    """The control record that ends a transaction in one partition."""
+
+    is_commit: bool
+    coordinator_epoch: int
+
+
+class TopicRules(NamedTuple):
+    """What the configs of a topic ask of a batch. Timestamps may be this far before and after the time of day."""
+
+    size_max: int
+    segment_size: int
+    is_compacted: bool
+    has_append_time: bool
+    before_max_ms: int
+    after_max_ms: int
 
 
 @attrs.frozen(eq=False)
@@ -32,7 +51,7 @@ class Batch:
 
     data: bytes = attrs.field(repr=False)
     count: int
-    is_compressed: bool
+    attributes: int
     first_timestamp: int
     max_timestamp: int
     producer_id: int
@@ -40,15 +59,19 @@ class Batch:
     first_sequence: int
     base_offset: int = 0
     leader_epoch: int = -1
+    marker: Marker | None = None
 
     @property
     def end_offset(self) -> int:
         return self.base_offset + self.count
 
     @property
-    def next_sequence(self) -> int:
-        """The sequence number with which the next batch of its producer begins."""
-        return (self.first_sequence + self.count) % SEQUENCES
+    def codec(self) -> int:
+        return self.attributes & _COMPRESSION
+
+    @property
+    def is_transactional(self) -> bool:
+        return bool(self.attributes & _TRANSACTIONAL)
 
     def placed(self, base_offset: int, leader_epoch: int) -> "Batch":
         """The batch as a leader appends it."""
@@ -56,23 +79,70 @@ class Batch:
         data = place + memoryview(self.data)[_PLACE.size :]
         return attrs.evolve(self, data=data, base_offset=base_offset, leader_epoch=leader_epoch)
 
-    def timestamps(self) -> Iterator[tuple[int, int]]:
-        """The offset and the timestamp of each record.
+    def records(self) -> Iterator[tuple[int, int, bool]]:
+        """The offset and the timestamp of each record, and whether it has a key.
 
-        Records that are compressed or malformed count as one, with the largest timestamp of the batch.
+        Records that cannot be unpacked or are malformed count as one, with a key and the batch's largest timestamp.
         """
-        offset, position = self.base_offset, _HEADER.size
+        offset, position, data = self.base_offset, 0, unpack(self.codec, self.data[_HEADER.size :])
         try:
-            while not self.is_compressed and offset < self.end_offset:
-                size, position = read_varint(self.data, position)
+            while data is not None and offset < self.end_offset:
+                size, position = read_varint(data, position)
                 if size < 1:
                     break
-                yield offset, self.first_timestamp + read_varlong(self.data, position + 1)[0]
+                delta, at = read_varlong(data, position + 1)
+                key_size, _ = read_varint(data, read_varint(data, at)[1])
+                timestamp = self.max_timestamp if self.attributes & _APPEND_TIME else self.first_timestamp + delta
+                yield offset, timestamp, key_size >= 0
                 offset, position = offset + 1, position + size
         except CodecError:
             pass
         if offset < self.end_offset:
-            yield offset, self.max_timestamp
+            yield offset, self.max_timestamp, True
+
+
+def _sealed(batch: Batch, records: bytes) -> Batch:
+    """The batch with these records, and with a header and a checksum that are made from its fields."""
+    times = batch.first_timestamp, batch.max_timestamp
+    producer = batch.producer_id, batch.producer_epoch, batch.first_sequence
+    fields = batch.attributes, batch.count - 1, *times, *producer, batch.count
+    body = _HEADER.pack(0, 0, 0, 0, 0, *fields)[HEAD_SIZE:] + records
+    head = _HEADER.pack(0, HEAD_SIZE - _LENGTH_END + len(body), -1, 2, google_crc32c.value(body), *fields)
+    return attrs.evolve(batch, data=head[:HEAD_SIZE] + body)
+
+
+def marker_batch(producer_id: int, epoch: int, marker: Marker, now_ms: int) -> Batch:
+    """The batch with which a coordinator ends a transaction."""
+    key, value = struct.pack(">hh", 0, marker.is_commit), struct.pack(">hi", 0, marker.coordinator_epoch)
+    record = bytes(3) + encode_varint(len(key)) + key + encode_varint(len(value)) + value + bytes(1)
+    batch = Batch(b"", 1, _TRANSACTIONAL | _CONTROL, now_ms, now_ms, producer_id, epoch, -1, marker=marker)
+    return _sealed(batch, encode_varint(len(record)) + record)
+
+
+def admit(data: bytes, rules: TopicRules, now_ms: int) -> Batch:
+    """As `read_batch`, with all rules of the topic. A topic with LogAppendTime gives the batch this time."""
+    batch = read_batch(data, rules.size_max)
+    if batch.attributes & _APPEND_TIME:
+        raise RequestError(ErrorCode.INVALID_TIMESTAMP, "A producer must not set the timestamp type LogAppendTime.")
+    earliest, latest = now_ms - rules.before_max_ms, now_ms + rules.after_max_ms
+    has_limits = not rules.has_append_time and (earliest > 0 or batch.max_timestamp > latest)
+    faults: list[tuple[int, str]] = []
+    code = ErrorCode.INVALID_RECORD
+    for index, timestamp, has_key in batch.records() if has_limits or rules.is_compacted else ():
+        if rules.is_compacted and not has_key:
+            faults.append((index, "Compacted topic cannot accept message without key."))
+        elif has_limits and timestamp != NO_TIMESTAMP and not earliest <= timestamp <= latest:
+            code = ErrorCode.INVALID_TIMESTAMP
+            faults.append((index, f"Timestamp {timestamp} is out of range: it must be within [{earliest}, {latest}]."))
+    if faults:
+        raise RequestError(code, f"One or more records have been rejected: {faults[0][1]}", faults)
+    if len(data) > rules.segment_size:
+        why = f"The record batch has {len(data)} bytes, but segment.bytes is {rules.segment_size}."
+        raise RequestError(ErrorCode.RECORD_LIST_TOO_LARGE, why)
+    if rules.has_append_time:
+        stamped = attrs.evolve(batch, attributes=batch.attributes | _APPEND_TIME, max_timestamp=now_ms)
+        return _sealed(stamped, data[_HEADER.size :])
+    return batch
 
 
 def read_batch(data: bytes, size_max: int) -> Batch:
@@ -81,12 +151,14 @@ def read_batch(data: bytes, size_max: int) -> Batch:
         raise _invalid(f"The record batch has magic {data[_MAGIC_AT]}, but only magic 2 is allowed.")
     if len(data) < _HEADER.size:
         raise _invalid(f"{len(data)} bytes are too few for a record batch.")
-    _, length, _, _, crc, attributes, last_delta, first_time, max_time, *producer, count = _HEADER.unpack_from(data)
+    base, length, _, _, crc, attributes, last_delta, first_time, max_time, *producer, count = _HEADER.unpack_from(data)
     size = _LENGTH_END + length
     if not _HEADER.size <= size <= len(data):
         raise RequestError(ErrorCode.CORRUPT_MESSAGE, f"The record batch claims {size} bytes, but has {len(data)}.")
     if size < len(data):
         raise _invalid("A Produce request may have only one record batch for each partition.")
+    if base:
+        raise _invalid(f"The base offset of the record batch is {base}, but it must be 0.")
     if size > size_max:
         why = f"The record batch has {size} bytes, but max.message.bytes is {size_max}."
         raise RequestError(ErrorCode.MESSAGE_TOO_LARGE, why)
@@ -94,17 +166,16 @@ def read_batch(data: bytes, size_max: int) -> Batch:
         raise RequestError(ErrorCode.CORRUPT_MESSAGE, "The checksum of the record batch is wrong.")
     if count < 1 or last_delta != count - 1:
         raise _invalid(f"The record batch has {count} records, but its last offset delta is {last_delta}.")
-    if attributes & _COMPRESSION > _ZSTD or attributes & (_TRANSACTIONAL | _CONTROL):
-        raise _invalid("The record batch has an unknown compression, or belongs to a transaction.")
-    producer_id, producer_epoch, sequence = producer
+    if attributes & _COMPRESSION > ZSTD or attributes & _CONTROL:
+        raise _invalid("The record batch has an unknown compression, or control records, which only brokers write.")
+    producer_id, epoch, sequence = producer
     if producer_id > NO_PRODUCER and sequence < 0:
         raise _invalid(f"The record batch of producer {producer_id} has the sequence number {sequence}.")
-    is_compressed = bool(attributes & _COMPRESSION)
-    batch = Batch(
-        data, count, is_compressed, first_time, max(first_time, max_time), producer_id, producer_epoch, sequence
-    )
+    if producer_id <= NO_PRODUCER and attributes & _TRANSACTIONAL:
+        raise _invalid("The record batch belongs to a transaction, but has no producer id.")
+    batch = Batch(data, count, attributes, first_time, max(first_time, max_time), producer_id, epoch, sequence)
     if max_time < first_time:  # some clients leave it to the broker to find the largest timestamp
-        batch = attrs.evolve(batch, max_timestamp=max(timestamp for _, timestamp in batch.timestamps()))
+        batch = attrs.evolve(batch, max_timestamp=max(timestamp for _, timestamp, _ in batch.records()))
     return batch
 
 

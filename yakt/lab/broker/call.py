@@ -1,6 +1,8 @@
 """What a handler knows besides the request itself: the broker that was asked, and the state that all brokers share."""
 
-from collections.abc import Callable, Collection, Iterator, Sequence
+import time
+from collections import deque
+from collections.abc import Callable, Collection, Sequence
 from typing import NoReturn
 
 import attrs
@@ -11,15 +13,20 @@ from yakt.image.image import MetadataImage
 from yakt.kafka.codec import Header
 from yakt.kafka.error_codes import ErrorCode
 from yakt.kafka.request_context import Caller, RequestContext
+from yakt.lab.broker.access import Access, Client
+from yakt.lab.broker.batches import Batch
+from yakt.lab.broker.config import BrokerConfig
 from yakt.lab.broker.controller import Controller
-from yakt.lab.broker.coordinator import Coordinators, StoredGroup
+from yakt.lab.broker.coordinator import OFFSETS_TOPIC, Coordinators, StoredGroup, hash_of
 from yakt.lab.broker.errors import RequestError
 from yakt.lab.broker.partition import Partition
 from yakt.lab.broker.replicas import Replicas
-from yakt.metadata.rows import TopicRow
+from yakt.lab.broker.transactions import Transaction, Transactions
+from yakt.metadata.rows import PartitionKey, TopicRow
+from yakt.net.address import Address
 
 HOST = "127.0.0.1"
-"""The only address on which brokers listen, and so that of every client."""
+"""Where brokers listen, unless they are asked for a second listener."""
 WAIT_MAX_S = 600.0
 """No request waits longer for records or replicas, whatever it asks for."""
 CONTROLLER_S = 5.0
@@ -31,17 +38,44 @@ class Shared:
     """The state of all brokers."""
 
     cluster_id: str
-    default_partitions: int
-    default_replication: int
+    config: BrokerConfig
+    access: Access
     controller: Controller
     replicas: Replicas
     report: Callable[[str], None]
     """Prints a line in the feed."""
-    on_group_change: Callable[[], None]
+    on_deadline_change: Callable[[], None]
+    """To be called when a group or a transaction may have an earlier deadline than before."""
     coordinators: Coordinators = attrs.Factory(Coordinators)
-    producer_ids: Iterator[int] = attrs.Factory(lambda: iter(()))
-    """The rest of the last block."""
+    transactions: Transactions = attrs.field(init=False)
+    advertised: dict[int, Address] = attrs.Factory(dict)
+    """The second listener of each broker, as its clients are told it."""
+    producer_ids: deque[int] = attrs.Factory(deque)
+    """Those that the controller has given out, and no producer has yet."""
     _reported: set[str] = attrs.Factory(set)
+
+    def __attrs_post_init__(self) -> None:
+        check_ms = self.config.number("transaction.abort.timed.out.transaction.cleanup.interval.ms")
+        self.transactions = Transactions(self.replicas.partitions, self.take_marker, wall_ms, check_ms / 1000)
+
+    def take_marker(self, partition: Partition, batch: Batch) -> None:
+        """A marker has become final. One in `__consumer_offsets` decides about the offsets in its transaction."""
+        if partition.row.topic == OFFSETS_TOPIC and batch.marker is not None:
+            self.coordinators.end_transaction(
+                partition.row.partition, batch.producer_id, is_commit=batch.marker.is_commit
+            )
+
+    def make_room(self) -> None:
+        """Delete the oldest records if there are too many."""
+        memory = self.replicas.memory
+        if memory.make_room():
+            size = f"{memory.limit / 2**20:g} MiB"
+            self.report_once(f"the records have filled their {size} of memory; from now on the oldest are deleted")
+
+    def partitions_of(self, name: str) -> list[Partition]:
+        """The partitions of a topic in order; none if it does not exist."""
+        topic = self.controller.image.topics.get(name)
+        return [] if topic is None else [self.replicas.partitions[topic.id, one] for one in range(topic.partitions)]
 
     def report_once(self, line: str) -> None:
         """Print a line unless it was printed before. It must be one of a fixed number of texts."""
@@ -62,6 +96,7 @@ class Call:
 
     shared: Shared
     broker_id: int
+    client: Client
     header: Header
     failure: ErrorCode | None = None
 
@@ -87,12 +122,17 @@ class Call:
             )
         return topic
 
+    def key(self, name: str, number: int, topic_id: Uuid = ZERO_UUID) -> PartitionKey:
+        """The key of a partition that exists. Raises RequestError."""
+        topic = self.topic(name, topic_id)
+        if not 0 <= number < topic.partitions:
+            raise RequestError(ErrorCode.UNKNOWN_TOPIC_OR_PARTITION)
+        return topic.id, number
+
     def partition(self, name: str, number: int, *, topic_id: Uuid = ZERO_UUID, leader_epoch: int = -1) -> Partition:
         """A partition that this broker leads. Raises RequestError."""
         self.check_failure()
-        partition = self.shared.replicas.partitions.get((self.topic(name, topic_id).id, number))
-        if partition is None:
-            raise RequestError(ErrorCode.UNKNOWN_TOPIC_OR_PARTITION)
+        partition = self.shared.replicas.partitions[self.key(name, number, topic_id)]
         partition.check_leader(self.broker_id, leader_epoch)
         return partition
 
@@ -106,24 +146,45 @@ class Call:
         return -1, -1
 
     def endpoints(self, broker_ids: Collection[int], *, fenced: bool = False) -> list[tuple[int, str, int, str | None]]:
-        """Id, host, port and rack of these brokers, without those that are unknown or, by default, fenced."""
-        rows = (self.image.brokers.get(broker_id) for broker_id in sorted(broker_ids))
-        return [
-            (row.id, row.end_points[0].host, row.end_points[0].port, row.rack)
-            for row in rows
-            if row is not None and row.end_points and (fenced or not row.fenced)
-        ]
+        """Id, host, port and rack of these brokers, at the listener that the client has come to.
+
+        Those that are unknown or have no such listener are left out, and by default also those that are fenced.
+        """
+        found = []
+        for row in map(self.image.brokers.get, sorted(broker_ids)):
+            if row is not None and row.end_points and (fenced or not row.fenced):
+                address = self.shared.advertised.get(row.id) if self.client.is_outside else row.end_points[0]
+                if address is not None:
+                    found.append((row.id, address.host, address.port, row.rack))
+        return found
 
     def group(self, group_id: str) -> StoredGroup | None:
         """A group that this broker coordinates, if it exists. Raises RequestError."""
         self.check_failure()
         return self.shared.coordinators.find(self.broker_id, group_id)
 
+    def group_home(self, group_id: str) -> Partition:
+        """The group's partition of `__consumer_offsets`. Raises RequestError if there is no such topic."""
+        homes = self.shared.partitions_of(OFFSETS_TOPIC)
+        if not homes:
+            raise RequestError(ErrorCode.COORDINATOR_NOT_AVAILABLE)
+        return homes[hash_of(group_id) % len(homes)]
+
+    def check_group_writable(self, group_id: str) -> None:
+        """Raise RequestError if Kafka could not store a change of this group now."""
+        if not self.group_home(group_id).has_enough_replicas:
+            raise RequestError(ErrorCode.COORDINATOR_NOT_AVAILABLE)
+
+    def transaction(self, transactional_id: str) -> Transaction | None:
+        """A transactional id that this broker coordinates, if it exists. Raises RequestError."""
+        self.check_failure()
+        return self.shared.transactions.find(self.broker_id, transactional_id)
+
     def context(self) -> RequestContext:
         """What the handlers of `yakt.kafka` need. To them, this is a node that is not the controller."""
         return RequestContext(
             version=self.version,
-            caller=Caller(self.header.client_id or "", HOST),
+            caller=Caller(self.header.client_id or "", self.client.host),
             image=self.image,
             cluster_id=self.shared.cluster_id,
             node_id=NodeId(self.broker_id),
@@ -133,6 +194,11 @@ class Call:
             statistics=_no_statistics,
             wall_ms=0,
         )
+
+
+def wall_ms() -> int:
+    """The time of day, in milliseconds since 1970."""
+    return time.time_ns() // 1_000_000
 
 
 def _no_statistics() -> NoReturn:

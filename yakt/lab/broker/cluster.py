@@ -10,6 +10,7 @@ from functools import partial
 import attrs
 import trio
 
+from yakt.client.tls import find_tls
 from yakt.config.settings import Config
 from yakt.errors import ConfigError
 from yakt.ids import Instant
@@ -19,11 +20,15 @@ from yakt.kafka import apis
 from yakt.kafka.listener import Connections, KafkaLimits
 from yakt.kafka.messages.cluster import FeatureUpdate, UpdateFeaturesRequest
 from yakt.lab.broker import dispatch
-from yakt.lab.broker.call import Shared
+from yakt.lab.broker.access import Access
+from yakt.lab.broker.apis import FEATURES
+from yakt.lab.broker.call import HOST, Shared
+from yakt.lab.broker.config import BrokerConfig
+from yakt.lab.broker.consumer_group import Topic
 from yakt.lab.broker.controller import Controller
-from yakt.lab.broker.coordinator import OFFSETS_TOPIC
+from yakt.lab.broker.coordinator import OFFSETS_TOPIC, TRANSACTIONS_TOPIC
 from yakt.lab.broker.isr_changes import request_isr_changes
-from yakt.lab.broker.listener import Port
+from yakt.lab.broker.listener import EVERYWHERE, Port
 from yakt.lab.broker.orders import FailOrder, Failures
 from yakt.lab.broker.replicas import Replicas
 from yakt.lab.broker.session import Session
@@ -33,6 +38,7 @@ from yakt.lab.sessions.orders import Order, OrderError
 from yakt.lab.sessions.settings import BrokerStep, Completed, SwarmRequest, SwarmSettings, rack_of
 from yakt.metadata.features import ELR_VERSION, METADATA_VERSION, SUPPORTED
 from yakt.metadata.rows import BROKER_CONFIG, TOPIC_CONFIG, PartitionKey
+from yakt.net.address import Address
 
 NAME = "simulated-brokers"
 RACKS = 3
@@ -45,12 +51,25 @@ FRAME_SIZE = 100 * 1024 * 1024
 CONNECTIONS_PER_BROKER = 10
 
 
+@attrs.frozen
+class Layout:
+    """The brokers of a cluster: their ports on loopback, by consecutive ids, and the bytes that records may take.
+
+    A port of 0 stands for any that is free. The ports of the second listeners follow that of the last broker.
+    """
+
+    ports: Mapping[int, int]
+    memory: int
+    config: BrokerConfig
+    access: Access
+
+
 @attrs.define(eq=False)
 class Broker:
     """One broker. `woken` tells its task that its session has changed."""
 
     session: Session
-    port: Port
+    ports: Sequence[Port]
     woken: trio.Event = attrs.Factory(trio.Event)
     has_started: bool = False
     """Whether the image has shown it unfenced since its last start. From then on it serves, as a real one does."""
@@ -60,9 +79,10 @@ class SimulatedBrokers:
     """Made by `open_brokers`. The methods that wait have no timeout of their own."""
 
     def __init__(
-        self, nodes: Sequence[Config], ids: range, memory: int, report: Callable[[str], None], nursery: trio.Nursery
+        self, nodes: Sequence[Config], layout: Layout, report: Callable[[str], None], nursery: trio.Nursery
     ) -> None:
-        defaults = nodes[0].controller
+        ids, defaults, user = list(layout.ports), nodes[0].controller, layout.access.node_user
+        self.layout = layout
         session_ms = defaults.broker_session_timeout_ms
         self.settings = SwarmSettings(
             name=NAME,
@@ -77,16 +97,18 @@ class SimulatedBrokers:
             chaos_s=None,
         )
         self.brokers: dict[int, Broker] = {}
-        self.controller = Controller([node.kafka.advertised for node in nodes if node.kafka is not None])
-        self._replicas = Replicas(ids, memory)
+        addresses = [node.kafka.advertised for node in nodes if node.kafka is not None]
+        self.controller = Controller(addresses, None if user is None else find_tls(), user)
+        self._tls = layout.access.server_context(layout.config.values["ssl.client.auth"])
+        self._replicas = Replicas(set(ids), layout.memory, layout.config.given)
         self._shared = Shared(
             cluster_id=nodes[0].cluster.id,
-            default_partitions=defaults.default_partitions,
-            default_replication=defaults.default_replication,
+            config=layout.config,
+            access=layout.access,
             controller=self.controller,
             replicas=self._replicas,
             report=report,
-            on_group_change=self._notify,
+            on_deadline_change=self._notify,
         )
         connections = KafkaLimits().connections + CONNECTIONS_PER_BROKER * len(ids)
         self._connections = Connections(KafkaLimits(connections=connections, frame_size=FRAME_SIZE))
@@ -100,28 +122,43 @@ class SimulatedBrokers:
         """The metadata as clients see it."""
         return self.controller.image
 
-    def _add(self, broker_id: int, port_number: int) -> None:
-        answer = partial(dispatch.answer, self._shared, self._failures, broker_id)
-        try:
-            port = Port(port_number, self._shared, self._connections, answer)
-        except OSError as exc:
-            raise ConfigError([f"broker {broker_id} cannot listen on port {port_number}: {exc.strerror}"]) from None
-        rack = rack_of(self.settings, broker_id)
-        self.brokers[broker_id] = Broker(
-            Session(broker_id, rack, self.settings, random.random, address=port.address), port
+    @property
+    def advertised(self) -> Mapping[int, Address]:
+        """The second listener of each broker, as its clients are told it; empty if there is none."""
+        return self._shared.advertised
+
+    def _add(self, broker_id: int, number: int) -> None:
+        answer, ports = partial(dispatch.answer, self._shared, self._failures, broker_id), list[Port]()
+        host, addresses = self.layout.access.advertise, [Address(HOST, number)]
+        if host is not None:
+            addresses.append(Address(EVERYWHERE, number and number + len(self.layout.ports)))
+        for address in addresses:
+            try:
+                ports.append(Port(address, self._shared, self._connections, self._tls, answer))
+            except OSError as exc:
+                for port in ports:
+                    port.close()
+                raise ConfigError(
+                    [f"broker {broker_id} cannot listen on port {address.port}: {exc.strerror}"]
+                ) from None
+        if host is not None:
+            self._shared.advertised[broker_id] = Address(host, ports[1].address.port)
+        session = Session(
+            broker_id, rack_of(self.settings, broker_id), self.settings, random.random, address=ports[0].address
         )
+        self.brokers[broker_id] = Broker(session, ports)
 
     async def start(self, *, is_new: bool) -> None:
         """Start all brokers, once the nodes serve, and wait until they serve too or have failed.
 
         A new cluster gets the features that a new one of Kafka has, as far as simulated brokers know them.
         """
-        for task in (self._heartbeats.run, self._keep_isrs, self._keep_groups):
+        for task in (self._heartbeats.run, self._keep_isrs, self._keep_deadlines):
             self._nursery.start_soon(task)
         self._nursery.start_soon(self.controller.follow, self._take_changes)
         if is_new:
-            levels = tuple(FeatureUpdate(name, SUPPORTED[name].most) for name in (METADATA_VERSION, ELR_VERSION))
-            request = UpdateFeaturesRequest(feature_updates=levels)
+            levels = {name: SUPPORTED[name].most for name in (METADATA_VERSION, ELR_VERSION)} | FEATURES
+            request = UpdateFeaturesRequest(feature_updates=tuple(FeatureUpdate(*one) for one in levels.items()))
             # This is refused until every node has registered its features.
             while (await self.controller.administer(apis.UPDATE_FEATURES, request)).error_code:  # noqa: ASYNC110
                 await trio.sleep(RETRY_S)
@@ -232,19 +269,21 @@ class SimulatedBrokers:
 
     def _take_session(self, broker: Broker) -> list[PartitionKey]:
         """Returns the partitions that may be affected."""
-        session, port, states = broker.session, broker.port, self._replicas.brokers
-        if session.phase is not BrokerPhase.DOWN and not port.is_open:
+        session, states = broker.session, self._replicas.brokers
+        if session.phase is not BrokerPhase.DOWN and not broker.ports[0].is_open:
             self._begin_start(broker)
         row = self.image.brokers.get(session.id)
         if row is not None and row.epoch != session.epoch:
             row = None
         if session.phase is BrokerPhase.DOWN:
             broker.has_started = False
-            if port.is_open:
-                port.shut()
+            for port in broker.ports:
+                if port.is_open:
+                    port.shut()
         broker.has_started |= row is not None and not row.fenced
         is_running = broker.has_started and not session.is_silent
-        port.set_running(is_running)
+        for port in broker.ports:
+            port.set_running(is_running)
         is_active = row is not None and row.active
         for ids, is_in in (
             (states.running, is_running),
@@ -256,10 +295,11 @@ class SimulatedBrokers:
         return list(self.image.partitions.keys_of(session.id))
 
     def _begin_start(self, broker: Broker) -> None:
-        """Open the port, and end the session from before a crash, which a real broker would wait out."""
+        """Open the ports, and end the session from before a crash, which a real broker would wait out."""
         session = broker.session
         try:
-            broker.port.open(self._nursery)
+            for port in broker.ports:
+                port.open(self._nursery)
         except OSError as exc:
             session.kill()
             session.reason = f"it cannot listen on {session.address}: {exc.strerror}"
@@ -287,27 +327,31 @@ class SimulatedBrokers:
                     keys.update((topic.id, number) for number in range(topic.partitions))
         if is_all_affected:
             keys.update(image.partitions.all_keys(), self._replicas.partitions)
-        for topic_id in {topic_id for topic_id, _ in keys if image.topic_names.get(topic_id) is None}:
-            self._shared.coordinators.forget_topic(topic_id)
+        rows = {topic_id: image.topic_by_id(topic_id) for topic_id in {topic_id for topic_id, _ in keys}}
+        topics = {topic_id: None if row is None else Topic(row.name, row.partitions) for topic_id, row in rows.items()}
+        self._shared.coordinators.take_topics(topics)
         for broker_id in brokers & self.brokers.keys():
             keys.update(self._take_session(self.brokers[broker_id]))
         self._update(keys)
 
     def _update(self, keys: set[PartitionKey]) -> None:
         self._replicas.update(self.image, keys)
-        topic = self.image.topics.get(OFFSETS_TOPIC)
-        leaders = [] if topic is None else [row.leader for row in self.image.partitions_of(topic)]
-        running = self._replicas.brokers.running
-        self._shared.coordinators.place(_now(), [leader if leader in running else None for leader in leaders])
+        shared = self._shared
+        leaders = [one.row.leader if one.is_served else None for one in shared.partitions_of(OFFSETS_TOPIC)]
+        shared.coordinators.place(_now(), leaders)
+        shared.transactions.homes = shared.partitions_of(TRANSACTIONS_TOPIC)
+        shared.transactions.advance(_now())
         self._notify()
 
-    async def _keep_groups(self) -> None:
-        coordinators = self._shared.coordinators
+    async def _keep_deadlines(self) -> None:
+        coordinators, transactions = self._shared.coordinators, self._shared.transactions
         while True:
-            with trio.move_on_at(coordinators.deadline):
+            with trio.move_on_at(min(coordinators.deadline, transactions.deadline)):
                 await self._changed.wait()
             if coordinators.deadline <= _now():
                 coordinators.expire(_now())
+            if transactions.deadline <= _now():
+                transactions.advance(_now())
 
     async def _keep_isrs(self) -> None:
         def epoch_of(broker_id: int) -> int:
@@ -316,27 +360,26 @@ class SimulatedBrokers:
         while True:
             await self.wait_until(lambda: self._replicas.isr_changes)
             await request_isr_changes(self.controller, self._replicas, epoch_of)
+            self._update(set())  # a change that was refused lets the high watermark pass markers
 
 
 @asynccontextmanager
 async def open_brokers(
-    nodes: Sequence[Config], ports: Mapping[int, int], memory: int, report: Callable[[str], None]
+    nodes: Sequence[Config], layout: Layout, report: Callable[[str], None]
 ) -> AsyncIterator[SimulatedBrokers]:
-    """Brokers with these consecutive ids and these ports, 0 for any; `start` starts them.
-
-    The nodes need Kafka listeners. Records may take `memory` bytes. Raises ConfigError if a port is in use.
-    """
+    """Brokers for nodes that have Kafka listeners; `start` starts them. Raises ConfigError if a port is in use."""
     _allow_many_files()
     async with trio.open_nursery() as nursery:
-        brokers = SimulatedBrokers(nodes, range(min(ports), max(ports) + 1), memory, report, nursery)
+        brokers = SimulatedBrokers(nodes, layout, report, nursery)
         try:
-            for broker_id, port in ports.items():
-                brokers._add(broker_id, port)
+            for broker_id, number in layout.ports.items():
+                brokers._add(broker_id, number)
             yield brokers
         finally:
             nursery.cancel_scope.cancel()
             for broker in brokers.brokers.values():
-                broker.port.close()
+                for port in broker.ports:
+                    port.close()
 
 
 def _allow_many_files() -> None:

@@ -1,11 +1,14 @@
 """The brokers' side of the nodes' Kafka listener: one metadata image for all, and requests to the controller."""
 
+import socket
 from collections.abc import Callable, Sequence
 from contextlib import closing
 from itertools import cycle
 from math import inf
+from ssl import SSLContext
 from typing import Any
 
+import attrs
 import trio
 
 from yakt.batch import RecordBatch
@@ -16,7 +19,7 @@ from yakt.image.image import MetadataImage
 from yakt.image.tables import Change
 from yakt.kafka import apis, codec
 from yakt.kafka.apis import Api
-from yakt.kafka.client import ClientSettings, Connection, KafkaError, open_connection
+from yakt.kafka.client import ClientSettings, Connection, KafkaError, SaslUser, open_connection
 from yakt.kafka.error_codes import ErrorCode
 from yakt.kafka.fetch import METADATA_TOPIC, METADATA_TOPIC_ID
 from yakt.kafka.messages import cluster, connections, fetch
@@ -26,6 +29,7 @@ from yakt.wire.codec import codec_of
 from yakt.wire.schema import schema_of
 
 CLIENT_ID = "simulated-brokers"
+ANONYMOUS = "User:ANONYMOUS"
 FETCH_WAIT_MS = 500
 FETCH_S = 2.5
 """A node that does not answer a Fetch in this time may be paused, so the next one is asked."""
@@ -35,14 +39,15 @@ REQUESTS_MAX = 32
 
 _SETTINGS = ClientSettings(client_id=CLIENT_ID, sendable=tuple(apis.APIS.values()), silence_s=inf)
 _LOST = (KafkaError, trio.TooSlowError, RemoteProtocolError)
-_ANONYMOUS = bytes(2) + codec_of(schema_of(connections.Principal)).encode(connections.Principal("User", "ANONYMOUS"))
-_LOOPBACK = bytes((127, 0, 0, 1))
+_PRINCIPAL = codec_of(schema_of(connections.Principal))
 
 
 class Controller:
     """Whichever node leads. Requests are repeated until one does, so callers set the timeouts."""
 
-    def __init__(self, nodes: Sequence[Address]) -> None:
+    def __init__(self, nodes: Sequence[Address], tls: SSLContext | None = None, user: SaslUser | None = None) -> None:
+        self._settings = attrs.evolve(_SETTINGS, tls=tls, user=user)
+        self._principal = ANONYMOUS if user is None else f"User:{user.name}"
         self.image = MetadataImage()
         """All that is committed. A snapshot replaces it, so do not keep it over an `await`."""
         self._nodes = cycle(nodes)
@@ -67,7 +72,7 @@ class Controller:
                 with trio.CancelScope() as scope:
                     self._requests.add(scope)
                     try:
-                        connection = connection or await open_connection(self._leader, _SETTINGS)
+                        connection = connection or await open_connection(self._leader, self._settings)
                         response = await connection.ask(api, body)
                     except _LOST:
                         pass
@@ -81,9 +86,9 @@ class Controller:
                     return response
                 await trio.sleep(RETRY_S)
 
-    async def forward(self, frame: bytes) -> bytes:
+    async def forward(self, frame: bytes, principal: str = "", host: str = "") -> bytes:
         """The response to a client's request, once `image` has its effect. Raises CodecError if it is malformed."""
-        response = await self._envelop(frame)
+        response = await self._envelop(frame, principal, host)
         await self.catch_up()
         return response
 
@@ -101,8 +106,13 @@ class Controller:
         while self.image.end_offset < quorum.topics[0].partitions[0].high_watermark:
             await self._advanced.wait()
 
-    async def _envelop(self, frame: bytes) -> bytes:
-        envelope = connections.EnvelopeRequest(frame, _ANONYMOUS, _LOOPBACK)
+    async def _envelop(self, frame: bytes, principal: str = "", host: str = "") -> bytes:
+        """Without a principal and a host, the request is one of the brokers themselves."""
+        kind, _, name = (principal or self._principal).partition(":")
+        who = connections.Principal(kind, name)
+        envelope = connections.EnvelopeRequest(
+            frame, bytes(2) + _PRINCIPAL.encode(who), socket.inet_aton(host or "127.0.0.1")
+        )
         response: connections.EnvelopeResponse = await self.ask(apis.ENVELOPE, envelope)
         if response.error_code or response.response_data is None:
             raise CodecError(f"the controller cannot read the request: {ErrorCode(response.error_code).name}")
@@ -116,7 +126,7 @@ class Controller:
             while True:
                 try:
                     with trio.fail_after(FETCH_S):
-                        connection = await open_connection(self._leader, _SETTINGS)
+                        connection = await open_connection(self._leader, self._settings)
                     with closing(connection):
                         while connection.address == self._leader:
                             await self._fetch(connection, on_change)

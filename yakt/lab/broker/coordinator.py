@@ -6,7 +6,7 @@ stands still.
 """
 
 import struct
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from math import inf
 from typing import NamedTuple
@@ -15,12 +15,14 @@ import attrs
 
 from yakt.ids import Uuid
 from yakt.kafka.error_codes import ErrorCode
+from yakt.lab.broker.consumer_group import ConsumerGroup, Topic
 from yakt.lab.broker.errors import RequestError
 from yakt.lab.broker.group import Group
 from yakt.metadata.rows import PartitionKey
 
 OFFSETS_TOPIC = "__consumer_offsets"
-OFFSETS_PARTITIONS = 4
+TRANSACTIONS_TOPIC = "__transaction_state"
+INTERNAL_TOPICS = (OFFSETS_TOPIC, TRANSACTIONS_TOPIC)
 MEMORY = 64 * 1024 * 1024
 """The bytes that groups, members and offsets may take together."""
 GROUP_OVERHEAD, OFFSET_OVERHEAD = 1000, 250
@@ -41,29 +43,58 @@ class StoredGroup:
 
     id: str
     hash: int
-    group: Group = attrs.Factory(Group)
+    group: Group | ConsumerGroup = attrs.Factory(Group)
     offsets: dict[PartitionKey, Committed] = attrs.Factory(dict)
+    pending: dict[int, dict[PartitionKey, tuple[int, Committed]]] = attrs.Factory(dict)
+    """By producer id: the offsets in its transaction, each with the number of the write that has brought it."""
+    _written: dict[PartitionKey, int] = attrs.Factory(dict)
+    """The same number for `offsets`. Of two writes, the later one counts, whichever is committed first."""
+    _writes: int = 0
     _offsets_size: int = 0
 
     @property
     def size(self) -> int:
         """Roughly the bytes that it takes."""
-        return GROUP_OVERHEAD + len(self.id) + self.group.size + self._offsets_size
+        pending = sum(_size_of(one) for offsets in self.pending.values() for _, one in offsets.values())
+        return GROUP_OVERHEAD + len(self.id) + self.group.size + self._offsets_size + pending
 
-    def commit(self, key: PartitionKey, committed: Committed) -> None:
-        """Store the offset of a partition."""
-        self.forget(key)
-        self.offsets[key] = committed
-        self._offsets_size += OFFSET_OVERHEAD + len(committed.metadata)
+    def commit(self, key: PartitionKey, committed: Committed, producer_id: int | None = None) -> None:
+        """Store the offset of a partition. That of a producer is pending until its transaction ends."""
+        self._writes += 1
+        if producer_id is None:
+            self._store(key, self._writes, committed)
+        else:
+            self.pending.setdefault(producer_id, {})[key] = self._writes, committed
+
+    def end_transaction(self, producer_id: int, *, is_commit: bool) -> None:
+        """Store the pending offsets of a producer, or drop them."""
+        for key, (number, committed) in self.pending.pop(producer_id, {}).items():
+            if is_commit and number > self._written.get(key, 0):
+                self._store(key, number, committed)
+
+    def is_pending(self, key: PartitionKey) -> bool:
+        """Whether a transaction may yet change the offset of this partition."""
+        return any(key in offsets for offsets in self.pending.values())
 
     def forget(self, key: PartitionKey) -> None:
-        """Remove the offset of a partition, if there is one."""
-        if (committed := self.offsets.pop(key, None)) is not None:
-            self._offsets_size -= OFFSET_OVERHEAD + len(committed.metadata)
+        """Remove the offsets of a partition, also pending ones."""
+        for offsets in self.pending.values():
+            offsets.pop(key, None)
+        if key in self.offsets:
+            self._offsets_size -= _size_of(self.offsets.pop(key))
+            del self._written[key]
+
+    def _store(self, key: PartitionKey, number: int, committed: Committed) -> None:
+        self._offsets_size += _size_of(committed) - (_size_of(self.offsets[key]) if key in self.offsets else 0)
+        self.offsets[key], self._written[key] = committed, number
+
+
+def _size_of(committed: Committed) -> int:
+    return OFFSET_OVERHEAD + len(committed.metadata)
 
 
 def hash_of(group_id: str) -> int:
-    """The magnitude of Java's `String.hashCode`, so that a group has the same partition as in Kafka."""
+    """The magnitude of Java's `String.hashCode`, so that an id has the same partition as in Kafka."""
     code = 0
     for (unit,) in struct.iter_unpack(">H", group_id.encode("utf-16-be")):
         code = (31 * code + unit) % 2**32
@@ -75,6 +106,7 @@ class Coordinators:
 
     def __init__(self, memory: int = MEMORY) -> None:
         self.groups: dict[str, StoredGroup] = {}
+        self.topics: dict[Uuid, Topic] = {}
         self.deadline = inf
         """When to call `expire`. It may be earlier than necessary."""
         self.used = 0
@@ -124,12 +156,29 @@ class Coordinators:
             raise RequestError(ErrorCode.NON_EMPTY_GROUP)
         self.used -= self.groups.pop(stored.id).size
 
-    def forget_topic(self, topic_id: Uuid) -> None:
-        """Remove the offsets of a topic that was deleted."""
-        for group_id in self.groups:
+    def end_transaction(self, number: int, producer_id: int, *, is_commit: bool) -> None:
+        """A marker has become final in this partition of `__consumer_offsets`."""
+        for stored in self.groups.values():
+            if producer_id in stored.pending and stored.hash % len(self._brokers) == number:
+                with self.changing(stored.id):
+                    stored.end_transaction(producer_id, is_commit=is_commit)
+
+    def take_topics(self, topics: Mapping[Uuid, Topic | None]) -> None:
+        """Take topics that may have changed. None stands for one that was deleted, whose offsets go too."""
+        changed = {topic_id for topic_id, topic in topics.items() if self.topics.get(topic_id) != topic}
+        for topic_id in changed:
+            if (topic := topics[topic_id]) is None:
+                del self.topics[topic_id]
+            else:
+                self.topics[topic_id] = topic
+        deleted = changed - self.topics.keys()
+        for group_id in self.groups if changed else ():
             with self.changing(group_id) as stored:
-                for key in [key for key in stored.offsets if key[0] == topic_id]:
-                    stored.forget(key)
+                for key in set(stored.offsets).union(*stored.pending.values()) if deleted else ():
+                    if key[0] in deleted:
+                        stored.forget(key)
+                if isinstance(stored.group, ConsumerGroup):
+                    stored.group.take_topics(changed)
 
     def expire(self, now: float) -> None:
         """Remove the members whose time is over."""

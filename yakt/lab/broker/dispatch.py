@@ -10,15 +10,27 @@ import trio
 
 from yakt.errors import CodecError
 from yakt.kafka import codec
-from yakt.kafka.apis import Api
+from yakt.kafka.apis import BEFORE_LOGIN, Api
 from yakt.kafka.error_codes import ErrorCode
 from yakt.kafka.handlers import HANDLERS as CONTROLLER_HANDLERS
-from yakt.kafka.messages.connections import ApiVersion, ApiVersionsResponse
+from yakt.kafka.messages.connections import ApiVersion, ApiVersionsResponse, SaslAuthenticateRequest
 from yakt.kafka.plan import Plan, error_response, refusal
 from yakt.lab.broker import apis
+from yakt.lab.broker.access import Client
 from yakt.lab.broker.call import Call, Shared
 from yakt.lab.broker.errors import DisconnectError
-from yakt.lab.broker.handlers import fetch, groups, metadata, offsets, produce, settings
+from yakt.lab.broker.handlers import (
+    consumer_groups,
+    fetch,
+    forwarded,
+    groups,
+    logins,
+    metadata,
+    offsets,
+    produce,
+    settings,
+    transactions,
+)
 from yakt.lab.broker.orders import DISCONNECT, Failures
 
 FORWARD_S = 60.0
@@ -38,13 +50,14 @@ DESCRIPTIONS: dict[Api, Callable[[Any, Call], Any]] = {
     apis.DESCRIBE_USER_SCRAM_CREDENTIALS: settings.describe_user_scram_credentials,
     apis.DESCRIBE_LOG_DIRS: fetch.describe_log_dirs,
     apis.LIST_GROUPS: groups.list_groups,
-    apis.CONSUMER_GROUP_HEARTBEAT: groups.consumer_group_heartbeat,
+    apis.LIST_TRANSACTIONS: transactions.list_transactions,
+    apis.SASL_HANDSHAKE: logins.sasl_handshake,
+    apis.SASL_AUTHENTICATE: logins.sasl_authenticate,
 }
 """The handlers that change nothing when a request is to fail. Its error is put into their response afterwards."""
 HANDLERS: dict[Api, Callable[[Any, Call], Any]] = {
     **DESCRIPTIONS,
     apis.PRODUCE: produce.produce,
-    apis.INIT_PRODUCER_ID: produce.init_producer_id,
     apis.DELETE_RECORDS: produce.delete_records,
     apis.FETCH: fetch.fetch,
     apis.LIST_OFFSETS: fetch.list_offsets,
@@ -59,15 +72,30 @@ HANDLERS: dict[Api, Callable[[Any, Call], Any]] = {
     apis.OFFSET_COMMIT: offsets.offset_commit,
     apis.OFFSET_FETCH: offsets.offset_fetch,
     apis.OFFSET_DELETE: offsets.offset_delete,
+    apis.TXN_OFFSET_COMMIT: offsets.txn_offset_commit,
+    apis.CONSUMER_GROUP_HEARTBEAT: consumer_groups.consumer_group_heartbeat,
+    apis.CONSUMER_GROUP_DESCRIBE: consumer_groups.consumer_group_describe,
+    apis.INIT_PRODUCER_ID: transactions.init_producer_id,
+    apis.ADD_PARTITIONS_TO_TXN: transactions.add_partitions_to_txn,
+    apis.ADD_OFFSETS_TO_TXN: transactions.add_offsets_to_txn,
+    apis.END_TXN: transactions.end_txn,
+    apis.WRITE_TXN_MARKERS: transactions.write_txn_markers,
+    apis.DESCRIBE_PRODUCERS: transactions.describe_producers,
+    apis.DESCRIBE_TRANSACTIONS: transactions.describe_transactions,
 }
 """A handler returns the response, or None if there is none; one that may wait is an async function."""
 
 _HEAD = struct.Struct(">hhi")
 """API key, version and correlation id."""
+_BEFORE_LOGIN = {api.key for api in BEFORE_LOGIN}
 
 
-async def answer(shared: Shared, failures: Failures, broker_id: int, frame: bytes) -> bytes | None:
+async def answer(shared: Shared, failures: Failures, broker_id: int, client: Client, frame: bytes) -> bytes | None:
     """The response to a request, if it has one. Raises CodecError and DisconnectError, which end the connection."""
+    if client.login is not None and client.sends_bare_tokens:
+        said = await client.login.authenticate(SaslAuthenticateRequest(frame))
+        client.sends_bare_tokens = not client.is_admitted
+        return None if said.error_code else said.auth_bytes
     if len(frame) >= _HEAD.size:
         key, version, correlation = _HEAD.unpack_from(frame)
         if key in apis.LEFT_OUT:
@@ -79,12 +107,17 @@ async def answer(shared: Shared, failures: Failures, broker_id: int, frame: byte
     header = codec.decode_header(frame, apis.APIS)
     if not header.is_supported:
         raise CodecError(f"{header.api.name} version {header.version} is not supported")
+    if client.login is not None:
+        if not client.is_admitted and header.api.key not in _BEFORE_LOGIN:
+            raise CodecError(f"{header.api.name} came before the login; check the client's security.protocol")
+        if header.api is not apis.API_VERSIONS and client.login.refuse(header.api) is not None:
+            return None
     if len(frame) > REQUEST_SIZE_MAX and header.api is not apis.PRODUCE:
         raise CodecError(f"a {header.api.name} request has {len(frame)} bytes, but {REQUEST_SIZE_MAX} are the limit")
     # Kafka ignores bytes after the body, and some releases of librdkafka send a few.
     body, end = header.api.request_codec(header.version).read(frame, header.body_at, len(frame))
     failure = failures.take(broker_id, header.api)
-    call = Call(shared, broker_id, header, None if failure == DISCONNECT else failure)
+    call = Call(shared, broker_id, client, header, None if failure == DISCONNECT else failure)
     response = await (_forward(body, frame[:end], call) if header.api.is_forwardable else _handle(body, call))
     if failure == DISCONNECT:
         raise DisconnectError("the order `fail` has asked for it")
@@ -104,7 +137,7 @@ async def _handle(body: Any, call: Call) -> bytes | None:
 async def _forward(body: Any, frame: bytes, call: Call) -> bytes:
     if call.failure is None:
         with trio.move_on_after(FORWARD_S):
-            return await call.shared.controller.forward(frame)
+            return await forwarded.forward(body, frame, call)
         refused = refusal(ErrorCode.REQUEST_TIMED_OUT, f"No controller has answered within {FORWARD_S:g} seconds.")
     else:
         refused = refusal(call.failure, "The simulated broker was ordered to fail this request.")

@@ -18,8 +18,6 @@ from yakt.kafka.error_codes import ErrorCode
 from yakt.lab.broker.errors import RequestError
 from yakt.lab.broker.messages import groups as wire
 
-SESSION_MS = range(6000, 1_800_001)
-"""Kafka's group.min.session.timeout.ms to group.max.session.timeout.ms."""
 MEMBERS_MAX = 2000
 MEMBER_OVERHEAD = 1000
 """Roughly the bytes that a member takes besides its texts, protocols and assignment."""
@@ -46,6 +44,14 @@ class Joiner(NamedTuple):
     new_id: str
 
 
+class GroupRules(NamedTuple):
+    """The settings of the broker. After its first member has joined, a group waits `delay_ms` for more (KIP-134)."""
+
+    session_ms: range = range(6000, 1_800_001)
+    members_max: int = MEMBERS_MAX
+    delay_ms: int = 0
+
+
 @attrs.define(eq=False)
 class Member:
     """`request` is its last JoinGroup. `joining` and `syncing` take the response to a request that waits."""
@@ -55,6 +61,8 @@ class Member:
     request: wire.JoinGroupRequest
     expires_at: float = inf
     assignment: bytes = b""
+    has_synced: bool = False
+    """Whether it has sent a SyncGroup in this generation."""
     joining: Callable[[wire.JoinGroupResponse], None] | None = None
     syncing: Callable[[wire.SyncGroupResponse], None] | None = None
 
@@ -95,6 +103,8 @@ def refused_join(code: ErrorCode, member_id: str) -> wire.JoinGroupResponse:
 class Group:
     """A method that raises RequestError has changed nothing. Times are in seconds."""
 
+    type = "classic"
+
     def __init__(self) -> None:
         self.state = GroupState.EMPTY
         self.generation = 0
@@ -106,11 +116,19 @@ class Group:
         """Member ids that were given out and not used yet, and when they expire (KIP-394)."""
         self._half_ends_at = inf
         """When the present half of a rebalance goes on without the members that are missing."""
+        self._delay_ends_at = inf
+        """While the first members wait for more: until when."""
+
+    @property
+    def state_name(self) -> str:
+        """Kafka's name of its state."""
+        return self.state.value
 
     @property
     def deadline(self) -> float:
         """When to call `expire`."""
-        return min((self._half_ends_at, *self._pending.values(), *(one.deadline for one in self.members.values())))
+        sessions = (one.deadline for one in self.members.values())
+        return min((self._half_ends_at, self._delay_ends_at, *self._pending.values(), *sessions))
 
     @property
     def size(self) -> int:
@@ -129,18 +147,19 @@ class Group:
         request: wire.JoinGroupRequest,
         joiner: Joiner,
         respond: Callable[[wire.JoinGroupResponse], None],
+        rules: GroupRules,
     ) -> None:
         """JoinGroup. Raises RequestError."""
-        if request.session_timeout_ms not in SESSION_MS:
+        if request.session_timeout_ms not in rules.session_ms:
             raise RequestError(ErrorCode.INVALID_SESSION_TIMEOUT)
         known = None
         if not request.member_id:
             known = self._static_member(request.group_instance_id)
         elif request.member_id not in self._pending or request.group_instance_id is not None:
             known = self._member(request.member_id, request.group_instance_id)
-        self._check_protocols(request, known)
+        self._check_protocols(request)
         if known is None and not request.member_id:
-            if len(self.members) + len(self._pending) >= MEMBERS_MAX:
+            if len(self.members) + len(self._pending) >= rules.members_max:
                 raise RequestError(ErrorCode.GROUP_MAX_SIZE_REACHED)
             if request.group_instance_id is None and joiner.version >= MEMBER_ID_REQUIRED_SINCE:
                 self._pending[joiner.new_id] = now + request.session_timeout_ms / 1000
@@ -150,9 +169,11 @@ class Group:
         member = Member(request.member_id or joiner.new_id, joiner, request)
         member.renew(now)
         former_leader = self.leader
+        if known is None and rules.delay_ms and (not self.members or self._delay_ends_at < inf):
+            self._delay_ends_at = now + rules.delay_ms / 1000
         if known is not None:
             known.refuse(now, ErrorCode.REBALANCE_IN_PROGRESS if request.member_id else ErrorCode.FENCED_INSTANCE_ID)
-            member.assignment = known.assignment
+            member.assignment, member.has_synced = known.assignment, known.has_synced
             if known.id != member.id:
                 del self.members[known.id]
                 self.leader = member.id if self.leader == known.id else self.leader
@@ -172,9 +193,13 @@ class Group:
             ))  # fmt: skip
 
     def sync(
-        self, now: float, request: wire.SyncGroupRequest, respond: Callable[[wire.SyncGroupResponse], None]
+        self,
+        now: float,
+        request: wire.SyncGroupRequest,
+        respond: Callable[[wire.SyncGroupResponse], None],
+        cannot_store: ErrorCode | None = None,
     ) -> None:
-        """SyncGroup. Raises RequestError."""
+        """SyncGroup. Raises RequestError. With `cannot_store`, the leader's assignments fail with that error."""
         member = self._current_member(request.member_id, request.group_instance_id, request.generation_id)
         if request.protocol_type not in (None, self.protocol_type) or request.protocol_name not in (
             None,
@@ -184,13 +209,20 @@ class Group:
         if self.state is GroupState.PREPARING:
             raise RequestError(ErrorCode.REBALANCE_IN_PROGRESS)
         member.refuse(now, ErrorCode.REBALANCE_IN_PROGRESS)
-        member.syncing = respond
+        member.syncing, member.has_synced = respond, True
         if self.state is GroupState.COMPLETING and member.id == self.leader:
+            if cannot_store is not None:
+                for one in self.members.values():
+                    one.refuse(now, cannot_store)
+                self._rebalance(now)
+                return
             assignments = {one.member_id: one.assignment for one in request.assignments}
             for one in self.members.values():
                 one.assignment = assignments.get(one.id, b"")
-            self.state, self._half_ends_at = GroupState.STABLE, inf
+            self.state = GroupState.STABLE
         if self.state is GroupState.STABLE:
+            if all(one.has_synced for one in self.members.values()):
+                self._half_ends_at = inf
             for one in self.members.values():
                 if one.syncing is not None:
                     one.syncing(wire.SyncGroupResponse(0, 0, self.protocol_type, self.protocol, one.assignment))
@@ -210,14 +242,15 @@ class Group:
             static = None if member_id else self._static_member(instance_id)
             self._remove(now, [static or self._member(member_id, instance_id)])
 
-    def check_commit(self, now: float, member_id: str, instance_id: str | None, generation: int) -> None:
-        """Raise RequestError unless this client may commit offsets. Anybody may while the group has no members."""
-        if generation < 0 and self.state is GroupState.EMPTY:
-            return
+    def check_commit(
+        self, now: float, member_id: str, instance_id: str | None, generation: int, *, is_transactional: bool
+    ) -> None:
+        """Raise RequestError unless this member may commit offsets, by itself or in a transaction (KIP-447)."""
         member = self._current_member(member_id, instance_id, generation)
-        if self.state is GroupState.COMPLETING:
-            raise RequestError(ErrorCode.REBALANCE_IN_PROGRESS)
-        member.renew(now)
+        if not is_transactional:
+            if self.state is GroupState.COMPLETING:
+                raise RequestError(ErrorCode.REBALANCE_IN_PROGRESS)
+            member.renew(now)
 
     def is_subscribed(self, topic: str) -> bool:
         """Whether a consumer of the group reads this topic. One whose subscription is malformed reads all."""
@@ -235,13 +268,16 @@ class Group:
     def expire(self, now: float) -> None:
         """Remove the members whose time is over."""
         self._pending = {member_id: at for member_id, at in self._pending.items() if at > now}
+        if self._delay_ends_at <= now:
+            self._delay_ends_at = inf
         self._remove(now, [member for member in self.members.values() if member.deadline <= now])
         if self._half_ends_at > now:
             self._complete_join_if_all_came(now)
         elif self.state is GroupState.PREPARING:
             self._complete_join(now)
         else:
-            self._remove(now, [member for member in self.members.values() if member.syncing is None])
+            self._half_ends_at = inf
+            self._remove(now, [member for member in self.members.values() if not member.has_synced])
 
     def change_coordinator(self, now: float) -> None:
         """Send the requests that wait to the next coordinator, and give every member the time to find it."""
@@ -280,10 +316,10 @@ class Group:
             self._rebalance(now)
             self._complete_join_if_all_came(now)
 
-    def _check_protocols(self, request: wire.JoinGroupRequest, known: Member | None) -> None:
-        """All members must have a protocol in common."""
+    def _check_protocols(self, request: wire.JoinGroupRequest) -> None:
+        """All members must have a protocol in common. What this one has offered before counts too, as in Kafka."""
         common = {protocol.name for protocol in request.protocols}.intersection(
-            *(member.protocols for member in self.members.values() if member is not known)
+            *(member.protocols for member in self.members.values())
         )
         if not common or not request.protocol_type or (self.members and request.protocol_type != self.protocol_type):
             raise RequestError(ErrorCode.INCONSISTENT_GROUP_PROTOCOL)
@@ -322,11 +358,13 @@ class Group:
 
     def _complete_join_if_all_came(self, now: float) -> None:
         is_awaited = bool(self._pending) or any(member.joining is None for member in self.members.values())
+        is_awaited |= self._delay_ends_at < inf
         if self.state is GroupState.PREPARING and not (is_awaited and self.members):
             self._complete_join(now)
 
     def _complete_join(self, now: float) -> None:
-        """Begin the next generation. A static member that is missing stays until its session ends."""
+        """Begin the next generation. A static member that is missing stays, until its SyncGroup is overdue too."""
+        self._delay_ends_at = inf
         self.members = {
             member.id: member for member in self.members.values() if member.joining or member.instance_id is not None
         }
@@ -344,8 +382,8 @@ class Group:
         for member in self.members.values():
             if member.joining is not None:
                 member.joining(self._joined(member))
-                member.joining = None
-                member.renew(now)
+            member.joining, member.has_synced = None, False
+            member.renew(now)
 
     def _joined(self, member: Member, *, skip_assignment: bool = False) -> wire.JoinGroupResponse:
         members = self.members.values() if member.id == self.leader else ()

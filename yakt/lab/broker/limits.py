@@ -1,4 +1,7 @@
-"""How many simulated brokers there may be, and how much memory their records may take. It imports next to nothing."""
+"""How many simulated brokers there may be, how much memory their records may take, and what they may be called.
+
+It imports next to nothing.
+"""
 
 import re
 
@@ -18,3 +21,10 @@ def memory_size(given: int | str) -> int:
     if not MEMORY_MIN <= size < 2**63:
         raise ValueError(f"{given} is not a size of 64KiB or more; give bytes, or a number with a unit such as 64MiB")
     return size
+
+
+def check_advertised(host: object) -> None:
+    """Raise ValueError unless clients could connect to this host. The second listener takes IPv4 only."""
+    if not isinstance(host, str) or not re.fullmatch(r"\w[\w.-]{0,252}", host, re.ASCII) or host == "0.0.0.0":
+        advice = "give the name or IPv4 address by which clients reach this machine, such as host.docker.internal"
+        raise ValueError(f"{host!r} is not a host; {advice}, without a port")

@@ -1,23 +1,29 @@
-"""The port of one broker, with a task for each connection, which answers a request before it reads the next."""
+"""A port of one broker, with a task for each connection, which answers a request before it reads the next."""
 
 import errno
 import socket
+import ssl
 import traceback
 from collections.abc import Awaitable, Callable
+from contextlib import suppress
 from functools import partial
 
 import trio
 
 from yakt.errors import CodecError, RemoteProtocolError
-from yakt.kafka.listener import Connections
+from yakt.kafka.listener import FAREWELL_S, Connections
+from yakt.kafka.login import SaslLogin
+from yakt.lab.broker.access import Client, Passwords
 from yakt.lab.broker.call import HOST, Shared
 from yakt.lab.broker.errors import DisconnectError
 from yakt.net.address import Address
+from yakt.net.certificates import principal_of
 from yakt.wire.frame import FrameDecoder, encode_frame
 
 RECEIVE_SIZE = 256 * 1024
 BACKLOG = 1024
 ACCEPT_PAUSE_S = 0.1
+EVERYWHERE = "0.0.0.0"
 TLS_HANDSHAKE = b"\x16\x03"
 _OUT_OF_RESOURCES = (errno.EMFILE, errno.ENFILE, errno.ENOBUFS, errno.ENOMEM)
 
@@ -25,14 +31,20 @@ _OUT_OF_RESOURCES = (errno.EMFILE, errno.ENFILE, errno.ENOBUFS, errno.ENOMEM)
 class Port:
     """It stays bound while its broker is down, so that clients are refused and the kernel gives it to nobody else.
 
-    The constructor raises OSError if the port is in use; 0 stands for any that is free.
+    The constructor raises OSError if the port is in use; port 0 stands for any that is free.
     """
 
     def __init__(
-        self, port: int, shared: Shared, connections: Connections, answer: Callable[[bytes], Awaitable[bytes | None]]
+        self,
+        address: Address,
+        shared: Shared,
+        connections: Connections,
+        tls: ssl.SSLContext | None,
+        answer: Callable[[Client, bytes], Awaitable[bytes | None]],
     ) -> None:
-        self._socket = _bound_socket(port)
-        self.address = Address(HOST, self._socket.getsockname()[1])
+        self._socket = _bound_socket(address)
+        self.address = Address(address.host, self._socket.getsockname()[1])
+        self._tls = tls
         self._shared = shared
         self._connections = connections
         self._answer = answer
@@ -61,7 +73,7 @@ class Port:
     def shut(self) -> None:
         """Close all connections at once, and refuse new ones."""
         self.close()
-        self._socket = _bound_socket(self.address.port)
+        self._socket = _bound_socket(self.address)
 
     def close(self) -> None:
         """As `shut`, and give the port up."""
@@ -86,10 +98,10 @@ class Port:
                             self._shared.report_once(f"the brokers cannot accept more clients: {exc.strerror}")
                         await trio.sleep(ACCEPT_PAUSE_S)
                     else:
-                        nursery.start_soon(self._serve, trio.SocketStream(accepted), str(Address(host, port)))
+                        nursery.start_soon(self._serve, trio.SocketStream(accepted), Address(host, port))
 
-    async def _serve(self, stream: trio.SocketStream, client: str) -> None:
-        connections = self._connections
+    async def _serve(self, stream: trio.SocketStream, address: Address) -> None:
+        connections, client = self._connections, str(address)
         with stream.socket, trio.CancelScope() as scope:
             if not connections.make_room():
                 connections.warn(
@@ -99,9 +111,12 @@ class Port:
             connections.touch(scope)
             self._streams.add(stream)
             try:
-                await self._converse(stream, scope, partial(connections.use_memory, scope, client))
-            except (trio.BrokenResourceError, trio.ClosedResourceError, trio.TooSlowError, DisconnectError):
-                pass
+                await self._converse(
+                    *await self._greet(stream, address), scope, partial(connections.use_memory, scope, client)
+                )
+            except (trio.BrokenResourceError, trio.ClosedResourceError, trio.TooSlowError, DisconnectError) as exc:
+                if isinstance(exc.__cause__, ssl.SSLError) and not isinstance(exc.__cause__, ssl.SSLEOFError):
+                    connections.warn(client, "Kafka client disconnected", reason=f"TLS has failed: {exc.__cause__}")
             except (CodecError, RemoteProtocolError) as exc:
                 connections.warn(client, "Kafka client disconnected", reason=str(exc))
             except Exception as exc:  # a fault of this program, which must not concern other clients
@@ -112,28 +127,50 @@ class Port:
                 connections.remove(scope)
                 connections.free_memory(scope)
 
+    async def _greet(self, stream: trio.SocketStream, address: Address) -> tuple[trio.abc.Stream, Client]:
+        """The stream for requests, after the handshake of TLS if there is one, and who is at its other end."""
+        client = Client(address.host, is_outside=self.address.host != HOST)
+        if self._shared.access.has_sasl:
+            client.login = SaslLogin(Passwords(self._shared.controller), str(address))
+        if self._tls is None:
+            return stream, client
+        secured = trio.SSLStream(stream, self._tls, server_side=True, https_compatible=True)
+        await self._wait_running()
+        with trio.fail_after(self._connections.limits.stall_timeout):
+            await secured.do_handshake()
+        if certificate := secured.getpeercert(binary_form=True):
+            client.certified = principal_of(certificate, "cn")
+        return secured, client
+
     async def _converse(
-        self, stream: trio.SocketStream, scope: trio.CancelScope, use_memory: Callable[[int], None]
+        self, stream: trio.abc.Stream, client: Client, scope: trio.CancelScope, use_memory: Callable[[int], None]
     ) -> None:
         limits = self._connections.limits
         frames = FrameDecoder(limits.frame_size)
         while True:
-            with trio.fail_after(limits.stall_timeout if frames.pending else limits.idle_timeout):
+            frames.size_max = limits.frame_size if client.is_admitted else limits.login_frame_size
+            is_idle = client.is_admitted and not frames.pending
+            with trio.fail_after(limits.idle_timeout if is_idle else limits.stall_timeout):
                 data = bytes(await stream.receive_some(RECEIVE_SIZE))
             if not data:
                 return
             if not frames.pending and data.startswith(TLS_HANDSHAKE):
-                raise DisconnectError(self._shared.leave_out("TLS"))
+                raise RemoteProtocolError(f"it uses TLS, but these brokers use {self._shared.access.protocol}")
             for request in frames.feed(data):
                 self._connections.touch(scope)
                 use_memory(frames.pending + len(request))
                 await self._wait_running()
-                response = await self._answer(request)
+                response = await self._answer(client, request)
                 if response is not None:
                     use_memory(frames.pending + len(response))
                     await self._wait_running()
                     with trio.fail_after(limits.stall_timeout):
                         await stream.send_all(b"".join(encode_frame((response,))))
+                if client.login is not None and client.login.failure is not None:
+                    # kafka-python drops a response that comes together with the end of the connection.
+                    with trio.move_on_after(0 if response is None else FAREWELL_S), suppress(trio.BrokenResourceError):
+                        await stream.receive_some(RECEIVE_SIZE)
+                    raise RemoteProtocolError(client.login.failure)
             use_memory(frames.pending)
 
     async def _wait_running(self) -> None:
@@ -142,11 +179,11 @@ class Port:
         await trio.lowlevel.checkpoint_if_cancelled()
 
 
-def _bound_socket(port: int) -> trio.socket.SocketType:
+def _bound_socket(address: Address) -> trio.socket.SocketType:
     bound = socket.socket()
     try:
         bound.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
-        bound.bind((HOST, port))
+        bound.bind((address.host, address.port))
     except OSError:
         bound.close()
         raise

@@ -5,12 +5,12 @@ from collections import OrderedDict
 from collections.abc import Iterator
 from operator import attrgetter
 
-from yakt.kafka.error_codes import ErrorCode
-from yakt.lab.broker.batches import NO_PRODUCER, Batch
-from yakt.lab.broker.errors import RequestError
+import attrs
 
-REMEMBERED_BATCHES = 5
-"""A producer has at most this many batches in flight, so only these can be repeated (KIP-98)."""
+from yakt.lab.broker.batches import NO_PRODUCER, Batch
+from yakt.lab.broker.compression import ZSTD
+from yakt.lab.broker.producers import Producers
+
 BATCH_OVERHEAD = 600
 """Roughly the bytes that a batch takes besides its data, in the lists of its replicas and in those of its producer."""
 UNKNOWN_EPOCH = (-1, -1)
@@ -64,8 +64,12 @@ class Log:
         """The bytes of its batches."""
         self._epochs: tuple[tuple[int, int], ...] = ()
         """Each leader epoch with the offset at which it begins, in ascending order (KIP-101)."""
-        self._producers: dict[int, list[Batch]] = {}
-        """The last batches of each producer that has one in this log."""
+        self.producers = Producers()
+
+    @property
+    def stable_offset(self) -> int:
+        """The last stable offset: below it, all records are committed, and all transactions are decided."""
+        return max(self.producers.stable_offset(self.high_watermark), self.start_offset)
 
     # --- writing
 
@@ -74,16 +78,12 @@ class Log:
         self._epochs = (*(entry for entry in self._epochs if entry[1] < self.end_offset), (epoch, self.end_offset))
 
     def append(self, sent: Batch) -> Batch:
-        """Append a client's batch, and return it with its offsets. For one that is repeated, return the original.
+        """Append a client's batch, and return it with its offsets. One that is repeated gets its former offsets.
 
         Raises RequestError if it does not follow the last batch of its producer.
         """
-        earlier = self._producers.get(sent.producer_id)
-        if earlier is not None:
-            for batch in earlier:
-                if _identity(batch) == _identity(sent):
-                    return batch
-            _check_sequence(earlier[-1], sent)
+        if (offset := self.producers.check(sent)) is not None:
+            return attrs.evolve(sent, base_offset=offset)
         batch = sent.placed(self.end_offset, self._epochs[-1][0])
         self._add(batch)
         return batch
@@ -92,11 +92,14 @@ class Log:
         """Become equal to the log of the leader, which drops whatever the leader does not have."""
         if self.start_offset < leader.start_offset:
             self.trim(leader.start_offset)
-        if self.start_offset != leader.start_offset or (self.batches and not leader.has(self.batches[-1])):
+        agrees = self.start_offset == leader.start_offset and self.batches and leader.has(self.batches[-1])
+        if not agrees:
             self.clear()
             self.start_offset = self.end_offset = leader.start_offset
         for batch in leader.batches[len(self.batches) :]:
             self._add(batch)
+        if not agrees:  # what it knew may come from batches that are lost, and it may have missed some that are deleted
+            self.producers = leader.producers.copy()
         self._epochs, self.high_watermark = leader._epochs, leader.high_watermark
 
     def trim(self, start_offset: int) -> None:
@@ -105,11 +108,7 @@ class Log:
         for batch in self.batches[:count]:
             self._memory.release(batch, self)
             self.size -= len(batch.data)
-            remembered = self._producers.get(batch.producer_id)
-            if remembered and remembered[0] is batch:
-                del remembered[0]
-                if not remembered:
-                    del self._producers[batch.producer_id]
+        self.producers.trim(start_offset)
         del self.batches[:count]
         self.start_offset = max(self.start_offset, start_offset)
         self.end_offset = max(self.end_offset, start_offset)
@@ -127,11 +126,7 @@ class Log:
         self.size += len(batch.data)
         self.end_offset = batch.end_offset
         if batch.producer_id > NO_PRODUCER:
-            remembered = self._producers.setdefault(batch.producer_id, [])
-            if remembered and remembered[-1].producer_epoch != batch.producer_epoch:
-                remembered.clear()
-            remembered.append(batch)
-            del remembered[:-REMEMBERED_BATCHES]
+            self.producers.add(batch)
 
     # --- reading
 
@@ -140,16 +135,16 @@ class Log:
         index = self._index(batch.base_offset)
         return index < len(self.batches) and self.batches[index] is batch
 
-    def committed(self, offset: int) -> Iterator[Batch]:
-        """The batches below the high watermark, from the one that contains `offset` on."""
-        return map(self.batches.__getitem__, range(self._index(offset), self._index(self.high_watermark)))
+    def between(self, offset: int, end_offset: int) -> Iterator[Batch]:
+        """The batches below `end_offset`, from the one that contains `offset` on."""
+        return map(self.batches.__getitem__, range(self._index(offset), self._index(end_offset)))
 
     def find_time(self, timestamp: int) -> tuple[int, int] | None:
         """The offset and timestamp of the first committed record that is not older than `timestamp`."""
-        for batch in self.committed(self.start_offset):
+        for batch in self.between(self.start_offset, self.high_watermark):
             if batch.max_timestamp >= timestamp:
-                for offset, found in batch.timestamps():
-                    if found >= timestamp and (offset >= self.start_offset or batch.is_compressed):
+                for offset, found, _ in batch.records():
+                    if found >= timestamp and (offset >= self.start_offset or batch.codec == ZSTD):
                         return max(offset, self.start_offset), found
         return None
 
@@ -168,18 +163,3 @@ class Log:
     def _index(self, offset: int) -> int:
         """The number of batches that lie wholly below `offset`."""
         return bisect_right(self.batches, offset, key=_END_OFFSET)
-
-
-def _identity(batch: Batch) -> tuple[int, int, int]:
-    """What tells the batches of one producer apart."""
-    return batch.producer_epoch, batch.first_sequence, batch.count
-
-
-def _check_sequence(last: Batch, sent: Batch) -> None:
-    if sent.producer_epoch < last.producer_epoch:
-        why = f"Producer {sent.producer_id} has epoch {last.producer_epoch}, but sent epoch {sent.producer_epoch}."
-        raise RequestError(ErrorCode.INVALID_PRODUCER_EPOCH, why)
-    expected = last.next_sequence if sent.producer_epoch == last.producer_epoch else 0
-    if sent.first_sequence != expected:
-        why = f"Producer {sent.producer_id} sent sequence number {sent.first_sequence}, but {expected} is the next."
-        raise RequestError(ErrorCode.OUT_OF_ORDER_SEQUENCE_NUMBER, why)

@@ -82,6 +82,16 @@ class Partition:
         """The log of the leader."""
         return self.logs[self.row.leader]
 
+    @property
+    def is_served(self) -> bool:
+        """Whether it has a leader that runs."""
+        return self.row.leader in self._brokers.running
+
+    @property
+    def has_enough_replicas(self) -> bool:
+        """Whether its ISR is large enough for writes with acks=all."""
+        return len(self.row.isr) >= self._min_isr
+
     def check_leader(self, broker_id: int, leader_epoch: int = -1) -> None:
         """Raise RequestError unless this broker leads, and in this epoch if a client names one (KIP-320)."""
         if broker_id in self.logs and leader_epoch not in (-1, self.row.leader_epoch):
@@ -94,7 +104,7 @@ class Partition:
 
     def append(self, sent: Batch, *, needs_isr: bool) -> Batch:
         """Append at the leader; see `Log.append`. `needs_isr` stands for acks=all. Raises RequestError."""
-        if needs_isr and len(self.row.isr) < self._min_isr:
+        if needs_isr and not self.has_enough_replicas:
             why = f"The ISR of {self.row.name} is {list(self.row.isr)}, but min.insync.replicas is {self._min_isr}."
             raise RequestError(ErrorCode.NOT_ENOUGH_REPLICAS, why)
         batch = self.log.append(sent)
@@ -107,7 +117,7 @@ class Partition:
             return ErrorCode.NOT_LEADER_OR_FOLLOWER
         if self.log.high_watermark < batch.end_offset:
             return None
-        return ErrorCode.NONE if len(self.row.isr) >= self._min_isr else ErrorCode.NOT_ENOUGH_REPLICAS_AFTER_APPEND
+        return ErrorCode.NONE if self.has_enough_replicas else ErrorCode.NOT_ENOUGH_REPLICAS_AFTER_APPEND
 
     def delete_records(self, offset: int) -> None:
         """Remove the records below an offset, which is at most the high watermark."""
@@ -116,11 +126,11 @@ class Partition:
 
     def _replicate(self) -> None:
         row = self.row
-        if row.leader in self._brokers.running:
+        if self.is_served:
             log = self.log
             followers = [one for one in row.replicas if one != row.leader and self._brokers.copies(one)]
             self._copied.update(dict.fromkeys((row.leader, *followers), log.end_offset))
-            if len(row.isr) >= self._min_isr:  # otherwise the high watermark stands still (KIP-966)
+            if self.has_enough_replicas:  # otherwise the high watermark stands still (KIP-966)
                 copied_by_all = min(self._copied.get(one, 0) for one in (*row.isr, *self._joining))
                 log.high_watermark = max(log.high_watermark, copied_by_all)
             for follower in followers:

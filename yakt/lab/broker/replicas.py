@@ -1,14 +1,21 @@
 """All partitions of the cluster, kept in step with the metadata image and with the state of the brokers. Pure."""
 
-from collections.abc import Collection, Iterable
+from collections.abc import Collection, Iterable, Mapping
 
 import msgspec
 
-from yakt.image.effective_configs import MIN_INSYNC_REPLICAS, effective_topic_config
+from yakt.image.effective_configs import (
+    BROKER_SYNONYMS,
+    MIN_INSYNC_REPLICAS,
+    ConfigSource,
+    EffectiveConfig,
+    effective_topic_config,
+)
 from yakt.image.state import State
+from yakt.lab.broker.batches import TopicRules
 from yakt.lab.broker.log import RecordMemory
 from yakt.lab.broker.partition import BrokerStates, Partition
-from yakt.metadata.config_keys import JAVA_BLANKS, TOPIC_KEYS
+from yakt.metadata.config_keys import JAVA_BLANKS, TOPIC_KEYS, split_list
 from yakt.metadata.records import NO_LEADER
 from yakt.metadata.rows import PartitionKey
 
@@ -16,7 +23,9 @@ from yakt.metadata.rows import PartitionKey
 class Replicas:
     """Partitions are known by the id of their topic, so a topic that is created again begins empty."""
 
-    def __init__(self, broker_ids: Collection[int], memory: int) -> None:
+    def __init__(self, broker_ids: Collection[int], memory: int, settings: Mapping[str, str]) -> None:
+        self._settings = settings
+        """Those that the brokers were started with."""
         self.brokers = BrokerStates(broker_ids)
         self.memory = RecordMemory(memory)
         self.partitions: dict[PartitionKey, Partition] = {}
@@ -31,7 +40,7 @@ class Replicas:
                 if partition is not None:
                     self._remove(partition)
                 continue
-            min_isr = number_config(image, row.leader, row.topic, MIN_INSYNC_REPLICAS)
+            min_isr = int(self.config(image, row.leader, row.topic, MIN_INSYNC_REPLICAS).value.strip(JAVA_BLANKS))
             if partition is None:
                 partition = self.partitions[key] = Partition(row, min_isr, self.brokers, self.memory)
             else:
@@ -49,13 +58,29 @@ class Replicas:
         gone = msgspec.structs.replace(row, replicas=(), isr=(), leader=NO_LEADER, leader_epoch=row.leader_epoch + 1)
         partition.update(gone, 1)
 
+    def config(self, image: State, broker_id: int, topic: str, key: str) -> EffectiveConfig:
+        """The value of a topic's config at a broker.
 
-def number_config(image: State, broker_id: int, topic: str, key: str) -> int:
-    """The value of a topic's config at a broker.
+        The controller does not check the configs of brokers, so a default that is not valid is ignored here.
+        """
+        found = effective_topic_config(image, broker_id, topic, key)
+        if found.source is not ConfigSource.DEFAULT and TOPIC_KEYS[key].check(found.value) is None:
+            return found
+        if (value := self._settings.get(BROKER_SYNONYMS.get(key, ""))) is not None:
+            return EffectiveConfig(value, ConfigSource.STATIC)
+        return EffectiveConfig(TOPIC_KEYS[key].default, ConfigSource.DEFAULT)
 
-    The controller does not check the configs of brokers, so a default that is no number is ignored here.
-    """
-    try:
-        return int(effective_topic_config(image, broker_id, topic, key).value.strip(JAVA_BLANKS))
-    except ValueError:
-        return int(TOPIC_KEYS[key].default)
+    def rules(self, image: State, broker_id: int, topic: str) -> TopicRules:
+        """What a broker asks of the batches for a topic."""
+
+        def value(key: str) -> str:
+            return self.config(image, broker_id, topic, key).value.strip(JAVA_BLANKS)
+
+        return TopicRules(
+            size_max=int(value("max.message.bytes")),
+            segment_size=int(value("segment.bytes")),
+            is_compacted="compact" in split_list(value("cleanup.policy")),
+            has_append_time=value("message.timestamp.type") == "LogAppendTime",
+            before_max_ms=int(value("message.timestamp.before.max.ms")),
+            after_max_ms=int(value("message.timestamp.after.max.ms")),
+        )

@@ -15,18 +15,23 @@ from yakt.client.output import OUTPUT_ERRORS
 from yakt.client.tls import choose_for_process
 from yakt.config.settings import Config
 from yakt.errors import ConfigError
-from yakt.lab.broker.cluster import open_brokers
-from yakt.lab.broker.limits import BROKERS_MAX, MEMORY, memory_size
+from yakt.lab.broker.access import Access
+from yakt.lab.broker.cluster import Layout, open_brokers
+from yakt.lab.broker.config import BrokerConfig
+from yakt.lab.broker.limits import BROKERS_MAX, MEMORY, check_advertised, memory_size
 from yakt.lab.dev.cluster import Cluster, open_cluster, serve_command
-from yakt.lab.dev.configs import BASE_PORT, check_ports, dev_configs, for_brokers
+from yakt.lab.dev.configs import BASE_PORT, CONTROLLER_SETTINGS, check_ports, dev_configs, for_brokers
 from yakt.lab.dev.releases import DEFAULT, TRIED, Release, find_release
 from yakt.lab.dev.run import DevRun
-from yakt.lab.dev.secure import ADMIN, broker_properties, secured
+from yakt.lab.dev.secure import ADMIN, broker_properties, secured, simulated_certificate, simulated_user
 from yakt.lab.dev.simulated import SimulatedRun
+from yakt.metadata.broker_keys import HARMLESS_KEYS
 from yakt.server.http_packages import install_command
 from yakt.terminal import Keyboard, open_ending_signals
 
 PORT_MAX = 65_535
+OPEN_PREFIXES = ("allow.everyone.", "delegation.", "listener.", "rlmm.", "rsm.", "sasl.", "ssl.", "super.users")
+"""Of settings of real brokers that are secret, or that their plugins define."""
 
 
 def add_arguments(parser: argparse.ArgumentParser) -> None:
@@ -66,6 +71,19 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
         help=f"the memory for their records, beyond which the oldest are deleted (default: {MEMORY >> 20}MiB)",
     )
     parser.add_argument(
+        "--broker-config",
+        action="append",
+        default=[],
+        metavar="KEY=VALUE",
+        help="a setting of the simulated or real brokers, by Kafka's name, such as num.partitions=3; may be repeated",
+    )
+    parser.add_argument(
+        "--advertise",
+        metavar="HOST",
+        help="give each simulated broker a second port, on all interfaces, for clients that reach this machine as "
+        "HOST, such as host.docker.internal",
+    )
+    parser.add_argument(
         "--kafka-version",
         metavar="X.Y.Z[,…]",
         help="the release of the brokers, or several in turn (default: that in $KAFKA_HOME, else "
@@ -90,22 +108,22 @@ def run(arguments: argparse.Namespace) -> int:
     if arguments.kafka_version and not arguments.brokers:
         raise ConfigError(["yakt dev: --kafka-version needs --brokers, for instance --brokers 3"])
     memory = _check_simulated(arguments)
+    settings = _read_settings(arguments)
     releases = _find_releases(arguments.brokers, arguments.kafka_version)
     directory = _make_directory(arguments.data)
     try:
         configs = dev_configs(directory, nodes=arguments.nodes, base_port=arguments.base_port)
         ports: dict[int, int] = {}
         if releases or arguments.simulated:
-            configs, ports = for_brokers(configs, len(releases) or arguments.simulated)
+            configs, ports = for_brokers(configs, len(releases) or arguments.simulated, settings)
         if arguments.simulated and arguments.base_port == 0:
             ports = dict.fromkeys(ports, 0)  # there may be more brokers than the free range has ports
-        if max(ports.values(), default=0) > PORT_MAX:
-            raise ConfigError(
-                [f"yakt dev: the brokers need ports up to {max(ports.values())}; use a lower --base-port"]
-            )
+        last_port = max(ports.values(), default=0) + (len(ports) if arguments.advertise else 0)
+        if last_port > PORT_MAX:
+            raise ConfigError([f"yakt dev: the brokers need ports up to {last_port}; use a lower --base-port"])
         certs = directory / "certs"
         if arguments.secure:
-            configs = secured(configs, certs, ports)
+            configs = secured(configs, certs, ports if releases else ())
         files = [certs / name for name in ("ca.pem", f"{ADMIN}.pem", f"{ADMIN}.key")] if arguments.secure else []
         choose_for_process(*files)
         check_ports(configs, ports)
@@ -116,11 +134,16 @@ def run(arguments: argparse.Namespace) -> int:
         print(f"yakt dev: {nodes}{then}; data and logs in {directory}, {kept}", flush=True)
         if install := install_command():
             print(f"yakt dev: without the HTTP API and its page, which need further packages: {install}", flush=True)
+        secure, host = certs if arguments.secure else None, arguments.advertise
+        run_with = functools.partial(run_dev, configs, directory, arguments.tour, certs=secure)
         if arguments.simulated:
-            return trio.run(functools.partial(run_dev, configs, directory, False, simulated=ports, memory=memory))
+            access = Access(advertise=host)
+            if arguments.secure:
+                access = Access("SASL_SSL", host, simulated_certificate(certs, host), simulated_user(certs))
+            layout = Layout(ports, memory, BrokerConfig(settings, len(ports), access.protocol), access)
+            return trio.run(functools.partial(run_with, simulated=layout))
         brokers = [(*place, release) for place, release in zip(ports.items(), releases, strict=True)]
-        secure = certs if arguments.secure else None
-        return trio.run(functools.partial(run_dev, configs, directory, arguments.tour, brokers=brokers, certs=secure))
+        return trio.run(functools.partial(run_with, brokers=brokers, settings=settings))
     except BaseExceptionGroup as group:
         output_errors, others = group.split(lambda exc: isinstance(exc, OSError) and exc.errno in OUTPUT_ERRORS)
         if output_errors is None or others is not None:
@@ -134,18 +157,44 @@ def run(arguments: argparse.Namespace) -> int:
 def _check_simulated(arguments: argparse.Namespace) -> int:
     """The bytes that the records of simulated brokers may take. Raises ConfigError."""
     if arguments.simulated is None:
-        if arguments.simulated_memory is not None:
-            raise ConfigError(["yakt dev: --simulated-memory needs --simulated, for instance --simulated 3"])
+        for flag, value in (("simulated-memory", arguments.simulated_memory), ("advertise", arguments.advertise)):
+            if value is not None:
+                raise ConfigError([f"yakt dev: --{flag} needs --simulated, for instance --simulated 3"])
         return MEMORY
     if not 1 <= arguments.simulated <= BROKERS_MAX:
         raise ConfigError([f"yakt dev: --simulated {arguments.simulated} is not from 1 to {BROKERS_MAX}"])
-    for other in ("brokers", "secure", "tour"):
+    for other in ("brokers", "tour"):
         if getattr(arguments, other):
             raise ConfigError([f"yakt dev: --simulated does not work together with --{other}; leave out one of them"])
+    try:
+        if arguments.advertise is not None:
+            check_advertised(arguments.advertise)
+    except ValueError as exc:
+        raise ConfigError([f"yakt dev: --advertise {exc}"]) from None
     try:
         return MEMORY if arguments.simulated_memory is None else memory_size(arguments.simulated_memory)
     except ValueError as exc:
         raise ConfigError([f"yakt dev: --simulated-memory {exc}"]) from None
+
+
+def _read_settings(arguments: argparse.Namespace) -> dict[str, str]:
+    """Those of `--broker-config`. Raises ConfigError."""
+    if arguments.broker_config and not (arguments.simulated or arguments.brokers):
+        raise ConfigError(["yakt dev: --broker-config needs brokers: add --simulated 3 or --brokers 3"])
+    settings = {}
+    try:
+        for word in arguments.broker_config:
+            name, equals, settings[name] = word.partition("=")
+            if not equals or not word.isprintable():
+                raise ValueError(f"{word!r} is not KEY=VALUE, such as num.partitions=3")
+            if arguments.brokers and name not in HARMLESS_KEYS and not name.startswith(OPEN_PREFIXES):
+                raise ValueError(f"Kafka's brokers have no setting {name}; check its spelling")
+        if arguments.simulated:
+            return BrokerConfig(settings, arguments.simulated, "SASL_SSL" if arguments.secure else "PLAINTEXT").given
+        for_nodes = {name: value for name, value in settings.items() if name in CONTROLLER_SETTINGS}
+        return settings | BrokerConfig(for_nodes, arguments.brokers).given  # real brokers check the others
+    except ValueError as exc:
+        raise ConfigError([f"yakt dev: --broker-config: {exc}"]) from None
 
 
 def _first(group: BaseExceptionGroup[BaseException]) -> BaseException:
@@ -181,13 +230,12 @@ async def run_dev(
     command: Callable[[Path], list[str]] = serve_command,
     brokers: Sequence[tuple[int, int, Release]] = (),
     certs: Path | None = None,
-    simulated: Mapping[int, int] | None = None,
-    memory: int = MEMORY,
+    simulated: Layout | None = None,
+    settings: Mapping[str, str] | None = None,
 ) -> int:
     """Run these nodes and brokers (id, port, release) until told to stop; the exit status.
 
-    Nodes that are `secured` have their certificates and passwords in `certs`. `simulated` has the ports of simulated
-    brokers by id, and `memory` is for their records.
+    Nodes that are `secured` have their certificates and passwords in `certs`. `settings` are for the real brokers.
 
     `command` returns the command line that runs the node with a configuration file.
     """
@@ -199,8 +247,9 @@ async def run_dev(
                 broker = cluster.add_broker(broker_id, port, release, replication=min(3, len(brokers)))
                 if certs is not None:
                     broker.more = broker_properties(certs, broker_id, broker.address)
+                broker.more = {**broker.more, **(settings or {})}
             dev = DevRun(cluster, _say, _report, stop, certs, is_new)
-            async with _open_simulated(configs, simulated, memory) as dev.simulated, trio.open_nursery() as nursery:
+            async with _open_simulated(configs, simulated) as dev.simulated, trio.open_nursery() as nursery:
                 nursery.start_soon(_stop_on_signal, signals, stop, cluster)
                 status = await (dev.run_tour() if is_tour else dev.run_live(Keyboard()))
                 if not is_tour:
@@ -211,13 +260,11 @@ async def run_dev(
 
 
 @asynccontextmanager
-async def _open_simulated(
-    configs: Sequence[Config], ports: Mapping[int, int] | None, memory: int
-) -> AsyncIterator[SimulatedRun | None]:
-    if not ports:
+async def _open_simulated(configs: Sequence[Config], layout: Layout | None) -> AsyncIterator[SimulatedRun | None]:
+    if layout is None:
         yield None
         return
-    async with open_brokers(configs, ports, memory, _report) as brokers:
+    async with open_brokers(configs, layout, _report) as brokers:
         yield SimulatedRun(brokers, _say, _report)
 
 

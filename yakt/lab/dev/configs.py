@@ -24,6 +24,16 @@ BASE_PORT = 7100
 broker n on base + 400 + n."""
 FIRST_BROKER = 11
 """A Kafka broker refuses to start with the id of a controller."""
+CONTROLLER_SETTINGS = {
+    "auto.leader.rebalance.enable": "auto_leader_rebalance",
+    "broker.session.timeout.ms": "broker_session_timeout_ms",
+    "default.replication.factor": "default_replication",
+    "delete.topic.enable": "topic_deletion",
+    "min.insync.replicas": "min_insync_replicas",
+    "num.partitions": "default_partitions",
+    "unclean.leader.election.enable": "unclean_leader_election",
+}
+"""Kafka's names for keys of `[controller]`."""
 _BROKERS = 400
 _SPAN = 500
 _CLUSTER_ID = "eWFrdC1kZW1vLWNsdXN0ZQ"
@@ -60,16 +70,23 @@ def dev_configs(directory: Path, *, nodes: int, base_port: int | None) -> tuple[
     )
 
 
-def for_brokers(configs: Sequence[Config], brokers: int) -> tuple[tuple[Config, ...], dict[int, int]]:
+def for_brokers(
+    configs: Sequence[Config], brokers: int, settings: Mapping[str, str] | None = None
+) -> tuple[tuple[Config, ...], dict[int, int]]:
     """The same nodes with Kafka listeners, for this number of brokers; and the ports of the brokers by id.
 
-    Topics then have three replicas by default, or one for each broker if there are fewer.
+    Topics then have three replicas by default, or one for each broker if there are fewer. The nodes take those of the
+    brokers' `settings` that a controller of Kafka's would have too. Their values must be valid.
     """
+    changes: dict[str, Any] = {"default_replication": min(3, brokers)}
+    for name, value in (settings or {}).items():
+        if name in CONTROLLER_SETTINGS:
+            changes[CONTROLLER_SETTINGS[name]] = value.lower() == "true" if name.endswith(".enable") else int(value)
     base_port = configs[0].peer.listen.port - configs[0].node.id
     made = []
     for config in configs:
         address = Address(_HOST, base_port + _OFFSETS["kafka"] + config.node.id)
-        controller = attrs.evolve(config.controller, default_replication=min(3, brokers))
+        controller = attrs.evolve(config.controller, **changes)
         made.append(attrs.evolve(config, kafka=config.kafka or Listener(address, address), controller=controller))
     ids = range(FIRST_BROKER, FIRST_BROKER + brokers)
     return tuple(made), {broker_id: base_port + _BROKERS + broker_id for broker_id in ids}

@@ -13,6 +13,7 @@ import attrs
 
 from yakt.client.trio_client import open_client
 from yakt.config.settings import AccessConfig, Config, TlsConfig
+from yakt.kafka.client import SaslUser
 from yakt.ops.setup.certs import make_authority, make_certificates
 
 ADMIN = "admin"
@@ -58,6 +59,33 @@ def secured(configs: Sequence[Config], certs: Path, brokers: Iterable[int] = ())
     return tuple(map(secure, configs))
 
 
+def simulated_certificate(certs: Path, advertise: str | None, users: Sequence[str] = ()) -> Path:
+    """Make one certificate for all simulated brokers, and one for each of these users. Raises ConfigError."""
+    if not (certs / "ca.pem").exists():
+        make_authority(certs)
+    path = certs / "broker0.pem"
+    for suffix in (".pem", ".key"):  # one from an earlier run may lack the advertised host
+        path.with_suffix(suffix).unlink(missing_ok=True)
+    make_certificates(certs, {}, users, brokers={0: (*_HOSTS, *([advertise] if advertise else []))})
+    return path
+
+
+def simulated_user(certs: Path) -> SaslUser:
+    """As whom simulated brokers log in at the nodes."""
+    return SaslUser(_MECHANISM, BROKERS, _password(certs, BROKERS))
+
+
+def describe_login(at: str, certs: Path) -> str:
+    """How Kafka clients log in at the simulated broker with this address."""
+    password, authority = (shlex.quote(f"{certs}/{name}") for name in (f"{ADMIN}.password", "ca.pem"))
+    return (
+        f"Kafka clients connect to {at}:\n"
+        f"  kcat -b {at} -L -X security.protocol=SASL_SSL -X ssl.ca.location={authority} -X sasl.mechanism=PLAIN "
+        f"-X sasl.username={ADMIN} -X sasl.password=$(cat {password})\n"
+        f"  Kafka's tools take --command-config {shlex.quote(str(client_properties(certs, ADMIN)))}"
+    )
+
+
 async def set_up_users(configs: Sequence[Config], certs: Path) -> None:
     """Give the users their passwords, and SOMEBODY some permissions. Needs the certificate of ADMIN.
 
@@ -65,7 +93,8 @@ async def set_up_users(configs: Sequence[Config], certs: Path) -> None:
     """
     async with open_client([config.line.advertised for config in configs], timeout=_READY_S) as client:
         for user in (ADMIN, SOMEBODY, BROKERS):
-            await client.ask("SCRAM SET", user, password=_password(certs, user))
+            for mechanism in (_MECHANISM, "SCRAM-SHA-512"):
+                await client.ask("SCRAM SET", user, password=_password(certs, user), mechanism=mechanism)
             _write(
                 client_properties(certs, user),
                 "".join(f"{key}={value}\n" for key, value in _login(certs, user).items()),

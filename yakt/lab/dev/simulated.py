@@ -10,6 +10,7 @@ from yakt.lab.broker.cluster import SimulatedBrokers
 from yakt.lab.broker.orders import FailOrder, read_order
 from yakt.lab.dev.brokers import describe_clients
 from yakt.lab.dev.processes import ProcessError, Report
+from yakt.lab.dev.secure import describe_login
 from yakt.lab.sessions.orders import OrderError, named
 
 START_S = 120.0
@@ -34,8 +35,15 @@ class SimulatedRun:
             raise ProcessError(f"the simulated brokers did not start within {START_S:g} s\n{self.describe()}")
         if not is_new:
             self.say("The records and offsets of simulated brokers are not kept: all topics are empty again.")
-        first = next(iter(self.brokers.brokers.values()))
-        self.say(f"{self.describe()}\n{describe_clients(str(first.port.address))}")
+        first, access = next(iter(self.brokers.brokers.values())).session, self.brokers.layout.access
+        at, certificate = str(first.address), access.certificate
+        self.say(self.describe())
+        if access.advertise is not None:
+            warning = (
+                "" if access.has_sasl else "; anybody who can reach this machine can use that port, without a login"
+            )
+            self.say(f"Containers and other machines use {self.brokers.advertised[first.id]}{warning}.")
+        self.say(describe_clients(at) if certificate is None else describe_login(at, certificate.parent))
 
     def describe(self) -> str:
         """The state of the brokers."""
@@ -48,7 +56,8 @@ class SimulatedRun:
             sessions = [one for one in sessions if one.state != "serving"][:UNUSUAL_MAX]
         for one in sessions:
             reason = f" ({one.reason})" if one.reason else ""
-            lines.append(f"broker {one.id} is {one.state}{reason}, at {one.address}, in rack {one.rack}")
+            outside = f" and {self.brokers.advertised[one.id]}" if self.brokers.advertised else ""
+            lines.append(f"broker {one.id} is {one.state}{reason}, at {one.address}{outside}, in rack {one.rack}")
         return "\n".join(lines)
 
     def obey(self, text: str) -> bool:

@@ -1,17 +1,29 @@
 """Every test in this directory runs on simulated brokers and on those of Kafka 4.3.1."""
 
+import shutil
+import subprocess
+import uuid
 from collections.abc import Iterator
+from pathlib import Path
 
 import attrs
 import pytest
 
 from tests.kafka.lab.cluster import running_cluster
 from tests.lab.broker.stage import BROKERS, RealStage, SimulatedStage, Stage
-from tests.lab.broker.wire import WAIT_S
+from tests.lab.broker.wire import WAIT_S, Wire
 from yakt.config.settings import Config
 from yakt.testing import KafkaCluster
 
 VERSION = "4.3.1"
+SETTINGS = {
+    "broker.session.timeout.ms": "30000",
+    "group.consumer.heartbeat.interval.ms": "500",
+    "group.consumer.min.heartbeat.interval.ms": "500",
+    "group.consumer.session.timeout.ms": "10000",
+    "group.consumer.min.session.timeout.ms": "10000",
+    "transaction.abort.timed.out.transaction.cleanup.interval.ms": "200",
+}
 
 
 def _configure(config: Config) -> Config:
@@ -26,14 +38,42 @@ def _configure(config: Config) -> Config:
 def stage(request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFactory) -> Iterator[Stage]:
     """Three brokers. A test that ends some of them starts them again."""
     if request.param == "simulated":
-        with KafkaCluster(timeout=WAIT_S) as cluster:
+        with KafkaCluster(timeout=WAIT_S, config=SETTINGS) as cluster:
             yield SimulatedStage(cluster)
         return
     tools, directory = request.getfixturevalue("kafka_tools"), tmp_path_factory.mktemp("real")
     with running_cluster([VERSION] * len(BROKERS), directory, tools, _configure, has_brokers_up=False) as real:
         for broker_id in BROKERS:
-            real.broker(broker_id).more = {"broker.session.timeout.ms": "30000"}
+            real.broker(broker_id).more = {**SETTINGS, "group.consumer.assignment.interval.ms": "0"}
             real.broker(broker_id).log_dirs = 1
         real.start(*BROKERS)
-        real.ask("FEATURE SET metadata.version=30 eligible.leader.replicas.version=1")
+        real.ask(
+            "FEATURE SET metadata.version=30 eligible.leader.replicas.version=1 group.version=1 transaction.version=1"
+        )
         yield RealStage(real)
+
+
+@pytest.fixture
+def topic(stage: Stage) -> str:
+    """A new topic, which broker 11 leads."""
+    name = f"t-{uuid.uuid4()}"
+    stage.create_topics([name], configs="config.max.message.bytes=2000 config.retention.ms=-1")
+    return name
+
+
+@pytest.fixture
+def leader(stage: Stage) -> Iterator[Wire]:
+    with stage.wire(11) as wire:
+        yield wire
+
+
+@pytest.fixture(scope="session")
+def franz(tmp_path_factory: pytest.TempPathFactory) -> Path:
+    """The program in ../franz."""
+    if shutil.which("go") is None:
+        pytest.skip("go is not installed")
+    program = tmp_path_factory.mktemp("franz") / "franz"
+    subprocess.run(
+        ["go", "build", "-buildvcs=false", "-o", program], cwd=Path(__file__).parents[1] / "franz", check=True
+    )
+    return program

@@ -8,7 +8,6 @@ import gc
 import itertools
 import queue
 import shutil
-import subprocess
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from concurrent.futures import Future, ThreadPoolExecutor
 
@@ -39,9 +38,7 @@ def _need(program: str) -> None:
 
 
 @pytest.fixture(scope="session")
-def available(
-    request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFactory
-) -> dict[str, Client | BaseException]:
+def available(request: pytest.FixtureRequest) -> dict[str, Client | BaseException]:
     """Each client, or the exception that skips its tests because something is not installed."""
 
     def kcat() -> Client:
@@ -49,14 +46,7 @@ def available(
         return clients.Kcat()
 
     def franz_go() -> Client:
-        _need("go")
-        program = tmp_path_factory.mktemp("franz") / "franz"
-        subprocess.run(
-            ["go", "build", "-buildvcs=false", "-o", program],
-            cwd=clients.FranzGo.SOURCE,
-            check=True,
-        )
-        return clients.FranzGo(program)
+        return clients.FranzGo(request.getfixturevalue("franz"))
 
     def kafka_tools() -> Client:
         return clients.KafkaTools(request.getfixturevalue("kafka_tools")(VERSION).release)

@@ -1,8 +1,6 @@
 """Single requests get the same answers from simulated brokers as from real ones."""
 
 import struct
-import uuid
-from collections.abc import Iterator
 
 import msgspec
 import pytest
@@ -17,20 +15,6 @@ from yakt.lab.broker import apis
 from yakt.lab.broker.messages import descriptions, groups, logs, offsets
 
 pytestmark = [pytest.mark.processes, pytest.mark.slow]
-
-
-@pytest.fixture
-def topic(stage: Stage) -> str:
-    """A new topic, which broker 11 leads."""
-    name = f"t-{uuid.uuid4()}"
-    stage.create_topics([name], configs="config.max.message.bytes=2000 config.retention.ms=-1")
-    return name
-
-
-@pytest.fixture
-def leader(stage: Stage) -> Iterator[Wire]:
-    with stage.wire(11) as wire:
-        yield wire
 
 
 def test_versions(leader: Wire) -> None:
@@ -205,7 +189,7 @@ def test_a_change_of_leader(stage: Stage, leader: Wire, topic: str) -> None:
 
 def test_a_topic_that_is_created_again_is_empty(stage: Stage, leader: Wire, topic: str) -> None:
     leader.produce(topic, encoded(b"a"))
-    with _coordinator(stage, topic) as coordinator:
+    with stage.coordinator(topic) as coordinator:
         assert coordinator.commit(topic, topic, 1) == 0
         deleted = leader.ask(controller_apis.DELETE_TOPICS, topics.DeleteTopicsRequest((), (topic,), 100_000), 5)
         assert deleted.responses[0].error_code == 0
@@ -216,13 +200,6 @@ def test_a_topic_that_is_created_again_is_empty(stage: Stage, leader: Wire, topi
 
 
 # --- groups
-
-
-def _coordinator(stage: Stage, group: str) -> Wire:
-    with stage.wire(11) as any_broker:
-        wire = stage.wire(any_broker.coordinator(group))
-    eventually(lambda: wire.group(group, 0).error_code == 0)  # a real one loads its groups first
-    return wire
 
 
 def _join(group: str, member_id: str = "", topic: str = "t", **changes: object) -> groups.JoinGroupRequest:
@@ -247,7 +224,7 @@ def _heartbeat(wire: Wire, group: str, member_id: str, generation: int, instance
 
 
 def test_the_life_of_a_group(stage: Stage, topic: str) -> None:
-    with _coordinator(stage, "life") as first, _coordinator(stage, "life") as second:
+    with stage.coordinator("life") as first, stage.coordinator("life") as second:
         required = first.ask(apis.JOIN_GROUP, _join("life", topic=topic))
         assert required.error_code == E.MEMBER_ID_REQUIRED
         a = required.member_id
@@ -300,7 +277,7 @@ def test_the_life_of_a_group(stage: Stage, topic: str) -> None:
 
 
 def test_a_static_member_returns_without_a_rebalance(stage: Stage) -> None:
-    with _coordinator(stage, "static") as wire:
+    with stage.coordinator("static") as wire:
         request = _join("static", group_instance_id="i")
         old = wire.ask(apis.JOIN_GROUP, request).member_id
         wire.ask(apis.SYNC_GROUP, _sync("static", old, 1, old))
@@ -316,7 +293,7 @@ def test_a_static_member_returns_without_a_rebalance(stage: Stage) -> None:
 
 
 def test_what_join_refuses(stage: Stage) -> None:
-    with _coordinator(stage, "picky") as wire:
+    with stage.coordinator("picky") as wire:
         assert wire.ask(apis.JOIN_GROUP, _join("picky", "x")).error_code == E.UNKNOWN_MEMBER_ID
         assert wire.ask(apis.JOIN_GROUP, _join("picky"), 3).error_code == 0
         for request, code in (
@@ -329,7 +306,7 @@ def test_what_join_refuses(stage: Stage) -> None:
 
 
 def test_only_the_coordinator_knows_a_group(stage: Stage, leader: Wire, topic: str) -> None:
-    with _coordinator(stage, "tool-ü") as wire:
+    with stage.coordinator("tool-ü") as wire:
         assert wire.commit("tool-ü", topic, 5, "x", 3) == E.GROUP_ID_NOT_FOUND
         assert wire.commit("tool-ü", topic, 5) == 0
         everything = offsets.OffsetFetchRequest(groups=(offsets.OffsetFetchRequestGroup("tool-ü", topics=None),))

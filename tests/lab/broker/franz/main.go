@@ -2,6 +2,7 @@
 //
 //	franz produce|produce-plain|produce-once BOOTSTRAP TOPIC    writes each line of standard input as a record
 //	franz consume BOOTSTRAP TOPIC COUNT [GROUP]                 prints so many records, and commits them
+//	franz obey BOOTSTRAP                                        see obey.go
 package main
 
 import (
@@ -18,6 +19,10 @@ import (
 )
 
 func main() {
+	if os.Args[1] == "obey" {
+		obey(os.Args[2])
+		return
+	}
 	mode, topic := os.Args[1], os.Args[3]
 	options := []kgo.Opt{kgo.SeedBrokers(strings.Split(os.Args[2], ",")...), kgo.MetadataMinAge(200 * time.Millisecond)}
 	switch mode {

@@ -1,6 +1,6 @@
 """Fetch, ListOffsets, OffsetForLeaderEpoch and DescribeLogDirs: the requests that read logs."""
 
-from collections import defaultdict
+from collections import Counter, defaultdict
 
 import msgspec
 
@@ -8,14 +8,16 @@ from yakt.kafka.error_codes import ErrorCode
 from yakt.kafka.messages import fetch as wire
 from yakt.lab.broker.call import Call, wait_for
 from yakt.lab.broker.errors import RequestError
-from yakt.lab.broker.log import UNKNOWN_EPOCH
+from yakt.lab.broker.log import UNKNOWN_EPOCH, Log
 from yakt.lab.broker.messages import logs
 from yakt.lab.broker.partition import Partition
 
-RESPONSE_SIZE_MAX = 55 * 1024 * 1024
-"""Kafka's fetch.max.bytes."""
+READ_COMMITTED = 1
+"""An isolation level."""
 LATEST, EARLIEST, MAX_TIMESTAMP, EARLIEST_LOCAL = -1, -2, -3, -4
 """Timestamps that have a meaning of their own in ListOffsets. Lower ones ask about tiered storage."""
+SPECIAL_TIMES_SINCE = {LATEST: 1, EARLIEST: 1, MAX_TIMESTAMP: 7, EARLIEST_LOCAL: 8, -5: 9, -6: 11}
+"""The first version of ListOffsets that has each."""
 LEADER_HINT_SINCE = 16
 """Earlier versions of Fetch have a field for the leader, but none for its address."""
 OFFSET_NOT_AVAILABLE_SINCE = 5
@@ -40,20 +42,27 @@ async def fetch(request: wire.FetchRequest, call: Call) -> wire.FetchResponse:
     return wire.FetchResponse(responses=reading.topics, node_endpoints=endpoints)
 
 
+def _visible_end(log: Log, isolation_level: int) -> int:
+    return log.stable_offset if isolation_level == READ_COMMITTED else log.high_watermark
+
+
 class _Reading:
     """What a Fetch would return now: whole batches, and the first one whatever the limits are (KIP-74)."""
 
     def __init__(self, request: wire.FetchRequest, call: Call) -> None:
         self._call = call
-        self._size_max = min(request.max_bytes, RESPONSE_SIZE_MAX)
+        self._size_max = min(request.max_bytes, call.shared.config.number("fetch.max.bytes"))
+        self._isolation_level = request.isolation_level
         self._size = 0
+        self._missing = min(request.min_bytes, self._size_max)
+        """As in Kafka, a partition counts with the bytes that it has, up to its own limit."""
         self._is_urgent = False
         self.partitions: list[Partition] = []
         self.topics = tuple(
             wire.FetchTopicResult(one.topic, one.topic_id, tuple(self._read(one, asked) for asked in one.partitions))
             for one in request.topics
         )
-        self.is_enough = self._is_urgent or self._size >= request.min_bytes or not self.partitions
+        self.is_enough = self._is_urgent or self._missing <= 0 or not self.partitions
 
     def _read(self, topic: wire.FetchTopic, asked: wire.FetchPartition) -> wire.FetchPartitionResult:
         number, offset = asked.partition, asked.fetch_offset
@@ -63,7 +72,7 @@ class _Reading:
             )
             log = partition.log
             result = wire.FetchPartitionResult(
-                number, ErrorCode.NONE, log.high_watermark, log.high_watermark, log.start_offset, records=b""
+                number, ErrorCode.NONE, log.high_watermark, log.stable_offset, log.start_offset, records=b""
             )
             if asked.last_fetched_epoch >= 0 and offset >= log.start_offset:
                 epoch, end_offset = log.end_of_epoch(asked.last_fetched_epoch)
@@ -82,39 +91,55 @@ class _Reading:
             return wire.FetchPartitionResult(number, exc.code, -1, current_leader=leader, records=b"")
         self.partitions.append(partition)
         size_max = min(self._size_max, self._size + asked.partition_max_bytes)
-        records = []
-        for batch in log.committed(offset):
-            if self._size and self._size + len(batch.data) > size_max:
-                self._is_urgent = True  # waiting would not make the response larger
+        records: list[bytes] = []
+        end_offset, size_before, available = offset, self._size, 0
+        for batch in log.between(offset, _visible_end(log, self._isolation_level)):
+            has_skipped = available > self._size - size_before
+            available += len(batch.data)
+            if not has_skipped and (not self._size or self._size + len(batch.data) <= size_max):
+                records.append(batch.data)
+                self._size, end_offset = self._size + len(batch.data), batch.end_offset
+            elif available >= min(asked.partition_max_bytes, self._missing):
                 break
-            records.append(batch.data)
-            self._size += len(batch.data)
+        self._missing -= max(self._size - size_before, min(available, asked.partition_max_bytes))
+        if self._isolation_level == READ_COMMITTED:
+            found = log.producers.aborted(offset, end_offset) if records else ()
+            aborted = tuple(wire.AbortedTransaction(one.producer_id, one.first_offset) for one in found)
+            result = msgspec.structs.replace(result, aborted_transactions=aborted)
         return msgspec.structs.replace(result, records=b"".join(records)) if records else result
 
 
 def list_offsets(request: logs.ListOffsetsRequest, call: Call) -> logs.ListOffsetsResponse:
-    """The offset of the start of a log, of its high watermark, or of the first record from some time on."""
+    """The offset of the start of a log, of the end of what may be read, or of the first record from some time on."""
+    counts = Counter((topic.name, one.partition_index) for topic in request.topics for one in topic.partitions)
 
     def find(name: str, asked: logs.ListOffsetsPartition) -> logs.ListOffsetsPartitionResponse:
         number = asked.partition_index
         try:
+            call.check_failure()
+            if counts[name, number] > 1:
+                raise RequestError(ErrorCode.INVALID_REQUEST)
+            if asked.timestamp < 0 and call.version < SPECIAL_TIMES_SINCE.get(asked.timestamp, call.version + 1):
+                raise RequestError(ErrorCode.UNSUPPORTED_VERSION)
             partition = call.partition(name, number, leader_epoch=asked.current_leader_epoch)
         except RequestError as exc:
             return logs.ListOffsetsPartitionResponse(number, exc.code)
         log, found = partition.log, None
+        end_offset = _visible_end(log, request.isolation_level)
         if asked.timestamp == LATEST:
             if log.high_watermark < partition.epoch_start_offset:  # the last leader may have named a higher one
                 is_known = call.version >= OFFSET_NOT_AVAILABLE_SINCE  # KIP-207
                 code = ErrorCode.OFFSET_NOT_AVAILABLE if is_known else ErrorCode.LEADER_NOT_AVAILABLE
                 return logs.ListOffsetsPartitionResponse(number, code)
-            found = log.high_watermark, -1
+            found = end_offset, -1
         elif asked.timestamp in (EARLIEST, EARLIEST_LOCAL):
             found = log.start_offset, -1
         elif asked.timestamp == MAX_TIMESTAMP:
-            found = log.find_time(max((batch.max_timestamp for batch in log.committed(log.start_offset)), default=0))
+            batches = log.between(log.start_offset, log.high_watermark)
+            found = log.find_time(max((batch.max_timestamp for batch in batches), default=0))
         elif asked.timestamp >= 0:
             found = log.find_time(asked.timestamp)
-        if found is None:
+        if found is None or (found[0] >= end_offset and asked.timestamp not in (LATEST, EARLIEST, EARLIEST_LOCAL)):
             return logs.ListOffsetsPartitionResponse(number)
         offset, timestamp = found
         epoch = partition.row.leader_epoch if asked.timestamp == LATEST else log.epoch_at(offset)

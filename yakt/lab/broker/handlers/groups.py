@@ -7,21 +7,20 @@ from typing import TypeVar
 import trio
 
 from yakt.kafka.error_codes import ErrorCode
-from yakt.lab.broker.apis import NEW_GROUPS, SHARE_GROUPS, TRANSACTIONS
-from yakt.lab.broker.call import HOST, Call
-from yakt.lab.broker.coordinator import OFFSETS_TOPIC, StoredGroup, hash_of
+from yakt.lab.broker.apis import MIXED_GROUPS, SHARE_GROUPS
+from yakt.lab.broker.call import Call
+from yakt.lab.broker.coordinator import OFFSETS_TOPIC, TRANSACTIONS_TOPIC, hash_of
 from yakt.lab.broker.errors import RequestError
-from yakt.lab.broker.group import Group, GroupState, Joiner, refused_join
+from yakt.lab.broker.group import Group, GroupRules, GroupState, Joiner, refused_join
 from yakt.lab.broker.handlers.metadata import NOT_ASKED, create_missing
 from yakt.lab.broker.messages import groups as wire
 
 T = TypeVar("T")
 
-GROUP_KEY, TRANSACTION_KEY = 0, 1
-"""What FindCoordinator can ask for."""
+COORDINATING_TOPICS = {0: OFFSETS_TOPIC, 1: TRANSACTIONS_TOPIC}
+"""By the type of key that FindCoordinator asks for."""
 GROUP_OPERATIONS = 0b1101_0100_1000
 """A bit for each operation that an ACL can permit."""
-GROUP_TYPE = "classic"
 MANY_KEYS_SINCE = 4
 """A version of FindCoordinator."""
 MANY_MEMBERS_SINCE = 3
@@ -33,20 +32,17 @@ NOT_FOUND_SINCE = 6
 
 
 async def find_coordinator(request: wire.FindCoordinatorRequest, call: Call) -> wire.FindCoordinatorResponse:
-    """The leader of the group's partition of `__consumer_offsets`. The first request creates that topic."""
-    if request.key_type == GROUP_KEY and call.failure is None:
-        await create_missing((OFFSETS_TOPIC,), call)
+    """The leader of the key's partition of an internal topic. The first request creates that topic."""
+    topic = COORDINATING_TOPICS.get(request.key_type)
+    if topic is not None and call.failure is None:
+        await create_missing((topic,), call)
 
     def find(key: str) -> wire.Coordinator:
         code, why = call.failure or ErrorCode.COORDINATOR_NOT_AVAILABLE, None
-        topic = call.image.topics.get(OFFSETS_TOPIC)
-        if request.key_type == TRANSACTION_KEY:
-            code, why = ErrorCode.TRANSACTIONAL_ID_AUTHORIZATION_FAILED, call.shared.leave_out(TRANSACTIONS)
-        elif request.key_type != GROUP_KEY:
+        if topic is None:
             code, why = ErrorCode.INVALID_REQUEST, call.shared.leave_out(SHARE_GROUPS)
-        elif topic is not None and call.failure is None:
-            row = call.image.partitions.get((topic.id, hash_of(key) % topic.partitions))
-            for broker_id, host, port, _ in call.endpoints(() if row is None else (row.leader,)):
+        elif call.failure is None and (homes := call.shared.partitions_of(topic)):
+            for broker_id, host, port, _ in call.endpoints((homes[hash_of(key) % len(homes)].row.leader,)):
                 return wire.Coordinator(key, broker_id, host, port)
         return wire.Coordinator(key, -1, "", -1, code, why)
 
@@ -63,13 +59,18 @@ def check_room(call: Call, code: ErrorCode) -> None:
         raise RequestError(code)
 
 
-def _group_of_member(group_id: str, call: Call) -> StoredGroup:
+def fits_offsets_topic(size: int, call: Call) -> bool:
+    """Whether Kafka could store a change of this many bytes, which has to be one batch in `__consumer_offsets`."""
+    return size <= call.shared.replicas.rules(call.image, call.broker_id, OFFSETS_TOPIC).size_max
+
+
+def _group_of_member(group_id: str, call: Call) -> Group:
     if not group_id:
         raise RequestError(ErrorCode.INVALID_GROUP_ID)
     stored = call.group(group_id)
-    if stored is None:
+    if stored is None or not isinstance(stored.group, Group):
         raise RequestError(ErrorCode.UNKNOWN_MEMBER_ID)
-    return stored
+    return stored.group
 
 
 async def _response(group_id: str, call: Call, ask: Callable[[Group, Callable[[T], None]], None]) -> T:
@@ -77,23 +78,32 @@ async def _response(group_id: str, call: Call, ask: Callable[[Group, Callable[[T
     check_room(call, ErrorCode.GROUP_MAX_SIZE_REACHED)
     send, receive = trio.open_memory_channel[T](1)
     with call.shared.coordinators.changing(group_id) as stored:
-        ask(stored.group, send.send_nowait)
-    call.shared.on_group_change()
+        group = stored.group
+        if not isinstance(group, Group):
+            if group.members:
+                raise RequestError(ErrorCode.INCONSISTENT_GROUP_PROTOCOL, call.shared.leave_out(MIXED_GROUPS))
+            group = Group()
+        ask(group, send.send_nowait)
+        stored.group = group
+    call.shared.on_deadline_change()
     return await receive.receive()
 
 
 async def join_group(request: wire.JoinGroupRequest, call: Call) -> wire.JoinGroupResponse:
     """Answered when all members have joined. The first member creates the group."""
     client_id = call.header.client_id or ""
-    joiner = Joiner(
-        client_id, f"/{HOST}", call.version, f"{(request.group_instance_id or client_id)[:255]}-{uuid.uuid4()}"
-    )
+    new_id = f"{(request.group_instance_id or client_id)[:255]}-{uuid.uuid4()}"
+    joiner, number = Joiner(client_id, f"/{call.client.host}", call.version, new_id), call.shared.config.number
+    sessions = range(number("group.min.session.timeout.ms"), number("group.max.session.timeout.ms") + 1)
+    rules = GroupRules(sessions, number("group.max.size"), number("group.initial.rebalance.delay.ms"))
     try:
         if not request.group_id:
             raise RequestError(ErrorCode.INVALID_GROUP_ID)
         call.group(request.group_id)
         return await _response(
-            request.group_id, call, lambda group, respond: group.join(trio.current_time(), request, joiner, respond)
+            request.group_id,
+            call,
+            lambda group, respond: group.join(trio.current_time(), request, joiner, respond, rules),
         )
     except RequestError as exc:
         return refused_join(exc.code, request.member_id)
@@ -104,9 +114,14 @@ async def sync_group(request: wire.SyncGroupRequest, call: Call) -> wire.SyncGro
     try:
         if call.version >= PROTOCOL_REQUIRED_SINCE and None in (request.protocol_type, request.protocol_name):
             raise RequestError(ErrorCode.INCONSISTENT_GROUP_PROTOCOL)
-        _group_of_member(request.group_id, call)
+        members = _group_of_member(request.group_id, call).members.values()
+        size = sum(len(one.member_id) + len(one.assignment) for one in request.assignments)
+        size += sum(min(map(len, member.protocols.values())) for member in members)
+        code = None if call.group_home(request.group_id).has_enough_replicas else ErrorCode.COORDINATOR_NOT_AVAILABLE
+        if not fits_offsets_topic(size, call):
+            code = ErrorCode.UNKNOWN_SERVER_ERROR
         return await _response(
-            request.group_id, call, lambda group, respond: group.sync(trio.current_time(), request, respond)
+            request.group_id, call, lambda group, respond: group.sync(trio.current_time(), request, respond, code)
         )
     except RequestError as exc:
         return wire.SyncGroupResponse(error_code=exc.code)
@@ -115,7 +130,7 @@ async def sync_group(request: wire.SyncGroupRequest, call: Call) -> wire.SyncGro
 def heartbeat(request: wire.HeartbeatRequest, call: Call) -> wire.HeartbeatResponse:
     """Keeps a member in its group, and tells it of a rebalance."""
     try:
-        code = _group_of_member(request.group_id, call).group.heartbeat(trio.current_time(), request)
+        code = _group_of_member(request.group_id, call).heartbeat(trio.current_time(), request)
     except RequestError as exc:
         code = exc.code
     return wire.HeartbeatResponse(error_code=code)
@@ -130,10 +145,12 @@ def leave_group(request: wire.LeaveGroupRequest, call: Call) -> wire.LeaveGroupR
                 stored.group.leave(trio.current_time(), member.member_id, member.group_instance_id)
         except RequestError as exc:
             return wire.MemberResponse(member.member_id, member.group_instance_id, exc.code)
-        call.shared.on_group_change()
+        call.shared.on_deadline_change()
         return wire.MemberResponse(member.member_id, member.group_instance_id)
 
     try:
+        if not request.group_id:
+            raise RequestError(ErrorCode.INVALID_GROUP_ID)
         call.group(request.group_id)
     except RequestError as exc:
         return wire.LeaveGroupResponse(error_code=exc.code)
@@ -150,17 +167,17 @@ def list_groups(request: wire.ListGroupsRequest, call: Call) -> wire.ListGroupsR
     )
     return wire.ListGroupsResponse(
         groups=tuple(
-            wire.ListedGroup(stored.id, stored.group.protocol_type, stored.group.state.value, GROUP_TYPE)
+            wire.ListedGroup(stored.id, stored.group.protocol_type, stored.group.state_name, stored.group.type)
             for stored in coordinators.groups.values()
             if coordinators.broker_of(stored.hash) == call.broker_id
-            and (not states or stored.group.state.value.lower() in states)
-            and (not types or GROUP_TYPE in types)
+            and (not states or stored.group.state_name.lower() in states)
+            and (not types or stored.group.type in types)
         )
     )
 
 
 def describe_groups(request: wire.DescribeGroupsRequest, call: Call) -> wire.DescribeGroupsResponse:
-    """The members of groups; their subscriptions and assignments only while a group is stable."""
+    """The members of classic groups; their subscriptions and assignments only while a group is stable."""
     operations = GROUP_OPERATIONS if request.include_authorized_operations else NOT_ASKED
 
     def describe(group_id: str) -> wire.DescribedGroup:
@@ -168,12 +185,11 @@ def describe_groups(request: wire.DescribeGroupsRequest, call: Call) -> wire.Des
             stored = call.group(group_id)
         except RequestError as exc:
             return wire.DescribedGroup(exc.code, None, group_id)
-        if stored is None and call.version >= NOT_FOUND_SINCE:
-            why = f"Group {group_id[:255]} not found."
+        if stored is None or not isinstance(group := stored.group, Group):
+            if call.version < NOT_FOUND_SINCE:
+                return wire.DescribedGroup(group_id=group_id, group_state="Dead", authorized_operations=operations)
+            why = f"Group {group_id[:255]} {'not found' if stored is None else 'is not a classic group'}."
             return wire.DescribedGroup(ErrorCode.GROUP_ID_NOT_FOUND, why, group_id, "Dead")
-        if stored is None:
-            return wire.DescribedGroup(group_id=group_id, group_state="Dead", authorized_operations=operations)
-        group = stored.group
         is_stable = group.state is GroupState.STABLE
         members = tuple(
             wire.DescribedGroupMember(
@@ -202,16 +218,10 @@ def delete_groups(request: wire.DeleteGroupsRequest, call: Call) -> wire.DeleteG
             stored = call.group(group_id)
             if stored is None:
                 raise RequestError(ErrorCode.GROUP_ID_NOT_FOUND)
+            call.check_group_writable(group_id)
             call.shared.coordinators.delete(stored)
         except RequestError as exc:
             return wire.DeletableGroupResult(group_id, exc.code)
         return wire.DeletableGroupResult(group_id)
 
     return wire.DeleteGroupsResponse(results=tuple(map(delete, dict.fromkeys(request.groups_names))))
-
-
-def consumer_group_heartbeat(
-    request: wire.ConsumerGroupHeartbeatRequest, call: Call
-) -> wire.ConsumerGroupHeartbeatResponse:
-    """Always refused. If the API were not offered, librdkafka would wait for it in silence."""
-    return wire.ConsumerGroupHeartbeatResponse(0, ErrorCode.UNSUPPORTED_VERSION, call.shared.leave_out(NEW_GROUPS))

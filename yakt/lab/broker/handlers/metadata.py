@@ -14,7 +14,8 @@ from yakt.kafka.messages import cluster, connections, topics
 from yakt.kafka.plan import attempt
 from yakt.lab.broker import apis
 from yakt.lab.broker.call import CONTROLLER_S, Call
-from yakt.lab.broker.coordinator import OFFSETS_PARTITIONS, OFFSETS_TOPIC
+from yakt.lab.broker.config import BrokerConfig
+from yakt.lab.broker.coordinator import INTERNAL_TOPICS, OFFSETS_TOPIC, TRANSACTIONS_TOPIC
 from yakt.lab.broker.messages import descriptions as wire
 from yakt.metadata.records import NO_LEADER
 from yakt.metadata.rows import PartitionRow, TopicRow
@@ -38,7 +39,16 @@ def api_versions(request: connections.ApiVersionsRequest, call: Call) -> connect
         connections.ApiVersion(key, 0 if api is apis.PRODUCE else api.min_version, api.max_version)
         for key, api in sorted(apis.APIS.items())
     )
-    return response if response.error_code else msgspec.structs.replace(response, api_keys=offered)
+    if response.error_code:
+        return response
+    # Clients choose the version of transactions by this level, so they must never see a higher one than works here.
+    if any(one.name == apis.TRANSACTION_VERSION and one.max_version_level > 1 for one in response.finalized_features):
+        call.shared.report_once("simulated brokers do not support transaction.version=2; clients are told level 1")
+    finalized = tuple(
+        connections.FinalizedFeature(one.name, 1, 1) if one.name == apis.TRANSACTION_VERSION else one
+        for one in response.finalized_features
+    )
+    return msgspec.structs.replace(response, api_keys=offered, finalized_features=finalized)
 
 
 async def metadata(request: wire.MetadataRequest, call: Call) -> wire.MetadataResponse:
@@ -47,7 +57,9 @@ async def metadata(request: wire.MetadataRequest, call: Call) -> wire.MetadataRe
     refused: dict[str, int] = {}
     if request.topics is None or (call.version == 0 and not asked):
         asked = [wire.MetadataRequestTopic(name=name) for name in call.image.topics.sorted_keys()]
-    elif request.allow_auto_topic_creation and call.failure is None:
+    elif (
+        request.allow_auto_topic_creation and call.shared.config.is_on("auto.create.topics.enable") and not call.failure
+    ):
         refused = await create_missing({one.name for one in asked if one.name and one.topic_id == ZERO_UUID}, call)
     endpoints = call.endpoints(call.image.broker_ids())
     alive = {endpoint[0] for endpoint in endpoints}
@@ -64,7 +76,9 @@ async def metadata(request: wire.MetadataRequest, call: Call) -> wire.MetadataRe
             if topic is None:
                 return wire.MetadataResponseTopic(refused.get(name) or _why_missing(name), name)
         partitions = tuple(_partition(row, alive) for row in call.image.partitions_of(topic))
-        return wire.MetadataResponseTopic(0, topic.name, topic.id, topic.name == OFFSETS_TOPIC, partitions, operations)
+        return wire.MetadataResponseTopic(
+            0, topic.name, topic.id, topic.name in INTERNAL_TOPICS, partitions, operations
+        )
 
     return wire.MetadataResponse(
         brokers=tuple(wire.MetadataResponseBroker(*endpoint) for endpoint in endpoints),
@@ -99,19 +113,27 @@ def _controller_id(alive: Collection[int], call: Call) -> int:
 async def create_missing(names: Collection[str], call: Call) -> dict[str, int]:
     """Create those of the topics that do not exist, with the defaults; the error code for each that this fails for."""
     missing = [name for name in sorted(names) if call.image.topics.get(name) is None and _is_valid(name)]
-    compacted = (topics.CreatableTopicConfig("cleanup.policy", "compact"),)
-    wanted = tuple(
-        topics.CreatableTopic(name, OFFSETS_PARTITIONS, -1, configs=compacted)
-        if name == OFFSETS_TOPIC
-        else topics.CreatableTopic(name, -1, -1)
-        for name in missing[:PARTITIONS_MAX]
-    )
+    wanted = tuple(_new_topic(name, call.shared.config) for name in missing[:PARTITIONS_MAX])
     if wanted:
         with trio.move_on_after(CONTROLLER_S):
             created = await call.shared.controller.administer(CREATE_TOPICS, topics.CreateTopicsRequest(wanted))
             final = (ErrorCode.INVALID_TOPIC_EXCEPTION, ErrorCode.INVALID_REPLICATION_FACTOR)
             return {topic.name: topic.error_code for topic in created.topics if topic.error_code in final}
     return {}
+
+
+def _new_topic(name: str, config: BrokerConfig) -> topics.CreatableTopic:
+    prefix = {OFFSETS_TOPIC: "offsets.topic", TRANSACTIONS_TOPIC: "transaction.state.log"}.get(name)
+    if prefix is None:
+        return topics.CreatableTopic(name, -1, -1)
+    configs = {"cleanup.policy": "compact"}
+    if name == TRANSACTIONS_TOPIC:
+        configs["min.insync.replicas"] = config.values[f"{prefix}.min.isr"]
+        configs["unclean.leader.election.enable"] = "false"
+    size = config.number(f"{prefix}.num.partitions"), config.number(f"{prefix}.replication.factor")
+    return topics.CreatableTopic(
+        name, *size, configs=tuple(topics.CreatableTopicConfig(*one) for one in configs.items())
+    )
 
 
 def describe_cluster(request: cluster.DescribeClusterRequest, call: Call) -> cluster.DescribeClusterResponse:
@@ -174,5 +196,5 @@ def _page_of(
         )
         for row in rows
     )
-    is_internal = topic.name == OFFSETS_TOPIC
+    is_internal = topic.name in INTERNAL_TOPICS
     return wire.DescribeTopicPartitionsResponseTopic(0, topic.name, topic.id, is_internal, partitions, TOPIC_OPERATIONS)

@@ -1,24 +1,21 @@
-"""Produce, InitProducerId and DeleteRecords: the requests that change logs."""
+"""Produce and DeleteRecords: the requests that change logs."""
 
 import attrs
-import trio
 
-from yakt.image.effective_configs import effective_topic_config
-from yakt.kafka.apis import ALLOCATE_PRODUCER_IDS
 from yakt.kafka.error_codes import ErrorCode
-from yakt.kafka.messages.brokers import AllocateProducerIdsRequest
-from yakt.lab.broker.apis import TRANSACTIONS
-from yakt.lab.broker.batches import Batch, read_batch
-from yakt.lab.broker.call import CONTROLLER_S, Call, wait_for
-from yakt.lab.broker.coordinator import OFFSETS_TOPIC
+from yakt.lab.broker.batches import NO_TIMESTAMP, Batch, admit
+from yakt.lab.broker.call import Call, wait_for, wall_ms
+from yakt.lab.broker.compression import ZSTD
+from yakt.lab.broker.coordinator import INTERNAL_TOPICS
 from yakt.lab.broker.errors import DisconnectError, RequestError
 from yakt.lab.broker.messages import logs as wire
 from yakt.lab.broker.partition import Partition
-from yakt.lab.broker.replicas import number_config
 
 ACKS_ALL = -1
 HIGH_WATERMARK = -1
 """In DeleteRecords, this offset stands for the high watermark."""
+ZSTD_SINCE, ABORTABLE_SINCE = 7, 11
+"""Versions of Produce."""
 
 
 @attrs.frozen
@@ -26,6 +23,7 @@ class _Appended:
     partition: Partition
     batch: Batch
     leader_epoch: int
+    append_time: int
 
     @property
     def acknowledgement(self) -> ErrorCode | None:
@@ -36,11 +34,7 @@ async def produce(request: wire.ProduceRequest, call: Call) -> wire.ProduceRespo
     """With acks=0 there is no response, and an error closes the connection, so that the client asks for metadata."""
     outcomes = [[_append(request, topic, one, call) for one in topic.partition_data] for topic in request.topic_data]
     appended = [one for of_topic in outcomes for one in of_topic if isinstance(one, _Appended)]
-    memory = call.shared.replicas.memory
-    if memory.make_room():
-        call.shared.report_once(
-            f"the records have filled their {memory.limit / 2**20:g} MiB of memory; from now on the oldest are deleted"
-        )
+    call.shared.make_room()
     if request.acks == 0:
         if len(appended) < sum(map(len, outcomes)):
             raise DisconnectError("a Produce request with acks=0 has failed")
@@ -69,17 +63,43 @@ def _append(
     try:
         if request.acks not in (ACKS_ALL, 0, 1):
             raise RequestError(ErrorCode.INVALID_REQUIRED_ACKS)
-        if request.transactional_id is not None:
-            raise RequestError(ErrorCode.TRANSACTIONAL_ID_AUTHORIZATION_FAILED, call.shared.leave_out(TRANSACTIONS))
         partition = call.partition(topic.name, sent.index, topic_id=topic.topic_id)
         name = partition.row.topic
-        if name == OFFSETS_TOPIC:
+        if name in INTERNAL_TOPICS:
             raise RequestError(ErrorCode.INVALID_TOPIC_EXCEPTION, f"Cannot append to internal topic {name}")
-        batch = read_batch(sent.records or b"", number_config(call.image, call.broker_id, name, "max.message.bytes"))
+        rules = call.shared.replicas.rules(call.image, call.broker_id, name)
+        batch = admit(sent.records or b"", rules, wall_ms())
+        if batch.codec == ZSTD and call.version < ZSTD_SINCE:
+            raise RequestError(ErrorCode.UNSUPPORTED_COMPRESSION_TYPE)
+        if batch.is_transactional:
+            _verify(request.transactional_id, partition, batch, call)
         batch = partition.append(batch, needs_isr=request.acks == ACKS_ALL)
     except RequestError as exc:
         return exc
-    return _Appended(partition, batch, partition.row.leader_epoch)
+    append_time = batch.max_timestamp if rules.has_append_time else NO_TIMESTAMP
+    return _Appended(partition, batch, partition.row.leader_epoch, append_time)
+
+
+def _verify(transactional_id: str | None, partition: Partition, batch: Batch, call: Call) -> None:
+    """Raise RequestError, with a code that producers know in Produce, unless the batch is in an open transaction.
+
+    Only the first batch needs the coordinator. No version of Produce adds a partition to a transaction by itself.
+    """
+    if transactional_id is None:
+        raise RequestError(ErrorCode.TRANSACTIONAL_ID_AUTHORIZATION_FAILED)
+    if partition.log.producers.is_in_transaction(batch):
+        return
+    try:
+        call.shared.transactions.verify(transactional_id, (batch.producer_id, batch.producer_epoch), partition.row.key)
+    except RequestError as exc:
+        if exc.code in (ErrorCode.CONCURRENT_TRANSACTIONS, ErrorCode.COORDINATOR_NOT_AVAILABLE):
+            why = f"Unable to verify the partition has been added to the transaction. Underlying error: {exc.code.name}"
+            raise RequestError(ErrorCode.NOT_ENOUGH_REPLICAS, why) from None
+        if exc.code is ErrorCode.PRODUCER_FENCED:
+            raise RequestError(ErrorCode.INVALID_PRODUCER_EPOCH) from None
+        if exc.code is ErrorCode.TRANSACTION_ABORTABLE and call.version < ABORTABLE_SINCE:
+            raise RequestError(ErrorCode.INVALID_TXN_STATE, exc.message) from None
+        raise
 
 
 def _result(
@@ -89,31 +109,13 @@ def _result(
         code = outcome.acknowledgement if request.acks == ACKS_ALL else ErrorCode.NONE
         if code is ErrorCode.NONE:
             start_offset = outcome.partition.log.start_offset
-            return wire.ProducePartitionResult(number, code, outcome.batch.base_offset, log_start_offset=start_offset)
+            return wire.ProducePartitionResult(
+                number, code, outcome.batch.base_offset, outcome.append_time, start_offset
+            )
         outcome = RequestError(ErrorCode.REQUEST_TIMED_OUT if code is None else code)
     leader = wire.ProduceLeader(*call.leader_hint(outcome.code, topic.name, topic.topic_id, number))
-    return wire.ProducePartitionResult(number, outcome.code, -1, error_message=outcome.message, current_leader=leader)
-
-
-async def init_producer_id(request: wire.InitProducerIdRequest, call: Call) -> wire.InitProducerIdResponse:
-    """A producer without transactions gets a new id each time, from a block that the controller has given out."""
-    shared = call.shared
-    code = call.failure or ErrorCode.COORDINATOR_LOAD_IN_PROGRESS
-    if request.transactional_id is not None:
-        shared.leave_out(TRANSACTIONS)
-        code = ErrorCode.TRANSACTIONAL_ID_AUTHORIZATION_FAILED
-    elif call.failure is None:
-        producer_id, broker = next(shared.producer_ids, None), call.image.brokers.get(call.broker_id)
-        if producer_id is None and broker is not None:
-            with trio.move_on_after(CONTROLLER_S):
-                asked = AllocateProducerIdsRequest(broker.id, broker.epoch)
-                block = await shared.controller.ask(ALLOCATE_PRODUCER_IDS, asked)
-                first = block.producer_id_start
-                shared.producer_ids = iter(range(first, first + block.producer_id_len))
-                producer_id = next(shared.producer_ids, None)
-        if producer_id is not None:
-            return wire.InitProducerIdResponse(producer_id=producer_id)
-    return wire.InitProducerIdResponse(error_code=code, producer_epoch=-1)
+    faults = tuple(wire.ProduceRecordError(*one) for one in outcome.records)
+    return wire.ProducePartitionResult(number, outcome.code, -1, NO_TIMESTAMP, -1, faults, outcome.message, leader)
 
 
 def delete_records(request: wire.DeleteRecordsRequest, call: Call) -> wire.DeleteRecordsResponse:
@@ -122,9 +124,9 @@ def delete_records(request: wire.DeleteRecordsRequest, call: Call) -> wire.Delet
     def delete(name: str, asked: wire.DeleteRecordsPartition) -> wire.DeleteRecordsPartitionResult:
         try:
             partition = call.partition(name, asked.partition_index)
-            if name == OFFSETS_TOPIC:
+            if name in INTERNAL_TOPICS:
                 raise RequestError(ErrorCode.INVALID_TOPIC_EXCEPTION)
-            policy = effective_topic_config(call.image, call.broker_id, name, "cleanup.policy").value
+            policy = call.shared.replicas.config(call.image, call.broker_id, name, "cleanup.policy").value
             if "compact" in policy and "delete" not in policy:
                 raise RequestError(ErrorCode.POLICY_VIOLATION)
             offset = partition.log.high_watermark if asked.offset == HIGH_WATERMARK else asked.offset

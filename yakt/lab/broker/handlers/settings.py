@@ -4,14 +4,12 @@ from collections import defaultdict
 
 import msgspec
 
-from yakt.image.effective_configs import BROKER_SYNONYMS, ConfigSource, effective_topic_config
+from yakt.image.effective_configs import BROKER_SYNONYMS, ConfigSource
 from yakt.kafka import acls, configs
 from yakt.kafka.error_codes import ErrorCode
 from yakt.kafka.messages import configs as config_wire
 from yakt.kafka.messages import security
 from yakt.lab.broker.call import Call
-from yakt.lab.broker.coordinator import OFFSETS_PARTITIONS
-from yakt.lab.broker.group import SESSION_MS
 from yakt.lab.broker.handlers.fetch import log_directory
 from yakt.lab.broker.messages import descriptions as wire
 from yakt.metadata.rows import BROKER_CONFIG, CLIENT_METRICS_CONFIG, DEFAULT_ENTITY, GROUP_CONFIG, TOPIC_CONFIG
@@ -35,6 +33,10 @@ def describe_configs(request: config_wire.DescribeConfigsRequest, call: Call) ->
                 config_wire.DescribeConfigsRequest((cluster_wide,)), call.context()
             ).results
             found = _properties(call) | {config.name: config for config in defaults.configs} | found
+        elif result.resource_type == TOPIC_CONFIG:
+            for key in found.keys() & BROKER_SYNONYMS.keys():
+                value, source = call.shared.replicas.config(call.image, call.broker_id, result.resource_name, key)
+                found[key] = config_wire.DescribedConfig(key, value, config_source=source)
         wanted = keys[resource] or found
         shown = [config for name, config in sorted(found.items()) if name in wanted]
         if request.include_synonyms:
@@ -56,25 +58,20 @@ def _properties(call: Call) -> dict[str, config_wire.DescribedConfig]:
         "broker.id": call.broker_id,
         "process.roles": "broker",
         "log.dirs": log_directory(call.broker_id),
-        "auto.create.topics.enable": "true",
-        "delete.topic.enable": "true",
-        "num.partitions": call.shared.default_partitions,
-        "default.replication.factor": call.shared.default_replication,
-        "offsets.topic.num.partitions": OFFSETS_PARTITIONS,
-        "offsets.topic.replication.factor": call.shared.default_replication,
-        "group.initial.rebalance.delay.ms": 0,
-        "group.min.session.timeout.ms": SESSION_MS[0],
-        "group.max.session.timeout.ms": SESSION_MS[-1],
+        **call.shared.config.values,
     }
-    for _, host, port, rack in call.endpoints((call.broker_id,), fenced=True):
-        listener = f"PLAINTEXT://{host}:{port}"
-        properties |= {"broker.rack": rack or "", "listeners": listener, "advertised.listeners": listener}
+    if (row := call.image.brokers.get(call.broker_id)) is not None:
+        protocol, outside = call.shared.access.protocol, call.shared.advertised.get(row.id)
+        listeners = advertised = f"{protocol}://{row.end_points[0].host}:{row.end_points[0].port}"
+        if outside is not None:
+            listeners, advertised = f"{listeners},OUTSIDE://:{outside.port}", f"{listeners},OUTSIDE://{outside}"
+        properties |= {"broker.rack": row.rack or "", "listeners": listeners, "advertised.listeners": advertised}
     found = {
         name: config_wire.DescribedConfig(name, str(value), read_only=True, config_source=ConfigSource.STATIC)
         for name, value in properties.items()
     }
     for key, name in BROKER_SYNONYMS.items():
-        value, source = effective_topic_config(call.image, call.broker_id, "", key)
+        value, source = call.shared.replicas.config(call.image, call.broker_id, "", key)
         found[name] = config_wire.DescribedConfig(name, value, config_source=source)
     return found
 

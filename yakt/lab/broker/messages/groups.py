@@ -1,5 +1,5 @@
-"""FindCoordinator, JoinGroup, SyncGroup, Heartbeat, LeaveGroup, ListGroups, DescribeGroups, DeleteGroups and
-ConsumerGroupHeartbeat."""
+"""FindCoordinator, JoinGroup, SyncGroup, Heartbeat, LeaveGroup, ListGroups, DescribeGroups, DeleteGroups,
+ConsumerGroupHeartbeat and ConsumerGroupDescribe."""
 
 from typing import Annotated
 
@@ -219,3 +219,49 @@ class ConsumerGroupHeartbeatResponse(msgspec.Struct, frozen=True, gc=False):
     member_epoch: Int32 = 0
     heartbeat_interval_ms: Int32 = 0
     assignment: Assignment | None = None
+
+
+class ConsumerGroupDescribeRequest(msgspec.Struct, frozen=True, gc=False):
+    group_ids: tuple[str, ...] = ()
+    include_authorized_operations: bool = False
+
+
+class NamedTopicPartitions(msgspec.Struct, frozen=True, gc=False):
+    topic_id: Uuid = ZERO_UUID
+    topic_name: str = ""
+    partitions: tuple[Int32, ...] = ()
+
+
+class NamedAssignment(msgspec.Struct, frozen=True, gc=False):
+    topic_partitions: tuple[NamedTopicPartitions, ...] = ()
+
+
+class DescribedConsumer(msgspec.Struct, frozen=True, gc=False):
+    member_id: str = ""
+    instance_id: str | None = None
+    rack_id: str | None = None
+    member_epoch: Int32 = 0
+    client_id: str = ""
+    client_host: str = ""
+    subscribed_topic_names: tuple[str, ...] = ()
+    subscribed_topic_regex: str | None = None
+    assignment: NamedAssignment = NamedAssignment()
+    target_assignment: NamedAssignment = NamedAssignment()
+    member_type: Annotated[Int8, wire(since=1)] = -1
+
+
+class DescribedConsumerGroup(msgspec.Struct, frozen=True, gc=False):
+    error_code: Int16 = 0
+    error_message: str | None = None
+    group_id: str = ""
+    group_state: str = ""
+    group_epoch: Int32 = 0
+    assignment_epoch: Int32 = 0
+    assignor_name: str = ""
+    members: tuple[DescribedConsumer, ...] = ()
+    authorized_operations: Int32 = -2147483648
+
+
+class ConsumerGroupDescribeResponse(msgspec.Struct, frozen=True, gc=False):
+    throttle_time_ms: Int32 = 0
+    groups: tuple[DescribedConsumerGroup, ...] = ()

@@ -1,10 +1,11 @@
-"""OffsetCommit, OffsetFetch and OffsetDelete."""
+"""OffsetCommit, TxnOffsetCommit, OffsetFetch and OffsetDelete."""
 
 from typing import Annotated
 
 import msgspec
 
 from yakt.ids import ZERO_UUID, Uuid
+from yakt.lab.broker.messages.transactions import TopicErrors
 from yakt.wire.schema import Int16, Int32, Int64, wire
 
 
@@ -44,6 +45,34 @@ class OffsetCommitResponseTopic(msgspec.Struct, frozen=True, gc=False):
 class OffsetCommitResponse(msgspec.Struct, frozen=True, gc=False):
     throttle_time_ms: Annotated[Int32, wire(since=3)] = 0
     topics: tuple[OffsetCommitResponseTopic, ...] = ()
+
+
+class TxnOffsetCommitRequestPartition(msgspec.Struct, frozen=True, gc=False):
+    partition_index: Int32 = 0
+    committed_offset: Int64 = 0
+    committed_leader_epoch: Annotated[Int32, wire(since=2)] = -1
+    committed_metadata: str | None = None
+
+
+class TxnOffsetCommitRequestTopic(msgspec.Struct, frozen=True, gc=False):
+    name: str = ""
+    partitions: tuple[TxnOffsetCommitRequestPartition, ...] = ()
+
+
+class TxnOffsetCommitRequest(msgspec.Struct, frozen=True, gc=False):
+    transactional_id: str = ""
+    group_id: str = ""
+    producer_id: Int64 = 0
+    producer_epoch: Int16 = 0
+    generation_id: Annotated[Int32, wire(since=3)] = -1
+    member_id: Annotated[str, wire(since=3)] = ""
+    group_instance_id: Annotated[str | None, wire(since=3)] = None
+    topics: tuple[TxnOffsetCommitRequestTopic, ...] = ()
+
+
+class TxnOffsetCommitResponse(msgspec.Struct, frozen=True, gc=False):
+    throttle_time_ms: Int32 = 0
+    topics: tuple[TopicErrors, ...] = ()
 
 
 class OffsetFetchRequestTopic(msgspec.Struct, frozen=True, gc=False):

@@ -1,0 +1,165 @@
+"""The settings of simulated brokers, under Kafka's names: those that can be chosen, and those that can change. Pure."""
+
+import difflib
+import re
+from collections.abc import Mapping
+
+from yakt.metadata.broker_keys import HARMLESS_KEYS
+from yakt.metadata.config_keys import INT_MAX, TOPIC_KEYS, Check, split_list
+
+MECHANISMS = ("SCRAM-SHA-256", "SCRAM-SHA-512", "PLAIN")
+TOPIC_DEFAULTS = {
+    "log.cleanup.policy": "cleanup.policy",
+    "log.message.timestamp.after.max.ms": "message.timestamp.after.max.ms",
+    "log.message.timestamp.before.max.ms": "message.timestamp.before.max.ms",
+    "log.message.timestamp.type": "message.timestamp.type",
+    "log.segment.bytes": "segment.bytes",
+    "message.max.bytes": "max.message.bytes",
+    "min.insync.replicas": "min.insync.replicas",
+    "unclean.leader.election.enable": "unclean.leader.election.enable",
+}
+"""Settings that are the default of a topic's config."""
+_BOUNDED = ("group.consumer.{}session.timeout.ms", "group.consumer.{}heartbeat.interval.ms")
+"""Settings that have a `min.` and a `max.` form."""
+
+
+def _number(least: int, most: int = INT_MAX) -> Check:
+    def check(value: str) -> str | None:
+        is_valid = re.fullmatch(r"[+-]?[0-9]{1,19}", value.strip()) and least <= int(value) <= most
+        return None if is_valid else f"Value must be a number from {least} to {most}"
+
+    return check
+
+
+def _some_of(*names: str, count_max: int = INT_MAX) -> Check:
+    def check(value: str) -> str | None:
+        is_valid = 0 < len(parts := split_list(value)) <= count_max and set(parts) <= set(names)
+        return None if is_valid else f"Value must be {'one' if count_max == 1 else 'some'} of {', '.join(names)}"
+
+    return check
+
+
+_BOOLEAN = TOPIC_KEYS["preallocate"].check
+_REPLICAS = _number(1, 2**15 - 1)
+_PARTITIONS = _number(1, 10_000)
+SETTINGS: Mapping[str, tuple[object, Check]] = {
+    "auto.create.topics.enable": ("true", _BOOLEAN),
+    "auto.leader.rebalance.enable": ("true", _BOOLEAN),
+    "broker.session.timeout.ms": (9000, _number(100, 86_400_000)),
+    "default.replication.factor": (3, _REPLICAS),
+    "delete.topic.enable": ("true", _BOOLEAN),
+    "fetch.max.bytes": (55 * 2**20, _number(1024)),
+    "group.consumer.assignors": ("uniform,range", _some_of("uniform", "range")),
+    "group.consumer.heartbeat.interval.ms": (500, _number(1)),
+    "group.consumer.max.heartbeat.interval.ms": (INT_MAX, _number(1)),
+    "group.consumer.max.session.timeout.ms": (INT_MAX, _number(1)),
+    "group.consumer.max.size": (2000, _number(1)),
+    "group.consumer.min.heartbeat.interval.ms": (1, _number(1)),
+    "group.consumer.min.session.timeout.ms": (1, _number(1)),
+    "group.consumer.session.timeout.ms": (45_000, _number(1)),
+    "group.initial.rebalance.delay.ms": (0, _number(0)),
+    "group.max.session.timeout.ms": (1_800_000, _number(1)),
+    "group.max.size": (2000, _number(1)),
+    "group.min.session.timeout.ms": (6000, _number(0)),
+    "num.partitions": (1, _PARTITIONS),
+    "offset.metadata.max.bytes": (4096, _number(0)),
+    "offsets.topic.num.partitions": (4, _PARTITIONS),
+    "offsets.topic.replication.factor": (3, _REPLICAS),
+    "sasl.enabled.mechanisms": (",".join(MECHANISMS), _some_of(*MECHANISMS)),
+    "ssl.client.auth": ("requested", _some_of("required", "requested", "none", count_max=1)),
+    "transaction.abort.timed.out.transaction.cleanup.interval.ms": (100, _number(1)),
+    "transaction.max.timeout.ms": (900_000, _number(1)),
+    "transaction.state.log.min.isr": (2, _REPLICAS),
+    "transaction.state.log.num.partitions": (4, _PARTITIONS),
+    "transaction.state.log.replication.factor": (3, _REPLICAS),
+    **{name: (TOPIC_KEYS[key].default, TOPIC_KEYS[key].check) for name, key in TOPIC_DEFAULTS.items()},
+}
+"""The default and the rule of each setting that acts."""
+
+
+class BrokerConfig:
+    """The settings of all brokers of a cluster. Raises ValueError for one that is wrong, or would do nothing."""
+
+    def __init__(self, given: Mapping[str, object], brokers: int, protocol: str = "PLAINTEXT") -> None:
+        self.given = {name: _text(value) for name, value in given.items()}
+        for name, value in self.given.items():
+            if name not in SETTINGS:
+                near = "".join(
+                    f" (did you mean {one}?)" for one in difflib.get_close_matches(str(name), SETTINGS, 1, 0.8)
+                )
+                raise ValueError(
+                    f"simulated brokers have no setting {name}{near}; they have {', '.join(sorted(SETTINGS))}"
+                )
+            if wrong := SETTINGS[name][1](value):
+                raise ValueError(f"{name}={value} is not valid: {wrong}")
+            if name.endswith("replication.factor") and int(value) > brokers:
+                raise ValueError(f"{name}={value} needs that many brokers, but the cluster has {brokers}")
+            if (name[:5] == "sasl." and "SASL" not in protocol) or (name[:4] == "ssl." and protocol != "SSL"):
+                raise ValueError(f"{name} would do nothing with the security protocol {protocol}")
+        self.values = {name: str(default) for name, (default, _) in SETTINGS.items()}
+        for name in SETTINGS:
+            if name.endswith(("replication.factor", "min.isr")):
+                self.values[name] = str(min(self.number(name), brokers))
+        self.values |= self.given
+        self._check_order("group.min.session.timeout.ms", "group.max.session.timeout.ms")
+        self._check_order("group.consumer.heartbeat.interval.ms", "group.consumer.session.timeout.ms")
+        for form in _BOUNDED:
+            self._check_order(form.format("min."), form.format(""))
+            self._check_order(form.format(""), form.format("max."))
+
+    def number(self, name: str) -> int:
+        return int(self.values[name])
+
+    def is_on(self, name: str) -> bool:
+        return self.values[name].lower() == "true"
+
+    def names(self, name: str) -> tuple[str, ...]:
+        return tuple(split_list(self.values[name]))
+
+    def _check_order(self, low: str, high: str) -> None:
+        if self.number(low) > self.number(high):
+            raise ValueError(f"{low}={self.values[low]} is more than {high}={self.values[high]}; set both")
+
+
+def _text(value: object) -> str:
+    if isinstance(value, list | tuple):
+        return ",".join(map(str, value))
+    return str(value).lower() if isinstance(value, bool) else str(value).strip()
+
+
+# --- What Kafka 4.3.1 lets clients change while a broker runs (its DynamicBrokerConfig)
+
+_DYNAMIC_NUMBERS = re.compile(
+    r"background\.threads|num\.(io\.threads|network\.threads|recovery\..*|replica\.fetchers)|.*\.throttled\.rate"
+    r"|log\.cleaner\.(backoff\.ms|threads|.*\.size)|max\.connection(s|s\.per\.ip|\.creation\.rate)|producer\.id\.expiration\.ms"
+    r"|group\.\w+\.assignment\.interval\.ms|.*\.cached\.buffer\.max\.bytes|replica\.alter\.log\.dirs\..*"
+    r"|remote\.(fetch\..*|list\..*|log\.(reader\.threads|.*\.total\.size\.bytes|manager\.\w+\.(thread\.pool\.size|max\..*)))"
+)
+_DYNAMIC_OTHERS = re.compile(
+    r"config\.providers|metric\.reporters|max\.connections\.per\.ip\.overrides|log\.cleaner\.io\..*"
+    r"|follower\.fetch\.last\..*|transaction\.partition\.verification\.enable"
+)
+_DYNAMIC_FOR_ONE_BROKER = re.compile(
+    r"cordoned\.log\.dirs|listener\.name\..*|listener\.security\..*|listeners|principal\.builder\.class"
+    r"|sasl\.(enabled\..*|jaas\..*|kerberos\..*|login\.refresh\..*|mechanism\.inter\..*)|ssl\.(?!allow|principal).*"
+)
+
+
+def why_not_dynamic(name: str, value: str, topic_key: str | None, *, is_for_all: bool) -> str | None:
+    """Why a broker refuses to set a config of its own, or the default of all brokers; None if it does not.
+
+    `topic_key` is the config of topics whose default it is. Kafka takes names that it does not know, for plugins.
+    """
+    if topic_key is not None or _DYNAMIC_NUMBERS.fullmatch(name):
+        wrong = (TOPIC_KEYS[topic_key].check if topic_key else _number(0, 2**63 - 1))(value)
+        return wrong and f"Invalid value {value[:100]} for configuration {name}: {wrong}"
+    if re.fullmatch(r"ssl\.(key\.|keystore\.|truststore\.).*", name):
+        return (
+            f"These security configs can be dynamically updated only per-listener using the listener prefix: [{name}]"
+        )
+    if _DYNAMIC_FOR_ONE_BROKER.fullmatch(name):
+        why = f"Cannot update these configs at default cluster level, broker id must be specified: [{name}]"
+        return why if is_for_all else None
+    if name in HARMLESS_KEYS and not _DYNAMIC_OTHERS.fullmatch(name):
+        return f"Cannot update these configs dynamically: [{name}]"
+    return None
