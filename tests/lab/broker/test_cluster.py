@@ -12,6 +12,8 @@ import msgspec
 import pytest
 import trio
 
+from tests.lab.broker.both.test_refusals import alter
+from tests.lab.broker.both.test_transactions import Producer
 from tests.lab.broker.records import encoded
 from tests.lab.broker.samples import VERSIONS, sample
 from tests.lab.broker.wire import WAIT_S, Wire
@@ -207,6 +209,30 @@ def test_what_is_left_out_is_refused_at_once_and_by_name(cluster: KafkaCluster, 
     assert leader.receive_frame() is None
     for words in ("mixed groups", "take no logins", "it uses TLS", "transaction.version=2", "share groups"):
         assert cluster.logs(10_000).count(words) == 1, words
+
+
+def test_a_topic_cannot_have_a_config_that_kafka_4_has_removed(leader: Wire) -> None:
+    """Kafka's own controller refuses it. The nodes do not, since they serve brokers of 3.9 too."""
+    removed = (topics.CreatableTopicConfig("message.format.version", "3.0"),)
+    asked = (topics.CreatableTopic("removed", 1, 1, configs=removed), topics.CreatableTopic("beside-it", 1, 1))
+    results = leader.ask(controller_apis.CREATE_TOPICS, topics.CreateTopicsRequest(asked)).topics
+    assert [(one.name, one.error_code) for one in results] == [("removed", E.INVALID_CONFIG), ("beside-it", 0)]
+    assert alter(leader, 2, "t", ("message.format.version", "3.0")) == E.INVALID_CONFIG
+
+
+def test_a_marker_waits_for_a_partition_without_a_leader(cluster: KafkaCluster, leader: Wire) -> None:
+    """Kafka 4.3.1 takes such a partition for deleted, and leaves its transaction hanging."""
+    coordinator = leader.coordinator("lonely", key_type=1)
+    only = 12 if coordinator != 12 else 13
+    cluster.create_topic("lonely", assignment=[[only]])
+    with Wire(cluster.address(coordinator)) as wire, Wire(cluster.address(only)) as before:
+        producer = Producer(wire, before, "lonely")
+        assert (producer.init(), producer.add(), producer.send(b"a")) == (0, 0, 0)
+        cluster.kill(only)
+        assert (producer.end(commits=True), producer.add()) == (0, E.CONCURRENT_TRANSACTIONS)
+        cluster.start(only)
+        with Wire(cluster.address(only)) as after:
+            assert (after.stable_values("lonely"), producer.add()) == ([b"a"], 0)
 
 
 def test_acls_are_stored_and_shown(leader: Wire) -> None:

@@ -106,9 +106,12 @@ class Wire:
 
     def stable_values(self, topic: str, offset: int = 0) -> list[bytes]:
         """What a consumer with read_committed sees."""
-        result = self.fetch(topic, offset, isolation=1)
-        aborted = [(one.producer_id, one.first_offset) for one in result.aborted_transactions or ()]
-        return [value for _, value in committed(result.records, aborted)]
+        values = []
+        while (result := self.fetch(topic, offset, isolation=1)).records:  # a real broker reads one segment at a time
+            aborted = [(one.producer_id, one.first_offset) for one in result.aborted_transactions or ()]
+            values += [value for _, value in committed(result.records, aborted)]
+            offset = decoded(result.records)[-1][0] + 1
+        return values
 
     def list_offset(self, topic: str, timestamp: int = -1, isolation: int = 0) -> logs.ListOffsetsPartitionResponse:
         topics = (logs.ListOffsetsTopic(topic, (logs.ListOffsetsPartition(0, -1, timestamp),)),)

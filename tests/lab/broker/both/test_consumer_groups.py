@@ -1,5 +1,6 @@
 """Single requests of groups with `group.protocol=consumer` get the same answers from both kinds of brokers."""
 
+import itertools
 from collections.abc import Iterator
 from typing import Any
 
@@ -11,6 +12,7 @@ from yakt.kafka import apis as controller_apis
 from yakt.kafka.error_codes import ErrorCode as E
 from yakt.kafka.messages import topics
 from yakt.lab.broker import apis
+from yakt.lab.broker.coordinator import hash_of
 from yakt.lab.broker.messages import groups, offsets
 
 pytestmark = [pytest.mark.processes, pytest.mark.slow]
@@ -52,17 +54,27 @@ def described(wire: Wire, group: str) -> groups.DescribedConsumerGroup:
     return wire.ask(apis.CONSUMER_GROUP_DESCRIBE, groups.ConsumerGroupDescribeRequest((group,))).groups[0]
 
 
+def wait_known(wire: Wire, topic: str, partitions: int) -> None:
+    """Wait until the coordinator of the group with the topic's name knows that many partitions of it."""
+    names = (f"{topic}-{partitions}-{number}" for number in itertools.count())
+    probe = Member(wire, next(name for name in names if hash_of(name) % 4 == hash_of(topic) % 4), "probe")
+    probe.join(topic)
+    probe.settle(partitions)
+    probe.beat(member_epoch=-1)
+
+
 @pytest.fixture
 def wire(stage: Stage, topic: str) -> Iterator[Wire]:
     """The coordinator of the group that has the topic's name."""
     with stage.coordinator(topic) as coordinator:
+        wait_known(coordinator, topic, 1)
         yield coordinator
 
 
 def grow(wire: Wire, topic: str, partitions: int) -> None:
     request = topics.CreatePartitionsRequest((topics.CreatePartitionsTopic(topic, partitions, None),), 100_000)
     assert wire.ask(controller_apis.CREATE_PARTITIONS, request).results[0].error_code == 0
-    eventually(lambda: len(wire.metadata(topic).topics[0].partitions) == partitions)
+    wait_known(wire, topic, partitions)
 
 
 def test_a_partition_moves_only_after_its_owner_has_given_it_up(wire: Wire, topic: str) -> None:
@@ -161,7 +173,9 @@ def test_only_an_empty_group_changes_its_protocol(wire: Wire, topic: str) -> Non
     assert wire.ask(apis.DELETE_GROUPS, groups.DeleteGroupsRequest((topic,))).results[0].error_code == E.NON_EMPTY_GROUP
     member.beat(member_epoch=-1)
     join = groups.JoinGroupRequest(topic, 60_000, 60_000, "", None, "other", (groups.JoinGroupRequestProtocol("p"),))
-    assert (wire.ask(apis.JOIN_GROUP, join, 3).error_code, listed()) == (0, ("classic", "other"))
+    joined = wire.ask(apis.JOIN_GROUP, join, 3)
+    wire.ask(apis.SYNC_GROUP, groups.SyncGroupRequest(topic, joined.generation_id, joined.member_id), 3)
+    assert (joined.error_code, listed()) == (0, ("classic", "other"))
     assert (member.join(topic), wire.committed(topic, topic)) == (E.GROUP_ID_NOT_FOUND, (0, 7))
 
 

@@ -10,7 +10,7 @@ from tests.lab.broker.stage import Stage
 from tests.lab.broker.wire import Wire, eventually
 from yakt.kafka import apis as controller_apis
 from yakt.kafka.error_codes import ErrorCode as E
-from yakt.kafka.messages import configs, topics
+from yakt.kafka.messages import configs
 from yakt.lab.broker import apis
 from yakt.lab.broker.messages import groups, logs, offsets
 
@@ -37,26 +37,12 @@ def test_a_broker_checks_its_own_configs_before_it_forwards_them(leader: Wire, t
         assert [alter(leader, 4, name, change.split("=")) for name in ("", "11", "12")] == [0, 0, 42], change
     assert alter(leader, 2, topic, ("retention.ms", None)) == E.INVALID_REQUEST
     assert alter(leader, 2, topic, ("retention.ms", "1"), ("retention.ms", "2")) == E.INVALID_REQUEST
-    assert alter(leader, 2, topic, ("message.format.version", "3.0")) == E.INVALID_CONFIG
     resources = (
         configs.AlterConfigsResource(4, "11", (configs.AlterConfig("num.partitions", "3"),)),
         configs.AlterConfigsResource(2, topic, (configs.AlterConfig("retention.ms", "3"),)),
     )
     results = leader.ask(controller_apis.ALTER_CONFIGS, configs.AlterConfigsRequest(resources, True)).responses
     assert [(one.resource_name, one.error_code) for one in results] == [("11", E.INVALID_REQUEST), (topic, 0)]
-
-
-def test_a_topic_cannot_have_a_config_that_kafka_4_has_removed(leader: Wire) -> None:
-    removed = (topics.CreatableTopicConfig("message.format.version", "3.0"),)
-    asked = (topics.CreatableTopic("removed", 1, 1, configs=removed), topics.CreatableTopic("beside-it", 1, 1))
-    results = leader.ask(controller_apis.CREATE_TOPICS, topics.CreateTopicsRequest(asked)).topics
-    # The nodes serve brokers of 3.9 too, and real brokers leave this check to them.
-    assert results[1].error_code == 0
-    assert results[0].error_code == (E.INVALID_CONFIG if "/simulated/" in _log_dir(leader) else 0)
-
-
-def _log_dir(wire: Wire) -> str:
-    return wire.ask(apis.DESCRIBE_LOG_DIRS, logs.DescribeLogDirsRequest()).results[0].log_dir
 
 
 def test_timestamps_outside_the_limits(stage: Stage, leader: Wire, topic: str) -> None:

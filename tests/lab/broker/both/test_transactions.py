@@ -5,7 +5,7 @@ from typing import Any
 
 import pytest
 
-from tests.lab.broker.both.test_consumer_groups import Member
+from tests.lab.broker.both.test_consumer_groups import Member, wait_known
 from tests.lab.broker.records import TRANSACTIONAL, decoded, encoded
 from tests.lab.broker.stage import Stage
 from tests.lab.broker.wire import Wire, eventually
@@ -105,7 +105,7 @@ def test_consumers_see_only_what_is_committed(stage: Stage, producer: Producer, 
         waiting.send_fetch(topic, 2, wait_ms=100_000, isolation=1)
         assert producer.end(commits=True) == 0
         woken = waiting.receive().responses[0].partitions[0]
-    assert [offset for offset, _ in decoded(woken.records)] == [2, 3, 4]
+    assert (decoded(woken.records)[0], woken.last_stable_offset) == ((2, b"open"), 5)
     assert leader.stable_values(topic) == [b"open", b"plain"]
     assert (patiently(lambda: producer.end(commits=True)), producer.end(commits=False)) == (0, E.INVALID_TXN_STATE)
 
@@ -186,6 +186,7 @@ def test_offsets_are_pending_until_the_commit(stage: Stage, producer: Producer, 
         assert producer.end(commits=True) == 0
         eventually(stable, (0, 7).__eq__)  # the later write counts
         member = Member(group, topic, "m")
+        wait_known(group, topic, 1)
         assert (member.join(topic), patiently(producer.add_offsets)) == (0, 0)
         senders = (("m", member.epoch), ("", -1), ("m", member.epoch + 1), ("x", member.epoch))
         assert [producer.commit(group, 8, *who) for who in senders] == [0, 0, E.ILLEGAL_GENERATION, E.UNKNOWN_MEMBER_ID]
@@ -217,15 +218,16 @@ def test_what_administrators_see_and_abort(stage: Stage, producer: Producer, lea
         assert Producer(other, leader, topic).described().error_code == E.NOT_COORDINATOR
 
 
-def test_a_marker_waits_for_a_leader_and_the_next_transaction_for_the_marker(
+def test_a_marker_waits_for_replicas_and_the_next_transaction_for_the_marker(
     stage: Stage, producer: Producer, leader: Wire, topic: str
 ) -> None:
     lonely, other = f"{topic}-lonely", next(one for one in (12, 13) if one != leader.coordinator(topic, key_type=1))
-    stage.create_topics([lonely], [other])
+    stage.create_topics([lonely], [11, other], "config.min.insync.replicas=2")
     eventually(lambda: producer.add(topic, lonely) == {topic: 0, lonely: 0})
     assert producer.send(b"a") == 0
     try:
         stage.stop(other)
+        stage.wait([lonely], lambda partition: partition.isr_nodes == (11,))
         assert producer.end(commits=True) == 0
         eventually(lambda: leader.stable_values(topic) == [b"a"])
         assert producer.described().transaction_state == "PrepareCommit"
