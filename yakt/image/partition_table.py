@@ -64,6 +64,7 @@ class PartitionTable(Table[PartitionKey, PartitionRow], Partitions):
 
     def __init__(self, journal: Journal) -> None:
         super().__init__("partition", journal, hash_of=hash_partition, watched=True)
+        self.notes_removals = False  # partitions go only with their topic, whose removal is noted
         self._by_broker: defaultdict[int, list[PartitionKey]] = defaultdict(list)
         self._stale: dict[int, int] = {}
         """By broker, how many of its keys are stale or occur twice."""

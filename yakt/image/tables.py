@@ -191,7 +191,19 @@ REMOVALS_MAX = 65_536
 class Table(Rows[K, R]):
     """One table of an image. `noun` is what data lines call its rows; changes of `watched` tables are reported."""
 
-    __slots__ = ("__weakref__", "_order", "_removals", "get", "hash_of", "items", "journal", "noun", "pins", "watched")
+    __slots__ = (
+        "__weakref__",
+        "_order",
+        "_removals",
+        "get",
+        "hash_of",
+        "items",
+        "journal",
+        "notes_removals",
+        "noun",
+        "pins",
+        "watched",
+    )
 
     # This attribute replaces the abstract method with the dict's own `get`, which saves a call on the hot path.
     get: Callable[[K], R | None]  # type: ignore[assignment]
@@ -203,6 +215,8 @@ class Table(Rows[K, R]):
         self.journal = journal
         self.hash_of = hash_of
         self.watched = watched
+        self.notes_removals = watched or hash_of is not None
+        """False if nobody asks when a row was removed, as in the tables that only help to find rows of others."""
         self.pins: list[PinnedRows[K, R]] = []
         self._order: list[Any] | None = None
         self._removals: dict[tuple[K, str | None], int] = {}
@@ -271,6 +285,8 @@ class Table(Rows[K, R]):
         return [self.items]
 
     def _note_removal(self, key: K, part: str | None, offset: int) -> None:
+        if not self.notes_removals:
+            return
         removals = self._removals
         if len(removals) >= REMOVALS_MAX:
             removals = self._removals = dict(islice(removals.items(), REMOVALS_MAX // 2, None))
