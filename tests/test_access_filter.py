@@ -232,6 +232,19 @@ async def test_refusals_named_hidden_brokers_and_topics(node: Closed) -> None:
         assert ("hid.den" in created.error_message) is (user == "admin")
 
 
+async def test_neither_an_id_nor_a_forecast_tells_the_name_of_a_hidden_topic(node: Closed) -> None:
+    await node.admin(
+        "ACL ADD topic/* principal=User:monitor operation=DESCRIBE",
+        "ACL ADD topic/hidden principal=User:monitor operation=DESCRIBE permission=DENY",
+    )
+    topic_id = (await node.ok("admin", "TOPIC LIST match=hidden")).rows[0].pairs["id"]
+    for user in ("admin", "monitor"):
+        refusal = await node.ask(user, f"TOPIC SHOW {topic_id}")
+        assert ("hidden" in f"{refusal.message} {refusal.hint} {refusal.details}") is (user == "admin")
+        forecast = await node.ok(user, "WHATIF DOWN brokers=[11,12] except=hidden")
+        assert forecast.pairs["left_out"] == (user == "admin")
+
+
 async def test_the_hint_of_a_refusal_is_one_command_whatever_the_names_are(node: Closed) -> None:
     refusal = await node.ask("CN=a b", 'CONFIG GET "group/g pattern=PREFIXED"')
     assert isinstance(refusal, RefusedError)

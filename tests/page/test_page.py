@@ -115,6 +115,23 @@ def test_a_fenced_broker_is_told_in_words_and_explained_on_click(cluster: Nodes,
     expect(page.locator("#problems li").filter(has_text="Broker 12")).to_have_count(0)
 
 
+def test_partitions_below_their_minimum_are_a_figure_and_the_headline(cluster: Nodes, show: Any) -> None:
+    page, figure = show(cluster[0]), re.compile("^Below minimum")
+    expect(page.locator(".figures div").filter(has_text=figure).locator("dd")).to_have_text("0")
+    said = cluster.leader().lines(
+        "BROKER REGISTER 15 host=b15 port=9092 session=3600000 alive=true",
+        "TOPIC CREATE strict assignment=[[11,15]]",
+        "CONFIG SET topic/strict min.insync.replicas=2",
+        "BROKER FENCE 15",
+    )
+    assert [line["_"] for line in said] == ["ok"] * 4, said
+    expect(title(page)).to_have_text("1 partition below the minimum of replicas")
+    expect(page.locator(".figures div").filter(has_text=figure).locator("dd")).to_have_text("1")
+    expect(page.locator("#problems tbody tr").first).to_contain_text("below minimum; in sync: 11")
+    expect(page.locator("#topics tbody tr").filter(has_text="strict")).to_contain_text("1 below minimum")
+    cluster.leader().lines("TOPIC DELETE strict", "BROKER UNREGISTER 15")
+
+
 def test_a_link_to_the_page_cannot_run_a_command(cluster: Nodes, show: Any) -> None:
     assert cluster.leader().lines("TOPIC CREATE linked")[-1]["_"] == "ok"
     page = show(cluster[0], "/#broker/11%0ATOPIC%20DELETE%20linked%0A%23")

@@ -211,7 +211,8 @@ async def test_logins_and_certificates_work_and_each_refusal_says_what_to_do(
             while (await ok(follower, "STATUS")).pairs["uptime_ms"] < 8000:  # Its logins end twice meanwhile.
                 await follower.topics()
                 await trio.sleep(0.2)
-            assert follower.log_path.read_text().count(" following ") == 1, follower.log_path.read_text()
+            logged = follower.log_path.read_text()
+            assert logged.count(" following ") == 2, logged  # once for each of the two followers
             await restore(kafka, follower, tmp_path / "backup", await same_state(kafka, follower))
 
 

@@ -65,7 +65,11 @@ async def test_it_lives_through_a_lost_leader_and_its_own_kill_and_serves_withou
             assert await follower.topics() == ["first", "second"]
             url = f"http://{follower.http_address}/metrics"
             with await trio.to_thread.run_sync(urllib.request.urlopen, url) as page:
-                assert b"\nyakt_follow_last_fetch_seconds " in page.read()
+                metrics = page.read().decode()
+            assert "\nyakt_follow_last_fetch_seconds " in metrics
+            assert f'\nyakt_quorum_voter_last_fetch_seconds{{voter="{leader.id}"}} +Inf\n' in metrics
+            assert "\nyakt_quorum_tolerates 0.0\n" in metrics
+            assert f"node {leader.id} " in (await ok(follower, "HEALTH")).pairs["reasons"][0]
 
             await kill_once_stored(follower, tmp_path / "kept")
             await stop_all(cluster)
