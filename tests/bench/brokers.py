@@ -2,6 +2,7 @@
 
     python -m tests.bench.brokers --before b8c3910      writes and lateness in each cell, and the idle cell
     python -m tests.bench.brokers --scenarios           1,000 brokers start, restart, lose a rack and the leader
+    python -m tests.bench.brokers --crowds              crowds of clients at each port of YAKt's leader
 
 The quorums take turns in each round, and those that wait are suspended. Only ratios of one run mean anything. It needs
 Linux and Go, and Java for Kafka. The load is the program in fleet/. Not part of the product.
@@ -64,7 +65,7 @@ def parse_arguments(words: Sequence[str] | None) -> argparse.Namespace:
     add = parser.add_argument
     add("--before", metavar="COMMIT", help="measure this earlier release of YAKt too")
     add("--no-kafka", action="store_true", help="leave Kafka out")
-    add("--tls", action="store_true", help="use TLS on all connections")
+    add("--tls", action="store_true", help="use TLS on all connections; with --crowds, also require logins")
     add("--cells", type=parse_cells, default=CELLS, help=f"BROKERSxWRITERS (default: {CELLS})")
     add("--seconds", type=float, default=2.0, help="of each measurement (default: 2)")
     add("--rounds", type=int, default=3, help="(default: 3)")
@@ -73,6 +74,10 @@ def parse_arguments(words: Sequence[str] | None) -> argparse.Namespace:
     add("--brokers", type=int, default=1000, help="in the scenarios (default: 1000)")
     add("--partitions", type=int, default=200_000, help="in the scenarios (default: 200000)")
     add("--fenced", action="store_true", help="the brokers are fenced before they all start, which takes much longer")
+    add("--only-start", action="store_true", help="end the scenarios after the first")
+    add("--crowds", nargs="?", const="all", metavar="NAMES", help="send crowds at YAKt's leader: all, or by comma")
+    add("--scale", type=float, default=1.0, help="of the crowds and their cluster (default: 1)")
+    add("--limit", action="store_true", help="in scenarios and crowds, stop the controllers for 60 of every 100 ms")
     add("--patience", type=float, default=120.0, help="seconds after which a scenario is given up (default: 120)")
     add("--data", type=Path, default=SOURCES.parent, help="a directory on a real disk (default: beside the sources)")
     add("--json", type=Path, metavar="FILE", help="write every figure to this file")
@@ -89,7 +94,7 @@ def main(words: Sequence[str] | None = None) -> int:
         program = scratch / "fleet"
         subprocess.run(["go", "build", "-o", program, "."], cwd=Path(__file__).with_name("fleet"), check=True)
         print(f"fdatasync of 256 bytes: {sync_ms(scratch):.3f} ms; TLS: {'yes' if arguments.tls else 'no'}")
-        measure = measure_scenarios if arguments.scenarios else measure_cells
+        measure = measure_scenarios if arguments.scenarios or arguments.crowds else measure_cells
         try:
             figures, failed = measure(program, quorums_of(arguments, scratch), arguments)
         except (ConfigError, LoadError, pytest.skip.Exception) as exc:
@@ -108,17 +113,25 @@ def quorums_of(arguments: argparse.Namespace, scratch: Path) -> dict[str, Start]
         return Path(tempfile.mkdtemp(dir=scratch))
 
     certificates = new_certificates(new_directory()) if arguments.tls else None
-    quorums: dict[str, Start] = {"yakt": partial(yakt_quorum, SOURCES, new_directory(), certificates)}
+    start_yakt = partial(yakt_quorum, for_crowds=bool(arguments.crowds))
+    quorums: dict[str, Start] = {"yakt": partial(start_yakt, SOURCES, new_directory(), certificates)}
     if arguments.before:
         sources = check_out(arguments.before, new_directory())
-        quorums[arguments.before] = partial(yakt_quorum, sources, new_directory(), certificates)
-    if not arguments.no_kafka:
+        quorums[arguments.before] = partial(start_yakt, sources, new_directory(), certificates)
+    if not arguments.no_kafka and not arguments.crowds:
         quorums["kafka"] = partial(kafka_quorum, new_directory(), certificates)
     return quorums
 
 
 def say(text: str) -> None:
     print(f"{time.strftime('%X')} {text} …", file=sys.stderr, flush=True)
+
+
+def keep_logs(name: str, quorum: Quorum) -> None:
+    kept = tempfile.mkdtemp(prefix=f"{name}-logs-")
+    for log in quorum.directory.glob("*.log"):
+        shutil.copy(log, kept)
+    print(f"{name} has failed, or held a needless election. Its logs are in {kept}")
 
 
 def measure_cells(
@@ -194,11 +207,14 @@ def report_cells(rounds: Rounds, names: Sequence[str]) -> None:
 def measure_scenarios(
     program: Path, starts: Mapping[str, Start], arguments: argparse.Namespace
 ) -> tuple[object, dict[tuple[str, str], str]]:
-    """Print the table of the scenarios. Returns all figures, and why a quorum failed."""
+    """Print the table of the scenarios or crowds. Returns all figures, and why a quorum failed.
+
+    A broker dies as each crowd and the first scenario begin. `dead fenced` counts from its last heartbeat; -1 is never.
+    """
     measured: dict[str, dict[str, Figures]] = {}
     failed: dict[tuple[str, str], str] = {}
     for name, start in starts.items():
-        say(f"{name}: {arguments.brokers:,} brokers, {arguments.partitions:,} partitions")
+        say(name if arguments.crowds else f"{name}: {arguments.brokers:,} brokers, {arguments.partitions:,} partitions")
         with start() as quorum:
             try:
                 measured[name] = quorum.load(
@@ -207,14 +223,25 @@ def measure_scenarios(
                     partitions=arguments.partitions,
                     fenced=arguments.fenced,
                     patience=f"{arguments.patience}s",
+                    crowds=arguments.crowds or "",
+                    scale=arguments.scale,
+                    limit=arguments.limit,
+                    **{"only-start": arguments.only_start},
                 )
             except LoadError as exc:
                 measured[name], failed[name, "the scenarios"] = exc.measured, str(exc)
+            needless = [one["elections"] > (scenario == "leader is killed") for scenario, one in measured[name].items()]
+            if any(needless) or (name, "the scenarios") in failed:
+                keep_logs(name, quorum)
     columns = {
         "seconds": ("seconds", ".1f"),
         "elections": ("elections", ".0f"),
+        "write_s": ("longest write", ".2f"),
+        "heartbeat_s": ("heartbeat", ".2f"),
+        "fenced_s": ("dead fenced", ".1f"),
         "living_fenced": ("living fenced", ",.0f"),
         "failures": ("failed requests", ",.0f"),
+        **({"served": ("served", ",.0f"), "refused": ("refused", ",.0f")} if arguments.crowds else {}),
         "records": ("records", ",.0f"),
         "memory_mb": ("peak node MB", ",.0f"),
         "servers_cpu": ("all 3 CPU", ".2f"),
@@ -225,7 +252,11 @@ def measure_scenarios(
     for scenario in max(measured.values(), key=len):
         for name, scenarios in measured.items():
             figures = scenarios.get(scenario)
-            cells = (f"  {figures[key]:{len(title)}{form}}" for key, (title, form) in columns.items() if figures)
+            cells = (
+                f"  {figures[key]:{len(title)}{form}}" if key in figures else " " * (len(title) + 2)
+                for key, (title, form) in columns.items()
+                if figures
+            )
             print(f"{scenario:18}{name:8.8}" + ("".join(cells) or "   failed"))
     return measured, failed
 

@@ -3,7 +3,7 @@
 import json
 import signal
 import subprocess
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from pathlib import Path
 
@@ -20,6 +20,7 @@ from yakt.ops.setup.certs import make_authority, make_certificates
 CLUSTER_ID = "eWFrdC1kZW1vLWNsdXN0ZQ"
 NODES = (1, 2, 3)
 KAFKA = "4.3.1"
+USER = "fleet"
 LINGER_MS = 2
 """Kafka's default of 25 ms would hold a lone writer to 33 writes a second."""
 
@@ -39,10 +40,15 @@ class Quorum:
     ports: Sequence[int]
     processes: Sequence["subprocess.Popen[bytes]"]
     certificates: Path | None
+    directory: Path
+    """Has their logs."""
+    options: Mapping[str, object]
+    """What else the load must know of them."""
 
     def load(self, program: Path, **options: object) -> dict[str, dict[str, float]]:
         """Run the Go program; returns its figures by the name of each measurement. Raises LoadError."""
         options |= {
+            **self.options,
             "servers": ",".join(f"127.0.0.1:{port}" for port in self.ports),
             "pids": ",".join(str(process.pid) for process in self.processes),
             "cluster": CLUSTER_ID,
@@ -50,6 +56,7 @@ class Quorum:
         }
         command = [str(program), *(f"-{name}={value}" for name, value in options.items())]
         done = subprocess.run(command, check=False, stdout=subprocess.PIPE, text=True)
+        self.signal(signal.SIGCONT)  # the load may have ended while it had stopped them
         lines = [json.loads(line) for line in done.stdout.splitlines()]
         measured = {line["name"]: line["figures"] for line in lines if "name" in line}
         if done.returncode:
@@ -65,16 +72,16 @@ class Quorum:
 def new_certificates(directory: Path) -> Path:
     """Make an authority and the certificates of the nodes in a new directory."""
     make_authority(directory)
-    make_certificates(directory, dict.fromkeys(NODES, ("127.0.0.1",)), (), cluster_id=CLUSTER_ID)
+    make_certificates(directory, dict.fromkeys(NODES, ("127.0.0.1",)), (USER,), cluster_id=CLUSTER_ID)
     return directory
 
 
 @contextmanager
 def _started(
-    commands: list[list[str]], ports: Sequence[int], directory: Path, certificates: Path | None
+    commands: list[list[str]], ports: Sequence[int], directory: Path, certificates: Path | None, **options: object
 ) -> Iterator[Quorum]:
     with running(commands, directory) as processes:
-        quorum = Quorum(ports, processes, certificates)
+        quorum = Quorum(ports, processes, certificates, directory, options)
         try:
             yield quorum
         finally:
@@ -82,10 +89,16 @@ def _started(
 
 
 @contextmanager
-def yakt_quorum(sources: Path, directory: Path, certificates: Path | None) -> Iterator[Quorum]:
-    """Nodes with the default settings."""
-    ports = free_ports(9)
-    kafka_ports, peer_ports, line_ports = ports[:3], ports[3:6], ports[6:]
+def yakt_quorum(
+    sources: Path, directory: Path, certificates: Path | None, *, for_crowds: bool = False
+) -> Iterator[Quorum]:
+    """Nodes with the default settings. For crowds they also serve HTTP, and with certificates only known users."""
+    ports = free_ports(12)
+    kafka_ports, peer_ports, line_ports, http_ports = ports[:3], ports[3:6], ports[6:9], ports[9:]
+    options = {
+        name: ",".join(f"127.0.0.1:{port}" for port in some)
+        for name, some in (("lines", line_ports), ("http", http_ports))
+    }
     voters = ", ".join(f'{{ id = {node}, address = "127.0.0.1:{peer_ports[node - 1]}" }}' for node in NODES)
     commands = []
     for node in NODES:
@@ -99,10 +112,15 @@ def yakt_quorum(sources: Path, directory: Path, certificates: Path | None) -> It
         if certificates is not None:
             own = certificates / f"node{node}"
             text += f'tls = {{ certificate = "{own}.pem", key = "{own}.key", authorities = "{certificates}/ca.pem" }}\n'
+        if for_crowds:
+            text += f'http.listen = "127.0.0.1:{http_ports[node - 1]}"\n'
+        if for_crowds and certificates is not None:
+            text += f'access = {{ required = true, super_users = ["User:CN={USER}", "User:crowd"] }}\n'
+            options["user"] = str(certificates / USER)
         path = directory / f"node{node}.toml"
         path.write_text(text, encoding="utf-8")
         commands.append(run_release(sources, "serve", str(path)))
-    with _started(commands, kafka_ports, directory, certificates) as quorum:
+    with _started(commands, kafka_ports, directory, certificates, **options) as quorum:
         yield quorum
 
 

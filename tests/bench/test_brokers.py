@@ -56,3 +56,13 @@ def test_a_cell_that_is_mistyped_is_explained(capsys: pytest.CaptureFixture[str]
     with pytest.raises(SystemExit):
         brokers.main(["--cells", "200"])
     assert "'200' is not BROKERSxWRITERS" in capsys.readouterr().err
+
+
+@pytest.mark.external
+@pytest.mark.processes
+@pytest.mark.skipif(sys.platform != "linux", reason="the load reads /proc")
+def test_a_crowd_is_sent_with_tls_and_logins(tmp_path: Path) -> None:
+    measured = run(tmp_path, "--tls", "--crowds", "logins", "--scale", "0.02")["yakt"]
+    assert list(measured) == ["logins"]
+    assert measured["logins"]["served"] > 0
+    assert measured["logins"]["fenced_s"] > 0

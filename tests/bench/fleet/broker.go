@@ -19,7 +19,8 @@ type broker struct {
 	log       *follower
 	partition *connection
 	epoch     atomic.Int64
-	isServing atomic.Bool // it was told that it is not fenced, and has not begun to stop
+	heardAt   atomic.Int64 // when its last heartbeat was answered, in microseconds
+	isServing atomic.Bool  // it was told that it is not fenced, and has not begun to stop
 
 	resumes bool // its next start continues the session of the last one
 
@@ -87,12 +88,23 @@ func (b *broker) live(ctx context.Context, fetches bool) {
 	}
 	b.resumes = false
 	wish, hasServed := stay, false
+	var askedAt time.Time
 	for {
 		offset := int64(1 << 62)
 		if fetches {
 			offset = b.log.committed.Load() - 1
 		}
+		if askedAt.IsZero() {
+			askedAt = time.Now()
+		}
 		isAnswered, isFenced, mayEnd := b.heartbeat(c, offset, wish)
+		if isAnswered {
+			if took := int64(time.Since(askedAt)); b.isServing.Load() && took > b.quorum.longestHeartbeat.Load() {
+				b.quorum.longestHeartbeat.Store(took)
+			}
+			b.heardAt.Store(time.Now().UnixMicro())
+			askedAt = time.Time{}
+		}
 		pause := heartbeatInterval
 		switch {
 		case !isAnswered:

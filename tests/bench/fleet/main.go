@@ -28,8 +28,16 @@ func main() {
 	duration := flag.Duration("duration", 2*time.Second, "how long to measure")
 	partitions := flag.Int("partitions", 0, "run the scenarios with so many partitions, instead of writers")
 	fencedStart := flag.Bool("fenced", false, "in the scenarios, the brokers are fenced before they all start")
+	onlyStart := flag.Bool("only-start", false, "end the scenarios after the first")
+	crowdNames := flag.String("crowds", "", "send these crowds at the leader instead: all, or parts of their names, by comma")
+	scale := flag.Float64("scale", 1, "of the crowds and their cluster")
+	lines := flag.String("lines", "", "host:port of the controllers' line ports, for the crowds")
+	http := flag.String("http", "", "the same for HTTP")
+	user := flag.String("user", "", "log in with the certificate in this file plus .pem, and the key in it plus .key")
+	limit := flag.Bool("limit", false, "stop the controllers for 60 of every 100 ms")
 	flag.Parse()
-	q := &quorum{addresses: strings.Split(*servers, ","), clusterID: *cluster}
+	q := &quorum{addresses: strings.Split(*servers, ","), clusterID: *cluster, hasLimit: *limit,
+		lineAddresses: strings.Split(*lines, ","), httpAddresses: strings.Split(*http, ",")}
 	for _, word := range strings.Split(*pids, ",") {
 		pid, err := strconv.Atoi(word)
 		if err != nil || pid <= 0 {
@@ -44,8 +52,17 @@ func main() {
 			fail("%s has no certificate", *authority)
 		}
 	}
-	if *partitions > 0 {
-		scenarios(q, *brokers, *partitions, *fencedStart)
+	if *user != "" {
+		certificate, err := tls.LoadX509KeyPair(*user+".pem", *user+".key")
+		if err != nil {
+			fail("%v", err)
+		}
+		q.tls.Certificates = []tls.Certificate{certificate}
+	}
+	if *crowdNames != "" {
+		runCrowds(q, strings.Split(*crowdNames, ","), *scale)
+	} else if *partitions > 0 {
+		scenarios(q, *brokers, *partitions, *fencedStart, *onlyStart)
 	} else {
 		cell(q, *brokers, *writers, *warm, *duration)
 	}

@@ -25,6 +25,17 @@ type quorum struct {
 	clusterID string
 	tls       *tls.Config
 	failures  atomic.Int64 // requests that timed out, or whose connection was refused or closed
+
+	lineAddresses, httpAddresses []string     // only YAKt has these
+	longestHeartbeat             atomic.Int64 // of a broker that serves, with its repetitions, in nanoseconds
+	hasLimit                     bool
+}
+
+// beginLimit limits the controllers' CPU time from now on, if that was asked for.
+func (q *quorum) beginLimit() {
+	if q.hasLimit {
+		go limitCPU(q)
+	}
 }
 
 type position struct {

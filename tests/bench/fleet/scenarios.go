@@ -1,7 +1,6 @@
 package main
 
 import (
-	"context"
 	"fmt"
 	"sync/atomic"
 	"syscall"
@@ -18,14 +17,13 @@ const (
 //
 // In the first, all brokers connect with empty disks. They are still in their sessions, unless fencedStart is set: then
 // they also register, and every partition gets a leader and its ISR again, which takes several times as long.
-func scenarios(q *quorum, brokerCount, partitions int, fencedStart bool) {
+func scenarios(q *quorum, brokerCount, partitions int, fencedStart, onlyStart bool) {
 	empty := q.describe()
 	empty.highWatermark = 0
-	brokers := newFleet(q, firstBroker, brokerCount, empty)
-	w := &watcher{brokers: brokers, fenced: map[int]bool{}, partitions: map[partitionID]*partition{}, shrunk: map[partitionID]*partition{}}
-	log := newFollower(q, -1, q.describe())
-	log.onRecords = w.read
-	go log.run(context.Background())
+	all := newFleet(q, firstBroker, brokerCount+1, empty)
+	brokers, victim := all[:brokerCount], all[brokerCount:]
+	w := watch(q, all)
+	log := w.log
 
 	brokers.start(false, *patience)
 	c := q.connect(empty.leader)
@@ -34,12 +32,17 @@ func scenarios(q *quorum, brokerCount, partitions int, fencedStart bool) {
 	}
 	c.close()
 	progress("the partitions are created")
+	if !fencedStart {
+		victim.start(false, *patience)
+	}
 	if fencedStart {
 		for first := 0; first < len(brokers); first += 10 {
 			brokers[first:min(first+10, len(brokers))].stop(fence)
 		}
 		progress("all brokers have stopped")
 		time.Sleep(session) // Kafka lets no broker register again before that
+		victim[0].log.leader.Store(int32(q.describe().leader))
+		victim.start(false, *patience)
 	} else {
 		for _, b := range brokers {
 			b.crash()
@@ -67,25 +70,19 @@ func scenarios(q *quorum, brokerCount, partitions int, fencedStart bool) {
 		end = log.committed.Load()
 		serving.await("have caught up", *patience, func(b *broker) bool { return b.log.committed.Load() >= end })
 	}
+	q.beginLimit()
 	measure := func(name string, event func()) {
-		at, failures := q.describe(), q.failures.Load()
-		w.Lock()
-		w.livingFenced = 0
-		w.Unlock()
-		meter := startMeter(q)
-		event()
-		after := q.describe()
-		figures := meter.stop(after.leader)
-		if name == "leader is killed" {
-			time.Sleep(session + heartbeatInterval) // a broker whose heartbeats do not arrive is fenced only then
-			after = q.describe()
+		var dies *broker
+		var linger time.Duration
+		switch name {
+		case "all start at once":
+			dies = victim[0]
+		case "leader is killed":
+			linger = session + heartbeatInterval // a broker whose heartbeats do not arrive is fenced only then
 		}
-		w.Lock()
-		figures["living_fenced"] = float64(w.livingFenced)
-		w.Unlock()
-		figures["elections"] = float64(after.epoch - at.epoch)
-		figures["records"] = float64(after.highWatermark - at.highWatermark)
-		figures["failures"] = float64(q.failures.Load() - failures)
+		probe := startProbe(q, w, dies)
+		event()
+		figures := probe.stop(linger)
 		report(name, figures)
 		progress(fmt.Sprintf("%s: %.1f s, %.0f failed requests", name, figures["seconds"], figures["failures"]))
 	}
@@ -103,6 +100,9 @@ func scenarios(q *quorum, brokerCount, partitions int, fencedStart bool) {
 		progress("all brokers serve")
 		settle(brokers)
 	})
+	if onlyStart {
+		return
+	}
 	measure("rolling restart", func() {
 		size := max(len(brokers)/50, 1)
 		for first := 0; first < min(waves*size, len(rack)); first += size {

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"context"
 	"slices"
 	"sync"
 	"time"
@@ -18,9 +19,20 @@ type watcher struct {
 	sync.Mutex
 	brokers      fleet
 	fenced       map[int]bool
+	fencedAt     map[int]time.Time
+	log          *follower
 	livingFenced int
 	partitions   map[partitionID]*partition
 	shrunk       map[partitionID]*partition // those with a replica that is not in sync
+}
+
+// watch begins to read the log from its present end.
+func watch(q *quorum, brokers fleet) *watcher {
+	w := &watcher{brokers: brokers, fenced: map[int]bool{}, fencedAt: map[int]time.Time{}, log: newFollower(q, -1, q.describe()),
+		partitions: map[partitionID]*partition{}, shrunk: map[partitionID]*partition{}}
+	w.log.onRecords = w.read
+	go w.log.run(context.Background())
+	return w
 }
 
 type partitionID struct {
@@ -56,7 +68,7 @@ func (w *watcher) read(count int, records reader) {
 				if tag != 0 {
 					return
 				}
-				w.fenced[b.id] = field.i8() == 1
+				w.fenced[b.id], w.fencedAt[b.id] = field.i8() == 1, time.Now()
 				if w.fenced[b.id] && b.isServing.Load() && b.epoch.Load() == epoch {
 					w.livingFenced++
 				}

@@ -13,6 +13,7 @@ type api struct{ key, version int }
 
 var (
 	fetchAPI          = api{1, 17}
+	apiVersionsAPI    = api{18, 3}
 	createTopicsAPI   = api{19, 7}
 	alterConfigsAPI   = api{44, 1}
 	describeQuorumAPI = api{55, 0}
