@@ -127,3 +127,21 @@ def check_fates(fates, order):
         assert not having["kept"] & leaders.keys(), f"a minority of the old disks serves: {case}"
     if having["kept"]:
         assert not (having["wiped"] | having["wiped, and alone in its file"]) & leaders.keys(), case
+
+
+@pytest.mark.parametrize(
+    ("mine", "other", "gives_way"),
+    [
+        ((b"from-monday-0001", (1,)), (b"from-monday-0003", (1, 2, 3)), True),
+        ((b"from-monday-0003", (1, 2, 3)), (b"from-monday-0001", (1,)), False),
+        ((b"from-monday-0002", (1, 2)), (b"from-monday-0003", (1, 2, 3)), False),
+        ((b"from-monday-0001", (1,)), (b"from-friday-0003", (1, 2, 3)), False),
+        ((b"only-mon-10:00:0", (3,)), (b"only-mon-10:01:0", (1,)), True),
+        ((b"only-mon-10:01:0", (1,)), (b"only-mon-10:00:0", (3,)), False),
+        ((b"only-mon-10:01:0", (1,)), (b"only-mon-10:00:0", (1, 2, 3)), False),
+        ((b"only-mon-10:00:0", (1, 2, 3)), (b"only-mon-10:01:0", (1,)), False),
+        ((b"only-mon-10:00:0", (3,)), (b"only-fri-10:01:0", (1,)), False),
+    ],
+)
+def test_of_two_restores_of_one_source_that_could_both_serve_one_gives_way(mine, other, gives_way):
+    assert rules.gives_way(Standing(*mine, -1), Standing(*other, -1)) == gives_way

@@ -249,8 +249,8 @@ def test_the_marks_of_epochs_are_found_in_the_log_and_in_snapshots(tmp_path):
     store.close()
 
 
-@pytest.mark.parametrize("lineage", [ZERO_UUID, DIRECTORY_ID], ids=["begun by Kafka", "with a name"])
-def test_disks_that_were_replaced_under_kafka_do_not_keep_a_leader_from_being_elected(tmp_path, lineage):
+@pytest.mark.parametrize(("lineage", "has_indexes"), [(ZERO_UUID, True), (DIRECTORY_ID, True), (DIRECTORY_ID, False)])
+def test_disks_that_were_replaced_under_kafka_do_not_keep_a_leader_from_being_elected(tmp_path, lineage, has_indexes):
     store = start(tmp_path)
     store.save_history_id(lineage)
     store.remember_voter(ReplicaKey(2, b"the first disk 2"))
@@ -262,15 +262,16 @@ def test_disks_that_were_replaced_under_kafka_do_not_keep_a_leader_from_being_el
     store.close()
     for path, before in ours.items():  # Kafka does not touch them.
         path.write_bytes(before)
-    if lineage == ZERO_UUID:
+    if has_indexes:
+        lineage = ZERO_UUID
         (tmp_path / fmt.LOG_DIRECTORY / "00000000000000000000.index").touch()
 
     store = start(tmp_path)
-    assert (store.recovered.directories, store.recovered.history_id) == ({}, ZERO_UUID)
+    assert (store.recovered.directories, store.recovered.history_id) == ({}, lineage)
     store.remember_voter(ReplicaKey(2, b"the later disk 2"))
     store.close()
     store = start(tmp_path)
-    assert (store.recovered.directories, store.recovered.history_id) == ({2: b"the later disk 2"}, ZERO_UUID)
+    assert (store.recovered.directories, store.recovered.history_id) == ({2: b"the later disk 2"}, lineage)
     store.close()
 
 

@@ -24,7 +24,7 @@ def change(state: State, command: AddVoter | RemoveVoter, context: DecisionConte
     assert records.change is not None
     pairs: Pairs = {"voters": list(records.change.voters)}
     if records.kraft_version != state.kraft_version:
-        _check_brokers(state, records.kraft_version)
+        check_brokers(state, records.kraft_version)
         pairs["kraft_version"] = records.kraft_version
     if records.change.warning:
         pairs["warning"] = records.change.warning
@@ -42,7 +42,7 @@ def _check_id(state: State, node: int) -> None:
         )
 
 
-def _check_brokers(state: State, kraft_version: int) -> None:
+def check_brokers(state: State, kraft_version: int) -> None:
     """Raise RefusedError if a broker of Kafka's could not read the log any more. Others do not read it."""
     for broker in state.brokers.rows():
         known = {feature.name: feature for feature in broker.features}

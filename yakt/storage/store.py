@@ -193,9 +193,10 @@ def _open_locked(
         if directories:
             notes.append("Kafka has led this log meanwhile: this node forgets which disks it knew the voters by")
             disk.replace(fmt.VOTER_DIRECTORIES, fmt.format_voter_directories({}))
-        if has_named_lineage or recovered.history_id != ZERO_UUID:
-            disk.replace(fmt.HISTORY, fmt.format_history(ZERO_UUID))
-        directories, stored_voters, history_id = {}, {}, ZERO_UUID
+        if indexes and (has_named_lineage or recovered.history_id != ZERO_UUID):
+            history_id = ZERO_UUID
+            disk.replace(fmt.HISTORY, fmt.format_history(history_id))
+        directories, stored_voters = {}, {}
     has_taken_part = recovered.log.end_offset or (election.epoch and stored_voters)
     known = (list(stored_voters) or recovered.voters or election.voters) if has_taken_part else ()
     voters = {voter: configured.get(voter) or stored_voters.get(voter, "") for voter in sorted(known or configured)}

@@ -155,7 +155,7 @@ def survivors(seed: int) -> list[Callable[[int], int]]:
 def test_a_power_failure_leaves_all_or_nothing() -> None:
     """A node does not start with a part of the restored files, as it would take itself for a new one."""
     image = small_image()
-    state = restore_state(image, SNAPSHOT_ID, 0)
+    state = restore_state(image, SNAPSHOT_ID, 0, voters=VOTERS)
     counting = FakeFiles()
     write_directory(counting, image, state, "demo", NodeId(1), VOTERS)
     outcomes = set()

@@ -12,8 +12,9 @@ def add_shared_arguments(parser: argparse.ArgumentParser) -> None:
         type=_count,
         default=0,
         metavar="N",
-        help="how often the cluster was restored or recovered since this metadata was written, if at all: offsets and "
-        "epochs then go on above those of these times too. One that had --again K itself counts K + 1 times",
+        help="how often the cluster was restored or recovered since this metadata was written: offsets and epochs then "
+        "go on above those of these times too. One that had --again K itself counts K + 1 times. With --only-voter, "
+        "this is needed only if one of them was a restore on all nodes, or had --again",
     )
     parser.add_argument(
         "--unchecked",

@@ -5,6 +5,8 @@ at its next start the node is elected by itself. The lost voters may have gone o
 the clock: `restored_state` says why.
 """
 
+import hashlib
+
 import attrs
 from msgspec.structs import replace
 
@@ -12,6 +14,7 @@ from yakt.batch import Endpoint, KRaftVersion, Voter, Voters
 from yakt.ids import Epoch, NodeId, Offset, OffsetAndEpoch, ReplicaKey, Uuid
 from yakt.image.image import MetadataImage
 from yakt.ops.backup.restored_state import RestoredState, jump_counters
+from yakt.raft.trust.rules import ALONE_SOURCE_SIZE, RESTORED_ALONE
 
 
 @attrs.frozen
@@ -46,6 +49,12 @@ def recovered_state(
     image.timestamp_ms = max(image.timestamp_ms, now_ms)  # The next jump must not find the counters ahead of the clock.
     image.take_control((KRaftVersion(1), Voters((_describe(image, me),))))
     return RestoredState(start, start.epoch, history_id)
+
+
+def name_of_restore(source: MetadataImage, now_ms: int, chance: bytes) -> Uuid:
+    """A name that no lineage has had. Nodes can tell from it that another was restored from the same source."""
+    origin = RESTORED_ALONE + hashlib.sha256(f"{source.end_offset} {source.hash}".encode()).digest()
+    return Uuid((origin[:ALONE_SOURCE_SIZE] + now_ms.to_bytes(6, "big") + chance)[:16])
 
 
 def _describe(image: MetadataImage, me: ReplicaKey) -> Voter:

@@ -91,7 +91,7 @@ def run(arguments: argparse.Namespace) -> int:
         _keep_old_log(directory)
         install_recovery(store, image, state)
     print(
-        f"This begins history {format_uuid(state.history_id)}. New records begin at offset {state.snapshot_id.offset}."
+        f"This begins lineage {format_uuid(state.history_id)}. New records begin at offset {state.snapshot_id.offset}."
     )
     print(f"To read the records before them: yakt log {directory / OLD_LOG}")
     print(f"Node {node_id} is the only voter now. Start it: yakt serve CONFIGURATION")
@@ -245,7 +245,7 @@ def _report(directory: Path, survivor: Survivor) -> list[str]:
         "to two clusters with the same name.",
         f"- If the log of a Kafka broker ends after offset {end}, the brokers can lose acknowledged records: they "
         "are told leaders and replicas that are out of date. yakt snapshot verify DIRECTORY shows where a log ends. If "
-        "one ends later, restore all nodes from it instead: yakt snapshot restore DIRECTORY --config CONFIGURATION",
+        "one ends later, restore from it instead: yakt snapshot restore DIRECTORY --config CONFIGURATION --only-voter",
         "",
     ]
     return lines

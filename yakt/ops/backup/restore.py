@@ -9,7 +9,7 @@ import shutil
 from collections.abc import Callable, Iterator
 from pathlib import Path
 
-from yakt.batch import KRaftVersion, Voters
+from yakt.batch import KRaftVersion, Voter, Voters
 from yakt.config.settings import Config
 from yakt.errors import RefusedError, StorageError
 from yakt.ids import NodeId, Uuid
@@ -44,17 +44,23 @@ def check_empty(directory: Path) -> None:
         )
 
 
-def restore(image: MetadataImage, state: RestoredState, config: Config, random_uuid: Callable[[], Uuid]) -> None:
+def restore(
+    image: MetadataImage,
+    state: RestoredState,
+    config: Config,
+    random_uuid: Callable[[], Uuid],
+    only_voter: Voter | None = None,
+) -> None:
     """Make the data directory of the node that `config` describes. It must be empty.
 
-    The snapshot names no voters: they are those of the configuration. Raises RefusedError and StorageError; then the
-    directory is empty again.
+    The snapshot names `only_voter`, or else no voters: they are then those of the configuration. Raises RefusedError
+    and StorageError; then the directory is empty again.
     """
     directory = config.node.data
     check_empty(directory)
     voters = {voter.id: str(voter.address) for voter in config.cluster.voters}
     try:
-        write_directory(OsFiles(directory), image, state, config.cluster.id, config.node.id, tuple(voters))
+        write_directory(OsFiles(directory), image, state, config.cluster.id, config.node.id, tuple(voters), only_voter)
     except BaseException:
         for name in (fmt.META_PROPERTIES, fmt.HISTORY):
             with contextlib.suppress(OSError):
@@ -73,6 +79,7 @@ def write_directory(
     cluster_id: str,
     node_id: NodeId,
     voters: tuple[NodeId, ...],
+    only_voter: Voter | None = None,
 ) -> None:
     """Write the files that a node needs to start with this metadata. Raises StorageError."""
     disk = FailStopDisk(files)
@@ -85,22 +92,26 @@ def write_directory(
         election = QuorumState(state.epoch, None, None, None, data_version=0, voters=voters)
         disk.replace(fmt.QUORUM_STATE, fmt.format_quorum_state(election))
         disk.replace(fmt.HISTORY, fmt.format_history(state.history_id))
-        _write_snapshot(disk, image, state)
-        properties = MetaProperties(cluster_id, node_id, directory_id=None)  # the first start chooses one
+        quorum = () if only_voter is None else (KRaftVersion(1), Voters((only_voter,)))
+        _write_snapshot(disk, image, state, *quorum)
+        # Without a directory id, the first start chooses one.
+        properties = MetaProperties(cluster_id, node_id, None if only_voter is None else only_voter.directory_id)
         disk.replace(fmt.META_PROPERTIES, fmt.format_meta_properties(properties))
     finally:
         disk.unlock()
 
 
-def _write_snapshot(disk: FailStopDisk, image: MetadataImage, state: RestoredState) -> None:
+def _write_snapshot(
+    disk: FailStopDisk, image: MetadataImage, state: RestoredState, *quorum: KRaftVersion | Voters
+) -> None:
     writer = SnapshotFiles(disk).begin(state.snapshot_id)
-    for part in snapshot_parts(image, state):
+    for part in snapshot_parts(image, state, *quorum):
         writer.write(part)
     writer.finish()
 
 
 def snapshot_parts(image: MetadataImage, state: RestoredState, *quorum: KRaftVersion | Voters) -> Iterator[bytes]:
-    """The batches of the snapshot that a new history begins with."""
+    """The batches of the snapshot that a new lineage begins with."""
     encoder = SnapshotEncoder(state.snapshot_id.epoch, image.timestamp_ms)
     yield encoder.header(*quorum)
     yield from map(encoder.data, snapshot.values_of(image))

@@ -8,12 +8,16 @@ from pathlib import Path
 
 import attrs
 
+from yakt.batch import Endpoint, Voter
 from yakt.client.exit_status import DONE
 from yakt.client.output import complain
 from yakt.config.file import load_config
 from yakt.config.settings import Config
+from yakt.controller.voters import check_brokers
 from yakt.errors import ConfigError, RefusedError
-from yakt.ids import Uuid, format_uuid
+from yakt.ids import ReplicaKey, Uuid, format_uuid
+from yakt.image.image import MetadataImage
+from yakt.image.listener_names import DEFAULT_NAME, listener_names
 from yakt.logfiles.files import LogFileError
 from yakt.logfiles.streams import input_path
 from yakt.metadata.directories import is_directory_of_broker
@@ -21,10 +25,12 @@ from yakt.ops.backup import for_kafka
 from yakt.ops.backup.arguments import add_shared_arguments
 from yakt.ops.backup.backup_file import Backup, describe, read_backup
 from yakt.ops.backup.newer import Merged, merge
+from yakt.ops.backup.only_voter import name_of_restore, recovered_state
 from yakt.ops.backup.owner import keeping_owner
 from yakt.ops.backup.restore import check_empty, restore
 from yakt.ops.backup.restored_state import RestoredState, restore_state
 from yakt.ops.backup.running_voters import Running, check_voters
+from yakt.queries.in_words import numbers
 
 NAMES_SHOWN = 100
 
@@ -44,7 +50,7 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
         type=Path,
         metavar="FILE",
         help="the configuration of the node, such as node1.toml: it names the directory, which must be empty, and the "
-        "voters of the restored cluster",
+        "voters of the restored cluster unless --only-voter is given",
     )
     target.add_argument(
         "--kafka",
@@ -59,6 +65,12 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
         help="go back to the backup, but take brokers, replicas, ISRs and leaders from this directory of a broker or "
         "node, so that the brokers lose no records",
     )
+    parser.add_argument(
+        "--only-voter",
+        action="store_true",
+        help="restore this node alone, as the only voter. The others then start with empty directories, and are added. "
+        "This is the safer way: it needs neither equal files nor a count of earlier restores",
+    )
     for_kafka.add_arguments(parser)
     add_shared_arguments(parser)
 
@@ -66,22 +78,35 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
 def run(arguments: argparse.Namespace) -> int:
     """Make the data directory of one node; the exit status. Raises YaktError."""
     if arguments.kafka is not None:
+        if arguments.only_voter:
+            raise ConfigError(["--only-voter is for a node of YAKt: give it with --config, and not with --kafka"])
         return _restore_kafka(arguments)
     if arguments.controllers or arguments.command_config:
         raise RefusedError("BAD_ARGUMENT", "--controllers and --command-config are for --kafka: leave them out")
     config_path: Path = arguments.config
     config = load_config(config_path)
-    if config.node.id not in {voter.id for voter in config.cluster.voters}:
+    voters = [config.node.id] if arguments.only_voter else [voter.id for voter in config.cluster.voters]
+    if config.node.id not in voters:
         raise ConfigError(
             [
                 f"{config_path}: node {config.node.id} is not a voter, so it needs no backup: "
-                "start it with an empty directory, and it fetches everything from the voters @ $.node.id"
+                "start it with an empty directory, and it fetches everything from the voters. If they are all lost, "
+                "add --only-voter @ $.node.id"
             ]
         )
     check_empty(config.node.data)
     backup, latest, merged = _read_sources(arguments)
-    voters = [voter.id for voter in config.cluster.voters]
-    state = restore_state(backup.image, latest.snapshot_id, int(time.time() * 1000), arguments.again, voters)
+    held, now_ms = _held(backup, config.node.data, config.node.id), int(time.time() * 1000)
+    if arguments.only_voter or arguments.again:  # The counters are as old as the source that ends last.
+        backup.image.timestamp_ms = latest.image.timestamp_ms
+    only_voter = None
+    if arguments.only_voter:
+        only_voter = _only_voter(backup.image, config)
+        name = name_of_restore(backup.image, now_ms, uuid.uuid4().bytes)
+        me = ReplicaKey(only_voter.id, only_voter.directory_id)
+        state = recovered_state(backup.image, me, latest.snapshot_id.epoch, name, now_ms, arguments.again)
+    else:
+        state = restore_state(backup.image, latest.snapshot_id, now_ms, arguments.again, voters)
     others = {voter.id: str(voter.address) for voter in config.cluster.voters if voter.id != config.node.id}
     check_voters(
         others,
@@ -92,13 +117,40 @@ def run(arguments: argparse.Namespace) -> int:
     )
     if _has_kafka_brokers(latest, backup.cluster or config.cluster.id):
         complain(_warning(latest))
+    if only_voter is None and (lacking := sorted(set(backup.voters) - set(voters))):
+        complain(
+            f"warning: {config_path} does not name {numbers(lacking)}, which voted when this metadata was written. "
+            "Nodes that are restored with different `voters` do not form one cluster: make them the same in all files, "
+            "or restore one node alone with --only-voter."
+        )
     with keeping_owner(config.node.data):
-        restore(backup.image, state, config, lambda: Uuid(uuid.uuid4().bytes))
-    lines = [*_report(backup, config, config_path, state)]
+        restore(backup.image, state, config, _directory_id, only_voter)
+    lines = [held, *_report(backup, config, config_path, state, is_alone=arguments.only_voter)]
     if merged is not None:
         lines += _report_merge(merged, latest)
-    print("\n".join([*lines, "", *_next_steps(config, config_path)]))
+    print("\n".join([*lines, "", *_next_steps(config, config_path, is_alone=arguments.only_voter)]))
     return DONE
+
+
+def _directory_id() -> Uuid:
+    """A new one. Kafka takes none whose text begins with a dash."""
+    while format_uuid(drawn := Uuid(uuid.uuid4().bytes)).startswith("-"):
+        pass
+    return drawn
+
+
+def _only_voter(image: MetadataImage, config: Config) -> Voter:
+    """This node with a new disk, at its present addresses. Raises RefusedError if a broker could not read that."""
+    try:
+        check_brokers(image, kraft_version=1)
+    except RefusedError as refusal:
+        advice = "or restore all nodes, without --only-voter"
+        raise RefusedError(refusal.code, f"nothing was changed: {refusal.message}; {advice}") from None
+    endpoints: tuple[Endpoint, ...] = ()
+    if (kafka := config.kafka) is not None:
+        names = (kafka.listener_name,) if kafka.listener_name else listener_names(image, config.node.id)
+        endpoints = tuple(Endpoint(name, *kafka.advertised) for name in names or (DEFAULT_NAME,))
+    return Voter(config.node.id, _directory_id(), endpoints, peer_address=str(config.peer.advertised))
 
 
 def _restore_kafka(arguments: argparse.Namespace) -> int:
@@ -205,23 +257,24 @@ def _held(backup: Backup, directory: Path, node_id: int) -> str:
     )
 
 
-def _report(backup: Backup, config: Config, config_path: Path, state: RestoredState) -> Iterator[str]:
+def _report(
+    backup: Backup, config: Config, config_path: Path, state: RestoredState, *, is_alone: bool
+) -> Iterator[str]:
     """What was restored."""
     voters = [voter.id for voter in config.cluster.voters]
-    yield _held(backup, config.node.data, config.node.id)
-    yield (
-        f"The voters are those of {config_path}: {', '.join(map(str, voters))}. New records begin at offset "
-        f"{state.snapshot_id.offset}."
-    )
-    if backup.voters and set(backup.voters) != set(voters):
+    who = f"The voters are those of {config_path}: {', '.join(map(str, voters))}"
+    if is_alone:
+        who = f"Node {config.node.id} is the only voter"
+    yield f"{who}. New records begin at offset {state.snapshot_id.offset}."
+    if not is_alone and backup.voters and set(backup.voters) != set(voters):
         yield f"(When the backup was made, they were {', '.join(map(str, backup.voters))}.)"
-    yield f"This begins history {format_uuid(state.history_id)}."
+    yield f"This begins lineage {format_uuid(state.history_id)}."
     if backup.cluster and backup.cluster != config.cluster.id:
         yield (
             f"The backup is of cluster {backup.cluster}, this will be cluster {config.cluster.id}: "
             f"brokers of {backup.cluster} will not connect to it."
         )
-    if backup.image.kraft_version > config.quorum.kraft_version:
+    if not is_alone and backup.image.kraft_version > config.quorum.kraft_version:
         yield (
             f"kraft.version was {backup.image.kraft_version} and begins at 0 again. When all nodes serve, type: "
             f"yakt feature set kraft.version={backup.image.kraft_version}"
@@ -244,20 +297,28 @@ def _listed(names: Sequence[str]) -> str:
     return ", ".join(names[:NAMES_SHOWN]) + more
 
 
-def _next_steps(config: Config, config_path: Path) -> Iterator[str]:
+def _next_steps(config: Config, config_path: Path, *, is_alone: bool) -> Iterator[str]:
     yield "What to do next:"
+    if is_alone:
+        yield f"- Start this node: yakt serve {config_path}"
+        yield "- Restore no other node. Start each with an empty directory, and let it vote: yakt quorum add id=ID"
+    else:
+        yield from _steps_on_all_nodes(config, config_path)
+    yield "- Never start a data directory from before the restore again."
+    yield (
+        "- Brokers that are still running load the restored metadata by themselves. They delete the data of topics "
+        "that it does not have: stop them first if you need it."
+    )
+
+
+def _steps_on_all_nodes(config: Config, config_path: Path) -> Iterator[str]:
     if they := " and ".join(f"node {voter.id}" for voter in config.cluster.voters if voter.id != config.node.id):
         yield (
             f"- Restore the same file on {they} too, each with its own configuration, before you start any. Each must "
-            "print the same history."
+            "print the same lineage."
         )
     yield (
         "- If the cluster was restored or recovered since this metadata was saved, and you did not say so with "
         "--again, empty the directory and restore with it: brokers and clients know these offsets and epochs already."
     )
     yield f"- Start each node: yakt serve {config_path}"
-    yield "- Never start a data directory from before the restore again."
-    yield (
-        "- Brokers that are still running load the restored metadata by themselves. They delete the data of topics "
-        "that it does not have: stop them first if you need it."
-    )

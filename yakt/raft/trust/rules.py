@@ -22,6 +22,8 @@ FOUNDED = b"new-"
 RESTORED, SOURCE_SIZE = b"from", 12
 """The name of a restore on all nodes begins with these bytes. So many of them stand for its source, and the rest for
 its voters."""
+RESTORED_ALONE, ALONE_SOURCE_SIZE = b"only", 8
+"""The same for the restore of one node. The rest of its name begins with the time."""
 
 
 class This(Enum):
@@ -79,7 +81,7 @@ class OwnStanding(Enum):
     SOUND = auto()
     OTHER_DISK = auto()  # It cannot know what its earlier disk promised, so it votes only if the log names this one.
     SECOND_CLUSTER = auto()  # It has begun a cluster beside its own, or was about to. It neither votes nor leads.
-    SMALLER_RESTORE = auto()  # Its source was also restored with more voters. It neither votes nor leads.
+    SECOND_RESTORE = auto()  # Its source was also restored elsewhere: see `gives_way`. It neither votes nor leads.
 
 
 class Finding(Enum):
@@ -88,7 +90,7 @@ class Finding(Enum):
     KNOWN_BY_OTHER_DISK = auto()  # from a node of its lineage: replaced_disk_makes_an_observer
     KNOWN_BY_THIS_DISK = auto()  # from a leader: voter_is_known_by_a_disk_from_before_the_first_election
     CLUSTER_WAS_THERE = auto()  # before the one that a minority began: first_node_returns_with_an_empty_disk
-    LARGER_RESTORE = auto()  # of the same source, which could serve too: one_file_of_a_restore_names_only_its_node
+    RIVAL_RESTORE = auto()  # of the same source, which could serve too: one_file_of_a_restore_names_only_its_node
     JOINED = auto()  # It had no log, and takes a leader's: first_node_is_told_before_it_begins_a_cluster
 
 
@@ -97,11 +99,11 @@ NEXT_STANDING = {
     (OwnStanding.OTHER_DISK, Finding.KNOWN_BY_THIS_DISK): OwnStanding.SOUND,
     (OwnStanding.SOUND, Finding.CLUSTER_WAS_THERE): OwnStanding.SECOND_CLUSTER,
     (OwnStanding.OTHER_DISK, Finding.CLUSTER_WAS_THERE): OwnStanding.SECOND_CLUSTER,
-    (OwnStanding.SOUND, Finding.LARGER_RESTORE): OwnStanding.SMALLER_RESTORE,
+    (OwnStanding.SOUND, Finding.RIVAL_RESTORE): OwnStanding.SECOND_RESTORE,
     (OwnStanding.SECOND_CLUSTER, Finding.JOINED): OwnStanding.OTHER_DISK,
 }
 """Any other finding changes nothing."""
-SIDELINED = frozenset({OwnStanding.SECOND_CLUSTER, OwnStanding.SMALLER_RESTORE})
+SIDELINED = frozenset({OwnStanding.SECOND_CLUSTER, OwnStanding.SECOND_RESTORE})
 """These standings last until the node is restarted, if it has a log."""
 
 
@@ -118,13 +120,18 @@ def voters_to_name(named: Collection[NodeId], nodes: Collection[NodeId]) -> tupl
 
 
 def gives_way(mine: Standing, other: Standing) -> bool:
-    """Whether one source was restored with two sets of voters that can have majorities without a common node, and
-    `mine` has the smaller set."""
-    if mine.history_id is None or other.history_id is None or not mine.history_id.startswith(RESTORED):
+    """Whether one source was restored twice so that both lineages could serve, and `mine` is the one that must not.
+
+    Of two restores on all nodes, whose voters can have majorities without a common node, that is the one with fewer
+    voters. Of two nodes that were each restored as the only voter and still are, it is the one that was restored first.
+    """
+    name, other_name, ours, theirs = mine.history_id, other.history_id, mine.voters, other.voters
+    if name is None or other_name is None:
         return False
-    ours, theirs = mine.voters, other.voters
+    if name.startswith(RESTORED_ALONE) and other_name.startswith(name[:ALONE_SOURCE_SIZE]):
+        return len(ours) == len(theirs) == 1 and name < other_name
+    is_same_source = name.startswith(RESTORED) and other_name.startswith(name[:SOURCE_SIZE])
     can_both_serve = len(ours) // 2 + len(theirs) // 2 + 2 <= len({*ours, *theirs})
-    is_same_source = mine.history_id[:SOURCE_SIZE] == other.history_id[:SOURCE_SIZE]
     return is_same_source and can_both_serve and (len(ours), ours) < (len(theirs), theirs)
 
 

@@ -204,7 +204,7 @@ class Trust:
         if is_too_few and any(disk.id == me.id and disk != me for disk in said.disks):
             self.note(Finding.CLUSTER_WAS_THERE)
         elif rules.gives_way(self.standing, said):
-            self.note(Finding.LARGER_RESTORE)
+            self.note(Finding.RIVAL_RESTORE)
 
     def on_not_recognized(self, effects: Effects, node: NodeId) -> None:
         """`node` does not count this replica as a voter. That matters if it knows this id by another disk."""
