@@ -147,7 +147,7 @@ class _Server:
             state = ConnectionState({})
             if self._tls is not None and isinstance(secured, TlsStream):
                 state[CERTIFICATE_PRINCIPAL] = self._tls.principal_of(secured.socket)
-            connection = _Connection(self._app, self._config, self._context, state, secured, self._limits.stall)
+            connection = _HttpConnection(self._app, self._config, self._context, state, secured, self._limits.stall)
             await connection.run()
             if (host := connection.kafka_host) is not None:
                 now = Instant(trio.current_time())
@@ -189,7 +189,7 @@ class _HttpsStream(TlsStream):
         return self
 
 
-class _Connection(TCPServer):
+class _HttpConnection(TCPServer):
     """A connection of Hypercorn's with four additions.
 
     It keeps to the budget. It is closed if the client reads nothing for `stall` seconds, so that no such client delays

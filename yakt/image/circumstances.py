@@ -9,7 +9,7 @@ ZK_MIGRATION = "ZK Migration"
 """The name of the transaction in which Kafka's controllers copy the metadata from ZooKeeper."""
 
 
-class Circumstances:
+class ChangeCircumstances:
     """Those of the changes that one image has made."""
 
     def __init__(self) -> None:

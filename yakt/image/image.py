@@ -13,7 +13,7 @@ from yakt.batch import ControlRecord, KRaftVersion, Tags, UnknownControl, Voters
 from yakt.errors import CodecError, ReplayError
 from yakt.image.acl_table import AclTable
 from yakt.image.bounded_tables import ClosedBrokerTable, RequestTable
-from yakt.image.circumstances import ZK_MIGRATION, Circumstances
+from yakt.image.circumstances import ZK_MIGRATION, ChangeCircumstances
 from yakt.image.packed_partitions import PackedPartitions
 from yakt.image.partition_table import PartitionTable, PinnedPartitions
 from yakt.image.recent_changes import RecentChanges
@@ -97,7 +97,7 @@ class MetadataImage(State):
         self.features = self.feature_table = table("feature", hash_feature, watched=True)
         brokers = table("broker", hash_broker, watched=True)
         self.brokers = brokers
-        journal.circumstances = Circumstances()
+        journal.circumstances = ChangeCircumstances()
         journal.circumstances.brokers = brokers.items
         self.controllers = table("controller", hash_controller)
         self.topics = table("topic", hash_topic, watched=True)

@@ -13,7 +13,7 @@ from typing import Any, Generic, TypeVar
 
 import msgspec
 
-from yakt.image.circumstances import Circumstances
+from yakt.image.circumstances import ChangeCircumstances
 from yakt.image.row_records import hash_value
 from yakt.metadata.acls import resource_text
 from yakt.metadata.rows import entity_name, quota_name
@@ -79,7 +79,7 @@ class Journal:
     def __init__(self, first_hash: int = 0) -> None:
         self.changes: list[Change] = []
         """Tables append to this list."""
-        self.circumstances: Circumstances
+        self.circumstances: ChangeCircumstances
         """Only the journal of an image has them."""
         self.is_reported = True
         """False while nobody will ask for the changes: then tables may add rows without one."""

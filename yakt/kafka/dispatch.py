@@ -20,7 +20,7 @@ from yakt.kafka.messages import connections as wire
 from yakt.kafka.plan import Plan, attempt, error_of, error_response
 from yakt.kafka.request_context import Caller, FindAddress, RequestContext
 from yakt.metadata.answers import Result
-from yakt.node.interface import ControllerService, Observer, Shared
+from yakt.node.interface import ControllerService, Observer, SharedResult
 from yakt.raft.messages import Error, FetchResponse
 
 OPERATIONS_AT_ONCE = 1000
@@ -292,7 +292,7 @@ class Dispatcher:
         return self._observer
 
 
-def _encode_once(header: Header, shared: Shared[Any], translate: Callable[[], Any]) -> bytes:
+def _encode_once(header: Header, shared: SharedResult[Any], translate: Callable[[], Any]) -> bytes:
     """The body of a response. It is translated and encoded for the first client of each version that gets it."""
     encoded = shared.encodings.get(header.version)
     if encoded is None:

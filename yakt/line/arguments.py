@@ -495,7 +495,7 @@ class TopicNames(msgspec.Struct, frozen=True):
         return plain_value(value)
 
 
-class Assignment(msgspec.Struct, frozen=True):
+class ReplicaAssignment(msgspec.Struct, frozen=True):
     """The replicas of each partition, `[[1,2],[2,1]]`."""
 
     form: str = "[[broker,…],…]"

@@ -9,7 +9,7 @@ from yakt.image.unsupported_features import feature_levels
 from yakt.metadata.features import OFF, SUPPORTED
 
 
-class Finding(msgspec.Struct, frozen=True):
+class FileFinding(msgspec.Struct, frozen=True):
     """`text` says what was found, and what to do. `harm` says what that means for the latest state:
 
     - `incomplete`: the state lacks records that the cluster has written, or may lack them. Nothing that rests on it
@@ -24,10 +24,10 @@ class Finding(msgspec.Struct, frozen=True):
     """Only the end of the log is lost, as after a power failure or a copy that left files out. A restore goes on."""
 
 
-def doubts_about(image: MetadataImage) -> list[Finding]:
+def doubts_about(image: MetadataImage) -> list[FileFinding]:
     """Why the answers from a lenient image may be wrong."""
     found = [
-        Finding(
+        FileFinding(
             f"{name} is at level {level}, which this release of YAKt does not know: use a newer release if answers "
             "look wrong",
             "unsure",
@@ -41,5 +41,5 @@ def doubts_about(image: MetadataImage) -> list[Finding]:
             f"{records} skipped as unknown or not fitting, so answers may be wrong, no snapshot is written and nothing "
             "is trimmed: use a newer release of YAKt"
         )
-        found.append(Finding(text, "incomplete"))
+        found.append(FileFinding(text, "incomplete"))
     return found

@@ -19,7 +19,7 @@ from yakt.batch import SnapshotHeader
 from yakt.errors import CodecError
 from yakt.ids import Offset, OffsetAndEpoch
 from yakt.logfiles.files import LogFileError, OpenFile, UnreadableError
-from yakt.logfiles.findings import Finding
+from yakt.logfiles.findings import FileFinding
 from yakt.logfiles.streams import HEAD_BYTES, copy_stream, is_stream, packed
 from yakt.logfiles.traces import Trace, find_traces, what_is_missing
 from yakt.metadata.printable import printable
@@ -54,7 +54,7 @@ class HeldFiles:
     formatted: list[OpenFile] = attrs.Factory(list)
     """The snapshots that `kafka-storage format` has written. They count only while the log is empty."""
     traces: list[Trace] = attrs.Factory(list)
-    findings: list[Finding] = attrs.Factory(list)
+    findings: list[FileFinding] = attrs.Factory(list)
 
     def add(self, path: Path, closing: ExitStack) -> bool:
         """Open a file if it has the name of a segment or a snapshot; False if not. Raises UnreadableError."""
@@ -216,22 +216,22 @@ def hold_alone(path: Path, closing: ExitStack) -> HeldFiles:
             f"{path}: only the name of a snapshot says at which offset it ends, so all offsets count as 0 or 1: give "
             "it the name again that it had, such as 00000000000000001230-0000000004.checkpoint"
         )
-        held.findings.append(Finding(text, "unsure"))
+        held.findings.append(FileFinding(text, "unsure"))
     elif (by_name := fmt.parse_snapshot_name(path.name)) is not None and by_name != held.snapshots[0][0]:
         text = (
             f"{path}: by its name, the snapshot ends at offset {by_name.offset} in epoch {by_name.epoch}, but by its "
             f"contents at {end_offset} in epoch {first.leader_epoch}"
         )
-        held.findings.append(Finding(text, "unsure"))
+        held.findings.append(FileFinding(text, "unsure"))
     return held
 
 
-def _if_part(held: HeldFiles) -> list[Finding]:
+def _if_part(held: HeldFiles) -> list[FileFinding]:
     """The finding of a backup that was saved with --partial."""
     if held.backup is None or not held.backup.missing:
         return []
     text = f"{held.name}: this backup has only a part of the metadata. When it was saved: {held.backup.missing}"
-    return [Finding(printable(text), "incomplete", is_at_end=True)]
+    return [FileFinding(printable(text), "incomplete", is_at_end=True)]
 
 
 def _backup_tag(file: OpenFile) -> BackupTag | None:

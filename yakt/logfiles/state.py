@@ -19,7 +19,7 @@ from yakt.image.image import MetadataImage
 from yakt.image.old_images import OldImages
 from yakt.image.unsupported_features import feature_levels, unsupported_features
 from yakt.logfiles.files import LogFileError, OpenFile, as_text
-from yakt.logfiles.findings import Finding
+from yakt.logfiles.findings import FileFinding
 from yakt.logfiles.held_files import HeldFiles, hold_files
 from yakt.logfiles.store import HeldStore
 from yakt.metadata.moments import Time
@@ -31,13 +31,13 @@ Report = Callable[[str, float], None]
 
 
 @attrs.frozen
-class LogState:
+class StateOfFiles:
     """What the files hold. Implements `yakt.past.history.Present`. The store can be read while the files are held."""
 
     files: HeldFiles
     store: HeldStore
     image: MetadataImage
-    findings: list[Finding]
+    findings: list[FileFinding]
     old_images: OldImages = attrs.Factory(OldImages)
 
     @property
@@ -52,7 +52,7 @@ class LogState:
         return tuple(sorted(change.voters if change else backup.voters if backup else ())) or None
 
 
-def open_state(path: Path, closing: ExitStack, report: Report = lambda _what, _share: None) -> LogState:
+def open_state(path: Path, closing: ExitStack, report: Report = lambda _what, _share: None) -> StateOfFiles:
     """Check all files, and make as much of the latest state as they allow. Records that are unknown or do not fit are
     skipped. The files stay open until `closing` ends. Raises UnreadableError."""
     files = hold_files(path, closing)
@@ -60,7 +60,7 @@ def open_state(path: Path, closing: ExitStack, report: Report = lambda _what, _s
     return _replay(files, HeldStore(files, closing, _counter(report, "checking the files", size)), report, lenient=True)
 
 
-def whole_state(files: HeldFiles, closing: ExitStack) -> LogState:
+def whole_state(files: HeldFiles, closing: ExitStack) -> StateOfFiles:
     """The latest state for a node to go on from, read from the newest intact snapshot on. It ends before records of
     an unsupported level of a feature. Raises LogFileError if more than the end of the log is missing."""
     store = HeldStore(files, closing, lambda _size: None, with_past=False)
@@ -99,7 +99,7 @@ def load_snapshot(
     return loading
 
 
-def _replay(files: HeldFiles, store: HeldStore, report: Report, *, lenient: bool) -> LogState:
+def _replay(files: HeldFiles, store: HeldStore, report: Report, *, lenient: bool) -> StateOfFiles:
     image = MetadataImage(lenient=lenient)
     if store.snapshots:
         snapshot_id, size = store.snapshots[-1]
@@ -122,11 +122,11 @@ def _replay(files: HeldFiles, store: HeldStore, report: Report, *, lenient: bool
             f"the log ends inside a transaction of Kafka's controllers, whose {len(image.transaction)} records were "
             "left out: a later copy shows what became of it"
         )
-        findings.append(Finding(text, "unsure"))
-    return LogState(files, store, image, findings)
+        findings.append(FileFinding(text, "unsure"))
+    return StateOfFiles(files, store, image, findings)
 
 
-def _dated(finding: Finding, files: HeldFiles, image: MetadataImage) -> Finding:
+def _dated(finding: FileFinding, files: HeldFiles, image: MetadataImage) -> FileFinding:
     """The finding as it is shown. If records are missing, it says of when the state is."""
     text = as_text(finding.text)
     if finding.harm == "incomplete" and finding not in files.findings and image.end_offset and image.timestamp_ms > 0:

@@ -14,7 +14,7 @@ from yakt.metadata.moments import Moment
 from yakt.metadata.records import UserScramCredentialRecord
 from yakt.metadata.request import Origin, Request
 from yakt.raft.messages import FetchRequest, FetchResponse, FetchSnapshotRequest, FetchSnapshotResponse
-from yakt.raft.statistics import Progress, Statistics
+from yakt.raft.statistics import LogProgress, Statistics
 
 T = TypeVar("T")
 
@@ -158,7 +158,7 @@ class MetadataService(Protocol):
         """
         ...
 
-    def progress(self) -> Progress:
+    def progress(self) -> LogProgress:
         """How far the log has come."""
         ...
 
@@ -170,7 +170,7 @@ class ScramChallenge(msgspec.Struct, frozen=True, gc=False):
     nonce: str
 
 
-class Shared(Generic[T]):
+class SharedResult(Generic[T]):
     """A response that many observers may get. The adapter keeps its bytes in `encodings`, under keys of its own."""
 
     def __init__(self, message: T) -> None:
@@ -181,12 +181,12 @@ class Shared(Generic[T]):
 class Observer(Protocol):
     """An observer that follows the log without being a peer. It sends one request at a time."""
 
-    async def fetch(self, request: FetchRequest) -> Shared[FetchResponse]:
+    async def fetch(self, request: FetchRequest) -> SharedResult[FetchResponse]:
         """Fetch committed record batches. While there is nothing new, the response comes after the time that the
         request allows."""
         ...
 
-    async def fetch_snapshot(self, request: FetchSnapshotRequest) -> Shared[FetchSnapshotResponse]:
+    async def fetch_snapshot(self, request: FetchSnapshotRequest) -> SharedResult[FetchSnapshotResponse]:
         """Fetch a piece of a snapshot file."""
         ...
 

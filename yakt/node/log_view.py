@@ -19,7 +19,7 @@ from yakt.errors import RefusedError
 from yakt.ids import Instant, NodeId
 from yakt.image.access import Viewer
 from yakt.image.image import MetadataImage
-from yakt.logfiles.findings import Finding, doubts_about
+from yakt.logfiles.findings import FileFinding, doubts_about
 from yakt.metadata.answers import Answer, Pairs, Result
 from yakt.metadata.entities import Entity, TopicPartition
 from yakt.metadata.queries import ListFeatures
@@ -37,7 +37,7 @@ from yakt.past.service_store import ServiceStore
 from yakt.past.timeline import Timeline
 from yakt.queries import explain
 from yakt.queries.quorum_outlook import Reports
-from yakt.raft.statistics import Progress
+from yakt.raft.statistics import LogProgress
 
 READER_ID = NodeId(-1)
 """The id of `yakt open` and `yakt follow`."""
@@ -152,14 +152,14 @@ class LogView(ABC):
         return None
 
     @abstractmethod
-    def progress(self) -> Progress:
+    def progress(self) -> LogProgress:
         """How far the log has come."""
 
     def next_record(self, offset: int) -> int:
         """The first offset from this one on whose record can be read."""
         return max(offset, self.store.start_offset)
 
-    def findings(self) -> list[Finding]:
+    def findings(self) -> list[FileFinding]:
         """What is wrong with the log, or with the way in which it is read."""
         return doubts_about(self.present.image)
 

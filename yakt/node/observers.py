@@ -20,7 +20,7 @@ from msgspec.structs import replace
 from yakt import budget
 from yakt.errors import RefusedError
 from yakt.ids import NEVER
-from yakt.node.interface import Shared
+from yakt.node.interface import SharedResult
 from yakt.node.leadership import Leadership
 from yakt.node.places import Places
 from yakt.node.replica.driver import Driver
@@ -74,7 +74,7 @@ class Observers:
                 await leadership.wait_change()
                 self._release_all()
 
-    async def fetch(self, observer: "LogObserver", request: FetchRequest) -> Shared[FetchResponse]:
+    async def fetch(self, observer: "LogObserver", request: FetchRequest) -> SharedResult[FetchResponse]:
         """See `Observer.fetch`."""
         driver = self._driver
         core, now = driver.core, driver.environment.now()
@@ -100,7 +100,7 @@ class Observers:
             await ticket.wait()
         return self.current.get(request, core)
 
-    async def _catch_up(self, observer: "LogObserver", request: FetchRequest) -> Shared[FetchResponse]:
+    async def _catch_up(self, observer: "LogObserver", request: FetchRequest) -> SharedResult[FetchResponse]:
         """Those that were current on this connection need no place: they serve clients, and a burst has left them
         behind. Tools, which have no node id, need none either, and take an empty response for the end of the log."""
         core = self._driver.core
@@ -111,8 +111,8 @@ class Observers:
             return self.behind.get(request, core)
         await budget.wait(budget.FETCHES)
         if not core.is_leader or core.epoch != request.epoch:
-            return Shared(cast(FetchResponse, self._ask_core(request)))
-        return Shared(
+            return SharedResult(cast(FetchResponse, self._ask_core(request)))
+        return SharedResult(
             FetchResponse(
                 core.me.id,
                 core.epoch,
@@ -121,7 +121,7 @@ class Observers:
             )
         )
 
-    async def _redirect(self, observer: "LogObserver", request: FetchRequest) -> Shared[FetchResponse]:
+    async def _redirect(self, observer: "LogObserver", request: FetchRequest) -> SharedResult[FetchResponse]:
         """Name the leader, the point where the logs diverge, or a snapshot. The last of these needs a place."""
         if request.replica is not None and cast(FetchResponse, self._ask_core(request)).snapshot_id is not None:
             with trio.move_on_after(WAIT_MAX_MS / 1000) as waiting:
@@ -132,14 +132,14 @@ class Observers:
             if waiting.cancelled_caught and response.snapshot_id is not None:
                 # No high watermark: the observer would take it to cover records of its own that nobody has compared.
                 response = replace(response, snapshot_id=None, high_watermark=None)
-            return Shared(response)
+            return SharedResult(response)
         await trio.lowlevel.checkpoint()
         await budget.wait(budget.FETCHES)
-        return Shared(cast(FetchResponse, self._ask_core(request)))
+        return SharedResult(cast(FetchResponse, self._ask_core(request)))
 
     async def fetch_snapshot(
         self, observer: "LogObserver", request: FetchSnapshotRequest
-    ) -> Shared[FetchSnapshotResponse]:
+    ) -> SharedResult[FetchSnapshotResponse]:
         """See `Observer.fetch_snapshot`."""
         if request.replica is not None:
             self.places.use(observer)

@@ -31,7 +31,7 @@ from yakt.node.watch import WatchHub
 from yakt.past import log_queries
 from yakt.queries.answer import answer
 from yakt.queries.quorum_outlook import Reports
-from yakt.raft.statistics import Progress
+from yakt.raft.statistics import LogProgress
 
 SLOW_MAX = 1000
 """How many requests may have a task of their own: those that wait, transfer the leadership, or read the past."""
@@ -145,7 +145,7 @@ class ReadService:
         """See `MetadataService.image`."""
         return self.view.present.image
 
-    def progress(self) -> Progress:
+    def progress(self) -> LogProgress:
         """See `MetadataService.progress`."""
         return self.view.progress()
 

@@ -5,7 +5,7 @@ from typing import Any, TypeAlias
 
 from msgspec.structs import replace
 
-from yakt.node.interface import Shared
+from yakt.node.interface import SharedResult
 from yakt.raft.core import RaftCore
 from yakt.raft.messages import Error, FetchRequest, FetchResponse, FetchSnapshotRequest, FetchSnapshotResponse, Message
 
@@ -24,10 +24,10 @@ class SharedResponses:
         """The bytes that are kept."""
         self._ask_core = ask_core
         self._is_used = False
-        self._kept: dict[Hashable, tuple[Shared[Any], int]] = {}
+        self._kept: dict[Hashable, tuple[SharedResult[Any], int]] = {}
         """Responses with their sizes, by what was asked. The one that was made first comes first."""
 
-    def get(self, request: Request, core: RaftCore) -> Shared[Any]:
+    def get(self, request: Request, core: RaftCore) -> SharedResult[Any]:
         """The response to a request that the core has admitted, with the high watermark of this moment."""
         self._is_used, committed = True, core.leader_high_watermark
         if isinstance(request, FetchRequest):
@@ -52,8 +52,8 @@ class SharedResponses:
             return replace(outdated, high_watermark=core.leader_high_watermark)
         return self._ask_core(replace(request, replica=None))  # the core has noted this fetch already
 
-    def _keep(self, key: Hashable, response: FetchResponse | FetchSnapshotResponse) -> Shared[Any]:
-        made, size = Shared(response), _size_of(response)
+    def _keep(self, key: Hashable, response: FetchResponse | FetchSnapshotResponse) -> SharedResult[Any]:
+        made, size = SharedResult(response), _size_of(response)
         self._drop(key)
         if response.error is Error.NONE and (isinstance(response, FetchSnapshotResponse) or not response.snapshot_id):
             self._kept[key] = made, size

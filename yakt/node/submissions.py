@@ -26,8 +26,8 @@ from yakt.node.replica.request_groups import (
     QUERIES,
     SLOW_WRITES,
     WRITES,
-    GroupState,
     ReadGroup,
+    RequestGroupState,
     WriteGroup,
     needs_task,
     next_group,
@@ -203,11 +203,11 @@ class _TurnReads:
     def is_open(self) -> bool:
         """Whether further reads may still join: the confirmation was not asked for yet."""
         group = self.group
-        return group.state is GroupState.QUEUED and self.owner.view.may_join(group)
+        return group.state is RequestGroupState.QUEUED and self.owner.view.may_join(group)
 
     def serve(self, group: ReadGroup) -> None:
         """Answer all from the image as it is now."""
-        group.state = GroupState.ANSWERED
+        group.state = RequestGroupState.ANSWERED
         owner = self.owner
         image = owner.view.present.image
         for submission in self._take_submissions():

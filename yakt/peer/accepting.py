@@ -8,7 +8,7 @@ import trio
 
 from yakt.errors import RemoteProtocolError
 from yakt.logger import logger
-from yakt.peer.addresses import Member
+from yakt.peer.addresses import KnownNode
 from yakt.peer.connection import (
     PeerConnection,
     receive_hello,
@@ -89,7 +89,7 @@ async def _greet(end: LocalEnd, stream: trio.abc.Stream, closing: AsyncExitStack
         if verdict.refusal is Refusal.HISTORY:
             end.meet_stranger(hello)
         if verdict.refusal is Refusal.NONE:
-            member = end.members.setdefault(hello.node_id, Member())
+            member = end.members.setdefault(hello.node_id, KnownNode())
             recognizes = end.meet(member, hello)
         await send_hello(
             stream,

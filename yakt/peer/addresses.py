@@ -25,7 +25,7 @@ TOLD_SIZE_MAX = 2000
 
 
 @attrs.define
-class Member:
+class KnownNode:
     """What is known of one other node, and the connections with it."""
 
     configured: Dial | None = None
@@ -82,18 +82,18 @@ class Member:
         return None
 
 
-class Members(dict[NodeId, Member]):
+class KnownNodes(dict[NodeId, KnownNode]):
     """The nodes that are named, and those that are connected."""
 
     def __init__(self, own_id: NodeId, configured: Mapping[NodeId, Dial]) -> None:
-        super().__init__({node: Member(dial) for node, dial in configured.items()})
+        super().__init__({node: KnownNode(dial) for node, dial in configured.items()})
         self._own_id = own_id
         self._newcomers = Newcomers()
         self._logged: Mapping[NodeId, str] = {}
-        self.start_dialling: Callable[[NodeId, Member], None] | None = None
+        self.start_dialling: Callable[[NodeId, KnownNode], None] | None = None
         """Starts a task that dials a member as long as it is named; None until the links run."""
 
-    def dial_if_named(self, node: NodeId, member: Member) -> None:
+    def dial_if_named(self, node: NodeId, member: KnownNode) -> None:
         """Have a node dialled if it is named, unless a task does that already."""
         if self.start_dialling is not None and member.is_named and not member.is_dialling:
             member.is_dialling = True
@@ -105,7 +105,7 @@ class Members(dict[NodeId, Member]):
         for node in addresses:
             self._newcomers.expect(node, "")  # so that it is not let in again once it has been removed
         for node in {*self, *addresses} - {self._own_id}:
-            member = self.setdefault(node, Member())
+            member = self.setdefault(node, KnownNode())
             if member.logged_address and node not in addresses:
                 member.told_address = ""  # It was removed: what others have said of it is out of date.
             member.logged_address = addresses.get(node, "")
@@ -129,7 +129,7 @@ class Members(dict[NodeId, Member]):
 
         Another node's word counts for one that this node does not know: it may have been added while this one was away.
         """
-        member = self.get(node, Member())
+        member = self.get(node, KnownNode())
         told = member.told_address if member.configured is None else ""
         try:
             security.check(stream, node, member.logged_address or told, self._newcomers.address_of(node))
@@ -142,7 +142,7 @@ class Members(dict[NodeId, Member]):
         """Remember where another node reaches the voters."""
         for other in others:
             if other.node_id != self._own_id and (other.node_id in self or self.has_place):
-                member = self.setdefault(other.node_id, Member())
+                member = self.setdefault(other.node_id, KnownNode())
                 member.told_address = other.address
                 self.dial_if_named(other.node_id, member)
 

@@ -5,7 +5,7 @@ import trio
 from yakt.errors import RemoteProtocolError
 from yakt.ids import NodeId
 from yakt.logger import logger
-from yakt.peer.addresses import Member
+from yakt.peer.addresses import KnownNode
 from yakt.peer.connection import (
     NoHelloError,
     receive_welcome,
@@ -31,7 +31,7 @@ BACK_OFF_REFUSED_S = 0.2
 """The longest wait for a voter whose host is up. It has to hear from its cluster before `RaftConfig.founding_wait`."""
 
 
-async def keep_dialling(end: LocalEnd, node: NodeId, member: Member) -> None:
+async def keep_dialling(end: LocalEnd, node: NodeId, member: KnownNode) -> None:
     """Dial a node again and again. A connection to one that is no longer named goes on until it ends by itself: a
     leader that was removed still answers what was forwarded to it."""
     failures = 0
@@ -52,7 +52,7 @@ async def keep_dialling(end: LocalEnd, node: NodeId, member: Member) -> None:
     end.members.forget_observers()
 
 
-async def _dial_once(end: LocalEnd, node: NodeId, member: Member, dial: Dial) -> None:
+async def _dial_once(end: LocalEnd, node: NodeId, member: KnownNode, dial: Dial) -> None:
     """Dial a member and serve the connection until it ends; afterwards `trouble` says why it ended."""
     stream: trio.abc.Stream | None = None
     member.was_refused = False
@@ -73,7 +73,7 @@ async def _dial_once(end: LocalEnd, node: NodeId, member: Member, dial: Dial) ->
             await trio.aclose_forcefully(stream)
 
 
-async def _reach(end: LocalEnd, node: NodeId, member: Member, dial: Dial) -> tuple[trio.abc.Stream, Welcome]:
+async def _reach(end: LocalEnd, node: NodeId, member: KnownNode, dial: Dial) -> tuple[trio.abc.Stream, Welcome]:
     """Connect and exchange hellos; without TLS too, as long as TLS is optional and does not succeed."""
     if end.security is not None:
         stream = await dial()
@@ -90,7 +90,7 @@ async def _reach(end: LocalEnd, node: NodeId, member: Member, dial: Dial) -> tup
 
 
 async def _introduce(
-    end: LocalEnd, stream: trio.abc.Stream, node: NodeId, member: Member, security: PeerSecurity | None
+    end: LocalEnd, stream: trio.abc.Stream, node: NodeId, member: KnownNode, security: PeerSecurity | None
 ) -> tuple[trio.abc.Stream, Welcome]:
     """Exchange hellos on a connection that was dialled. It is closed if that fails."""
     try:
@@ -113,7 +113,7 @@ async def _introduce(
         raise
 
 
-def _unreachable(end: LocalEnd, node: NodeId, member: Member, why: str) -> None:
+def _unreachable(end: LocalEnd, node: NodeId, member: KnownNode, why: str) -> None:
     # Logged once for each new reason, not at every attempt. Each of its addresses may have a reason of its own.
     member.trouble = why
     if why not in member.logged_troubles and len(member.logged_troubles) < TROUBLES_MAX:
@@ -122,7 +122,7 @@ def _unreachable(end: LocalEnd, node: NodeId, member: Member, why: str) -> None:
 
 
 async def _serve_dialled(
-    end: LocalEnd, stream: trio.abc.Stream, member: Member, welcome: Welcome, protocol: int
+    end: LocalEnd, stream: trio.abc.Stream, member: KnownNode, welcome: Welcome, protocol: int
 ) -> None:
     peer = welcome.identity
     recognizes = end.meet(member, peer)

@@ -25,7 +25,7 @@ import trio
 from yakt.ids import NodeId
 from yakt.peer import codec
 from yakt.peer.accepting import AwaitedHellos, serve_accepted
-from yakt.peer.addresses import Member, Members
+from yakt.peer.addresses import KnownNode, KnownNodes
 from yakt.peer.connection import (
     DEFAULT_LIMITS,
     ConnectionLimits,
@@ -78,7 +78,7 @@ class Links:
 
         `standing` returns the part of this node's hello that changes.
         """
-        self.members = Members(me.node_id, members)
+        self.members = KnownNodes(me.node_id, members)
         self._end = LocalEnd(me, self.members, events, random, limits, security, standing)
 
     def send(self, to: NodeId, message: Message, correlation: int) -> bool:
@@ -114,7 +114,7 @@ class Links:
 
     def disconnect(self, node: NodeId) -> None:
         """Close the connections with a node, so that both exchange new hellos."""
-        member = self.members.get(node, Member())
+        member = self.members.get(node, KnownNode())
         for connection in (member.dialled, member.accepted):
             if connection is not None:
                 connection.close("the two nodes have to exchange new hellos")

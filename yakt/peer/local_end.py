@@ -10,7 +10,7 @@ from yakt.errors import RemoteProtocolError
 from yakt.ids import ZERO_UUID, Instant, NodeId
 from yakt.net.certificates import CertificateTrouble
 from yakt.net.log_limiter import LogLimiter
-from yakt.peer.addresses import Member, Members
+from yakt.peer.addresses import KnownNode, KnownNodes
 from yakt.peer.connection import (
     ConnectionLimits,
     PeerConnection,
@@ -63,7 +63,7 @@ class LocalEnd:
     """What dialling and accepting share. The fields are the arguments of `Links`."""
 
     me: Identity
-    members: Members
+    members: KnownNodes
     events: PeerEvents
     random: Callable[[], float]
     limits: ConnectionLimits
@@ -80,7 +80,7 @@ class LocalEnd:
         if (then or ZERO_UUID) != (now or ZERO_UUID):
             raise RemoteProtocolError("the two nodes have to exchange new hellos")
 
-    def meet(self, member: Member, peer: Identity) -> bool:
+    def meet(self, member: KnownNode, peer: Identity) -> bool:
         """Remember a member's hello; returns whether the member is recognized as a voter."""
         member.known = peer
         recognized = self.events.peer_met(peer)

@@ -38,7 +38,7 @@ _INVITATION = re.compile(r"(, or at once| To [^.]*):$")
 """The end of a line that leads up to a command which changes something."""
 
 
-class Session(Protocol):
+class KnownSession(Protocol):
     """What the leader knows of a broker from its heartbeats."""
 
     @property
@@ -55,7 +55,7 @@ class Sessions(Protocol):
         """By broker, the epoch of a heartbeat that was later than its registration."""
         ...
 
-    def get(self, broker_id: int, epoch: int) -> Session | None: ...
+    def get(self, broker_id: int, epoch: int) -> KnownSession | None: ...
 
     def left_s(self, broker_id: int, epoch: int, now: Instant) -> float:
         """Seconds until the broker's session ends; 0 if it has none."""

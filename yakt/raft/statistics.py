@@ -62,7 +62,7 @@ class Verdicts(msgspec.Struct, frozen=True, kw_only=True):
     gave_way_in: Epoch | None = None  # the last epoch in which this node resigned because its disk was slow
 
 
-class Progress(msgspec.Struct, frozen=True, kw_only=True):
+class LogProgress(msgspec.Struct, frozen=True, kw_only=True):
     """How far a log has come. Whoever only reads its files knows that too."""
 
     now: Instant
@@ -74,7 +74,7 @@ class Progress(msgspec.Struct, frozen=True, kw_only=True):
     voters: tuple[ReplicaStatistics, ...]
 
 
-class Statistics(Progress, frozen=True, kw_only=True):
+class Statistics(LogProgress, frozen=True, kw_only=True):
     """A replica's own view. Only the leader knows the state of the other voters, and the observers."""
 
     me: ReplicaKey

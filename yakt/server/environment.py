@@ -99,6 +99,6 @@ class ServerEnvironment:
         return self.links.members.certificate_refusal(node)
 
     def expect_peer(self, node: NodeId, address: str) -> None:
-        """See `Members.expect`."""
+        """See `KnownNodes.expect`."""
         assert self.links is not None
         self.links.members.expect(node, address)

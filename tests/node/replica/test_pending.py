@@ -4,13 +4,13 @@ import pytest
 
 from yakt.ids import Epoch, Instant
 from yakt.node.replica.pending import PendingGroups
-from yakt.node.replica.request_groups import GroupState, ReadGroup, RequestGroup, WriteGroup
+from yakt.node.replica.request_groups import ReadGroup, RequestGroup, RequestGroupState, WriteGroup
 from yakt.raft.quorum import ReadTickets
 
 
 def writes(epoch: int = 1, ticket: int = 0) -> WriteGroup:
     """A decided group; with a ticket, one that must be confirmed."""
-    state = GroupState.UNCONFIRMED if ticket else GroupState.DECIDED
+    state = RequestGroupState.UNCONFIRMED if ticket else RequestGroupState.DECIDED
     return WriteGroup((), Instant(0.0), lambda results: None, epoch=Epoch(epoch), ticket=ticket, state=state)
 
 
@@ -89,7 +89,7 @@ def test_unconfirmed_writes_wait_for_their_offset_and_their_ticket(
     tickets.confirmed = group.ticket
     pending.confirm(5)
     assert ready(pending, 5) == [group]
-    assert group.state is GroupState.DECIDED
+    assert group.state is RequestGroupState.DECIDED
     assert [*pending] == [newer]
 
 
@@ -113,7 +113,7 @@ def test_a_group_answered_while_it_waited_for_its_ticket_is_skipped(
     tickets.asked = tickets.confirmed = group.ticket
     pending.confirm(5)
     assert ready(pending, 5) == []
-    assert group.state is GroupState.ANSWERED
+    assert group.state is RequestGroupState.ANSWERED
 
 
 def test_writes_of_an_earlier_epoch_past_the_applied_offset_are_lost(pending: PendingGroups) -> None:

@@ -16,7 +16,7 @@ from yakt.batch import RecordBatch, UnknownControl
 from yakt.errors import RefusedError
 from yakt.ids import Epoch, Offset, Uuid
 from yakt.logfiles.files import LogFileError, UnreadableError
-from yakt.logfiles.state import LogState, load_image, open_state
+from yakt.logfiles.state import StateOfFiles, load_image, open_state
 from yakt.metadata import records as r
 from yakt.metadata.codec import encode, encode_version
 from yakt.ops.open.node import build_reader
@@ -44,7 +44,7 @@ async def reading(path: Path) -> AsyncIterator[Ask]:
             nursery.cancel_scope.cancel()
 
 
-def opened(path: Path) -> LogState:
+def opened(path: Path) -> StateOfFiles:
     with ExitStack() as closing:
         return open_state(path, closing)
 

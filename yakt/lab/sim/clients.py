@@ -12,7 +12,7 @@ from yakt.lab.sim.client_history import ClientHistory
 from yakt.lab.sim.histories import Histories
 from yakt.lab.sim.node import SimulatedNode
 from yakt.lab.sim.parameters import Parameters
-from yakt.lab.sim.requests import ClientRead, ClientWrites, Committed, WriteResult
+from yakt.lab.sim.requests import ClientRead, ClientWrites, CommittedWrite, WriteResult
 from yakt.lab.sim.scheduler import Scheduler
 from yakt.lab.sim.state_machine import WriteId
 
@@ -170,7 +170,7 @@ class Writer(SimulatedClient):
         leader_id: NodeId | None,
     ) -> None:
         for write, result in zip(writes, results, strict=True):
-            if isinstance(result, Committed):
+            if isinstance(result, CommittedWrite):
                 self._open.pop(write, None)
             elif not result.maybe_applied:
                 if write in self._open:

@@ -17,7 +17,7 @@ from yakt.lab.sim.disk import SimulatedDisk, StoredSnapshot
 from yakt.lab.sim.histories import Histories
 from yakt.lab.sim.node import SimulatedNode, VoterChange
 from yakt.lab.sim.parameters import Parameters
-from yakt.lab.sim.requests import ClientRead, ClientWrites, Committed, Refused
+from yakt.lab.sim.requests import ClientRead, ClientWrites, CommittedWrite, Refused
 from yakt.lab.sim.scheduler import Scheduler
 from yakt.lab.sim.state_machine import StateMachine, WriteId
 from yakt.ops.backup.restored_state import RestoredState
@@ -401,7 +401,7 @@ class CoreNode(SimulatedNode):
 
     def _acknowledge(self, writes: ClientWrites, offset: Offset) -> None:
         self.acknowledge(writes.ids[0], offset, writes)
-        writes.respond([Committed(offset)], self.id)
+        writes.respond([CommittedWrite(offset)], self.id)
 
     def _answer_reads(self) -> None:
         applied_end = self.state_machine.applied_end

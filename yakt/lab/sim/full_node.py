@@ -20,7 +20,7 @@ from yakt.lab.sim import network
 from yakt.lab.sim.disk import SimulatedDisk, StoredSnapshot
 from yakt.lab.sim.node import CLUSTER_ID, START_MS, SimulatedNode, VoterChange
 from yakt.lab.sim.node_storage import batches_of
-from yakt.lab.sim.requests import ClientRead, ClientWrites, Committed, Refused, WriteResult
+from yakt.lab.sim.requests import ClientRead, ClientWrites, CommittedWrite, Refused, WriteResult
 from yakt.lab.sim.state_machine import WriteId
 from yakt.metadata.acls import ALL, ALLOW, LITERAL, TOPIC_TYPE, Acl
 from yakt.metadata.answers import Answer, Result
@@ -349,7 +349,7 @@ class FullNode(SimulatedNode):
             return Refused(result.maybe)
         offset = Offset(result.pairs["offset"])  # type: ignore[arg-type]
         self.acknowledge(write, offset, writes)
-        return Committed(offset)
+        return CommittedWrite(offset)
 
     def submit_read(self, read: ClientRead) -> None:
         if not self.can_run_now(self.submit_read, read):

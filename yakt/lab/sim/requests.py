@@ -11,7 +11,7 @@ from yakt.lab.sim.state_machine import WriteId
 
 
 @attrs.frozen
-class Committed:
+class CommittedWrite:
     """A write was committed at this offset."""
 
     offset: Offset
@@ -24,7 +24,7 @@ class Refused:
     maybe_applied: bool
 
 
-WriteResult: TypeAlias = Committed | Refused
+WriteResult: TypeAlias = CommittedWrite | Refused
 
 
 @attrs.frozen

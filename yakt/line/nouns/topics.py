@@ -3,7 +3,7 @@
 from collections.abc import Mapping
 
 from yakt.errors import RefusedError
-from yakt.line.arguments import INT32_MAX, REPLICAS_MAX, Assignment, Boolean, Integer, KeysError, Text
+from yakt.line.arguments import INT32_MAX, REPLICAS_MAX, Boolean, Integer, KeysError, ReplicaAssignment, Text
 from yakt.line.common_options import FULL
 from yakt.line.nouns.common_arguments import TOPIC_NAME
 from yakt.line.registry import CommandSpec, Example, FreeOptions, Option
@@ -51,7 +51,9 @@ TOPICS = (
                 text="the number of replicas of each partition (default: from the configuration)",
             ),
             Option(
-                key="assignment", type=Assignment(), text="the replicas of each partition, the preferred leader first"
+                key="assignment",
+                type=ReplicaAssignment(),
+                text="the replicas of each partition, the preferred leader first",
             ),
         ),
         free=FreeOptions(

@@ -32,7 +32,7 @@ from yakt.node.replica.forwarding import Forwarding
 from yakt.node.replica.loader import Loader
 from yakt.node.replica.pending import PendingGroups
 from yakt.node.replica.proposals import Proposals
-from yakt.node.replica.request_groups import GroupState, ReadGroup, RequestGroup, WriteGroup
+from yakt.node.replica.request_groups import ReadGroup, RequestGroup, RequestGroupState, WriteGroup
 from yakt.node.replica.write_queue import WriteQueue
 from yakt.raft import effects as do
 from yakt.raft import events
@@ -62,8 +62,8 @@ class FlushState(Enum):
 
 # An Enum's members are slow to look up, and these are compared for every command.
 FLUSHED, APPENDED, FLUSHING, FLUSHING_OLDER = FlushState
-DECIDED, UNCONFIRMED, ANSWERED = GroupState.DECIDED, GroupState.UNCONFIRMED, GroupState.ANSWERED
-DECIDING = GroupState.DECIDING
+DECIDED, UNCONFIRMED, ANSWERED = RequestGroupState.DECIDED, RequestGroupState.UNCONFIRMED, RequestGroupState.ANSWERED
+DECIDING = RequestGroupState.DECIDING
 
 
 class Driver:
@@ -597,7 +597,7 @@ class Driver:
             if group.deadline > now:
                 self._watch_deadline(group)
                 continue
-            if type(group) is WriteGroup and group.state is not GroupState.QUEUED:
+            if type(group) is WriteGroup and group.state is not RequestGroupState.QUEUED:
                 refusal = timed_out(maybe=True, message="not committed in time")
             elif self.leader_id is None:
                 refusal = no_leader()

@@ -13,7 +13,7 @@ from yakt.ids import Epoch, Instant, NodeId
 from yakt.metadata.answers import Result
 from yakt.node.errors import timed_out
 from yakt.node.replica.environment import CannotForwardError, Environment
-from yakt.node.replica.request_groups import GroupState, WriteGroup
+from yakt.node.replica.request_groups import RequestGroupState, WriteGroup
 from yakt.node.replica.write_queue import WriteQueue
 
 RETRY_S = 0.02
@@ -57,7 +57,7 @@ class Forwarding:
         queue, unsent = self._queue, list[WriteGroup]()
         while queue.groups:
             group = queue.pop()
-            if group.state is GroupState.ANSWERED:
+            if group.state is RequestGroupState.ANSWERED:
                 continue
             if group.on_decided is not None or not all(request.may_be_forwarded for request in group.requests):
                 self._refuse(group, leader)
@@ -73,7 +73,7 @@ class Forwarding:
         if group.on_decided is None:
             group.finish(group.results)
         else:
-            group.state = GroupState.ANSWERED
+            group.state = RequestGroupState.ANSWERED
             group.on_decided(group)
 
     def _send(self, leader: NodeId, group: WriteGroup) -> bool:
@@ -88,8 +88,8 @@ class Forwarding:
             self._split(group, 1)
             group.finish([exc.outcome])
             return True
-        was_lost = group.state is GroupState.QUEUED_AGAIN
-        group.state = GroupState.FORWARDED_AGAIN if was_lost else GroupState.FORWARDED
+        was_lost = group.state is RequestGroupState.QUEUED_AGAIN
+        group.state = RequestGroupState.FORWARDED_AGAIN if was_lost else RequestGroupState.FORWARDED
         self._sent[correlation] = (leader, group)
         return True
 
@@ -114,12 +114,12 @@ class Forwarding:
     ) -> WriteGroup | None:
         """The leader's answer. Returns the group if it is decided now; None if it is not wanted or was queued again."""
         _, group = self._sent.pop(correlation, (None, None))
-        if group is None or group.state is GroupState.ANSWERED:
+        if group is None or group.state is RequestGroupState.ANSWERED:
             return None
-        was_lost = group.state is GroupState.FORWARDED_AGAIN
+        was_lost = group.state is RequestGroupState.FORWARDED_AGAIN
         if any(isinstance(result, NotLeaderError) for result in results) and not any(ends):
             self.retry_at = Instant(self._environment.now() + RETRY_S)
-            group.state = GroupState.QUEUED_AGAIN if was_lost else GroupState.QUEUED
+            group.state = RequestGroupState.QUEUED_AGAIN if was_lost else RequestGroupState.QUEUED
             self._queue.append(group)
             return None
         if was_lost:
@@ -130,7 +130,7 @@ class Forwarding:
             ]
         group.results, group.ends, group.epoch = list(results), list(ends), epoch
         group.wait_end = max(ends, default=0)
-        group.state = GroupState.DECIDED
+        group.state = RequestGroupState.DECIDED
         return group
 
     def give_up(self, is_lost: Callable[[NodeId], bool]) -> None:
@@ -138,12 +138,12 @@ class Forwarding:
         for correlation, (to, group) in list(self._sent.items()):
             if is_lost(to):
                 del self._sent[correlation]
-                if group.state is not GroupState.ANSWERED:
+                if group.state is not RequestGroupState.ANSWERED:
                     self._repeat_or_answer(group)
 
     def _repeat_or_answer(self, group: WriteGroup) -> None:
         if all(request.origin.request for request in group.requests):
-            group.state = GroupState.QUEUED_AGAIN
+            group.state = RequestGroupState.QUEUED_AGAIN
             self._queue.append(group)
         else:
             refusal = timed_out(maybe=True, message="the leader was lost before it answered")
@@ -152,7 +152,9 @@ class Forwarding:
     def forget_answered(self) -> None:
         """Drop the groups whose time was over while they were at the leader."""
         self._sent = {
-            correlation: entry for correlation, entry in self._sent.items() if entry[1].state is not GroupState.ANSWERED
+            correlation: entry
+            for correlation, entry in self._sent.items()
+            if entry[1].state is not RequestGroupState.ANSWERED
         }
 
 

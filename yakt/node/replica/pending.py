@@ -12,10 +12,10 @@ from collections import deque
 from collections.abc import Callable, Iterator
 
 from yakt.ids import Epoch
-from yakt.node.replica.request_groups import GroupState, ReadGroup, RequestGroup, WriteGroup
+from yakt.node.replica.request_groups import ReadGroup, RequestGroup, RequestGroupState, WriteGroup
 from yakt.raft.quorum import ReadTickets
 
-UNCONFIRMED, DECIDED, ANSWERED = GroupState.UNCONFIRMED, GroupState.DECIDED, GroupState.ANSWERED
+UNCONFIRMED, DECIDED, ANSWERED = RequestGroupState.UNCONFIRMED, RequestGroupState.DECIDED, RequestGroupState.ANSWERED
 
 
 class PendingGroups:

@@ -40,7 +40,7 @@ SLOW_WRITES = WRITES & commands_that(lambda properties: properties.is_slow)
 _CHEAP_WRITES = WRITES - SLOW_WRITES - commands_that(lambda properties: properties.is_costly)
 
 
-class GroupState(Enum):
+class RequestGroupState(Enum):
     """How far a group has come; the module's docstring has a picture."""
 
     QUEUED = auto()
@@ -83,7 +83,7 @@ class WriteGroup(msgspec.Struct, eq=False):
     wait_end: int = 0
     ticket: int = 0
     """In state UNCONFIRMED, the read ticket whose confirmation the answer waits for."""
-    state: GroupState = GroupState.QUEUED
+    state: RequestGroupState = RequestGroupState.QUEUED
     queued_at: float = 0.0
     """When this node got it."""
 
@@ -105,7 +105,7 @@ class ReadGroup(msgspec.Struct, eq=False):
     ticket: int = 0
     """As in a WriteGroup."""
     wait_end: int = 0
-    state: GroupState = GroupState.QUEUED
+    state: RequestGroupState = RequestGroupState.QUEUED
 
     def finish(self, results: Sequence[Result]) -> None:
         """Deliver the results, unless the group was answered before (its time was over)."""
@@ -117,7 +117,7 @@ class ReadGroup(msgspec.Struct, eq=False):
 RequestGroup: TypeAlias = WriteGroup | ReadGroup
 
 # An Enum's members are slow to look up, and these are compared for every command.
-ANSWERED = GroupState.ANSWERED
+ANSWERED = RequestGroupState.ANSWERED
 
 
 def next_group(requests: Sequence[Request], start: int, oldest: int = 0) -> tuple[Way, int]:

@@ -15,7 +15,7 @@ from yakt.image.image import MetadataImage
 from yakt.image.unsupported_features import feature_levels, obstacles_in, unsupported_features
 from yakt.logfiles.files import LogFileError
 from yakt.logfiles.held_files import hold_alone, hold_files
-from yakt.logfiles.state import LogState, load_snapshot, whole_state
+from yakt.logfiles.state import StateOfFiles, load_snapshot, whole_state
 from yakt.logfiles.stretches import NORMAL
 from yakt.metadata.answers import Answer
 from yakt.metadata.queries import ShowSummary
@@ -92,7 +92,7 @@ def read_backup(path: Path) -> Backup:
     )
 
 
-def _of_directory(path: Path, state: LogState) -> Backup:
+def _of_directory(path: Path, state: StateOfFiles) -> Backup:
     image, notes = state.image, [finding.text for finding in state.findings]
     if not image.end_offset or not len(image.features):
         raise LogFileError(f"{path}: its log has no metadata yet: take the directory of another broker or node")

@@ -149,7 +149,7 @@ async def _look(connection: Connection, cluster_id: str, restored: OffsetAndEpoc
         if VOTE_KEY not in connection.offered_keys:
             return Answered(None, epoch, takes_votes=False)
         if leader_id >= 0:
-            leader = requests.Leader(connection, cluster_id, NodeId(leader_id), Epoch(epoch))
+            leader = requests.KafkaLeader(connection, cluster_id, NodeId(leader_id), Epoch(epoch))
             is_later = epoch >= restored.epoch
             return Answered(leader_id, epoch, is_later and await leader.fetch_snapshot(restored, 0, 1) is not None)
         if trio.current_time() >= until:

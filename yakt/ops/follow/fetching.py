@@ -16,7 +16,7 @@ from yakt.errors import YaktError
 from yakt.ids import Epoch, NodeId, Offset, OffsetAndEpoch
 from yakt.kafka.client import KafkaError
 from yakt.kafka.messages.fetch import FetchPartitionResult
-from yakt.ops.follow.requests import PAST_THE_END, Leader, batches_of, offered_snapshot
+from yakt.ops.follow.requests import PAST_THE_END, KafkaLeader, batches_of, offered_snapshot
 from yakt.raft.messages import FetchRequest, FetchResponse
 from yakt.storage.store import Store
 from yakt.wire.batch import seal_control, timestamp_ms
@@ -26,7 +26,7 @@ class ContradictionError(YaktError):
     """Kafka's log lacks records that it had committed: the cluster was restored, or formatted again."""
 
 
-async def check_history(leader: Leader, store: Store, high_watermark: Offset, epoch: Epoch) -> None:
+async def check_history(leader: KafkaLeader, store: Store, high_watermark: Offset, epoch: Epoch) -> None:
     """Compare the last batch that both sides have committed. `high_watermark` and `epoch` are this node's.
 
     Raises ContradictionError and KafkaError.
@@ -45,7 +45,7 @@ async def check_history(leader: Leader, store: Store, high_watermark: Offset, ep
 class Fetcher:
     """Fetches from one leader, whose history was checked."""
 
-    leader: Leader
+    leader: KafkaLeader
     _has_tried_oldest: bool = False
     """The oldest snapshot is the next that Kafka deletes, so a second attempt takes the newest."""
 

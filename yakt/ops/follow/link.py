@@ -25,7 +25,7 @@ from yakt.node.replica.request_groups import WriteGroup
 from yakt.ops.follow import directory
 from yakt.ops.follow.fetching import ContradictionError, Fetcher, check_history
 from yakt.ops.follow.quorum_rows import quorum_answer
-from yakt.ops.follow.requests import Leader
+from yakt.ops.follow.requests import KafkaLeader
 from yakt.ops.follow.search import LeaderSearch
 from yakt.raft import events, messages
 from yakt.storage.store import Store
@@ -79,7 +79,7 @@ class KafkaLink:
         self._data = data
         self._fetches = _LastRequest[messages.FetchRequest | messages.FetchSnapshotRequest]()
         self._reads = _LastRequest[messages.ReadIndexRequest]()
-        self._leader: Leader | None = None
+        self._leader: KafkaLeader | None = None
         self.trouble: str | None = None
         """Why Kafka cannot be followed now."""
         self._fetched_at = trio.current_time()
@@ -118,7 +118,7 @@ class KafkaLink:
     async def _follow(self, address: Address, leader_id: NodeId, epoch: Epoch) -> None:
         settings, cluster_id, core = self._search.settings, self._search.cluster_id, self._driver.core
         async with connect(address, settings) as first, connect(address, settings) as second:
-            leader = Leader(first, cluster_id, leader_id, epoch)
+            leader = KafkaLeader(first, cluster_id, leader_id, epoch)
             await check_history(leader, self._store, core.high_watermark, core.epoch)
             self._check_epoch(leader)
             first.on_bytes = lambda: self._tell(events.BytesArrived(leader_id))
@@ -133,12 +133,12 @@ class KafkaLink:
             try:
                 async with trio.open_nursery() as nursery:
                     nursery.start_soon(self._fetch, leader)
-                    nursery.start_soon(self._confirm_reads, Leader(second, cluster_id, leader_id, epoch))
+                    nursery.start_soon(self._confirm_reads, KafkaLeader(second, cluster_id, leader_id, epoch))
                     nursery.start_soon(self.describe)
             finally:
                 self._leader = None
 
-    def _check_epoch(self, leader: Leader) -> None:
+    def _check_epoch(self, leader: KafkaLeader) -> None:
         core, now = self._driver.core, trio.current_time()
         if leader.epoch == core.epoch and core.leader_id not in (None, leader.id):
             raise ContradictionError(
@@ -157,7 +157,7 @@ class KafkaLink:
         self._driver.take(event)
         self._driver.end_turn()
 
-    async def _fetch(self, leader: Leader) -> None:
+    async def _fetch(self, leader: KafkaLeader) -> None:
         fetcher, core = Fetcher(leader), self._driver.core
         while True:
             to, request, correlation = await self._fetches.take()
@@ -175,7 +175,7 @@ class KafkaLink:
                 raise ContradictionError(f"it lacks records below offset {core.high_watermark}")
             self._fetched_at, self._pause_s, self.trouble = trio.current_time(), PAUSE_MIN_S, None
 
-    async def _download(self, leader: Leader, request: messages.FetchSnapshotRequest) -> messages.Message:
+    async def _download(self, leader: KafkaLeader, request: messages.FetchSnapshotRequest) -> messages.Message:
         part = await leader.fetch_snapshot(request.snapshot_id, request.position, request.max_bytes)
         if part is None:
             gone = messages.Error.SNAPSHOT_NOT_FOUND
@@ -198,7 +198,7 @@ class KafkaLink:
             data=part.unaligned_records,
         )
 
-    async def _confirm_reads(self, leader: Leader) -> None:
+    async def _confirm_reads(self, leader: KafkaLeader) -> None:
         while True:
             taken = None
             with trio.move_on_after(IDLE_S):
@@ -223,7 +223,7 @@ class KafkaLink:
             self.describe_trouble = f"Kafka's leader has not described its quorum within {DESCRIBE_S:g} s"
         return None if self.describe_trouble else self._description
 
-    async def _ask_description(self, leader: Leader) -> None:
+    async def _ask_description(self, leader: KafkaLeader) -> None:
         began, pause_s = trio.current_time(), DESCRIBED_S
         try:
             async with connect(leader.connection.address, self._search.settings) as connection:

@@ -21,7 +21,7 @@ from yakt.node.snapshots import Snapshots
 from yakt.ops.follow import directory
 from yakt.ops.follow.fetching import ContradictionError
 from yakt.ops.follow.link import KafkaLink
-from yakt.ops.follow.requests import Leader
+from yakt.ops.follow.requests import KafkaLeader
 from yakt.ops.follow.search import LeaderSearch
 from yakt.ops.follow.view import FollowerView
 from yakt.past.history import History
@@ -82,7 +82,7 @@ async def _cluster_id(data: Path, search: LeaderSearch, stop: trio.Event) -> str
         found = search.cluster_id
         if found is None:
             async with connect(address, search.settings) as connection:
-                found = await Leader(connection, None, leader_id, epoch).find_cluster_id()
+                found = await KafkaLeader(connection, None, leader_id, epoch).find_cluster_id()
         nursery.cancel_scope.cancel()
     return found
 

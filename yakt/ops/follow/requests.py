@@ -31,7 +31,7 @@ class OtherClusterError(KafkaRefusalError):
 
 
 @attrs.frozen
-class Leader:
+class KafkaLeader:
     """A connection to the controller that leads `epoch`. Its methods raise KafkaError, also if it no longer leads."""
 
     connection: Connection

@@ -14,7 +14,7 @@ from yakt.kafka.client import ClientSettings, Connection, KafkaError, KafkaRefus
 from yakt.kafka.messages.fetch import FetchPartition
 from yakt.net.address import Address
 from yakt.ops.follow import requests
-from yakt.ops.follow.requests import PAST_THE_END, Leader
+from yakt.ops.follow.requests import PAST_THE_END, KafkaLeader
 
 ELECTION_S = 6.0
 """For so long one search keeps asking a controller that does not lead."""
@@ -76,7 +76,7 @@ class LeaderSearch:
             + ("" if worst is None else f"; {worst}")
         )
 
-    async def _look(self, connection: Connection) -> Leader | None:
+    async def _look(self, connection: Connection) -> KafkaLeader | None:
         """The controller at the other end, if it leads and knows what is committed."""
         result, address = await requests.fetch(connection, self.cluster_id, FetchPartition(0, 0, PAST_THE_END, 0))
         if address is not None:
@@ -89,4 +89,4 @@ class LeaderSearch:
         result, _ = await requests.fetch(connection, self.cluster_id, FetchPartition(0, epoch, PAST_THE_END, epoch))
         if result.error_code or result.high_watermark < 0:
             return None
-        return Leader(connection, self.cluster_id, leader_id, epoch)
+        return KafkaLeader(connection, self.cluster_id, leader_id, epoch)

@@ -4,7 +4,7 @@ from collections.abc import Callable
 
 import attrs
 
-from yakt.logfiles.findings import Finding
+from yakt.logfiles.findings import FileFinding
 from yakt.metadata.answers import Answer
 from yakt.node.replica_view import ReplicaView
 from yakt.ops.follow.link import KafkaLink
@@ -29,11 +29,11 @@ class FollowerView(ReplicaView):
         described = await self.link.describe()
         return None if described is None else voter_reports(described.rows)
 
-    def findings(self) -> list[Finding]:
+    def findings(self) -> list[FileFinding]:
         """A lost link does the state no harm: no read is confirmed meanwhile."""
         trouble = self.link.trouble or self.link.describe_trouble
-        lost = [] if trouble is None else [Finding(trouble, "none")]
-        return [*lost, *super().findings(), *(Finding(text, "none") for text in self.own_troubles())]
+        lost = [] if trouble is None else [FileFinding(trouble, "none")]
+        return [*lost, *super().findings(), *(FileFinding(text, "none") for text in self.own_troubles())]
 
     async def show_quorum(self) -> Answer:
         return await self.link.describe() or await super().show_quorum()

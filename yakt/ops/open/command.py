@@ -25,7 +25,7 @@ from yakt.client.exit_status import DONE, USAGE
 from yakt.client.output import Progress, complain
 from yakt.errors import YaktError
 from yakt.logfiles.findings import doubts_about
-from yakt.logfiles.state import LogState, open_state
+from yakt.logfiles.state import StateOfFiles, open_state
 from yakt.logfiles.streams import input_path
 from yakt.logger import logger
 from yakt.metadata.printable import printable
@@ -136,7 +136,7 @@ def _client(words: Sequence[str], *, as_json: bool) -> Callable[[str], int]:
     return lambda server: one_shot.run([words[0], "--server", server, *options, *words[1:]])
 
 
-def _load(path: Path, closing: ExitStack) -> LogState:
+def _load(path: Path, closing: ExitStack) -> StateOfFiles:
     progress, shown_at = Progress(), time.monotonic()
 
     def report(what: str, share: float) -> None:
@@ -173,7 +173,7 @@ async def _serve(path: Path, line: Address, http: Address | None, closing: ExitS
 
 
 @contextmanager
-def _serving_in_thread(opened: LogState, path: Path) -> Iterator[Address]:
+def _serving_in_thread(opened: StateOfFiles, path: Path) -> Iterator[Address]:
     """The address of a node that serves until the block ends. Raises what has ended the node before that."""
     started: Future[tuple[Address, Callable[[], None]]] = Future()
     ended: Future[None] = Future()

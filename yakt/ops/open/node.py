@@ -9,8 +9,8 @@ from yakt import __version__
 from yakt.config.settings import Config
 from yakt.ids import Epoch, NodeId, format_uuid
 from yakt.logfiles.files import as_text
-from yakt.logfiles.findings import Finding
-from yakt.logfiles.state import LogState
+from yakt.logfiles.findings import FileFinding
+from yakt.logfiles.state import StateOfFiles
 from yakt.metadata.answers import Answer, Pairs, Row
 from yakt.metadata.errors import bad_argument
 from yakt.metadata.request import Options
@@ -21,7 +21,7 @@ from yakt.node.reads import ReadService
 from yakt.node.replica.request_groups import ReadGroup
 from yakt.node.snapshots import SnapshotsOnRequest
 from yakt.past.between_snapshots import HeldHistory
-from yakt.raft.statistics import Progress, ReplicaStatistics
+from yakt.raft.statistics import LogProgress, ReplicaStatistics
 from yakt.server import reading
 from yakt.server.listeners import OpenListener
 
@@ -30,7 +30,7 @@ from yakt.server.listeners import OpenListener
 class FilesView(LogView):
     """Answers from what was opened."""
 
-    opened: LogState
+    opened: StateOfFiles
 
     def submit_reads(self, group: ReadGroup, options: Options) -> None:
         end = self.present.end_offset
@@ -49,8 +49,8 @@ class FilesView(LogView):
     def next_record(self, offset: int) -> int:
         return self.opened.store.next_record(offset)
 
-    def progress(self) -> Progress:
-        return Progress(
+    def progress(self) -> LogProgress:
+        return LogProgress(
             now=self.now(),
             role="unattached",
             epoch=Epoch(self.present.image.epoch),
@@ -60,7 +60,7 @@ class FilesView(LogView):
             voters=tuple(ReplicaStatistics(NodeId(one), None, None, None, None) for one in self.voter_ids() or ()),
         )
 
-    def findings(self) -> list[Finding]:
+    def findings(self) -> list[FileFinding]:
         return [*self.opened.findings, *super().findings()]
 
     async def show_quorum(self) -> Answer:
@@ -94,7 +94,7 @@ class FilesView(LogView):
         return Answer(pairs, rows)
 
 
-def build_reader(opened: LogState, nursery: trio.Nursery) -> ReadService:
+def build_reader(opened: StateOfFiles, nursery: trio.Nursery) -> ReadService:
     """The service that answers from what was opened."""
     store = opened.store
     view = FilesView(
@@ -113,7 +113,7 @@ def build_reader(opened: LogState, nursery: trio.Nursery) -> ReadService:
 
 
 async def serve(
-    opened: LogState, config: Config, listeners: Mapping[str, OpenListener], stop: trio.Event, *, announce: bool
+    opened: StateOfFiles, config: Config, listeners: Mapping[str, OpenListener], stop: trio.Event, *, announce: bool
 ) -> None:
     """Serve clients until `stop`."""
     async with trio.open_nursery() as nursery:
