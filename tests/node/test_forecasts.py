@@ -109,15 +109,24 @@ async def test_without_a_leader_it_waits_no_longer_than_other_reads(
     began = trio.current_time()
     assert (await client.text("WHATIF EACH broker")).startswith("ERR NO_LEADER")
     assert trio.current_time() - began < 6
-    assert "no leader is known here" in await client.text("WHATIF EACH broker read=local")
+    assert "no leader confirms" in await client.text("WHATIF EACH broker read=local")
 
 
-async def test_a_node_that_is_cut_off_calls_nothing_safe(client: Client, monkeypatch: pytest.MonkeyPatch) -> None:
-    assert (await client.text("WHATIF DOWN brokers=[12] read=local")).startswith("OK safe=true")
-    monkeypatch.setattr(type(client.service.view), "leader_id", None)
-    reply = await client.text("WHATIF DOWN brokers=[12] read=local")
+async def test_a_node_that_is_cut_off_calls_nothing_safe(
+    nursery: trio.Nursery, autojump_clock: trio.testing.MockClock
+) -> None:
+    cluster = Cluster(size=3)
+    leader = cluster.elect()
+    written = leader.write("BROKER REGISTER 11 host=b port=1 session=600000 alive=true")
+    cluster.settle()
+    assert written.text.startswith("OK")
+    cluster.run(1)
+    autojump_clock.jump(cluster.time)
+    cluster.clock = trio.current_time  # From here on, no message is delivered.
+    client = make_client(cluster.others(leader)[0], nursery)
+    reply = await client.text("WHATIF DOWN brokers=[11] read=local")
     assert reply.startswith("OK safe=false")
-    assert 'reasons=["no leader is known here' in reply
+    assert 'reasons=["no leader confirms this state' in reply
 
 
 async def test_a_topic_with_one_replica_can_be_left_out(client: Client) -> None:

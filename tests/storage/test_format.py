@@ -210,3 +210,7 @@ def test_kafkas_files_are_written_back_unchanged(kafka_logs: Path) -> None:
         fmt.parse_meta_properties((directory.parent / "meta.properties").read_bytes())
         checked += 1
     assert checked == 5
+
+
+def test_a_byte_order_mark_does_not_hide_the_first_property() -> None:
+    assert fmt.parse_meta_properties("cluster.id=a\nnode.id=1\nversion=1\n".encode("utf-8-sig")).cluster_id == "a"

@@ -17,6 +17,7 @@ from yakt.queries import what_if
 from yakt.queries.quorum_outlook import Outlook, Reports, survey
 from yakt.queries.what_if import Circumstances, Forecast, Question
 
+CONFIRM_MS = 1000
 KEPT_MAX = 4
 """How many forecasts are kept. One with 100,000 harmed partitions takes some 10 MB."""
 
@@ -40,31 +41,35 @@ class Forecasts:
         if options.timeout_ms == DEFAULT_OPTIONS.timeout_ms + WHAT_IF_MS:  # that time is not for waiting for a leader
             options = msgspec.structs.replace(options, timeout_ms=DEFAULT_OPTIONS.timeout_ms)
         await view.confirm(options)
+        is_confirmed = (options.read == "fresh" and options.min_offset is None) or await self._is_confirmed()
         # Leaving out a topic that the viewer may not see would tell whether it exists.
         visible = tuple(filter(viewer.sees_topic, question.except_topics))
         whole = msgspec.structs.replace(question, limit=0, after=None, except_topics=visible)
         async with self._turn:
             offset = view.history.offset_of(options.at_offset, "at")
             is_present = view.is_live and offset >= view.present.end_offset
+            doubts = [finding.text for finding in view.findings() if finding.harm != "none"]
+            if is_present and not is_confirmed:
+                doubts.append("no leader confirms this state, so it may be out of date: HEALTH says why")
             try:
                 forecast, quorum, skipped = await self._find(whole, offset)
             except RefusedError as refusal:
-                if doubts := self._doubts(is_present=is_present):
+                if doubts:
                     refusal.details = {**refusal.details, "reasons": doubts}
                 raise
         if is_present:  # The leader is asked last, because a forecast can take long.
             reports = await self._voter_reports()
             quorum = survey(view.present.image, view.voter_ids(), reports, is_present=True)
-        known = Circumstances(
-            offset, quorum, view.present.image.skipped or skipped, self._doubts(is_present=is_present)
-        )
+        known = Circumstances(offset, quorum, view.present.image.skipped or skipped, doubts)
         return what_if.answer(forecast, question, known, viewer)
 
-    def _doubts(self, *, is_present: bool) -> list[str]:
-        found = [finding.text for finding in self._view.findings() if finding.harm != "none"]
-        if is_present and self._view.leader_id is None:
-            found.append("no leader is known here, so this state may be out of date: HEALTH says why")
-        return found
+    async def _is_confirmed(self) -> bool:
+        """Even with `read=local`, only a state that is up to date may be called safe."""
+        try:
+            await self._view.confirm(Options(timeout_ms=CONFIRM_MS))
+        except RefusedError:
+            return False
+        return True
 
     async def _find(self, question: Question, offset: int) -> tuple[Forecast, Outlook, int]:
         """The forecast, what the log tells of the quorum, and the number of records that the state lacks."""

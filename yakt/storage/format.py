@@ -3,6 +3,7 @@
 The `parse_…` functions raise CodecError if the contents are invalid.
 """
 
+import codecs
 import itertools
 import json
 import re
@@ -129,8 +130,8 @@ def parse_meta_properties(data: bytes) -> MetaProperties:
 
 
 def parse_properties(data: bytes) -> dict[str, str]:
-    """Parse Java's properties format (java.util.Properties) in ISO-8859-1."""
-    text = data.decode("latin-1").replace("\r\n", "\n").replace("\r", "\n")
+    """Parse Java's properties format (java.util.Properties) in ISO-8859-1. An editor's byte order mark is ignored."""
+    text = data.removeprefix(codecs.BOM_UTF8).decode("latin-1").replace("\r\n", "\n").replace("\r", "\n")
     pairs: dict[str, str] = {}
     lines = iter(text.split("\n"))
     for raw in lines:

@@ -1,0 +1,71 @@
+"""WHATIF about files that are damaged or missing."""
+
+import contextlib
+import random
+import shutil
+from collections import Counter
+
+import pytest
+
+from tests.ops.open.test_node import LOG, opened, reading
+from yakt.errors import YaktError
+
+
+async def verdicts(path):
+    """Whether each broker is safe to stop. Those of which the files say nothing are absent."""
+    answer = None
+    with contextlib.suppress(YaktError):
+        opened(path)
+        async with reading(path) as ask:
+            answer = await ask("WHATIF EACH broker min-isr=2")
+    return {row.pairs["id"]: row.pairs["safe"] for row in getattr(answer, "rows", ())}
+
+
+async def test_a_damaged_log_is_not_safe_and_an_empty_one_is_refused(kafka_logs, tmp_path):
+    path = shutil.copytree(kafka_logs / "4.3.1-level21", tmp_path / "copy")
+    [segment] = (path / LOG).glob("*.log")
+    whole = segment.read_bytes()
+    segment.chmod(0o600)
+    segment.write_bytes(whole[:6000] + b"XXXX" + whole[6004:])
+    async with reading(path) as ask:
+        pairs = (await ask("WHATIF EACH broker")).pairs
+    assert pairs["safe"] is False
+    assert segment.name in pairs["reasons"][0]
+    segment.write_bytes(b"")
+    assert await verdicts(path) == {}
+
+
+def take_away(log, chance):
+    """Lose something of the log's files as disks and copies do. Returns what."""
+    segments, snapshots = sorted(log.glob("*.log")), sorted(log.glob("*.checkpoint"))
+    kind = chance.choice(["bytes", "bytes", "segment", "last segments", "contents", "snapshots"])
+    if kind == "bytes" and segments:
+        file = chance.choice(segments + snapshots[-1:])
+        data = bytearray(file.read_bytes())
+        at = chance.randrange(len(data) or 1)
+        data[at : at + 4] = b"XXXX"
+        file.chmod(0o600)
+        file.write_bytes(data)
+    elif kind == "contents" and segments:
+        segments[-1].unlink()
+        segments[-1].touch()
+    else:
+        lost = {"segment": chance.sample(segments, min(1, len(segments))), "snapshots": snapshots}
+        for file in lost.get(kind, segments[chance.randrange(len(segments) or 1) :]):
+            file.unlink()
+    return kind
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("name", ["3.9.1-rich", "3.9.1-trimmed", "4.3.1-level21", "4.3.1-kraft1"])
+async def test_losing_files_or_bytes_never_makes_a_broker_safe_to_stop(kafka_logs, tmp_path, name):
+    unsafe = {broker for broker, is_safe in (await verdicts(kafka_logs / name)).items() if not is_safe}
+    assert unsafe
+    answered = Counter()
+    for seed in range(30):
+        chance, path = random.Random(seed), shutil.copytree(kafka_logs / name, tmp_path / str(seed))
+        lost = [take_away(path / LOG, chance) for _ in range(chance.randint(1, 3))]
+        found = await verdicts(path)
+        answered[bool(found)] += 1
+        assert not any(found.get(broker) for broker in unsafe), (seed, lost)
+    assert answered[True] >= 5
