@@ -16,7 +16,7 @@ from typing import Any, Self
 
 from yakt.client.blocking_client import BlockingClient
 from yakt.errors import YaktError
-from yakt.lab.broker.limits import BROKERS_MAX, MEMORY, check_advertised, memory_size
+from yakt.lab.broker.limits import BROKERS_MAX, MECHANISMS, MEMORY, check_advertised, memory_size
 from yakt.lab.dev.own_command import yakt_command
 from yakt.testing.client_config import client_config
 
@@ -174,15 +174,19 @@ class KafkaCluster:
         return self._advertised
 
     def client_config(
-        self, library: str = "confluent-kafka", *, user: str | None = None, mechanism: str = "SCRAM-SHA-256"
+        self, library: str = "confluent-kafka", *, user: str | None = None, mechanism: str | None = None
     ) -> dict[str, Any]:
-        """The settings with which a client connects and logs in, by default as the first user.
+        """The settings with which a client connects and logs in, by default with the first user and mechanism.
 
         `library` is "confluent-kafka" (or any other on librdkafka), "kafka-python", "aiokafka" or "java".
         """
         servers, user = self.bootstrap_servers, next(iter(self._users), "") if user is None else user
         if user and user not in self._users:
             raise ValueError(f"there is no user {user!r}; the users are: {', '.join(self._users) or 'none'}")
+        enabled = self._wanted["config"].get("sasl.enabled.mechanisms", ",".join(MECHANISMS))
+        mechanism = mechanism or enabled.split(",")[0].strip()
+        if mechanism not in MECHANISMS:
+            raise ValueError(f"mechanism={mechanism!r} is not one of {', '.join(MECHANISMS)}")
         assert self._directory is not None
         certs, password = self._directory / "certs", self._users.get(user, "")
         return client_config(library, servers, self._wanted["protocol"], certs, user, password, mechanism)

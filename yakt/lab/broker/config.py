@@ -4,10 +4,10 @@ import difflib
 import re
 from collections.abc import Mapping
 
+from yakt.lab.broker.limits import MECHANISMS
 from yakt.metadata.broker_keys import HARMLESS_KEYS
 from yakt.metadata.config_keys import INT_MAX, TOPIC_KEYS, Check, split_list
 
-MECHANISMS = ("SCRAM-SHA-256", "SCRAM-SHA-512", "PLAIN")
 TOPIC_DEFAULTS = {
     "log.cleanup.policy": "cleanup.policy",
     "log.message.timestamp.after.max.ms": "message.timestamp.after.max.ms",
@@ -15,7 +15,6 @@ TOPIC_DEFAULTS = {
     "log.message.timestamp.type": "message.timestamp.type",
     "log.segment.bytes": "segment.bytes",
     "message.max.bytes": "max.message.bytes",
-    "min.insync.replicas": "min.insync.replicas",
     "unclean.leader.election.enable": "unclean.leader.election.enable",
 }
 """Settings that are the default of a topic's config."""
@@ -61,6 +60,7 @@ SETTINGS: Mapping[str, tuple[object, Check]] = {
     "group.max.session.timeout.ms": (1_800_000, _number(1)),
     "group.max.size": (2000, _number(1)),
     "group.min.session.timeout.ms": (6000, _number(0)),
+    "min.insync.replicas": (1, _REPLICAS),
     "num.partitions": (1, _PARTITIONS),
     "offset.metadata.max.bytes": (4096, _number(0)),
     "offsets.topic.num.partitions": (4, _PARTITIONS),

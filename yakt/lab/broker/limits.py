@@ -1,7 +1,4 @@
-"""How many simulated brokers there may be, how much memory their records may take, and what they may be called.
-
-It imports next to nothing.
-"""
+"""What simulated brokers can be asked for: their number, memory, host and logins. It imports next to nothing."""
 
 import re
 
@@ -9,6 +6,8 @@ BROKERS_MAX = 1000
 MEMORY = 256 * 2**20
 """The default, in bytes."""
 MEMORY_MIN = 64 * 2**10
+MECHANISMS = ("SCRAM-SHA-256", "SCRAM-SHA-512", "PLAIN")
+"""Of SASL."""
 
 _SIZE = re.compile(r"([0-9]{1,15}) ?(?:([kmg])(?:i?b)?|b)?", re.IGNORECASE)
 _UNITS = {"": 1, "k": 2**10, "m": 2**20, "g": 2**30}

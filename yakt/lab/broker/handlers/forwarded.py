@@ -9,7 +9,8 @@ from yakt.image.effective_configs import BROKER_SYNONYMS
 from yakt.kafka import apis, codec
 from yakt.kafka.configs import OPERATIONS
 from yakt.kafka.error_codes import ErrorCode
-from yakt.kafka.messages import configs, topics
+from yakt.kafka.messages import cluster, configs, topics
+from yakt.lab.broker.apis import TRANSACTION_VERSION
 from yakt.lab.broker.call import Call
 from yakt.lab.broker.config import why_not_dynamic
 from yakt.metadata.rows import BROKER_CONFIG, TOPIC_CONFIG
@@ -24,6 +25,11 @@ _DELETE = OPERATIONS.index("delete")
 async def forward(request: Any, frame: bytes, call: Call) -> bytes:
     """The response. What the broker refuses by itself is left out of the request that the controller gets."""
     api, header, client = call.header.api, call.header, call.client
+    if api is apis.UPDATE_FEATURES and any(
+        one.feature == TRANSACTION_VERSION and one.max_version_level > 1 for one in request.feature_updates
+    ):
+        why = call.shared.leave_out(f"{TRANSACTION_VERSION}=2")
+        return codec.encode_response(header, cluster.UpdateFeaturesResponse(0, ErrorCode.INVALID_UPDATE_VERSION, why))
     asked, answered = ("topics", "topics") if api is apis.CREATE_TOPICS else ("resources", "responses")
     refusals: list[Any] = []
     if api is apis.CREATE_TOPICS:
