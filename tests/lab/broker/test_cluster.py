@@ -12,8 +12,10 @@ import msgspec
 import pytest
 import trio
 
-from tests.lab.broker.both.test_refusals import alter
-from tests.lab.broker.both.test_transactions import Producer
+from tests.lab.broker.parties import (
+    Producer,
+    alter,
+)
 from tests.lab.broker.records import encoded
 from tests.lab.broker.samples import VERSIONS, sample
 from tests.lab.broker.wire import WAIT_S, Wire
@@ -22,6 +24,7 @@ from yakt.kafka import apis as controller_apis
 from yakt.kafka import codec
 from yakt.kafka.error_codes import ErrorCode as E
 from yakt.kafka.messages import connections, security, topics
+from yakt.kafka.messages.cluster import FeatureUpdate, UpdateFeaturesRequest
 from yakt.lab.broker import apis, dispatch
 from yakt.lab.broker.controller import Controller
 from yakt.lab.broker.messages import descriptions, groups, logs
@@ -201,13 +204,15 @@ def test_what_is_left_out_is_refused_at_once_and_by_name(cluster: KafkaCluster, 
     assert leader.ask(apis.SASL_HANDSHAKE, connections.SaslHandshakeRequest("PLAIN")).error_code == E.ILLEGAL_SASL_STATE
     with Wire(cluster.address(11)) as plain, pytest.raises((ssl.SSLError, ConnectionError)):
         ssl.create_default_context().wrap_socket(plain.socket.dup(), server_hostname="localhost")
+    higher = UpdateFeaturesRequest(feature_updates=(FeatureUpdate("transaction.version", 2),))
+    assert "transaction.version=2" in leader.ask(controller_apis.UPDATE_FEATURES, higher).error_message
     cluster.client.ask_line("FEATURE SET transaction.version=2")
     cluster.partition("t")
     features = leader.ask(apis.API_VERSIONS, connections.ApiVersionsRequest("test", "1")).finalized_features
     assert connections.FinalizedFeature("transaction.version", 1, 1) in features
     leader.send_frame(bytes((0, 76)) + bytes(8))
     assert leader.receive_frame() is None
-    for words in ("mixed groups", "take no logins", "it uses TLS", "transaction.version=2", "share groups"):
+    for words in ("mixed groups", "take no logins", "it uses TLS", "told level 1", "share groups"):
         assert cluster.logs(10_000).count(words) == 1, words
 
 

@@ -8,7 +8,7 @@ import pytest
 from confluent_kafka import Consumer, KafkaException, Producer
 
 from tests.lab.broker.records import TRANSACTIONAL, batch, committed, encoded
-from tests.lab.broker.test_partition import IDS, Scene
+from tests.lab.broker.scene import IDS, Scene
 from tests.lab.broker.wire import WAIT_S, Wire, eventually
 from yakt.ids import Uuid
 from yakt.kafka.error_codes import ErrorCode as E

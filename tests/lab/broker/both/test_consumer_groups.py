@@ -1,66 +1,19 @@
 """Single requests of groups with `group.protocol=consumer` get the same answers from both kinds of brokers."""
 
-import itertools
 from collections.abc import Iterator
-from typing import Any
 
 import pytest
 
+from tests.lab.broker.parties import Member, described, wait_known
 from tests.lab.broker.stage import Stage
 from tests.lab.broker.wire import Wire, eventually
 from yakt.kafka import apis as controller_apis
 from yakt.kafka.error_codes import ErrorCode as E
 from yakt.kafka.messages import topics
 from yakt.lab.broker import apis
-from yakt.lab.broker.coordinator import hash_of
 from yakt.lab.broker.messages import groups, offsets
 
 pytestmark = [pytest.mark.processes, pytest.mark.slow]
-
-
-class Member:
-    """`owned` is the last assignment that it was sent, as topic ids and numbers."""
-
-    def __init__(self, wire: Wire, group: str, member_id: str, instance: str | None = None) -> None:
-        self.wire, self.group, self.id, self.instance = wire, group, member_id, instance
-        self.epoch, self.assignment = 0, ()
-
-    @property
-    def owned(self) -> set[tuple[bytes, int]]:
-        return {(topic.topic_id, number) for topic in self.assignment for number in topic.partitions}
-
-    def beat(self, version: int = 1, **fields: Any) -> int:
-        """The error code of a heartbeat."""
-        fields = {"member_epoch": self.epoch, "instance_id": self.instance, **fields}
-        request = groups.ConsumerGroupHeartbeatRequest(self.group, self.id, **fields)
-        self.response = self.wire.ask(apis.CONSUMER_GROUP_HEARTBEAT, request, version)
-        if not self.response.error_code:
-            self.epoch = self.response.member_epoch
-            if self.response.assignment is not None:
-                self.assignment = self.response.assignment.topic_partitions
-        return self.response.error_code
-
-    def join(self, *names: str, **fields: Any) -> int:
-        usual = {"rebalance_timeout_ms": 100_000, "subscribed_topic_names": names, "topic_partitions": ()}
-        return self.beat(**{"member_epoch": 0, **usual, **fields})
-
-    def settle(self, count: int) -> None:
-        """Send heartbeats until it has this many partitions, and has said so."""
-        eventually(lambda: (self.beat(topic_partitions=self.assignment), len(self.owned)), (0, count).__eq__)
-        assert self.beat(topic_partitions=self.assignment) == 0
-
-
-def described(wire: Wire, group: str) -> groups.DescribedConsumerGroup:
-    return wire.ask(apis.CONSUMER_GROUP_DESCRIBE, groups.ConsumerGroupDescribeRequest((group,))).groups[0]
-
-
-def wait_known(wire: Wire, topic: str, partitions: int) -> None:
-    """Wait until the coordinator of the group with the topic's name knows that many partitions of it."""
-    names = (f"{topic}-{partitions}-{number}" for number in itertools.count())
-    probe = Member(wire, next(name for name in names if hash_of(name) % 4 == hash_of(topic) % 4), "probe")
-    probe.join(topic)
-    probe.settle(partitions)
-    probe.beat(member_epoch=-1)
 
 
 @pytest.fixture

@@ -20,7 +20,10 @@ from tests.kafka.lab.streams import counting_words
 from tests.kafka.lab.tools import Tools
 from tests.lab.broker import actors
 from tests.lab.broker.both.conftest import VERSION
-from tests.lab.broker.both.test_consumer_groups import Member, described
+from tests.lab.broker.parties import (
+    Member,
+    described,
+)
 from tests.lab.broker.records import encoded
 from tests.lab.broker.stage import BROKERS, Stage
 from tests.lab.broker.wire import WAIT_S, eventually

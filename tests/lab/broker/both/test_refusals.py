@@ -4,7 +4,12 @@ import time
 
 import pytest
 
-from tests.lab.broker.both.test_requests import _heartbeat, _join, _sync
+from tests.lab.broker.parties import (
+    alter,
+    heartbeat,
+    join_request,
+    sync_request,
+)
 from tests.lab.broker.records import NOW_MS, encoded
 from tests.lab.broker.stage import Stage
 from tests.lab.broker.wire import Wire, eventually
@@ -17,14 +22,6 @@ from yakt.lab.broker.messages import groups, logs, offsets
 pytestmark = [pytest.mark.processes, pytest.mark.slow]
 
 HOUR_MS = 3_600_000
-
-
-def alter(wire: Wire, kind: int, name: str, *changes: tuple[str, str | None]) -> int:
-    asked = tuple(configs.IncrementalAlterConfig(key, 0, value) for key, value in changes)
-    request = configs.IncrementalAlterConfigsRequest(
-        (configs.IncrementalAlterConfigsResource(kind, name, asked),), True
-    )
-    return wire.ask(controller_apis.INCREMENTAL_ALTER_CONFIGS, request).responses[0].error_code
 
 
 def test_a_broker_checks_its_own_configs_before_it_forwards_them(leader: Wire, topic: str) -> None:
@@ -120,28 +117,30 @@ def test_a_group_cannot_change_while_its_topic_has_too_few_replicas(stage: Stage
 
 def test_a_static_member_cannot_return_with_another_assignor(stage: Stage, topic: str) -> None:
     with stage.coordinator(topic) as wire:
-        first = wire.ask(apis.JOIN_GROUP, _join(topic, group_instance_id="i")).member_id
-        wire.ask(apis.SYNC_GROUP, _sync(topic, first, 1, first))
-        again = _join(topic, group_instance_id="i", protocols=(groups.JoinGroupRequestProtocol("other"),))
+        first = wire.ask(apis.JOIN_GROUP, join_request(topic, group_instance_id="i")).member_id
+        wire.ask(apis.SYNC_GROUP, sync_request(topic, first, 1, first))
+        again = join_request(topic, group_instance_id="i", protocols=(groups.JoinGroupRequestProtocol("other"),))
         assert wire.ask(apis.JOIN_GROUP, again).error_code == E.INCONSISTENT_GROUP_PROTOCOL
 
 
 def test_a_static_member_that_stays_away_from_a_rebalance_is_removed(stage: Stage, topic: str) -> None:
     with stage.coordinator(topic) as wire:
-        away = wire.ask(apis.JOIN_GROUP, _join(topic, group_instance_id="i", rebalance_timeout_ms=2000)).member_id
-        wire.ask(apis.SYNC_GROUP, _sync(topic, away, 1, away))
-        joined = wire.ask(apis.JOIN_GROUP, _join(topic, rebalance_timeout_ms=2000), 3)
+        away = wire.ask(
+            apis.JOIN_GROUP, join_request(topic, group_instance_id="i", rebalance_timeout_ms=2000)
+        ).member_id
+        wire.ask(apis.SYNC_GROUP, sync_request(topic, away, 1, away))
+        joined = wire.ask(apis.JOIN_GROUP, join_request(topic, rebalance_timeout_ms=2000), 3)
         assert len(joined.members) == 2
-        wire.ask(apis.SYNC_GROUP, _sync(topic, joined.member_id, 2, away, joined.member_id))
-        eventually(lambda: _heartbeat(wire, topic, joined.member_id, 2) != 0)
+        wire.ask(apis.SYNC_GROUP, sync_request(topic, joined.member_id, 2, away, joined.member_id))
+        eventually(lambda: heartbeat(wire, topic, joined.member_id, 2) != 0)
         assert away not in [one.member_id for one in wire.group(topic).members]
 
 
 def test_assignments_that_are_too_large_to_store(stage: Stage, topic: str) -> None:
     with stage.coordinator(topic) as wire:
-        member = wire.ask(apis.JOIN_GROUP, _join(topic), 3).member_id
+        member = wire.ask(apis.JOIN_GROUP, join_request(topic), 3).member_id
         large = (groups.SyncGroupRequestAssignment(member, bytes(1_200_000)),)
         assert (
             wire.ask(apis.SYNC_GROUP, groups.SyncGroupRequest(topic, 1, member, assignments=large), 3).error_code == -1
         )
-        assert _heartbeat(wire, topic, member, 1) == E.REBALANCE_IN_PROGRESS
+        assert heartbeat(wire, topic, member, 1) == E.REBALANCE_IN_PROGRESS

@@ -2,9 +2,14 @@
 
 import struct
 
-import msgspec
 import pytest
 
+from tests.lab.broker.parties import (
+    assignment_of,
+    heartbeat,
+    join_request,
+    sync_request,
+)
 from tests.lab.broker.records import NOW_MS, decoded, encoded
 from tests.lab.broker.stage import BROKERS, Stage
 from tests.lab.broker.wire import Wire, eventually
@@ -202,52 +207,31 @@ def test_a_topic_that_is_created_again_is_empty(stage: Stage, leader: Wire, topi
 # --- groups
 
 
-def _join(group: str, member_id: str = "", topic: str = "t", **changes: object) -> groups.JoinGroupRequest:
-    subscription = struct.pack(">hih", 0, 1, len(topic)) + topic.encode() + struct.pack(">i", -1)
-    protocols = (groups.JoinGroupRequestProtocol("range", subscription),)
-    request = groups.JoinGroupRequest(group, 120_000, 120_000, member_id, None, "consumer", protocols)
-    return msgspec.structs.replace(request, **changes)
-
-
-def _assignment(member_id: str) -> bytes:
-    """One without partitions, whose user data names the member."""
-    return struct.pack(">hii", 0, 0, len(member_id)) + member_id.encode()
-
-
-def _sync(group: str, member_id: str, generation: int, *members: str) -> groups.SyncGroupRequest:
-    assignments = tuple(groups.SyncGroupRequestAssignment(one, _assignment(one)) for one in members)
-    return groups.SyncGroupRequest(group, generation, member_id, None, "consumer", "range", assignments)
-
-
-def _heartbeat(wire: Wire, group: str, member_id: str, generation: int, instance: str | None = None) -> int:
-    return wire.ask(apis.HEARTBEAT, groups.HeartbeatRequest(group, generation, member_id, instance)).error_code
-
-
 def test_the_life_of_a_group(stage: Stage, topic: str) -> None:
     with stage.coordinator("life") as first, stage.coordinator("life") as second:
-        required = first.ask(apis.JOIN_GROUP, _join("life", topic=topic))
+        required = first.ask(apis.JOIN_GROUP, join_request("life", topic=topic))
         assert required.error_code == E.MEMBER_ID_REQUIRED
         a = required.member_id
-        joined = first.ask(apis.JOIN_GROUP, _join("life", a, topic))
+        joined = first.ask(apis.JOIN_GROUP, join_request("life", a, topic))
         assert (joined.generation_id, joined.leader, joined.protocol_name) == (1, a, "range")
         assert first.commit("life", topic, 1, a, 1) == E.REBALANCE_IN_PROGRESS
         assert (
             first.ask(apis.SYNC_GROUP, groups.SyncGroupRequest("life", 1, a)).error_code
             == E.INCONSISTENT_GROUP_PROTOCOL
         )
-        synced = first.ask(apis.SYNC_GROUP, _sync("life", a, 1, a))
-        assert (synced.error_code, synced.assignment) == (0, _assignment(a))
+        synced = first.ask(apis.SYNC_GROUP, sync_request("life", a, 1, a))
+        assert (synced.error_code, synced.assignment) == (0, assignment_of(a))
 
-        second.send(apis.JOIN_GROUP, _join("life", topic=topic), 0)
-        eventually(lambda: _heartbeat(first, "life", a, 1) == E.REBALANCE_IN_PROGRESS)
+        second.send(apis.JOIN_GROUP, join_request("life", topic=topic), 0)
+        eventually(lambda: heartbeat(first, "life", a, 1) == E.REBALANCE_IN_PROGRESS)
         assert first.commit("life", topic, 1, a, 1) == 0
-        joined, follower = first.ask(apis.JOIN_GROUP, _join("life", a, topic)), second.receive()
+        joined, follower = first.ask(apis.JOIN_GROUP, join_request("life", a, topic)), second.receive()
         b = follower.member_id
         assert ({one.member_id for one in joined.members}, follower.members, follower.leader) == ({a, b}, (), a)
-        second.send(apis.SYNC_GROUP, _sync("life", b, 2), 0)
-        first.ask(apis.SYNC_GROUP, _sync("life", a, 2, a, b))
-        assert second.receive().assignment == _assignment(b)
-        assert second.ask(apis.JOIN_GROUP, _join("life", b, topic)).generation_id == 2
+        second.send(apis.SYNC_GROUP, sync_request("life", b, 2), 0)
+        first.ask(apis.SYNC_GROUP, sync_request("life", a, 2, a, b))
+        assert second.receive().assignment == assignment_of(b)
+        assert second.ask(apis.JOIN_GROUP, join_request("life", b, topic)).generation_id == 2
 
         described = first.group("life", 0)
         assert (described.group_state, described.protocol_type, described.protocol_data) == (
@@ -256,7 +240,7 @@ def test_the_life_of_a_group(stage: Stage, topic: str) -> None:
             "range",
         )
         assert {(one.client_id, one.client_host) for one in described.members} == {("wire", "/127.0.0.1")}
-        assert [_heartbeat(first, "life", *who) for who in ((a, 2), (a, 1), ("x", 2))] == [0, 22, 25]
+        assert [heartbeat(first, "life", *who) for who in ((a, 2), (a, 1), ("x", 2))] == [0, 22, 25]
         assert [first.commit("life", topic, 2, *who) for who in ((a, 1), ("x", 2), ("", -1))] == [22, 25, 25]
         assert first.commit("life", "missing", 2, a, 2) == E.UNKNOWN_TOPIC_OR_PARTITION
         assert first.commit("life", topic, 2, a, 2, "x" * 5000) == E.OFFSET_METADATA_TOO_LARGE
@@ -278,13 +262,13 @@ def test_the_life_of_a_group(stage: Stage, topic: str) -> None:
 
 def test_a_static_member_returns_without_a_rebalance(stage: Stage) -> None:
     with stage.coordinator("static") as wire:
-        request = _join("static", group_instance_id="i")
+        request = join_request("static", group_instance_id="i")
         old = wire.ask(apis.JOIN_GROUP, request).member_id
-        wire.ask(apis.SYNC_GROUP, _sync("static", old, 1, old))
+        wire.ask(apis.SYNC_GROUP, sync_request("static", old, 1, old))
         back = wire.ask(apis.JOIN_GROUP, request)
         assert (back.generation_id, back.leader, back.skip_assignment) == (1, back.member_id, True)
-        assert wire.ask(apis.SYNC_GROUP, _sync("static", back.member_id, 1)).assignment == _assignment(old)
-        assert _heartbeat(wire, "static", old, 1, "i") == E.FENCED_INSTANCE_ID
+        assert wire.ask(apis.SYNC_GROUP, sync_request("static", back.member_id, 1)).assignment == assignment_of(old)
+        assert heartbeat(wire, "static", old, 1, "i") == E.FENCED_INSTANCE_ID
         early = wire.ask(apis.JOIN_GROUP, request, 5)
         assert (early.generation_id, early.leader, early.members) == (1, back.member_id, ())
         leaving = (groups.MemberIdentity("", "i"), groups.MemberIdentity("", "other"))
@@ -294,13 +278,16 @@ def test_a_static_member_returns_without_a_rebalance(stage: Stage) -> None:
 
 def test_what_join_refuses(stage: Stage) -> None:
     with stage.coordinator("picky") as wire:
-        assert wire.ask(apis.JOIN_GROUP, _join("picky", "x")).error_code == E.UNKNOWN_MEMBER_ID
-        assert wire.ask(apis.JOIN_GROUP, _join("picky"), 3).error_code == 0
+        assert wire.ask(apis.JOIN_GROUP, join_request("picky", "x")).error_code == E.UNKNOWN_MEMBER_ID
+        assert wire.ask(apis.JOIN_GROUP, join_request("picky"), 3).error_code == 0
         for request, code in (
-            (_join(""), E.INVALID_GROUP_ID),
-            (_join("picky", session_timeout_ms=5999), E.INVALID_SESSION_TIMEOUT),
-            (_join("picky", protocol_type="connect"), E.INCONSISTENT_GROUP_PROTOCOL),
-            (_join("picky", protocols=(groups.JoinGroupRequestProtocol("other"),)), E.INCONSISTENT_GROUP_PROTOCOL),
+            (join_request(""), E.INVALID_GROUP_ID),
+            (join_request("picky", session_timeout_ms=5999), E.INVALID_SESSION_TIMEOUT),
+            (join_request("picky", protocol_type="connect"), E.INCONSISTENT_GROUP_PROTOCOL),
+            (
+                join_request("picky", protocols=(groups.JoinGroupRequestProtocol("other"),)),
+                E.INCONSISTENT_GROUP_PROTOCOL,
+            ),
         ):
             assert wire.ask(apis.JOIN_GROUP, request).error_code == code
 

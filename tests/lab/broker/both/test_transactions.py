@@ -1,12 +1,12 @@
 """Single requests of transactions get the same answers from simulated brokers as from real ones."""
 
-from collections.abc import Callable, Iterator
+from collections.abc import Iterator
 from typing import Any
 
 import pytest
 
-from tests.lab.broker.both.test_consumer_groups import Member, wait_known
-from tests.lab.broker.records import TRANSACTIONAL, decoded, encoded
+from tests.lab.broker.parties import Member, Producer, patiently, wait_known
+from tests.lab.broker.records import decoded, encoded
 from tests.lab.broker.stage import Stage
 from tests.lab.broker.wire import Wire, eventually
 from yakt.kafka.error_codes import ErrorCode as E
@@ -15,73 +15,6 @@ from yakt.lab.broker.messages import logs, offsets
 from yakt.lab.broker.messages import transactions as messages
 
 pytestmark = [pytest.mark.processes, pytest.mark.slow]
-
-BUSY = (E.CONCURRENT_TRANSACTIONS, E.COORDINATOR_LOAD_IN_PROGRESS, E.NOT_COORDINATOR)
-
-
-def patiently(ask: Callable[[], int]) -> int:
-    return eventually(ask, lambda code: code not in BUSY)
-
-
-class Producer:
-    """Its transactional id and its group have the name of its topic. The methods return error codes."""
-
-    def __init__(self, wire: Wire, leader: Wire, name: str) -> None:
-        self.wire, self.leader, self.name = wire, leader, name
-        self.id = self.epoch = -1
-        self.sequence = 0
-
-    def successor(self) -> "Producer":
-        return Producer(self.wire, self.leader, self.name)
-
-    def init(self, timeout_ms: int = 600_000, version: int = 5) -> int:
-        request = logs.InitProducerIdRequest(self.name, timeout_ms, self.id, self.epoch)
-        response = self.wire.ask(apis.INIT_PRODUCER_ID, request, version)
-        if not response.error_code:
-            self.id, self.epoch, self.sequence = response.producer_id, response.producer_epoch, 0
-        return response.error_code
-
-    def add(self, *topics: str, version: int = 3) -> Any:
-        asked = tuple(messages.NamedPartitions(name, (0,)) for name in topics or (self.name,))
-        request = messages.AddPartitionsToTxnRequest((), self.name, self.id, self.epoch, asked)
-        found = self.wire.ask(apis.ADD_PARTITIONS_TO_TXN, request, version).topics
-        codes = {topic.name: topic.partitions[0].error_code for topic in found}
-        return codes if topics else codes[self.name]
-
-    def send(self, value: bytes, version: int = 11, attributes: int = TRANSACTIONAL) -> int:
-        records = encoded(value, producer=(self.id, self.epoch, self.sequence), attributes=attributes)
-        data = logs.ProduceTopic(self.name, partition_data=(logs.ProducePartition(0, records),))
-        self.leader.send(apis.PRODUCE, logs.ProduceRequest(self.name, -1, 100_000, (data,)), version)
-        code, _ = self.leader.produced()
-        self.sequence += not code
-        return code
-
-    def end(self, *, commits: bool, version: int = 4) -> int:
-        request = messages.EndTxnRequest(self.name, self.id, self.epoch, commits)
-        return self.wire.ask(apis.END_TXN, request, version).error_code
-
-    def write(self, value: bytes, *, commits: bool) -> None:
-        assert (patiently(self.add), self.send(value), self.end(commits=commits)) == (0, 0, 0)
-
-    def add_offsets(self) -> int:
-        request = messages.AddOffsetsToTxnRequest(self.name, self.id, self.epoch, self.name)
-        return self.wire.ask(apis.ADD_OFFSETS_TO_TXN, request).error_code
-
-    def commit(self, group: Wire, offset: int, member: str = "", generation: int = -1, version: int = 3) -> int:
-        topics = (
-            offsets.TxnOffsetCommitRequestTopic(self.name, (offsets.TxnOffsetCommitRequestPartition(0, offset),)),
-        )
-        request = offsets.TxnOffsetCommitRequest(
-            self.name, self.name, self.id, self.epoch, generation, member, None, topics
-        )
-        return group.ask(apis.TXN_OFFSET_COMMIT, request, version).topics[0].partitions[0].error_code
-
-    def described(self) -> messages.DescribedTransaction:
-        request = messages.DescribeTransactionsRequest((self.name,))
-        return self.wire.ask(apis.DESCRIBE_TRANSACTIONS, request).transaction_states[0]
-
-    def wait(self, state: str) -> None:
-        eventually(lambda: self.described().transaction_state, state.__eq__)
 
 
 @pytest.fixture
