@@ -3,7 +3,7 @@
 import random
 from collections import Counter
 
-from tests.queries.test_what_if import random_cluster
+from tests.queries.clusters import random_cluster
 from yakt.metadata import queries as q
 from yakt.queries.answer import answer
 

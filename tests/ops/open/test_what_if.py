@@ -6,18 +6,30 @@ import shutil
 from collections import Counter
 
 import pytest
+import trio
 
-from tests.ops.open.test_node import LOG, opened, reading
+from tests.node.cluster import parse
 from yakt.errors import YaktError
+from yakt.logfiles.state import open_state
+from yakt.ops.open.node import build_reader
+
+LOG = "__cluster_metadata-0"
+
+
+async def ask(path, line):
+    with contextlib.ExitStack() as closing:
+        state = open_state(path, closing)
+        async with trio.open_nursery() as nursery:
+            answer = await build_reader(state, nursery).submit(parse(line))
+            nursery.cancel_scope.cancel()
+    return answer
 
 
 async def verdicts(path):
     """Whether each broker is safe to stop. Those of which the files say nothing are absent."""
     answer = None
     with contextlib.suppress(YaktError):
-        opened(path)
-        async with reading(path) as ask:
-            answer = await ask("WHATIF EACH broker min-isr=2")
+        answer = await ask(path, "WHATIF EACH broker min-isr=2")
     return {row.pairs["id"]: row.pairs["safe"] for row in getattr(answer, "rows", ())}
 
 
@@ -27,8 +39,7 @@ async def test_a_damaged_log_is_not_safe_and_an_empty_one_is_refused(kafka_logs,
     whole = segment.read_bytes()
     segment.chmod(0o600)
     segment.write_bytes(whole[:6000] + b"XXXX" + whole[6004:])
-    async with reading(path) as ask:
-        pairs = (await ask("WHATIF EACH broker")).pairs
+    pairs = (await ask(path, "WHATIF EACH broker")).pairs
     assert pairs["safe"] is False
     assert segment.name in pairs["reasons"][0]
     segment.write_bytes(b"")
