@@ -130,7 +130,7 @@ async def test_a_node_that_is_cut_off_calls_nothing_safe(
 
 
 async def test_a_topic_with_one_replica_can_be_left_out(client: Client) -> None:
-    for option in ("except=alone,other", 'except=["alone"]', "except-unavoidable=true"):
+    for option in ("except=alone,other", 'except=["alone"]', 'except="[alone]"', "except-unavoidable=true"):
         reply = (await client.text(f"WHATIF EACH broker {option}")).splitlines()[-1]
         assert reply.startswith("OK safe=true")
         assert reply.endswith(" left_out=1 left_out_topics=1")

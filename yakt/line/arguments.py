@@ -485,7 +485,7 @@ class TopicNames(msgspec.Struct, frozen=True):
 
     def read(self, value: Value) -> tuple[str, ...]:
         """See `ArgumentType.read`."""
-        names = value.split(",") if isinstance(value, str) else value
+        names = value.strip("[]").split(",") if isinstance(value, str) else value
         if not isinstance(names, list) or not all(isinstance(name, str) and name.strip() for name in names):
             raise ValueError(f"must be names of topics with commas between them, such as a,b, not {shown(value)}")
         return tuple(str(name).strip() for name in names)
