@@ -235,7 +235,7 @@ async def test_the_first_node_with_an_empty_disk_does_not_erase_the_two_others(t
         if not others_run:
             await start_nodes(cluster, 2, 3)
             await health(first, ready=False, reason="has begun a new cluster")
-            await health(second, ready=True, tolerates=0, reason="node 1 has another history")
+            await health(second, ready=True, tolerates=0, reason="node 1 has another lineage")
         await until(first, "STATUS", lambda said: not said["voter"])
         for node in (second, third):
             assert await has(node, "w19")

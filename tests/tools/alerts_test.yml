@@ -56,6 +56,7 @@ tests:
       - { series: 'yakt_health_reasons{job="yakt", instance="b"}', values: '1x100' }
       - { series: 'yakt_certificate_expires_timestamp_seconds{job="yakt", instance="a"}', values: '1296000x100' }  # 15 days
       - { series: 'yakt_certificate_expires_timestamp_seconds{job="yakt", instance="b"}', values: '1123200x100' }  # 13 days
+      - { series: 'yakt_quorum_voter_file_unsafe{job="yakt", instance="a", voter="1"}', values: '1x100' }
       - { series: 'process_open_fds{job="yakt", instance="b"}', values: '900x100' }
       - { series: 'process_max_fds{job="yakt", instance="b"}', values: '1000x100' }
       - { series: 'yakt_partitions_leaderless{job="yakt", instance="a"}', values: '3x100' }
@@ -70,6 +71,7 @@ tests:
           - { labels: '{alertname="YaktNodeCutOff", instance="b"}', value: 1 }
           - { labels: '{alertname="YaktNeedsAttention", instance="a"}', value: 1 }
           - { labels: '{alertname="YaktNodeRestarts", instance="b"}', value: 1 }
+          - { labels: '{alertname="YaktVoterFileUnsafe"}', value: 1 }
           - { labels: '{alertname="YaktLeaderChanges"}', value: 1 }
           - { labels: '{alertname="YaktDiskNearlyFull", instance="b"}', value: 1 }
           - { labels: '{alertname="YaktSlowSyncs", instance="b"}', value: 1 }

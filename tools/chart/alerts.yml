@@ -43,8 +43,18 @@ groups:
         annotations:
           summary: "{{ $labels.job }}: node {{ $labels.instance }} serves, but has found something wrong."
           description: >-
-            A voter's disk hangs, a node has another history, or a configuration is unsafe, for instance.
+            A voter's disk hangs, a node has another lineage, or a configuration is unsafe, for instance.
             `yakt health --server HOST:PORT`, with the address of this node, says what it is and what to do.
+
+      - alert: YaktVoterFileUnsafe
+        expr: max by (job, voter) (yakt_quorum_voter_file_unsafe) > 0
+        for: 15m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.job }}: the configuration file of node {{ $labels.voter }} names too few voters."
+          description: >-
+            With an empty disk, the node could begin a second cluster. `yakt health` on its machine names the file, and the
+            command that mends it: yakt example-config --update FILE --voters ID@HOST:PORT. With the chart, set replicas with helm.
 
       - alert: YaktNodeDown
         expr: up{job=~"yakt.*"} == 0

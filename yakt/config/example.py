@@ -61,8 +61,6 @@ def _parse_hosts(text: str) -> Sequence[str]:
 
 def run(arguments: argparse.Namespace) -> int:
     """Write the files, and print how to start the nodes. Raises ConfigError."""
-    if arguments.join is not None:
-        return _join(arguments)
     if arguments.id is not None or arguments.host is not None:
         raise ConfigError(["--id and --host belong to --join FILE, which configures a further node for a cluster"])
     directory: Path = arguments.directory.absolute()
@@ -95,8 +93,8 @@ def run(arguments: argparse.Namespace) -> int:
     return 0
 
 
-def _join(arguments: argparse.Namespace) -> int:
-    """Write the file of a further node, and print how it becomes a voter. Raises ConfigError."""
+def write_joining(arguments: argparse.Namespace) -> tuple[Path, list[str]]:
+    """Write the file of a further node. Returns it, and how the node becomes a voter. Raises ConfigError."""
     source: Path = arguments.join
     node_id: int | None = arguments.id
     if node_id is None or node_id < 0:
@@ -110,10 +108,11 @@ def _join(arguments: argparse.Namespace) -> int:
     file: Path = arguments.directory / f"node{node_id}.toml"
     write_new(file, further_node(read_text(source), str(source), node_id, host))
     place = f"Copy the file to {host}, and start" if host else "Start"
-    print(f"{place} the node; it follows as an observer:")
-    print(f"  yakt serve {file.name if host else shlex.quote(str(file))}")
-    print(f"Then let it vote:\n  yakt quorum add id={node_id}")
-    return 0
+    return file, [
+        f"{place} the node; it follows as an observer:",
+        f"  yakt serve {file.name if host else shlex.quote(str(file))}",
+        f"Then let it vote:\n  yakt quorum add id={node_id}",
+    ]
 
 
 def write_new(file: Path, text: str) -> None:

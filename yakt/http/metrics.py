@@ -167,6 +167,11 @@ class MetricsPage:
             int(self._ready),
         )
         yield _gauge("yakt_health_reasons", "Number of things that HEALTH asks an operator to see to.", self._reasons)
+        text = "1 for each voter whose configuration would let a minority with empty disks begin a new cluster."
+        unsafe = GaugeMetricFamily("yakt_quorum_voter_file_unsafe", text, labels=["voter"])
+        for voter in statistics.voters:
+            unsafe.add_metric([str(voter.id)], int(voter.id in statistics.unsafe_files))
+        yield unsafe
         if self._tolerates is not None:
             yield _gauge(
                 "yakt_quorum_tolerates", "Number of voters that may still fail before writes stop.", self._tolerates

@@ -10,7 +10,7 @@ from yakt.raft import voter_records
 from yakt.raft.messages import FetcherState
 from yakt.raft.quorum import Quorum
 from yakt.raft.roles import Follower, Leader, LeaderContact, ReplicaProgress, Resigned
-from yakt.raft.trust.rules import OwnStanding, Sender
+from yakt.raft.trust.rules import OwnStanding, Sender, is_unsafe_file
 from yakt.raft.trust.state import Peer
 
 STRANGER_S = 10.0
@@ -72,6 +72,8 @@ class LogProgress(msgspec.Struct, frozen=True, kw_only=True):
     log_start_offset: Offset
     log_end_offset: Offset
     voters: tuple[ReplicaStatistics, ...]
+    unsafe_files: tuple[NodeId, ...] = ()
+    """The voters whose configurations would let a minority found a cluster."""
 
 
 class Statistics(LogProgress, frozen=True, kw_only=True):
@@ -106,6 +108,7 @@ def take(quorum: Quorum, now: Instant) -> Statistics:
     """The statistics at this moment."""
     role = quorum.role
     leader = role if isinstance(role, Leader) else None
+    verdicts, ids = _verdicts(quorum, now), quorum.voters.ids
     return Statistics(
         now=now,
         me=quorum.me,
@@ -130,7 +133,8 @@ def take(quorum: Quorum, now: Instant) -> Statistics:
         transfer_to=None if leader is None or leader.transfer is None else leader.transfer.to,
         is_handing_over=isinstance(role, Resigned) and not role.acknowledged.issuperset(quorum.voters.others),
         are_voters_in_log=quorum.voters.is_in_log,
-        verdicts=_verdicts(quorum, now),
+        unsafe_files=tuple(node for node in ids if is_unsafe_file(node, verdicts.files.get(node, ()), ids)),
+        verdicts=verdicts,
     )
 
 

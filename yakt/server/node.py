@@ -3,7 +3,9 @@
 import sys
 from collections.abc import Mapping
 from contextlib import suppress
+from pathlib import Path
 
+import attrs
 import trio
 
 from yakt.config.exposure import port_warnings
@@ -24,6 +26,7 @@ from yakt.server.first_password import set_first_password
 from yakt.server.http_packages import install_command
 from yakt.server.listeners import OpenListener
 from yakt.server.moving_in import check_movable
+from yakt.server.own_file import watch_file
 from yakt.server.parts import Listeners, assemble, identity_of, new_uuid, open_listeners
 from yakt.server.room import watch_room
 from yakt.server.running_node import RunningNode
@@ -35,8 +38,11 @@ STOP_S = 3.0
 """The limit for each part of an orderly stop: handing over the leadership, and ending HTTP responses."""
 
 
-async def run(config: Config, *, stop: trio.Event | None = None) -> None:
-    """Run a node until SIGTERM, SIGINT or `stop`. Raises ConfigError or StorageError if it cannot start or go on."""
+async def run(config: Config, *, stop: trio.Event | None = None, file: Path | None = None) -> None:
+    """Run a node until SIGTERM, SIGINT or `stop`. `file` is where `config` was read.
+
+    Raises ConfigError or StorageError if it cannot start or go on.
+    """
     sys.setswitchinterval(0.0005)  # so that a worker thread continues soon after it has synced the log
     if config.http is not None and (install := install_command()):
         raise ConfigError([f"HTTP needs further packages: {install}; or remove the table [http] @ $.http"])
@@ -50,7 +56,7 @@ async def run(config: Config, *, stop: trio.Event | None = None) -> None:
         limits=log_limits(config),
     )
     try:
-        await _run(config, store, trio.Event() if stop is None else stop)
+        await _run(config, store, trio.Event() if stop is None else stop, file)
     except BaseExceptionGroup as group:
         store.close(clean=False)
         raise cause_of(group) from None
@@ -71,7 +77,7 @@ def cause_of(group: BaseExceptionGroup[BaseException]) -> BaseException:
     return found
 
 
-async def _run(config: Config, store: Store, stop: trio.Event) -> None:
+async def _run(config: Config, store: Store, stop: trio.Event, file: Path | None) -> None:
     recovered = store.recovered
     for note in recovered.notes:
         logger.warning(note)
@@ -102,6 +108,9 @@ async def _run(config: Config, store: Store, stop: trio.Event) -> None:
             stop=stop,
             kafka_address=environment.kafka_address,
         )
+        if file is not None:
+            service.node.explainer = attrs.evolve(service.node.explainer, file=str(file))
+            nursery.start_soon(watch_file, file, {voter.id for voter in config.cluster.voters}, service.node.driver)
         await _serve(node, service, environment, listeners, nursery)
         nursery.cancel_scope.cancel()
 
@@ -139,7 +148,7 @@ async def _serve(
     nursery.start_soon(local.history.run)
     nursery.start_soon(memory.free_old_images, driver.loader.old_images)
     nursery.start_soon(local.figure_history.run)
-    if driver.core.voter_ids == (local.node_id,) and not driver.core.log_end_offset:
+    if driver.core.voter_ids == (local.node_id,) and not driver.core.is_leader:
         with trio.move_on_after(2 * FOUNDING_WAIT_S):  # A single voter leads when its first client is served.
             await local.leadership.wait_change()
     nursery.start_soon(LeaderLog(driver, local.explainer).run)

@@ -5,6 +5,7 @@ import faulthandler
 import gc
 import signal
 import sys
+from functools import partial
 from pathlib import Path
 
 import trio
@@ -34,7 +35,7 @@ def run(arguments: argparse.Namespace) -> int:
     config = load_config(arguments.config, arguments.id)
     logger.write = LogLines(sys.stderr.fileno(), arguments.log_format, arguments.log_level, colors=sys.stderr.isatty())
     gc.disable()  # until the node serves: nearly all that it makes before then stays
-    trio.run(node.run, config)
+    trio.run(partial(node.run, config, file=arguments.config.absolute()))
     return 0
 
 

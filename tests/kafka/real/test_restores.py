@@ -161,3 +161,34 @@ def test_after_a_backup_alone_brokers_lead_again_and_a_restart_unfences_a_later_
     cluster.kill(12)
     cluster.start(12)
     assert records.read("plain") == records.acknowledged["plain"]
+
+
+def test_one_node_is_restored_twice_from_one_source_and_every_acknowledged_record_is_read_back(
+    two_brokers: KafkaCluster, tmp_path: Path
+) -> None:
+    """Nobody counts the restores. Between them the partition changes its leader, so that the brokers know offsets and
+    epochs that the source does not have."""
+    cluster, records = two_brokers, Records(two_brokers)
+    cluster.restore()
+    cluster.ask("TOPIC CREATE twice assignment=[[11,12]] config.min.insync.replicas=2")
+    records.produce("twice")
+    source = save(cluster, tmp_path / "backup")
+    for restored in (1, 3):
+        for node_id, node in cluster.processes.nodes.items():
+            cluster.kill(node_id)
+            shutil.rmtree(node.config.node.data)
+        config = tmp_path / f"node{restored}.toml"
+        config.write_text(format_config(cluster.processes.node(restored).config))
+        assert cli.main(["snapshot", "restore", str(source), "--config", str(config), "--only-voter"]) == 0
+        cluster.start(*NODES)
+        for node_id in NODES:
+            cluster.ask(f"QUORUM ENSURE id={node_id} timeout=60000")
+        for leader in (12, 11, 12):
+            cluster.ask(f"PARTITION LEADER twice:0 to={leader}")
+            records.produce("twice")
+        cluster.ask(f"TOPIC CREATE after-{restored} assignment=[[12,11]]")  # The brokers must follow to know it.
+        records.produce(f"after-{restored}")
+        for topic in ("twice", f"after-{restored}"):
+            assert records.read(topic) == records.acknowledged[topic]
+    assert [row.pairs["fenced"] for row in cluster.ask("BROKER LIST").rows] == [False, False]
+    print(f"{len(records.acknowledged['twice'])} records were acknowledged, and all were read back")

@@ -9,15 +9,15 @@ import attrs
 import pytest
 import trio
 
-from tests.kafka.lab.kafka_controller import KafkaController
-from tests.kafka.lab.releases import EACH_RELEASE
+from tests.kafka.lab.kafka_controller import AT_3_9, KafkaController
+from tests.kafka.lab.releases import BEFORE_RELEASE, EACH_RELEASE, NEWEST
 from tests.kafka.lab.tools import Tools
 from tests.ops.backup.commands import restore, start, yakt
 from tests.support.cluster import ask, ok
 from yakt.batch import LeaderChange
 from yakt.ids import ZERO_UUID, Offset
 from yakt.lab.dev import processes
-from yakt.lab.dev.cluster import open_cluster
+from yakt.lab.dev.cluster import Cluster, open_cluster
 from yakt.lab.dev.configs import dev_configs
 from yakt.storage import format as fmt
 from yakt.wire import batch as wire
@@ -81,3 +81,53 @@ async def test_a_controller_of_kafka_starts_on_the_directory_of_a_restored_node(
         await ok(cluster.node(1), "CONFIG DELETE broker/ log.segment.bytes timeout=60000")
     assert (data / "yakt.history").read_bytes() == history
     assert "no errors found" in await yakt("log", "--verify", str(data))
+
+
+@BEFORE_RELEASE
+async def test_two_disks_that_are_replaced_under_kafka_vote_when_yakt_is_back(
+    kafka_tools: Callable[[str], Tools], tmp_path: Path
+) -> None:
+    tools = kafka_tools(NEWEST)
+    configs = [attrs.evolve(one, http=None) for one in dev_configs(tmp_path, nodes=3, base_port=0)]
+    async with open_cluster(configs, tmp_path, lambda line: None) as cluster:
+        await start(cluster, 1, 2, 3)
+        await ok(cluster.node(1), "CONFIG SET broker/ log.retention.ms=777000 timeout=60000")
+        await wait_for_all_voters(cluster)
+    voters = [f"{one.node.id}@{one.kafka.listen}" for one in configs]
+    controllers = [
+        KafkaController(
+            id=one.node.id, port=one.kafka.listen.port, voters=voters, data=one.node.data, release=tools.release,
+            log_path=tmp_path / f"kafka{one.node.id}.log", report=lambda line: None,
+        )
+        for one in configs
+    ]  # fmt: skip
+    async with trio.open_nursery() as nursery:
+        try:
+            for controller in controllers:
+                controller.start(nursery)
+            await processes.wait_serving(controllers, START_S)
+            for controller in controllers[1:]:  # A controller serves when it has caught up.
+                await processes.stop([controller], 60, lambda line: None)
+                await controller.wait_until("down")
+                shutil.rmtree(controller.data)
+                await trio.to_thread.run_sync(controller.format, tools, configs[0].cluster.id, *AT_3_9)
+                controller.start(nursery)
+                await processes.wait_serving([controller], START_S)
+            await processes.stop(controllers, 60, lambda line: None)
+            for controller in controllers:
+                await controller.wait_until("down")
+        finally:
+            processes.kill_all(controllers)
+
+    async with open_cluster(configs, tmp_path, lambda line: None) as cluster:
+        await start(cluster, 1, 2, 3)
+        await wait_for_all_voters(cluster)
+        rows, _ = await ask(cluster.node(3), "CONFIG GET broker/ timeout=60000")
+        assert [row.pairs["value"] for row in rows] == ["777000"]
+        assert "Kafka has led this log meanwhile" in cluster.node(1).log_path.read_text()
+
+
+async def wait_for_all_voters(cluster: Cluster) -> None:
+    with trio.fail_after(60):
+        while (await ask(cluster.node(1), "HEALTH"))[1].pairs.get("tolerates") != 1:  # noqa: ASYNC110 - a process
+            await trio.sleep(0.1)

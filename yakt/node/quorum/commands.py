@@ -15,7 +15,7 @@ from yakt.node.local_node import LocalNode
 from yakt.node.quorum import health
 from yakt.node.quorum.health import QuorumHealth
 from yakt.raft import events
-from yakt.raft.trust.rules import OwnStanding
+from yakt.raft.trust.rules import SIDELINED
 
 
 async def show_health(node: LocalNode, *, as_voter: bool = False) -> Answer:
@@ -40,7 +40,7 @@ async def show_health(node: LocalNode, *, as_voter: bool = False) -> Answer:
     if found is not None:
         reasons += found.problems
         ready &= found.can_commit
-    elif not own.is_voter and own.verdicts.own is not OwnStanding.SECOND_CLUSTER:
+    elif not own.is_voter and own.verdicts.own not in SIDELINED:
         reasons.append(node.explainer.no_vote())
     ready &= not own.verdicts.disk_hangs and not own.verdicts.lacks_room
     reasons += node.explainer.troubles()

@@ -3,18 +3,34 @@
 `yakt.raft.trust` has the rules; this module says what they have met, and what to do.
 """
 
-from collections.abc import Iterator, Sequence
+import shlex
+from collections.abc import Callable, Iterator, Sequence
+from typing import TypeAlias
 
 from yakt.ids import ZERO_UUID, NodeId, Uuid, format_uuid
 from yakt.raft.statistics import Statistics
-from yakt.raft.trust.rules import OwnStanding
+from yakt.raft.trust.rules import OwnStanding, is_unsafe_file
+
+PeerAddress: TypeAlias = Callable[[NodeId], str | None]
 
 
-def describe(node: Statistics) -> list[str]:
-    """One sentence for each conflict."""
+def describe(node: Statistics, address_of: PeerAddress = lambda _: None, file: str = "") -> list[str]:
+    """One sentence for each conflict. `file` is the path of this node's configuration, if that is known."""
     if node.verdicts.own is OwnStanding.SECOND_CLUSTER and node.log_end_offset:
         return [_second_cluster(node.me.id)]
-    return [*_of_histories(node), *_of_leaders(node), *_of_snapshots(node), *_of_files(node)]
+    if node.verdicts.own is OwnStanding.SECOND_RESTORE:
+        return [_second_restore(node.me.id)]
+    unsafe = unsafe_files(node, [voter.id for voter in node.voters], address_of, file)
+    return [*_of_histories(node), *_of_leaders(node), *_of_snapshots(node), *unsafe, *_of_files(node)]
+
+
+def _second_restore(me: NodeId) -> str:
+    return (
+        f"the source of node {me} was also restored on other nodes, with other voters, and there must not be two "
+        f"clusters, so node {me} no longer leads or votes. To join the others, stop it, move its directory away, name "
+        f"all voters in its `voters`, start it, and type QUORUM ENSURE id={me}. To keep this one instead, stop the "
+        "others and restart this node"
+    )
 
 
 def _second_cluster(me: NodeId) -> str:
@@ -28,11 +44,11 @@ def _second_cluster(me: NodeId) -> str:
 def _of_histories(node: Statistics) -> Iterator[str]:
     for other, history_id in sorted(node.verdicts.strangers.items()):
         yield (
-            f"node {other} has another history ({_name(history_id)}) than node {node.me.id} "
+            f"node {other} has another lineage ({_name(history_id)}) than node {node.me.id} "
             f"({_name(node.verdicts.history_id)}), as after a restore, a recovery or a new start, so they take nothing "
             "from one another. "
-            "Stop the nodes of the history that you do not want, move their directories away, start them, and let each "
-            "vote with QUORUM REPLACE id=ID"
+            "Stop the nodes of the lineage that you do not want, move their directories away, start them, and let each "
+            "vote with QUORUM ENSURE id=ID"
         )
 
 
@@ -70,9 +86,13 @@ def _of_snapshots(node: Statistics) -> Iterator[str]:
 
 def _of_files(node: Statistics) -> Iterator[str]:
     voters = tuple(voter.id for voter in node.voters)
-    yield from unsafe_files(node, voters)
     for other, named in node.verdicts.files.items():
-        if node.are_voters_in_log or other not in (node.me.id, *voters) or named in (voters, (other,), ()):
+        if (
+            node.are_voters_in_log
+            or other not in (node.me.id, *voters)
+            or named in (voters, ())
+            or is_unsafe_file(other, named, voters)
+        ):
             continue
         if node.log_end_offset:
             yield (
@@ -87,11 +107,20 @@ def _of_files(node: Statistics) -> Iterator[str]:
             )
 
 
-def unsafe_files(node: Statistics, voters: Sequence[NodeId]) -> list[str]:
-    """Which of these voters would begin a cluster of their own if they lost their disks."""
-    return [
-        f"the configuration of node {voter} names no other voter, so with an empty disk it would begin a new cluster: "
-        "add the others to its `voters`, and restart it. Only QUORUM REMOVE and yakt recover take voters away"
-        for voter in voters
-        if node.verdicts.files.get(voter) == (voter,) and len(voters) > 1
-    ]
+def unsafe_files(node: Statistics, voters: Sequence[NodeId], address_of: PeerAddress, file: str = "") -> list[str]:
+    """A sentence for each of these voters whose file lets a minority found a cluster, with the command to mend it."""
+    found = []
+    for voter in voters:
+        named = node.verdicts.files.get(voter, ())
+        if not is_unsafe_file(voter, named, voters):
+            continue
+        danger = f"names only the voters {list(named)}, so with empty disks these would begin a new cluster"
+        if len(named) == 1:
+            danger = "names no other voter, so with an empty disk it would begin a new cluster"
+        path = shlex.quote(file) if file and voter == node.me.id else "FILE"
+        lacking = ",".join(f"{one}@{address_of(one) or 'HOST:PORT'}" for one in voters if one not in named)
+        found.append(
+            f"the configuration of node {voter} {danger}: on its machine, type `yakt example-config --update {path} "
+            f"--voters {lacking}`. Only QUORUM REMOVE and yakt recover take voters away"
+        )
+    return found

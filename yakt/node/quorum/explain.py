@@ -23,7 +23,7 @@ from yakt.queries import explain
 from yakt.queries.explain import ExplainContext, duration, type_
 from yakt.queries.in_words import numbers
 from yakt.raft.statistics import ReplicaStatistics, Statistics
-from yakt.raft.trust.rules import OwnStanding
+from yakt.raft.trust.rules import SIDELINED
 
 _ROLES = {"prospective": "asks the others for votes", "candidate": "is a candidate"}
 ROOM_BYTES = 64 << 20
@@ -40,6 +40,8 @@ class Explainer:
     link_trouble: Callable[[NodeId], str | None] = lambda _node: None
     disk_bytes: Callable[[], tuple[int, int] | None] = lambda: None
     """Returns the size of the file system with the data directory, and what is free."""
+    file: str = ""
+    """The path of this node's configuration, if it has one."""
 
     def explain(
         self, subject: Entity | TopicPartition, viewer: Viewer = UNRESTRICTED, past: MetadataImage | None = None
@@ -74,7 +76,8 @@ class Explainer:
 
     def troubles(self) -> list[str]:
         """What an operator has to see to at this node, whether or not the quorum works."""
-        return conflicts.describe(self.statistics()) + disk_troubles(self.driver, self.store, self.disk_bytes())
+        found = conflicts.describe(self.statistics(), self.driver.environment.peer_address, self.file)
+        return found + disk_troubles(self.driver, self.store, self.disk_bytes())
 
     def no_leader(self) -> str:
         """Why there is no leader: which voters cannot be reached, and what to do."""
@@ -84,14 +87,14 @@ class Explainer:
         majority = len(voters) // 2 + 1
         needed = len(voters) if statistics.needs_all_votes else majority
         verdicts = statistics.verdicts
-        if verdicts.own is OwnStanding.SECOND_CLUSTER or verdicts.disk_hangs:
+        if verdicts.own in SIDELINED or verdicts.disk_hangs:
             return "no leader is known to this node"
         if verdicts.refused:
             return "this node follows no leader"
         if len(voters) - len(lost) < needed and (refused := [node for node in lost if self.certificate_trouble(node)]):
             return f"no leader: {self._peer_name(refused[0])} runs, but {self.link_trouble(refused[0])}"
         if strangers := [node for node in sorted(verdicts.strangers) if node in voters]:
-            return f"no leader: writes need {majority} of {len(voters)} voters, and {strangers} have another history"
+            return f"no leader: writes need {majority} of {len(voters)} voters, and {strangers} are of another lineage"
         if (lost_disks := self._lost_disks(statistics, lost)) is not None:
             return f"no leader: {lost_disks}"
         if len(voters) - len(lost) >= needed:
@@ -114,7 +117,11 @@ class Explainer:
                 "most disks are lost, use yakt recover on one that is left"
             )
         if me in replaced and not statistics.are_voters_in_log:
-            return f"{need}; this node has lost its vote, and cannot tell who else has: ask a node that kept its disk"
+            return (
+                f"{need}; this node has lost its vote, and cannot tell who else has: ask a node that kept its disk. If "
+                "a backup was restored twice, a node of the earlier restore knows this one by another disk: stop all "
+                "nodes, use yakt recover on the one whose metadata you want, and start the others empty"
+            )
         return None
 
     def certificate_trouble(self, node: NodeId) -> str | None:
@@ -125,6 +132,8 @@ class Explainer:
     def no_vote(self) -> str:
         """Why this node does not vote, and what to do."""
         me = self.driver.core.me.id
+        if me in self.driver.core.voter_ids and self.driver.leader_id is None:
+            return "this node is an observer and does not vote: the quorum knows it by another data directory"
         if me in self.driver.core.voter_ids:
             return f"this node is an observer and does not vote: {other_directory(me)}"
         return (
@@ -153,7 +162,7 @@ class Explainer:
             if health.tolerates:
                 more = "1 more voter fails" if health.tolerates == 1 else f"{health.tolerates} more voters fail"
                 yield f"Writes go on if {more}."
-        elif not core.is_voter and statistics.verdicts.own is not OwnStanding.SECOND_CLUSTER:
+        elif not core.is_voter and statistics.verdicts.own not in SIDELINED:
             yield _sentence(self.no_vote())
         yield from map(_sentence, self.troubles())
         if leader is not None and len(core.voter_ids) > 1:

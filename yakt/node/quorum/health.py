@@ -78,7 +78,7 @@ def _replica_pairs(
 
 
 def assess(rows: Sequence[Row], fetch_timeout_ms: float, strangers: Collection[object] = ()) -> QuorumHealth:
-    """Judge a quorum by the leader's rows. `strangers` are nodes that are known to run with another history.
+    """Judge a quorum by the leader's rows. `strangers` are nodes that are known to run with another lineage.
 
     A voter counts while it fetches from the leader, and its disk and its log advance.
     """
@@ -151,7 +151,7 @@ def _problem(
     if voter["id"] in to_replace:
         return f"{name} is an observer and does not vote: {other_directory(voter['id'])}"
     if voter["id"] in strangers:
-        return f"{name} does not count, because it has another history"
+        return f"{name} does not count, because it has another lineage"
     if voter.get("trouble") and _silence_ms(voter) <= 3 * fetch_timeout_ms:
         return f"{name} {_TROUBLES.get(voter['trouble'], 'cannot be counted on: QUORUM SHOW says why')}"
     if voter.get("fell_back"):

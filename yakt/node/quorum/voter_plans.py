@@ -56,7 +56,8 @@ class VoterPlanner:
             raise self._refusal(obstacle, voter, now)
         self._check_releases(node)
         voters = tuple(sorted((*core.voter_ids, node)))
-        warning = "; ".join(unsafe_files(core.statistics(now), voters))
+        addresses = {replica.id: info.peer_address for replica, info in core.quorum.peer_info.items()}
+        warning = "; ".join(unsafe_files(core.statistics(now), voters, addresses.get))
         return VoterChange(voter, True, voters, command.address or "", warning)
 
     def _check_releases(self, node: NodeId) -> None:

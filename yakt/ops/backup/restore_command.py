@@ -117,9 +117,10 @@ def run(arguments: argparse.Namespace) -> int:
     )
     if _has_kafka_brokers(latest, backup.cluster or config.cluster.id):
         complain(_warning(latest))
-    if only_voter is None and (lacking := sorted(set(backup.voters) - set(voters))):
+    known = backup.voters or [row.record.controller_id for row in backup.image.controllers.rows()]
+    if only_voter is None and (lacking := sorted(set(known) - set(voters))):
         complain(
-            f"warning: {config_path} does not name {numbers(lacking)}, which voted when this metadata was written. "
+            f"warning: {config_path} does not name {numbers(lacking)}, which the cluster of this metadata had. "
             "Nodes that are restored with different `voters` do not form one cluster: make them the same in all files, "
             "or restore one node alone with --only-voter."
         )

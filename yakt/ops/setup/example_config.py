@@ -13,6 +13,7 @@ from yakt.logfiles.files import LogFileError, UnreadableError
 from yakt.logfiles.state import load_image
 from yakt.metadata.printable import printable
 from yakt.net.address import Address
+from yakt.ops.setup import growing
 from yakt.ops.setup.kafka_properties import Setting, Stored, Translation
 from yakt.storage import format as fmt
 from yakt.storage.properties import read_properties
@@ -20,18 +21,33 @@ from yakt.storage.properties import read_properties
 
 def add_arguments(parser: argparse.ArgumentParser) -> None:
     """Declare the arguments of `yakt example-config`."""
-    example.add_arguments(parser).add_argument(
+    places = example.add_arguments(parser)
+    places.add_argument(
         "--from-kafka", type=Path, metavar="FILE",
         help="a node in place of the Kafka controller with these properties; the directory may then be left out",
+    )  # fmt: skip
+    places.add_argument(
+        "--update", type=Path, metavar="FILE", help="let this configuration name more voters, with --voters"
+    )
+    parser.add_argument(
+        "--voters", type=growing.parse_voters, metavar="ID@HOST:PORT,…",
+        help="the voters for --update, with their peer addresses, as HEALTH names them",
     )  # fmt: skip
 
 
 def run(arguments: argparse.Namespace) -> int:
     """Write the files, and print what to do next. Raises ConfigError."""
+    if arguments.update is not None or arguments.voters is not None:
+        others = (arguments.directory, arguments.id, arguments.host)
+        if arguments.update is None or arguments.voters is None or others != (None, None, None):
+            raise ConfigError(
+                ["--update and --voters go together, and alone: --update FILE --voters 2@n2.example:7101"]
+            )
+        return growing.update(arguments.update, arguments.voters)
     if arguments.from_kafka is None:
         if arguments.directory is None:
             raise ConfigError(["name the directory for the files: yakt example-config DIRECTORY"])
-        return example.run(arguments)
+        return example.run(arguments) if arguments.join is None else growing.join(arguments)
     if arguments.id is not None or arguments.host is not None:
         raise ConfigError(["--id and --host belong to --join; --from-kafka takes both from the properties"])
     source: Path = arguments.from_kafka

@@ -113,6 +113,11 @@ def is_minority(named: Collection[NodeId], voters: Collection[NodeId]) -> bool:
     return 2 * len(named) <= len(voters)
 
 
+def is_unsafe_file(node: NodeId, named: Collection[NodeId], voters: Collection[NodeId]) -> bool:
+    """Whether the file of `node` would let it found a cluster together with a minority of `voters`."""
+    return node in named and is_minority(named, voters)
+
+
 def voters_to_name(named: Collection[NodeId], nodes: Collection[NodeId]) -> tuple[NodeId, ...]:
     """Which voters a file must name when its cluster grows to `nodes`: all, if it names too few to be left as it is."""
     everybody = {*named, *nodes}

@@ -1,0 +1,103 @@
+"""Real nodes: no growth, restore or recovery leaves two clusters that both serve."""
+
+import re
+import shlex
+import shutil
+
+import attrs
+import pytest
+
+from tests.ops.backup.commands import restore, stop_all, yakt
+from tests.support.cluster import ask, ok
+from tests.test_cluster_bad_days import has, health, name_voters, start_nodes, three_nodes, write
+
+pytestmark = [pytest.mark.processes, pytest.mark.slow]
+
+
+async def saved(cluster, directory):
+    await write(cluster.node(1), "saved")
+    await yakt("snapshot", "save", str(directory / "backup"), "--server", str(cluster.node(1).line_address))
+    await stop_all(cluster)
+    return directory / "backup"
+
+
+async def test_a_restore_with_a_file_that_names_only_its_node_gives_no_second_leader(tmp_path):
+    async with three_nodes(tmp_path) as cluster:
+        backup, (first, second, third) = await saved(cluster, tmp_path), cluster.nodes.values()
+        alone = attrs.evolve(first.config.cluster, voters=first.config.cluster.voters[:1])
+        first.config = attrs.evolve(first.config, cluster=alone)
+        said = [await restore(node, backup) for node in (first, second, third)]
+        assert ["does not name 2 and 3, which" in one for one in said] == [True, False, False]
+        name_voters(first, 1)
+        await start_nodes(cluster, 1, 2, 3)
+        await health(first, ready=False, reason="was also restored on other nodes")
+        await write(second, "later")
+
+
+async def test_a_second_restore_of_one_node_needs_no_count_and_is_not_disturbed_by_a_node_of_the_first(tmp_path):
+    async with three_nodes(tmp_path) as cluster:
+        backup, (first, second, third) = await saved(cluster, tmp_path), cluster.nodes.values()
+        for node in (second, third):
+            shutil.rmtree(node.config.node.data)
+        assert "Node 1 is the only voter" in await restore(first, backup, "--only-voter")
+        await start_nodes(cluster, 1, 3)
+        await ok(first, "QUORUM ADD id=3 timeout=60000")
+        seen = (await ok(third, "CONFIG SET client-metrics/saved metrics=2 timeout=60000")).pairs["offset"]
+        assert "its metadata is not from this restore" in await restore(second, backup, "--only-voter", status=1)
+        await stop_all(cluster)
+
+        await restore(first, backup, "--only-voter")
+        await start_nodes(cluster, 1, 2, 3)
+        await ok(first, "QUORUM ADD id=2 timeout=60000")
+        await health(first, ready=True, reason="node 3 has another lineage")
+        assert await has(second, "saved")
+        _, end = await ask(first, f"CONFIG SET client-metrics/saved metrics=3 if-offset={seen}")
+        assert end.kind != "ok"
+
+
+async def test_if_every_node_is_restored_as_the_only_voter_only_the_last_one_serves(tmp_path):
+    async with three_nodes(tmp_path) as cluster:
+        backup = await saved(cluster, tmp_path)
+        for node in cluster.nodes.values():
+            await restore(node, backup, "--only-voter")
+        await start_nodes(cluster, 1, 2, 3)
+        for node_id in (1, 2):
+            await health(cluster.node(node_id), ready=False, reason="was also restored on other nodes")
+        await write(cluster.node(3), "later")
+
+
+async def test_where_two_restores_of_all_nodes_meet_health_gives_advice_that_needs_no_leader(tmp_path):
+    async with three_nodes(tmp_path) as cluster:
+        backup, nodes = await saved(cluster, tmp_path), list(cluster.nodes.values())
+        for node in nodes:
+            await restore(node, backup)
+        await start_nodes(cluster, 1, 2, 3)
+        await health(nodes[2], tolerates=1)
+        await stop_all(cluster)
+        for node in nodes[:2]:
+            await restore(node, backup)
+        await start_nodes(cluster, 3, 1, 2)
+        for node in nodes:
+            said = await health(node, ready=False, reason="yakt recover")
+            assert "QUORUM REPLACE" not in str(said["reasons"])
+
+
+async def test_the_command_that_health_names_keeps_the_first_node_from_founding_a_second_cluster(tmp_path):
+    async with three_nodes(tmp_path, start=()) as cluster:
+        first, second, _ = cluster.nodes.values()
+        name_voters(first, 1)
+        await start_nodes(cluster, 1, 2, 3)
+        for node_id in (2, 3):
+            await ok(first, f"QUORUM ADD id={node_id} timeout=60000")
+        await write(first, "a")
+        [reason] = (await health(first, tolerates=1, reason="names no other voter"))["reasons"]
+        await yakt(*shlex.split(re.search("`yakt (.*)`", reason)[1]))
+        for node in (first, second):
+            await health(node, reasons=[])
+        await stop_all(cluster)
+        shutil.rmtree(first.config.node.data)
+        await start_nodes(cluster, 1)
+        await health(first, ready=False, reason="new cluster")
+        assert (await ok(first, "STATUS")).pairs["log_end"] == 0
+        await start_nodes(cluster, 2, 3)
+        assert await has(first, "a")

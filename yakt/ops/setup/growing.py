@@ -1,0 +1,119 @@
+"""The files of a cluster that grows: `yakt example-config --join` and `--update`.
+
+Nodes with empty disks found a cluster when all that their files name are there. Nothing but a node's file outlives its
+disk, so only the files can keep the first nodes from founding a second cluster beside the one that they have become.
+"""
+
+import argparse
+import contextlib
+import shlex
+from collections.abc import Iterator, Mapping
+from pathlib import Path
+
+from yakt.config import example
+from yakt.config.file import parse_config, read_text
+from yakt.config.named_voters import with_voters
+from yakt.config.settings import Config
+from yakt.errors import ConfigError
+from yakt.ids import NodeId
+from yakt.net.address import Address
+from yakt.raft.trust.rules import voters_to_name
+from yakt.storage.format import LOG_DIRECTORY
+
+_THIS_MACHINE = ("127.", "::1", "localhost")
+
+
+def parse_voters(text: str) -> dict[NodeId, Address]:
+    """The argument of --voters."""
+    voters = {}
+    for word in text.split(","):
+        node, _, address = word.partition("@")
+        try:
+            if not node.isdecimal():
+                raise ValueError
+            voters[NodeId(int(node))] = Address.parse(address)
+        except ValueError:
+            raise argparse.ArgumentTypeError(
+                f'"{word}" is no voter: write its id and its peer address, as in 2@n2.example:7101'
+            ) from None
+    return voters
+
+
+def update(file: Path, voters: Mapping[NodeId, Address]) -> int:
+    """Let a file name these voters too. Raises ConfigError."""
+    is_changed = _add(file, voters)
+    print(
+        f"{file}: {'names these voters now; its node needs no restart' if is_changed else 'names these voters already'}"
+    )
+    return 0
+
+
+def join(arguments: argparse.Namespace) -> int:
+    """Write the file of another node, and let the cluster's files beside it name enough voters. Raises ConfigError."""
+    source: Path = arguments.join
+    new, steps = example.write_joining(arguments)
+    configs = dict(_files_of_cluster(source, new))
+    nodes = {config.node.id: config.peer.advertised for config in configs.values()}
+    nodes |= {voter.id: voter.address for config in configs.values() for voter in config.cluster.voters}
+    first = configs[source]
+    named = [voter.id for voter in first.cluster.voters]
+    lacking = {node: nodes[node] for node in voters_to_name(named, nodes) if node not in named}
+    command = f"yakt example-config --update FILE --voters {','.join(f'{node}@{at}' for node, at in lacking.items())}"
+    why = f"with empty disks, the voters that {source} names could begin a second cluster"
+    if lacking and all(address.port for address in lacking.values()):
+        if not _may_have_begun(first):  # It would wait for the new nodes, and they would be voters from the start.
+            steps += [f"Once the cluster runs, type this for each of its files, since {why}:", f"  {command}"]
+        else:
+            steps = [*_add_to_all(configs, new, lacking, why, command), *steps]
+    print("\n".join(steps))
+    return 0
+
+
+def _add_to_all(
+    configs: Mapping[Path, Config], new: Path, lacking: Mapping[NodeId, Address], why: str, command: str
+) -> Iterator[str]:
+    yield f"`voters` must name {' and '.join(f'node {node}' for node in lacking)} too, since {why}."
+    for file, config in configs.items():
+        try:
+            if _add(file, lacking) and file != new:
+                host = config.peer.advertised.host
+                copy = "" if host.startswith(_THIS_MACHINE) else f" If it is a copy, install it on {host}."
+                yield f"  {file}: changed; its node needs no restart.{copy}"
+        except ConfigError as exc:
+            yield f"  {exc.problems[0]}. Type: {command.replace('FILE', shlex.quote(str(file)), 1)}"
+
+
+def _files_of_cluster(source: Path, new: Path) -> Iterator[tuple[Path, Config]]:
+    """These two, and the other files of their cluster in the same directories."""
+    first = parse_config(read_text(source), str(source))
+    yield source, first
+    seen = {source.resolve()}
+    for file in (new, *sorted({*source.parent.glob("node*.toml"), *new.parent.glob("node*.toml")})):
+        if file.resolve() not in seen:
+            seen.add(file.resolve())
+            with contextlib.suppress(ConfigError):
+                if (config := parse_config(read_text(file), str(file))).cluster == first.cluster:
+                    yield file, config
+
+
+def _may_have_begun(config: Config) -> bool:
+    """False only for a node of this machine whose directory has no log."""
+    try:
+        has_log = any(
+            path.stat().st_size for path in (config.node.data / LOG_DIRECTORY).iterdir() if path.name[0] == "0"
+        )
+    except OSError as exc:
+        has_log = not isinstance(exc, FileNotFoundError)
+    return has_log or not config.peer.advertised.host.startswith(_THIS_MACHINE)
+
+
+def _add(file: Path, voters: Mapping[NodeId, Address]) -> bool:
+    """Returns whether the file has changed. It keeps its owner and its mode."""
+    text = read_text(file)
+    made = with_voters(text, str(file), voters)
+    try:
+        if made != text:
+            file.write_text(made, encoding="utf-8", newline="")
+    except OSError as exc:
+        raise ConfigError([f"{file}: cannot be written: {exc.strerror}"]) from None
+    return made != text
