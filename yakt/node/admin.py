@@ -152,7 +152,7 @@ async def read_log(view: LogView, start: int, limit: int) -> Answer:
     rows: list[Row] = []
     at = Offset(start)
     _check_kept(view, at)
-    while at < end and len(rows) < limit and view.next_record(at) == at:  # or there is a gap, or it was trimmed
+    while at < end and len(rows) < limit and view.next_record(at) == at:
         for batch in view.store.read(at, end, LOG_READ_BYTES):
             for row in rows_of(batch, start):
                 rows.append(row)
@@ -169,7 +169,8 @@ async def read_log(view: LogView, start: int, limit: int) -> Answer:
         if following < end:
             pairs["next"] = following
     elif at < end:
-        pairs["next"] = at  # the next page says what is missing
+        _check_kept(view, start)  # it may have been trimmed while other tasks ran
+        pairs["next"] = at  # there is a gap, of which the next page tells
     return Answer(pairs=pairs, rows=rows)
 
 
