@@ -48,7 +48,7 @@ async def check_stranger(cluster: Cluster, stranger: NodeProcess) -> None:
     """The two other nodes go on, both sides say what they have met, and the stranger gets none of their records."""
     others = [node for node in cluster.nodes.values() if node is not stranger]
     for node in cluster.nodes.values():
-        await wait_health(node, "history")
+        await wait_health(node, "lineage")
     await write(others[0], "beside", stranger.process.pid)
     assert await read(others[1], "beside") == [str(stranger.process.pid)]
     assert (await ask(stranger, "CONFIG GET client-metrics/beside read=local"))[0] == []
