@@ -37,6 +37,11 @@ def test_the_file_of_a_cluster_that_has_not_begun_stays_so_that_its_node_can_beg
     join(tmp_path, 2)
     assert named(tmp_path / "node1.toml") == [1]
     assert "yakt example-config --update FILE --voters 2@127.0.0.1:7102" in capsys.readouterr().out
+    log = load_config(tmp_path / "node1.toml").node.data / "__cluster_metadata-0"
+    log.mkdir(parents=True)
+    (log / "00000000000000000000.log").write_bytes(b"records")
+    join(tmp_path, 3)
+    assert [named(tmp_path / f"node{node}.toml") for node in (1, 2, 3)] == [[1, 2, 3]] * 3
 
 
 @pytest.mark.parametrize(
