@@ -30,7 +30,9 @@ from yakt.client.trio_client import Client, open_client
 from yakt.config.settings import LogConfig
 from yakt.errors import NotReachedError, RefusedError
 from yakt.lab.bench.cluster import cpu_seconds_of
-from yakt.lab.broker.cluster import SimulatedBrokers, open_brokers
+from yakt.lab.broker.access import Access
+from yakt.lab.broker.cluster import Layout, SimulatedBrokers, open_brokers
+from yakt.lab.broker.config import BrokerConfig
 from yakt.lab.broker.orders import read_order
 from yakt.lab.dev import die_with_parent
 from yakt.lab.dev.cluster import Cluster, open_cluster
@@ -158,10 +160,11 @@ async def soak(directory: Path, seconds: float) -> bool:
     """Run, and print the figures. Returns whether all is well."""
     configs = [steady(attrs.evolve(one, log=LOG)) for one in dev_configs(directory, nodes=3, base_port=0)]
     configs, ports = for_brokers(configs, BROKERS)
+    layout = Layout(dict.fromkeys(ports, 0), BROKERS_MEMORY, BrokerConfig({}, BROKERS), Access())
     said: list[str] = []
     async with (
         open_cluster(configs, directory, said.append) as cluster,
-        open_brokers(configs, dict.fromkeys(ports, 0), BROKERS_MEMORY, lambda line: None) as brokers,
+        open_brokers(configs, layout, lambda line: None) as brokers,
         open_client([config.line.listen for config in configs], name="soak") as client,
     ):
         for node_id in cluster.nodes:
