@@ -5,7 +5,7 @@ from collections.abc import Sequence
 
 import google_crc32c
 
-from yakt.lab.broker.batches import Batch, read_batch
+from yakt.lab.broker.batches import ProducedBatch, read_batch
 from yakt.wire.varint import encode_varint, read_varint
 
 NOW_MS = 1_700_000_000_000
@@ -33,7 +33,7 @@ def encoded(
     return struct.pack(">qiibI", 0, len(body) + 9, -1, 2, google_crc32c.value(body)) + body
 
 
-def batch(*values: bytes, **options: object) -> Batch:
+def batch(*values: bytes, **options: object) -> ProducedBatch:
     """The same, as a broker has read it."""
     return read_batch(encoded(*values, **options), 2**20)
 

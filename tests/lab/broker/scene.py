@@ -4,7 +4,7 @@ from msgspec.structs import replace
 
 from tests.lab.broker.records import batch
 from yakt.ids import ZERO_UUID
-from yakt.lab.broker.batches import Batch
+from yakt.lab.broker.batches import ProducedBatch
 from yakt.lab.broker.log import RecordMemory
 from yakt.lab.broker.partition import BrokerStates, Partition
 from yakt.metadata.rows import PartitionRow
@@ -33,5 +33,5 @@ class Scene:
     def brokers_changed(self) -> None:
         self.partition.update(self.partition.row, self.min_isr)
 
-    def append(self, value: bytes = b"a") -> Batch:
+    def append(self, value: bytes = b"a") -> ProducedBatch:
         return self.partition.append(batch(value), needs_isr=False)

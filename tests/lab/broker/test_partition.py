@@ -8,7 +8,7 @@ import pytest
 from tests.lab.broker.records import batch, decoded
 from tests.lab.broker.scene import IDS, Scene
 from yakt.kafka.error_codes import ErrorCode
-from yakt.lab.broker.batches import Batch
+from yakt.lab.broker.batches import ProducedBatch
 from yakt.lab.broker.errors import RequestError
 
 
@@ -52,7 +52,7 @@ def test_what_is_acknowledged_survives_clean_elections_exactly_once(seed: int) -
     scene = Scene(min_isr=1 + seed % 2)
     partition, brokers = scene.partition, scene.brokers
     acknowledged: list[bytes] = []
-    waiting: tuple[Batch, int] | None = None
+    waiting: tuple[ProducedBatch, int] | None = None
     for _ in range(600):
         broker_id, row = chance.choice(IDS), scene.row
         match chance.choice(("write",) * 4 + ("crash", "lag", "start", "start", "fence", "elect", "isr", "learn")):

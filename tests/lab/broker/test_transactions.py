@@ -12,7 +12,7 @@ from tests.lab.broker.scene import IDS, Scene
 from tests.lab.broker.wire import WAIT_S, Wire, eventually
 from yakt.ids import Uuid
 from yakt.kafka.error_codes import ErrorCode as E
-from yakt.lab.broker.batches import Batch, Marker, marker_batch
+from yakt.lab.broker.batches import Marker, ProducedBatch, marker_batch
 from yakt.lab.broker.coordinator import Committed, StoredGroup
 from yakt.lab.broker.errors import RequestError
 from yakt.lab.broker.log import Log, RecordMemory
@@ -40,7 +40,7 @@ class World:
         self.transactions = Transactions(self.partitions, self._take_marker, lambda: 0, 0.1)
         self.transactions.homes = [self.partitions[STATE]]
 
-    def _take_marker(self, partition: Partition, marker: Batch) -> None:
+    def _take_marker(self, partition: Partition, marker: ProducedBatch) -> None:
         if partition is self.partitions[OFFSETS]:
             self.group.end_transaction(marker.producer_id, is_commit=marker.marker.is_commit)
 

@@ -48,7 +48,7 @@ class Access:
 
 
 @attrs.define(eq=False)
-class Client:
+class ConnectedClient:
     """The other end of one connection."""
 
     host: str
@@ -71,7 +71,7 @@ class Client:
 
 
 @attrs.frozen
-class Passwords:
+class BrokerPasswords:
     """Checks logins against the SCRAM credentials in the metadata, also those with PLAIN. See `LoginService`."""
 
     _controller: Controller

@@ -46,7 +46,7 @@ class TopicRules(NamedTuple):
 
 
 @attrs.frozen(eq=False)
-class Batch:
+class ProducedBatch:
     """The records `[base_offset, end_offset)`. The replicas that have a batch share this object."""
 
     data: bytes = attrs.field(repr=False)
@@ -73,7 +73,7 @@ class Batch:
     def is_transactional(self) -> bool:
         return bool(self.attributes & _TRANSACTIONAL)
 
-    def placed(self, base_offset: int, leader_epoch: int) -> "Batch":
+    def placed(self, base_offset: int, leader_epoch: int) -> "ProducedBatch":
         """The batch as a leader appends it."""
         place = _PLACE.pack(base_offset, len(self.data) - _LENGTH_END, leader_epoch)
         data = place + memoryview(self.data)[_PLACE.size :]
@@ -101,7 +101,7 @@ class Batch:
             yield offset, self.max_timestamp, True
 
 
-def _sealed(batch: Batch, records: bytes) -> Batch:
+def _sealed(batch: ProducedBatch, records: bytes) -> ProducedBatch:
     """The batch with these records, and with a header and a checksum that are made from its fields."""
     times = batch.first_timestamp, batch.max_timestamp
     producer = batch.producer_id, batch.producer_epoch, batch.first_sequence
@@ -111,15 +111,15 @@ def _sealed(batch: Batch, records: bytes) -> Batch:
     return attrs.evolve(batch, data=head[:HEAD_SIZE] + body)
 
 
-def marker_batch(producer_id: int, epoch: int, marker: Marker, now_ms: int) -> Batch:
+def marker_batch(producer_id: int, epoch: int, marker: Marker, now_ms: int) -> ProducedBatch:
     """The batch with which a coordinator ends a transaction."""
     key, value = struct.pack(">hh", 0, marker.is_commit), struct.pack(">hi", 0, marker.coordinator_epoch)
     record = bytes(3) + encode_varint(len(key)) + key + encode_varint(len(value)) + value + bytes(1)
-    batch = Batch(b"", 1, _TRANSACTIONAL | _CONTROL, now_ms, now_ms, producer_id, epoch, -1, marker=marker)
+    batch = ProducedBatch(b"", 1, _TRANSACTIONAL | _CONTROL, now_ms, now_ms, producer_id, epoch, -1, marker=marker)
     return _sealed(batch, encode_varint(len(record)) + record)
 
 
-def admit(data: bytes, rules: TopicRules, now_ms: int) -> Batch:
+def admit(data: bytes, rules: TopicRules, now_ms: int) -> ProducedBatch:
     """As `read_batch`, with all rules of the topic. A topic with LogAppendTime gives the batch this time."""
     batch = read_batch(data, rules.size_max)
     if batch.attributes & _APPEND_TIME:
@@ -145,7 +145,7 @@ def admit(data: bytes, rules: TopicRules, now_ms: int) -> Batch:
     return batch
 
 
-def read_batch(data: bytes, size_max: int) -> Batch:
+def read_batch(data: bytes, size_max: int) -> ProducedBatch:
     """The batch that a Produce request has for one partition. Raises RequestError."""
     if len(data) > _MAGIC_AT and data[_MAGIC_AT] != 2:
         raise _invalid(f"The record batch has magic {data[_MAGIC_AT]}, but only magic 2 is allowed.")
@@ -173,7 +173,7 @@ def read_batch(data: bytes, size_max: int) -> Batch:
         raise _invalid(f"The record batch of producer {producer_id} has the sequence number {sequence}.")
     if producer_id <= NO_PRODUCER and attributes & _TRANSACTIONAL:
         raise _invalid("The record batch belongs to a transaction, but has no producer id.")
-    batch = Batch(data, count, attributes, first_time, max(first_time, max_time), producer_id, epoch, sequence)
+    batch = ProducedBatch(data, count, attributes, first_time, max(first_time, max_time), producer_id, epoch, sequence)
     if max_time < first_time:  # some clients leave it to the broker to find the largest timestamp
         batch = attrs.evolve(batch, max_timestamp=max(timestamp for _, timestamp, _ in batch.records()))
     return batch

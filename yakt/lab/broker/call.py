@@ -13,8 +13,8 @@ from yakt.image.image import MetadataImage
 from yakt.kafka.codec import Header
 from yakt.kafka.error_codes import ErrorCode
 from yakt.kafka.request_context import Caller, RequestContext
-from yakt.lab.broker.access import Access, Client
-from yakt.lab.broker.batches import Batch
+from yakt.lab.broker.access import Access, ConnectedClient
+from yakt.lab.broker.batches import ProducedBatch
 from yakt.lab.broker.config import BrokerConfig
 from yakt.lab.broker.controller import Controller
 from yakt.lab.broker.coordinator import OFFSETS_TOPIC, Coordinators, StoredGroup, hash_of
@@ -58,7 +58,7 @@ class Shared:
         check_ms = self.config.number("transaction.abort.timed.out.transaction.cleanup.interval.ms")
         self.transactions = Transactions(self.replicas.partitions, self.take_marker, wall_ms, check_ms / 1000)
 
-    def take_marker(self, partition: Partition, batch: Batch) -> None:
+    def take_marker(self, partition: Partition, batch: ProducedBatch) -> None:
         """A marker has become final. One in `__consumer_offsets` decides about the offsets in its transaction."""
         if partition.row.topic == OFFSETS_TOPIC and batch.marker is not None:
             self.coordinators.end_transaction(
@@ -96,7 +96,7 @@ class Call:
 
     shared: Shared
     broker_id: int
-    client: Client
+    client: ConnectedClient
     header: Header
     failure: ErrorCode | None = None
 

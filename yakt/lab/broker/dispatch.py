@@ -16,7 +16,7 @@ from yakt.kafka.handlers import HANDLERS as CONTROLLER_HANDLERS
 from yakt.kafka.messages.connections import ApiVersion, ApiVersionsResponse, SaslAuthenticateRequest
 from yakt.kafka.plan import Plan, error_response, refusal
 from yakt.lab.broker import apis
-from yakt.lab.broker.access import Client
+from yakt.lab.broker.access import ConnectedClient
 from yakt.lab.broker.call import Call, Shared
 from yakt.lab.broker.errors import DisconnectError
 from yakt.lab.broker.handlers import (
@@ -90,7 +90,9 @@ _HEAD = struct.Struct(">hhi")
 _BEFORE_LOGIN = {api.key for api in BEFORE_LOGIN}
 
 
-async def answer(shared: Shared, failures: Failures, broker_id: int, client: Client, frame: bytes) -> bytes | None:
+async def answer(
+    shared: Shared, failures: Failures, broker_id: int, client: ConnectedClient, frame: bytes
+) -> bytes | None:
     """The response to a request, if it has one. Raises CodecError and DisconnectError, which end the connection."""
     if client.login is not None and client.sends_bare_tokens:
         said = await client.login.authenticate(SaslAuthenticateRequest(frame))

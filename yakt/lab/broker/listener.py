@@ -13,7 +13,7 @@ import trio
 from yakt.errors import CodecError, RemoteProtocolError
 from yakt.kafka.listener import FAREWELL_S, Connections
 from yakt.kafka.login import SaslLogin
-from yakt.lab.broker.access import Client, Passwords
+from yakt.lab.broker.access import BrokerPasswords, ConnectedClient
 from yakt.lab.broker.call import HOST, Shared
 from yakt.lab.broker.errors import DisconnectError
 from yakt.net.address import Address
@@ -40,7 +40,7 @@ class Port:
         shared: Shared,
         connections: Connections,
         tls: ssl.SSLContext | None,
-        answer: Callable[[Client, bytes], Awaitable[bytes | None]],
+        answer: Callable[[ConnectedClient, bytes], Awaitable[bytes | None]],
     ) -> None:
         self._socket = _bound_socket(address)
         self.address = Address(address.host, self._socket.getsockname()[1])
@@ -127,11 +127,11 @@ class Port:
                 connections.remove(scope)
                 connections.free_memory(scope)
 
-    async def _greet(self, stream: trio.SocketStream, address: Address) -> tuple[trio.abc.Stream, Client]:
+    async def _greet(self, stream: trio.SocketStream, address: Address) -> tuple[trio.abc.Stream, ConnectedClient]:
         """The stream for requests, after the handshake of TLS if there is one, and who is at its other end."""
-        client = Client(address.host, is_outside=self.address.host != HOST)
+        client = ConnectedClient(address.host, is_outside=self.address.host != HOST)
         if self._shared.access.has_sasl:
-            client.login = SaslLogin(Passwords(self._shared.controller), str(address))
+            client.login = SaslLogin(BrokerPasswords(self._shared.controller), str(address))
         if self._tls is None:
             return stream, client
         secured = trio.SSLStream(stream, self._tls, server_side=True, https_compatible=True)
@@ -143,7 +143,11 @@ class Port:
         return secured, client
 
     async def _converse(
-        self, stream: trio.abc.Stream, client: Client, scope: trio.CancelScope, use_memory: Callable[[int], None]
+        self,
+        stream: trio.abc.Stream,
+        client: ConnectedClient,
+        scope: trio.CancelScope,
+        use_memory: Callable[[int], None],
     ) -> None:
         limits = self._connections.limits
         frames = FrameDecoder(limits.frame_size)

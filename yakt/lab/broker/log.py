@@ -7,7 +7,7 @@ from operator import attrgetter
 
 import attrs
 
-from yakt.lab.broker.batches import NO_PRODUCER, Batch
+from yakt.lab.broker.batches import NO_PRODUCER, ProducedBatch
 from yakt.lab.broker.compression import ZSTD
 from yakt.lab.broker.producers import Producers
 
@@ -24,16 +24,16 @@ class RecordMemory:
     def __init__(self, limit: int) -> None:
         self.limit = limit
         self.used = 0
-        self._holders: OrderedDict[Batch, list[Log]] = OrderedDict()
+        self._holders: OrderedDict[ProducedBatch, list[Log]] = OrderedDict()
 
-    def hold(self, batch: Batch, log: "Log") -> None:
+    def hold(self, batch: ProducedBatch, log: "Log") -> None:
         """The log has this batch from now on."""
         if batch not in self._holders:
             self._holders[batch] = []
             self.used += len(batch.data) + BATCH_OVERHEAD
         self._holders[batch].append(log)
 
-    def release(self, batch: Batch, log: "Log") -> None:
+    def release(self, batch: ProducedBatch, log: "Log") -> None:
         """The log no longer has this batch."""
         self._holders[batch].remove(log)
         if not self._holders[batch]:
@@ -59,7 +59,7 @@ class Log:
     def __init__(self, memory: RecordMemory) -> None:
         self._memory = memory
         self.start_offset = self.end_offset = self.high_watermark = 0
-        self.batches: list[Batch] = []
+        self.batches: list[ProducedBatch] = []
         self.size = 0
         """The bytes of its batches."""
         self._epochs: tuple[tuple[int, int], ...] = ()
@@ -77,7 +77,7 @@ class Log:
         """This replica leads in a new epoch. An earlier one without records is forgotten, as in Kafka."""
         self._epochs = (*(entry for entry in self._epochs if entry[1] < self.end_offset), (epoch, self.end_offset))
 
-    def append(self, sent: Batch) -> Batch:
+    def append(self, sent: ProducedBatch) -> ProducedBatch:
         """Append a client's batch, and return it with its offsets. One that is repeated gets its former offsets.
 
         Raises RequestError if it does not follow the last batch of its producer.
@@ -120,7 +120,7 @@ class Log:
         """Remove all records."""
         self.trim(self.end_offset)
 
-    def _add(self, batch: Batch) -> None:
+    def _add(self, batch: ProducedBatch) -> None:
         self._memory.hold(batch, self)
         self.batches.append(batch)
         self.size += len(batch.data)
@@ -130,12 +130,12 @@ class Log:
 
     # --- reading
 
-    def has(self, batch: Batch) -> bool:
+    def has(self, batch: ProducedBatch) -> bool:
         """Whether this very batch is in the log, and not merely another one at its offsets."""
         index = self._index(batch.base_offset)
         return index < len(self.batches) and self.batches[index] is batch
 
-    def between(self, offset: int, end_offset: int) -> Iterator[Batch]:
+    def between(self, offset: int, end_offset: int) -> Iterator[ProducedBatch]:
         """The batches below `end_offset`, from the one that contains `offset` on."""
         return map(self.batches.__getitem__, range(self._index(offset), self._index(end_offset)))
 

@@ -9,7 +9,7 @@ from collections.abc import Callable, Collection
 import attrs
 
 from yakt.kafka.error_codes import ErrorCode
-from yakt.lab.broker.batches import Batch
+from yakt.lab.broker.batches import ProducedBatch
 from yakt.lab.broker.errors import RequestError
 from yakt.lab.broker.log import Log, RecordMemory
 from yakt.metadata.rows import RECOVERED, PartitionRow
@@ -102,7 +102,7 @@ class Partition:
 
     # --- records
 
-    def append(self, sent: Batch, *, needs_isr: bool) -> Batch:
+    def append(self, sent: ProducedBatch, *, needs_isr: bool) -> ProducedBatch:
         """Append at the leader; see `Log.append`. `needs_isr` stands for acks=all. Raises RequestError."""
         if needs_isr and not self.has_enough_replicas:
             why = f"The ISR of {self.row.name} is {list(self.row.isr)}, but min.insync.replicas is {self._min_isr}."
@@ -111,7 +111,7 @@ class Partition:
         self._replicate()
         return batch
 
-    def acknowledgement(self, batch: Batch, leader_epoch: int) -> ErrorCode | None:
+    def acknowledgement(self, batch: ProducedBatch, leader_epoch: int) -> ErrorCode | None:
         """The answer to acks=all for a batch that was appended in this epoch; None while it has to wait."""
         if self._leads_since > leader_epoch:
             return ErrorCode.NOT_LEADER_OR_FOLLOWER

@@ -12,7 +12,7 @@ from typing import NamedTuple
 import attrs
 
 from yakt.kafka.error_codes import ErrorCode
-from yakt.lab.broker.batches import SEQUENCES, Batch
+from yakt.lab.broker.batches import SEQUENCES, ProducedBatch
 from yakt.lab.broker.errors import RequestError
 
 REMEMBERED_BATCHES = 5
@@ -57,7 +57,7 @@ class Producers:
     def copy(self) -> "Producers":
         return Producers(dict(self.known), dict(self.open), list(self._ended))
 
-    def check(self, sent: Batch) -> int | None:
+    def check(self, sent: ProducedBatch) -> int | None:
         """The offset of a batch that is in the log already. Raises RequestError if it may not be appended."""
         who, producer = f"Producer {sent.producer_id}", self.known.get(sent.producer_id)
         if producer is None:
@@ -82,7 +82,7 @@ class Producers:
             raise RequestError(ErrorCode.INVALID_TXN_STATE, f"{who} is in a transaction, but this batch is not.")
         return None
 
-    def add(self, batch: Batch) -> None:
+    def add(self, batch: ProducedBatch) -> None:
         """Take the next batch of the log that has a producer."""
         producer_id, epoch, offset = batch.producer_id, batch.producer_epoch, batch.base_offset
         before = self.known.pop(producer_id, None) or Producer(epoch)
@@ -104,7 +104,7 @@ class Producers:
         """Forget the transactions of which nothing is left in a log that begins here."""
         del self._ended[: bisect_left(self._ended, start_offset, key=_MARKER_OFFSET)]
 
-    def is_in_transaction(self, sent: Batch) -> bool:
+    def is_in_transaction(self, sent: ProducedBatch) -> bool:
         """Whether the producer of this batch has an open transaction here, in the same epoch."""
         return sent.producer_id in self.open and self.known[sent.producer_id].epoch == sent.producer_epoch
 

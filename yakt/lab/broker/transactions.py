@@ -15,7 +15,7 @@ from math import ceil, inf
 import attrs
 
 from yakt.kafka.error_codes import ErrorCode
-from yakt.lab.broker.batches import NO_PRODUCER, Batch, Marker, marker_batch
+from yakt.lab.broker.batches import NO_PRODUCER, Marker, ProducedBatch, marker_batch
 from yakt.lab.broker.coordinator import hash_of
 from yakt.lab.broker.errors import RequestError
 from yakt.lab.broker.partition import Partition
@@ -58,7 +58,7 @@ class Transaction:
     state: TransactionState = TransactionState.EMPTY
     started_ms: int = -1
     expires_at: float = inf
-    partitions: dict[PartitionKey, tuple[Batch, int] | None] = attrs.Factory(dict)
+    partitions: dict[PartitionKey, tuple[ProducedBatch, int] | None] = attrs.Factory(dict)
     """Those that need a marker, each with the one that was appended and the leader epoch of that moment."""
 
     @property
@@ -76,7 +76,7 @@ class Transactions:
     def __init__(
         self,
         partitions: Mapping[PartitionKey, Partition],
-        on_marker: Callable[[Partition, Batch], None],
+        on_marker: Callable[[Partition, ProducedBatch], None],
         wall_ms: Callable[[], int],
         check_s: float,
     ) -> None:

@@ -3,7 +3,7 @@
 import attrs
 
 from yakt.kafka.error_codes import ErrorCode
-from yakt.lab.broker.batches import NO_TIMESTAMP, Batch, admit
+from yakt.lab.broker.batches import NO_TIMESTAMP, ProducedBatch, admit
 from yakt.lab.broker.call import Call, wait_for, wall_ms
 from yakt.lab.broker.compression import ZSTD
 from yakt.lab.broker.coordinator import INTERNAL_TOPICS
@@ -21,7 +21,7 @@ ZSTD_SINCE, ABORTABLE_SINCE = 7, 11
 @attrs.frozen
 class _Appended:
     partition: Partition
-    batch: Batch
+    batch: ProducedBatch
     leader_epoch: int
     append_time: int
 
@@ -80,7 +80,7 @@ def _append(
     return _Appended(partition, batch, partition.row.leader_epoch, append_time)
 
 
-def _verify(transactional_id: str | None, partition: Partition, batch: Batch, call: Call) -> None:
+def _verify(transactional_id: str | None, partition: Partition, batch: ProducedBatch, call: Call) -> None:
     """Raise RequestError, with a code that producers know in Produce, unless the batch is in an open transaction.
 
     Only the first batch needs the coordinator. No version of Produce adds a partition to a transaction by itself.

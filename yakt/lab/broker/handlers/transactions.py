@@ -166,7 +166,7 @@ def describe_producers(request: wire.DescribeProducersRequest, call: Call) -> wi
             return wire.PartitionProducers(number, exc.code)
         began = log.producers.open
         states = tuple(
-            wire.ProducerState(
+            wire.DescribedProducer(
                 key, one.epoch, one.last_sequence, one.last_timestamp, one.coordinator_epoch, began.get(key, -1)
             )
             for key, one in log.producers.known.items()

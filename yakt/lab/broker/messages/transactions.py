@@ -103,7 +103,7 @@ class DescribeProducersRequest(msgspec.Struct, frozen=True, gc=False):
     topics: tuple[NamedPartitions, ...] = ()
 
 
-class ProducerState(msgspec.Struct, frozen=True, gc=False):
+class DescribedProducer(msgspec.Struct, frozen=True, gc=False):
     producer_id: Int64 = 0
     producer_epoch: Int32 = 0
     last_sequence: Int32 = -1
@@ -116,7 +116,7 @@ class PartitionProducers(msgspec.Struct, frozen=True, gc=False):
     partition_index: Int32 = 0
     error_code: Int16 = 0
     error_message: str | None = None
-    active_producers: tuple[ProducerState, ...] = ()
+    active_producers: tuple[DescribedProducer, ...] = ()
 
 
 class TopicProducers(msgspec.Struct, frozen=True, gc=False):
