@@ -71,7 +71,7 @@ class Soak:
             nursery.cancel_scope.cancel()
 
     async def _run_clients(self) -> None:
-        servers = ",".join(str(broker.port.address) for broker in self.brokers.brokers.values())
+        servers = ",".join(str(broker.session.address) for broker in self.brokers.brokers.values())
         command = [sys.executable, die_with_parent.__file__, sys.executable, "-m", "tests.soak.clients", servers]
         with subprocess.Popen(command, cwd=SOURCES, stdin=subprocess.PIPE, stdout=subprocess.PIPE) as process:  # noqa: ASYNC220
             try:
