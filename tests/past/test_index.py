@@ -9,6 +9,7 @@ import trio.testing
 
 from tests.node.client import Client, make_client
 from tests.node.cluster import Cluster
+from tests.past.writes import some_write
 from yakt.errors import RefusedError
 from yakt.image.describe import describe
 from yakt.image.from_log import load_image
@@ -30,27 +31,6 @@ from yakt.queries.selection import Selection
 from yakt.storage.store import LogLimits
 
 SUBJECTS = ("topic/a", "topic/b", "a:0", "b:2", "broker/1", "broker/3", "user/ann", "client-metrics/m", "cluster")
-
-
-def some_write(random: Random) -> str:
-    topic, broker, number = random.choice("abc"), random.randint(1, 3), random.randint(1, 9)
-    return random.choice(
-        (
-            f"TOPIC CREATE {topic} partitions={number} replication=2 by=u{number}",
-            f"TOPIC CREATE {topic} partitions={number} replication=2 config.retention.ms=1",
-            f"TOPIC DELETE {topic} by=u{number}",
-            f"PARTITION ADD {topic} count={number} by=u{number}",
-            f"CONFIG SET topic/{topic} retention.ms={number}",
-            f"CONFIG DELETE topic/{topic} retention.ms",
-            f"CONFIG SET client-metrics/m metrics={number}",
-            f"BROKER FENCE {broker} reason=r{number}",
-            f"BROKER UNREGISTER {broker}",
-            *[f"BROKER REGISTER {broker} host=b port=9092 session=600000", f"BROKER HEARTBEAT {broker}"] * 2,
-            f"QUOTA SET user=ann producer_byte_rate={number}",
-            f"ACL ADD topic/{topic} principal=User:ann operation=READ",
-            f"ACL DELETE topic/{topic} principal=User:ann",
-        )
-    )
 
 
 def plain_history(client: Client, subject: str) -> list[tuple[int, Pairs, str]]:

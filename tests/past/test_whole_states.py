@@ -13,7 +13,7 @@ import trio.lowlevel
 from tests.node.client import make_client
 from tests.node.cluster import Cluster
 from tests.past.pauses import pause_after_each_piece
-from tests.past.test_index import some_write
+from tests.past.writes import some_write
 from yakt.errors import RefusedError
 from yakt.image.from_log import replay
 from yakt.image.image import MetadataImage
