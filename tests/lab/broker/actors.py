@@ -30,11 +30,8 @@ class ConfluentKafka:
         return producer
 
     def send(self, producer: Any, topic: str, value: str) -> None:
-        errors = []
-        producer.produce(topic, value, on_delivery=lambda error, _: errors.append(error))
-        producer.flush()
-        if errors != [None]:
-            raise self._library.KafkaException(*errors)
+        producer.produce(topic, value)
+        producer.flush()  # raises a fatal error; any other makes the commit fail
 
     def read(self, topic: str, group: str = "") -> list[bytes]:
         settings = {"group.id": group or "unused", "group.protocol": "consumer", "auto.offset.reset": "earliest"}

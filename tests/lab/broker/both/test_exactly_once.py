@@ -31,6 +31,8 @@ from tests.lab.broker.wire import WAIT_S, eventually
 pytestmark = [pytest.mark.processes, pytest.mark.external]
 
 CLIENTS = (*actors.LIBRARIES, "franz-go", "java")
+WITH_NEW_COORDINATORS = tuple(client for client in CLIENTS if client != "kafka-python")
+"""The commit of kafka-python 3.0 never returns if its coordinator has died, also with real brokers."""
 WITH_NEW_GROUPS = ("confluent-kafka", "franz-go", "java")
 
 
@@ -90,6 +92,17 @@ def cast_for(processes: Mapping[str, "subprocess.Popen[str]"], title: str, clien
     return Cast(processes, {client: f"{title}-{client}" for client in clients})
 
 
+def cast_at_one_coordinator(
+    stage: Stage, processes: Mapping[str, "subprocess.Popen[str]"], title: str, clients: Sequence[str]
+) -> tuple[int, Cast]:
+    """A broker, and a cast all of whose transactions it coordinates."""
+    with stage.wire(11) as wire:
+        coordinator = wire.coordinator("any", key_type=1)
+        names = (f"{title}{number}" for number in itertools.count())
+        fitting = (name for name in names if wire.coordinator(name, key_type=1) == coordinator)
+        return coordinator, Cast(processes, dict(zip(clients, fitting, strict=False)))
+
+
 def test_a_zombie_writes(stage: Stage, processes: Mapping[str, "subprocess.Popen[str]"]) -> None:
     cast = cast_for(processes, "zombie")
     stage.create_topics(list(cast.names.values()))
@@ -126,26 +139,24 @@ def test_a_member_of_a_new_group_dies(stage: Stage, processes: Mapping[str, "sub
 
 
 def test_a_leader_dies_inside_a_transaction(stage: Stage, processes: Mapping[str, "subprocess.Popen[str]"]) -> None:
-    cast = cast_for(processes, "leader")
-    stage.create_topics(list(cast.names.values()), configs="config.min.insync.replicas=2")
+    coordinator, cast = cast_at_one_coordinator(stage, processes, "leader", CLIENTS)
+    replicas = sorted(BROKERS, key=coordinator.__eq__)
+    stage.create_topics(list(cast.names.values()), replicas, "config.min.insync.replicas=2")
     cast.do("init p {name}", "begin p", "send p {name} aborted", "abort p", "begin p", "send p {name} before")
-    stage.kill(11)
-    stage.fence(11)
+    stage.kill(replicas[0])
+    stage.fence(replicas[0])
     cast.do("send p {name} end", "commit p")
     cast.do("read {name}", answer="ok before end")
 
 
 def test_the_coordinator_dies_before_the_commit(stage: Stage, processes: Mapping[str, "subprocess.Popen[str]"]) -> None:
-    with stage.wire(11) as wire:
-        dying = wire.coordinator("any", key_type=1)
-        names = (name for name in map("coordinated{}".format, itertools.count()) if wire.coordinator(name, 1) == dying)
-        cast = Cast(processes, dict(zip(CLIENTS, names, strict=False)))
+    dying, cast = cast_at_one_coordinator(stage, processes, "coordinator", WITH_NEW_COORDINATORS)
     stage.create_topics(list(cast.names.values()), [one for one in BROKERS if one != dying])
     cast.do("init c {name}", "begin c", "send c {name} first")
     stage.kill(dying)
     cast.tell("commit c")
     stage.fence(dying)
-    assert cast.answers() == dict.fromkeys(CLIENTS, "ok")
+    assert cast.answers() == dict.fromkeys(cast.names, "ok")
     cast.do("begin c", "send c {name} end", "commit c")
     cast.do("read {name}", answer="ok first end")
 
