@@ -1,6 +1,7 @@
 """All three nodes are lost long after the last backup, and the brokers lose no acknowledged record."""
 
 import shutil
+import time
 from collections import defaultdict
 from collections.abc import Callable, Iterator
 from pathlib import Path
@@ -45,6 +46,13 @@ class Records:
                 self.acknowledged[topic].append(value)
                 producer.produce(topic, value, on_delivery=lambda error, _: error is None or refused.append(error))
         assert (producer.flush(WAIT_S), refused) == (0, [])
+
+    def wait_for_leader(self, topic: str, leader: int) -> None:
+        """Until a broker names this leader, which shows that it follows the nodes."""
+        client, deadline = confluent_kafka.Producer(self._settings), time.monotonic() + WAIT_S
+        while client.list_topics(topic, timeout=WAIT_S).topics[topic].partitions[0].leader != leader:
+            assert time.monotonic() < deadline, f"the brokers do not learn that {leader} leads {topic}"
+            client.poll(0.1)
 
     def read(self, topic: str) -> list[bytes]:
         consumer = confluent_kafka.Consumer(
@@ -185,10 +193,8 @@ def test_one_node_is_restored_twice_from_one_source_and_every_acknowledged_recor
             cluster.ask(f"QUORUM ENSURE id={node_id} timeout=60000")
         for leader in (12, 11, 12):
             cluster.ask(f"PARTITION LEADER twice:0 to={leader}")
+            records.wait_for_leader("twice", leader)
             records.produce("twice")
-        cluster.ask(f"TOPIC CREATE after-{restored} assignment=[[12,11]]")  # The brokers must follow to know it.
-        records.produce(f"after-{restored}")
-        for topic in ("twice", f"after-{restored}"):
-            assert records.read(topic) == records.acknowledged[topic]
+        assert records.read("twice") == records.acknowledged["twice"]
     assert [row.pairs["fenced"] for row in cluster.ask("BROKER LIST").rows] == [False, False]
     print(f"{len(records.acknowledged['twice'])} records were acknowledged, and all were read back")
