@@ -8,8 +8,8 @@ import attrs
 import pytest
 
 from tests.ops.backup.commands import restore, stop_all, yakt
+from tests.support.bad_days import has, health, name_voters, start_nodes, three_nodes, write
 from tests.support.cluster import ask, ok
-from tests.test_cluster_bad_days import has, health, name_voters, start_nodes, three_nodes, write
 
 pytestmark = [pytest.mark.processes, pytest.mark.slow]
 
