@@ -107,11 +107,12 @@ def test_a_zombie_writes(stage: Stage, processes: Mapping[str, "subprocess.Popen
     cast = cast_for(processes, "zombie")
     stage.create_topics(list(cast.names.values()))
     cast.do("init old {name}", "begin old", "send old {name} lost", "init new {name}", "begin new")
-    cast.do("send new {name} kept")
+    cast.do("send new {name} kept", "commit new")  # first, since a zombie of kafka-python aborts what is open
     cast.tell("send old {name} refused")
     for client, answer in cast.answers().items():
         assert re.match("error.*(fenced|epoch)", answer, re.IGNORECASE), client
-    cast.do("send new {name} end", "commit new")
+    with stage.wire(11) as leader:
+        assert {leader.produce(name, encoded(b"end"))[0] for name in cast.names.values()} == {0}
     cast.do("read {name}", answer="ok kept end")
 
 
