@@ -39,7 +39,7 @@ REQUESTS = Work("requests", slice_s=0.010)
 """Small requests are read and answered."""
 COMMANDS = Work("commands", slice_s=0.020)
 """The leader decides the commands in its queue."""
-FETCHES = Work("fetches", slice_s=0.003, rest=1.5)
+FETCHES = Work("fetches", slice_s=0.006, rest=1.0)
 """Brokers that have caught up get new records."""
 CATCHING_UP = Work("downloads", slice_s=0.005)
 """Brokers that are behind get a large piece of the log, or of a snapshot."""
@@ -159,10 +159,13 @@ class _Line:
             return True
         if self._ends_at == -math.inf:
             return False
-        self._rests_until = now + (now - self._began_at) * self._work.rest
-        if now >= self._ends_at:
+        is_over, worked_s = now >= self._ends_at, now - self._began_at
+        if is_over:
             self._ends_at = -math.inf
-        return now < self._ends_at
+            if self.last_task is not trio.lowlevel.current_task():  # Other kinds may have had most of that time.
+                worked_s = self._work.slice_s
+        self._rests_until = self._began_at + worked_s * (1 + self._work.rest)
+        return not is_over
 
     @property
     def next_slice_at(self) -> float:
