@@ -46,10 +46,12 @@ CATCHING_UP = Work("downloads", slice_s=0.005)
 CONNECTIONS = Work("connections", slice_s=0.005)
 """Clients are accepted, shake hands for TLS, and log in."""
 BULK = Work("bulk", slice_s=0.003)
-"""Large requests and replies, lists, watches, questions about the past, WHATIF."""
+"""Large requests and replies, lists, questions about the past, WHATIF."""
+WATCHES = Work("watches", slice_s=0.003)
+"""Changes become events. Watches that are behind always have work, so no request may stand in their line."""
 BACKGROUND = Work("background", slice_s=0.002, rest=4.0)
 """What nobody waits for: snapshots, the index of the past, freeing memory."""
-KINDS = (OWN_WORK, HEARTBEATS, REQUESTS, COMMANDS, FETCHES, CATCHING_UP, CONNECTIONS, BULK, BACKGROUND)
+KINDS = (OWN_WORK, HEARTBEATS, REQUESTS, COMMANDS, FETCHES, CATCHING_UP, CONNECTIONS, BULK, WATCHES, BACKGROUND)
 
 LATE_S = 0.25
 """A kind whose first task has waited for so long does not rest, and gets two slices in a pass."""

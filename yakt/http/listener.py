@@ -95,8 +95,7 @@ class _Server:
         cancel the response then, and the connection would stay open.
         """
         is_complete = False
-        # A GET may be a list, unless it is a probe.
-        work = budget.BULK if scope.get("method") == "GET" and scope["path"] not in ANY_HOST else budget.REQUESTS
+        work = _work_of(scope)
 
         async def watched_send(message: Message) -> None:
             nonlocal is_complete
@@ -169,6 +168,13 @@ class _Server:
         now = Instant(trio.current_time())
         self._log_limiter.log(logger.warning, host, now, "HTTP client refused", client=host, reason=why)
         return None
+
+
+def _work_of(scope: Scope) -> budget.Work:
+    """A GET may be a list, unless it is a probe."""
+    if scope.get("method") != "GET" or scope["path"] in ANY_HOST:
+        return budget.REQUESTS
+    return budget.WATCHES if scope["path"] == "/v1/watch" else budget.BULK
 
 
 def _answer_in_the_clear(received: bytes) -> bytes:

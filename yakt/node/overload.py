@@ -16,7 +16,8 @@ _WAITING = {
     budget.FETCHES.name: "brokers wait for new records",
     budget.CATCHING_UP.name: "brokers wait for a piece of the log",
     budget.CONNECTIONS.name: "clients wait to connect or to log in",
-    budget.BULK.name: "lists, watches and large requests wait",
+    budget.BULK.name: "lists and other large requests wait",
+    budget.WATCHES.name: "watches wait for their events",
     PLACES: "brokers wait for a place to catch up with the log",
 }
 

@@ -118,12 +118,12 @@ class LogWatcher:
             else:
                 self.next_offset = history.end_offset
                 await self._hub.wait_applied()
-                await budget.wait(budget.BULK)
+                await budget.wait(budget.WATCHES)
 
     async def _select(self, change: Change) -> WatchEvent | None:
         """The event of a change, if the filters let it through."""
         self.next_offset = change.offset
-        await budget.wait(budget.BULK)
+        await budget.wait(budget.WATCHES)
         event = _event(change, self._kind, self._match)
         return event if event is None or self._may_see is None or self._may_see(event.kind, event.pairs) else None
 

@@ -179,12 +179,10 @@ func runCrowds(q *quorum, names []string, scale float64) {
 			}()
 		}
 		probe.awaitFencing()
-		figures := probe.stop(0)
+		figures := probe.stop(func() { end(); visiting.Wait() })
 		figures["served"], figures["refused"] = float64(served.Load()), float64(refused.Load())
-		end()
-		visiting.Wait()
 		report(crowd.name, figures)
 		progress(fmt.Sprintf("%s: %.0f elections", crowd.name, figures["elections"]))
-		startProbe(q, w, nil).stop(0) // returns when what the crowd has left is done, so that a write commits
+		startProbe(q, w, nil).stop(func() {}) // returns when what the crowd has left is done, so that a write commits
 	}
 }

@@ -84,8 +84,8 @@ func (p *probe) awaitFencing() {
 	}
 }
 
-// stop returns the figures. A victim that is not fenced has -1.
-func (p *probe) stop(linger time.Duration) map[string]float64 {
+// stop returns the figures. A victim that is not fenced has -1. `then` is called before the elections are counted.
+func (p *probe) stop(then func()) map[string]float64 {
 	figures := p.meter.stop(p.at.leader)
 	p.isOver.Store(true)
 	p.writing.Wait()
@@ -97,7 +97,7 @@ func (p *probe) stop(linger time.Duration) map[string]float64 {
 			figures["fenced_s"] = -1
 		}
 	}
-	time.Sleep(linger)
+	then()
 	after := p.quorum.describe()
 	p.watcher.Lock()
 	figures["living_fenced"] = float64(p.watcher.livingFenced)

@@ -82,7 +82,7 @@ func scenarios(q *quorum, brokerCount, partitions int, fencedStart, onlyStart bo
 		}
 		probe := startProbe(q, w, dies)
 		event()
-		figures := probe.stop(linger)
+		figures := probe.stop(func() { time.Sleep(linger) })
 		report(name, figures)
 		progress(fmt.Sprintf("%s: %.1f s, %.0f failed requests", name, figures["seconds"], figures["failures"]))
 	}
