@@ -261,6 +261,7 @@ class SegmentedLog:
         self.save_epochs()
         while len(self.segments) > 1 and self.segments[1].base_offset <= start_offset:
             self._drop(self.segments.pop(0))
+        self.tail.drop_below(self.segments[0].base_offset)
         self.disk.sync_directory(fmt.LOG_DIRECTORY)
 
     def raise_first_epoch(self) -> None:

@@ -6,7 +6,7 @@ from yakt.batch import RecordBatch
 from yakt.ids import Epoch, Offset
 
 _COMPACT_AT = 1024
-"""Removed batches keep their places in the lists until there are this many."""
+"""Removed batches keep their places in the lists until there are this many, and as many as kept ones."""
 _REMOVED = RecordBatch(Offset(0), Epoch(0), 0, 0, b"")
 """Stands in such a place, so that the memory of the batch is free at once."""
 
@@ -44,11 +44,19 @@ class Tail:
         batches.append(batch)
         self.size += batch.size
         while self.size > self.size_max and len(self) > 1:
-            self.size -= batches[self._first].size
-            batches[self._first] = _REMOVED
-            self._first += 1
-        if self._first >= _COMPACT_AT:
-            del batches[: self._first], self._bases[: self._first]
+            self._drop_oldest()
+
+    def drop_below(self, start_offset: Offset) -> None:
+        """Drop the batches that end at or below `start_offset`."""
+        while len(self) and self._batches[self._first].end_offset <= start_offset:
+            self._drop_oldest()
+
+    def _drop_oldest(self) -> None:
+        self.size -= self._batches[self._first].size
+        self._batches[self._first] = _REMOVED
+        self._first += 1
+        if self._first >= max(_COMPACT_AT, len(self)):
+            del self._batches[: self._first], self._bases[: self._first]
             self._first = 0
 
     def drop_from(self, end_offset: Offset) -> None:
