@@ -190,7 +190,7 @@ def test_one_node_is_restored_twice_from_one_source_and_every_acknowledged_recor
         assert cli.main(["snapshot", "restore", str(source), "--config", str(config), "--only-voter"]) == 0
         cluster.start(*NODES)
         for node_id in NODES:
-            cluster.ask(f"QUORUM ENSURE id={node_id} timeout=60000")
+            cluster.ask(f"QUORUM ENSURE id={node_id}")
         for leader in (12, 11, 12):
             cluster.ask(f"PARTITION LEADER twice:0 to={leader}")
             records.wait_for_leader("twice", leader)
