@@ -30,7 +30,7 @@ async def test_crowds_of_every_kind_leave_each_pass_short(clock) -> None:
             for _ in range(300):
                 nursery.start_soon(work, clock, kind, 0.001, done, kind.name, 2)
     assert Counter(done) == {kind.name: 600 for kind in budget.KINDS}
-    assert passes.seconds <= sum(2 * kind.slice_s + 0.001 for kind in budget.KINDS) + 1e-6 < 0.16
+    assert passes.seconds <= sum((2 if kind.rest else 1) * kind.slice_s + 0.001 for kind in budget.KINDS) + 1e-6 < 0.11
 
 
 async def test_a_heartbeat_does_not_stand_behind_bulk(clock) -> None:

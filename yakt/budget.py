@@ -34,14 +34,14 @@ class Work:
 
 OWN_WORK = Work("own work", slice_s=0.010)
 """The leader fences brokers and elects leaders of partitions. It shares its slice with no client."""
-HEARTBEATS = Work("heartbeats", slice_s=0.005)
+HEARTBEATS = Work("heartbeats", slice_s=0.020)
 REQUESTS = Work("requests", slice_s=0.010)
 """Small requests are read and answered."""
 COMMANDS = Work("commands", slice_s=0.020)
 """The leader decides the commands in its queue."""
 FETCHES = Work("fetches", slice_s=0.006, rest=1.0)
 """Brokers that have caught up get new records."""
-CATCHING_UP = Work("downloads", slice_s=0.005)
+CATCHING_UP = Work("downloads", slice_s=0.010)
 """Brokers that are behind get a large piece of the log, or of a snapshot."""
 CONNECTIONS = Work("connections", slice_s=0.005)
 """Clients are accepted, shake hands for TLS, and log in."""
@@ -54,7 +54,7 @@ BACKGROUND = Work("background", slice_s=0.002, rest=4.0)
 KINDS = (OWN_WORK, HEARTBEATS, REQUESTS, COMMANDS, FETCHES, CATCHING_UP, CONNECTIONS, BULK, WATCHES, BACKGROUND)
 
 LATE_S = 0.25
-"""A kind whose first task has waited for so long does not rest, and gets two slices in a pass."""
+"""Once its first task has waited for so long, a kind that would rest works instead: it gets two slices in a pass."""
 WOKEN_MIN, WOKEN_MAX = 4, 256
 """How many tasks of a line are woken for a pass. Between these bounds, it is a quarter more than have fitted lately."""
 
@@ -155,7 +155,7 @@ class _Line:
         if self._pass != self._budget.passes:
             if now < self.next_slice_at:
                 return False
-            slices = 2 if self.count and now >= self._late_at else 1
+            slices = 2 if self._work.rest and self.count and now >= self._late_at else 1
             self._pass, self._began_at, self._ends_at = self._budget.passes, now, now + slices * self._work.slice_s
             self._rests_until = now
             return True

@@ -54,7 +54,7 @@ def test_the_fetch_request_for_the_core(
 
 
 @pytest.mark.parametrize(
-    ("asked", "given"), [(1, 1), (8 << 20, 256 << 10), (2**31 - 1, 256 << 10), (0, 256 << 10), (-1, 256 << 10)]
+    ("asked", "given"), [(1, 1), (8 << 20, 1 << 20), (2**31 - 1, 1 << 20), (0, 1 << 20), (-1, 1 << 20)]
 )
 def test_the_size_of_a_response_is_limited(asked: int, given: int) -> None:
     """A broker asks for 8 MiB, and hundreds of brokers may start at once."""

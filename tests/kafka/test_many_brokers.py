@@ -142,7 +142,7 @@ async def test_only_so_many_brokers_catch_up_at_a_time_and_the_others_keep_their
     assert [bool(one.records) for one in answers] == [True, False, False] * 3 + [True]
     assert all(one.error_code == 0 and one.high_watermark > 1500 for one in answers)
     [health] = await server.service.submit_all([parse("HEALTH")])
-    assert "2 brokers wait for a place to catch up with the log, the first for 1" in str(health.pairs["reasons"])
+    assert "2 brokers wait for a place to catch up with the log, the first for 2" in str(health.pairs["reasons"])
     await fetch_into([], first, 1, server.node.driver.high_watermark - 1)
     answers.clear()
     await fetch_into(answers, third, 3, 0)
@@ -216,5 +216,20 @@ async def test_heartbeats_of_starting_brokers_kept_them_from_catching_up(
         return trio.current_time() - began  # on the mock clock
 
     waits = [await waited(broker, -1) for broker in range(100, 199)]
-    assert (waits[0], waits[-1]) == (0, pytest.approx(0.098))
+    assert (waits[0], waits[-1]) == (0, pytest.approx(0.392))
     assert await waited(199, 1 << 40) == 0
+
+
+async def test_a_snapshot_is_named_only_to_a_broker_that_has_a_place(
+    server: KafkaServer, monkeypatch: pytest.MonkeyPatch, autojump_clock: trio.testing.MockClock
+) -> None:
+    await fill(server)
+    monkeypatch.setattr(places, "PLACES", 1)
+    [snapshot] = await server.service.submit_all([parse("SNAPSHOT CREATE wait=true")])
+    answers: list[Any] = []
+    for replica in (11, 12):
+        await fetch_into(answers, await server.connect(), replica, 0)
+    assert [(one.error_code, one.snapshot_id.end_offset, one.high_watermark > 0) for one in answers] == [
+        (0, snapshot.pairs["offset"], True),
+        (0, -1, False),
+    ]

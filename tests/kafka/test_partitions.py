@@ -25,7 +25,7 @@ async def test_thousands_of_elections_are_submitted_in_parts(
     at_once: list[int] = []
     submit_all = server.service.submit_all
 
-    async def counted(asked: Sequence[Request]) -> Sequence[Result]:
+    async def counted(asked: Sequence[Request], has_given_up=None) -> Sequence[Result]:
         at_once.append(len(asked))
         return await submit_all(asked)
 
@@ -43,7 +43,7 @@ async def test_a_leader_lost_during_elections_answers_not_controller(
 ) -> None:
     """Some elections were held already. The client repeats all of them at the next controller."""
 
-    async def deposed(asked: Sequence[Request]) -> Sequence[Result]:
+    async def deposed(asked: Sequence[Request], has_given_up=None) -> Sequence[Result]:
         return [Answer({}), *[NotLeaderError(None)] * (len(asked) - 1)]
 
     monkeypatch.setattr(server.service, "submit_all", deposed)

@@ -223,3 +223,19 @@ def test_the_changes_of_a_broker_had_more_bytes_than_a_batch_and_ended_the_leade
     for node in cluster.up():
         assert not any(1 in row.isr for row in node.driver.loader.image.partitions.rows())
     assert len({node.driver.loader.image.hash for node in cluster.up()}) == 1
+
+
+def test_commands_that_have_waited_long_are_not_decided_for_a_client_that_has_given_up() -> None:
+    cluster = Cluster()
+    leader = cluster.elect()
+    hold_flushes(cluster)
+    leader.write("CONFIG SET client-metrics/first metrics=1")
+    asked = {}
+    for name, is_gone, wait_s in (("gone", True, 0), ("patient", False, 1.1), ("recent", True, 0)):
+        asked[name], requests = PendingReply(), [parse(f"CONFIG SET client-metrics/{name} metrics=1")]
+        leader.driver.submit_writes(WriteGroup(requests, 1e9, asked[name].take, has_given_up=lambda one=is_gone: one))
+        cluster.run(wait_s)
+    finish_flushes(cluster)
+    cluster.run(0.1)
+    assert [one.text[:3] for one in asked.values()] == ["ERR", "OK ", "OK "]
+    assert "metrics" not in leader.read("CONFIG GET client-metrics/gone", confirm=False).text

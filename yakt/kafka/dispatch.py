@@ -30,8 +30,8 @@ FETCH_LEADER_TIMEOUT_S = 0.3
 DESCRIBE_LEADER_TIMEOUT_S = 5.0
 """How long DescribeCluster waits for a leader. A tool that is told of none gives up after a minute without asking
 again."""
-HELD_HEARTBEAT_S = 0.001
-HELD_HEARTBEAT_MAX_S = 1.0
+HELD_HEARTBEAT_S = 0.004
+HELD_HEARTBEAT_MAX_S = 2.0
 """A broker that is told that it has not caught up asks again after 10 ms. While many catch up, that would take most of
 the time that they need for it. So this response is held back, for each such broker and at most."""
 _READS_THAT_WAIT = (apis.FETCH, apis.FETCH_SNAPSHOT, apis.DESCRIBE_CLUSTER)
@@ -73,6 +73,8 @@ class Dispatcher:
         self._warn = warn
         self._certificate_principal = certificate_principal
         self.login = SaslLogin(service, address) if settings.has_sasl else None
+        self.has_given_up: Callable[[], bool] | None = None
+        """Whether the client has hung up, if the connection can tell."""
         self._observer: Observer | None = None
         self._last_high_watermark: Offset | None = None
 
@@ -193,10 +195,13 @@ class Dispatcher:
         requests = plan.requests(context.caller)
         if not requests and not context.is_controller:
             raise NotLeaderError(context.leader_id)
-        submit = self._service.submit_all if plan.waits_for_commit else self._service.submit_uncommitted
         results: list[Result] = []
         for start in range(0, len(requests), OPERATIONS_AT_ONCE):
-            results += await submit(requests[start : start + OPERATIONS_AT_ONCE])
+            some = requests[start : start + OPERATIONS_AT_ONCE]
+            if plan.waits_for_commit:
+                results += await self._service.submit_all(some, self.has_given_up)
+            else:
+                results += await self._service.submit_uncommitted(some)
             if any(error_of(result) == ErrorCode.NOT_CONTROLLER for result in results[start:]):
                 raise NotLeaderError(self._service.leader_id)
         return plan.response(results)

@@ -9,9 +9,9 @@ from yakt.wire.batch import encode
 
 METADATA_TOPIC = "__cluster_metadata"
 METADATA_TOPIC_ID = Uuid(bytes(15) + b"\x01")
-RESPONSE_SIZE_MAX = 256 * 1024
+RESPONSE_SIZE_MAX = 1024 * 1024
 """Bytes of log or snapshot in one response, unless a single batch is larger. Brokers ask for up to 8 MiB, but
-give up after 2 s. In that time, each of thousands that catch up together must have had a response."""
+give up after 2 s."""
 UNKNOWN_HIGH_WATERMARK = 2**63 - 1
 """The high watermark of requests below version 18, which have no field for it."""
 

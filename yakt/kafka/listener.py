@@ -217,6 +217,8 @@ async def serve_client(
     `principal` is the one that the client's certificate names.
     """
     dispatcher = Dispatcher(service, settings, address, partial(connections.warn, address), principal)
+    if isinstance(stream, DirectStream):
+        dispatcher.has_given_up = stream.has_hung_up
     connection = _Connection(stream, dispatcher, connections, address, scope, traffic)
     try:
         await connection.run()

@@ -9,6 +9,7 @@ from collections.abc import Sequence
 import trio
 
 from yakt import budget
+from yakt.net.accepting import has_hung_up
 from yakt.net.tls_socket import TlsSocket, TlsStream
 
 COPIED_MAX = 16 * 1024
@@ -29,6 +30,10 @@ class DirectStream(trio.abc.Stream):
 
     def fileno(self) -> int:
         return self._socket.fileno()
+
+    def has_hung_up(self) -> bool:
+        """Whether either side has closed the connection."""
+        return self.fileno() == -1 or has_hung_up(self.fileno())
 
     def send_nowait(self, pieces: Sequence[bytes | memoryview]) -> int:
         """Returns how many bytes the kernel has taken. Raises BrokenResourceError."""

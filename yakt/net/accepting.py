@@ -36,8 +36,11 @@ class EagerListener(trio.abc.Listener[trio.SocketStream]):
 
 async def is_still_there(work: budget.Work, fd: int) -> bool:
     """Wait until this work may be done for the client of a socket. False if it has hung up during a long wait."""
-    if await budget.wait(work) < budget.LATE_S:
-        return True
+    return await budget.wait(work) < budget.LATE_S or not has_hung_up(fd)
+
+
+def has_hung_up(fd: int) -> bool:
+    """Whether the other end of a socket has closed it. Nothing is read."""
     poll = select.poll()
     poll.register(fd, _HUNG_UP)
-    return not poll.poll(0)
+    return bool(poll.poll(0))

@@ -127,8 +127,13 @@ class MetadataService(Protocol):
         """Everything below is in the image."""
         ...
 
-    async def submit_all(self, requests: Sequence[Request]) -> Sequence[Result]:
-        """Submit requests and wait for their results, one for each."""
+    async def submit_all(
+        self, requests: Sequence[Request], has_given_up: Callable[[], bool] | None = None
+    ) -> Sequence[Result]:
+        """Submit requests and wait for their results, one for each.
+
+        Writes that have waited long for the leader's time may be refused undecided, if their client `has_given_up`.
+        """
         ...
 
     @property

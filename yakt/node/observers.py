@@ -26,12 +26,16 @@ from yakt.node.places import Places
 from yakt.node.replica.driver import Driver
 from yakt.node.shared_responses import Request, SharedResponses
 from yakt.raft.events import ObserverId, Received
-from yakt.raft.messages import FetchRequest, FetchResponse, FetchSnapshotRequest, FetchSnapshotResponse, Message
+from yakt.raft.messages import Error, FetchRequest, FetchResponse, FetchSnapshotRequest, FetchSnapshotResponse, Message
 
 BEHIND_RECORDS = 1000
 """An observer that lacks more committed records than this is catching up."""
 WAIT_MAX_MS = 500
-"""The longest that a fetch is parked, or waits to catch up. Kafka's brokers ask for the same, and give up after 2 s."""
+"""The longest that a fetch is parked. Kafka's brokers ask for the same."""
+BEHIND_WAIT_S = 0.75
+"""The longest that a fetch waits for its turn to catch up. Kafka's brokers give up after 2 s."""
+CROWD_SIZE_MAX = 256 * 1024
+"""Bytes in a response to an observer without a place, unless one batch is larger. Thousands may get one at a time."""
 SEARCH_PAUSE_S = 0.02
 """Between two searches for parked fetches whose time is over, so that one search finds many."""
 KEPT_S = 5.0
@@ -98,33 +102,28 @@ class Observers:
             if deadline < self._parked_until.deadline:
                 self._parked_until.deadline = deadline
             await ticket.wait()
-        return self.current.get(request, core)
+        return self.current.get(request, core, CROWD_SIZE_MAX)
 
     async def _catch_up(self, observer: "LogObserver", request: FetchRequest) -> SharedResult[FetchResponse]:
         """Those that were current on this connection need no place: they serve clients, and a burst has left them
         behind. Tools, which have no node id, need none either, and take an empty response for the end of the log."""
         core = self._driver.core
-        with trio.move_on_after(NEVER if request.replica is None else WAIT_MAX_MS / 1000):
-            if not observer.was_current and request.replica is not None:
+        needs_place = request.replica is not None and not observer.was_current
+        with trio.move_on_after(NEVER if request.replica is None else BEHIND_WAIT_S):
+            if needs_place:
                 await self.places.wait(observer)
             await budget.wait(budget.CATCHING_UP)
-            return self.behind.get(request, core)
+            return self.behind.get(request, core, request.max_bytes if needs_place else CROWD_SIZE_MAX)
         await budget.wait(budget.FETCHES)
         if not core.is_leader or core.epoch != request.epoch:
             return SharedResult(cast(FetchResponse, self._ask_core(request)))
-        return SharedResult(
-            FetchResponse(
-                core.me.id,
-                core.epoch,
-                high_watermark=core.leader_high_watermark,
-                log_start_offset=core.quorum.log.start_offset,
-            )
-        )
+        committed, start_offset = core.leader_high_watermark, core.quorum.log.start_offset
+        return SharedResult(FetchResponse(core.me.id, core.epoch, Error.NONE, committed, start_offset))
 
     async def _redirect(self, observer: "LogObserver", request: FetchRequest) -> SharedResult[FetchResponse]:
         """Name the leader, the point where the logs diverge, or a snapshot. The last of these needs a place."""
         if request.replica is not None and cast(FetchResponse, self._ask_core(request)).snapshot_id is not None:
-            with trio.move_on_after(WAIT_MAX_MS / 1000) as waiting:
+            with trio.move_on_after(BEHIND_WAIT_S) as waiting:
                 await self.places.wait(observer)
             observer.was_current = False
             await budget.wait(budget.FETCHES)
@@ -144,7 +143,7 @@ class Observers:
         if request.replica is not None:
             self.places.use(observer)
         await budget.wait(budget.CATCHING_UP)
-        return self.behind.get(request, self._driver.core)
+        return self.behind.get(request, self._driver.core, request.max_bytes)
 
     def _release_all(self) -> None:
         parked, self.parked = self.parked, []

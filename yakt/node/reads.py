@@ -71,10 +71,12 @@ class ReadService:
         """Submit one request and wait for its result."""
         return (await self.submit_all((request,)))[0]
 
-    async def submit_all(self, requests: Sequence[Request]) -> Sequence[Result]:
+    async def submit_all(
+        self, requests: Sequence[Request], has_given_up: Callable[[], bool] | None = None
+    ) -> Sequence[Result]:
         """See `MetadataService.submit_all`."""
         submission = AwaitedSubmission(requests)
-        self.submit_nowait(submission)
+        self.submissions.submit(submission, has_given_up)
         await self._share_turn()
         await submission.done.wait()
         assert submission.results is not None

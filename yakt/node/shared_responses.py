@@ -27,15 +27,17 @@ class SharedResponses:
         self._kept: dict[Hashable, tuple[SharedResult[Any], int]] = {}
         """Responses with their sizes, by what was asked. The one that was made first comes first."""
 
-    def get(self, request: Request, core: RaftCore) -> SharedResult[Any]:
+    def get(self, request: Request, core: RaftCore, size_max: int) -> SharedResult[Any]:
         """The response to a request that the core has admitted, with the high watermark of this moment."""
         self._is_used, committed = True, core.leader_high_watermark
+        size_max = min(size_max, request.max_bytes)
         if isinstance(request, FetchRequest):
-            key: Hashable = (request.epoch, request.fetch_offset, request.max_bytes)
+            key: Hashable = (request.epoch, request.fetch_offset, size_max)
         else:
             key = replace(request, replica=None)
         kept = self._kept.get(key) if committed is not None and request.epoch == core.epoch else None
         if kept is None or (isinstance(request, FetchRequest) and kept[0].message.high_watermark != committed):
+            request = replace(request, replica=None, max_bytes=size_max)  # the core has noted this fetch already
             return self._keep(key, self._respond(request, None if kept is None else kept[0].message, core))
         return kept[0]
 
@@ -50,7 +52,7 @@ class SharedResponses:
         """A new response. `outdated` is one to the same request, with an earlier high watermark."""
         if outdated is not None and _is_full(outdated):
             return replace(outdated, high_watermark=core.leader_high_watermark)
-        return self._ask_core(replace(request, replica=None))  # the core has noted this fetch already
+        return self._ask_core(request)
 
     def _keep(self, key: Hashable, response: FetchResponse | FetchSnapshotResponse) -> SharedResult[Any]:
         made, size = SharedResult(response), _size_of(response)

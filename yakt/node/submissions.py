@@ -68,15 +68,16 @@ class Submissions:
 
     # --- from the clients of this node -----------------------------------------------------------------------------
 
-    def submit(self, submission: Submission) -> None:
-        """See `MetadataService.submit_nowait`."""
+    def submit(self, submission: Submission, has_given_up: Callable[[], bool] | None = None) -> None:
+        """See `MetadataService.submit_nowait`, and `submit_all` for `has_given_up`."""
         requests = submission.requests
         # Most submissions are a single group, and need nothing that keeps several in order.
         is_one_group = len(requests) == 1 or next_group(requests, 0, self.oldest_in_memory)[1] == len(requests)
         if is_one_group and (self.access is None or self.count_admitted(requests) == len(requests)):
             kind = type(requests[0].command)
             if kind in WRITES and kind not in SLOW_WRITES:
-                self.submit_writes(requests, requests[0].options.timeout_ms, partial(self.deliver, submission))
+                deliver = partial(self.deliver, submission)
+                self.submit_writes(requests, requests[0].options.timeout_ms, deliver, None, has_given_up)
                 return
             if kind in QUERIES and self._join_reads(submission):
                 return
@@ -88,11 +89,12 @@ class Submissions:
         timeout_ms: int,
         deliver: Deliver,
         on_decided: Callable[[WriteGroup], None] | None = None,
+        has_given_up: Callable[[], bool] | None = None,
     ) -> None:
         """Hand a group of writes to the view."""
         deadline = Instant(self.view.now() + timeout_ms / 1000)
         check = None if self.access is None else self.admit
-        self.view.submit_writes(WriteGroup(requests, deadline, deliver, on_decided, check))
+        self.view.submit_writes(WriteGroup(requests, deadline, deliver, on_decided, check, has_given_up))
 
     def _join_reads(self, submission: Submission) -> bool:
         """Let queries wait with the others of this turn. False: they need more than a confirmation, or less."""

@@ -41,7 +41,7 @@ func startProbe(q *quorum, w *watcher, victim *broker) *probe {
 		defer c.close()
 		for !p.isOver.Load() {
 			p.write(c)
-			time.Sleep(100 * time.Millisecond)
+			time.Sleep(250 * time.Millisecond)
 		}
 	}()
 	return p

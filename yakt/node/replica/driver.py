@@ -43,6 +43,8 @@ from yakt.raft.roles import Role
 
 QUEUE_MAX = 20_000
 """Commands that may wait to be decided; more are refused as OVERLOADED."""
+GIVEN_UP_S = 1.0
+"""Before commands that have waited for so long are decided, their client must still be there."""
 TURN_RECORDS = 2000
 """No further command is decided in a turn that has made so many records: that takes some 50 ms."""
 
@@ -437,6 +439,8 @@ class Driver:
         self._roll_calls.wait_until = Instant(0.0)
         while groups:
             group = groups[0]
+            if now - group.queued_at > GIVEN_UP_S and group.state is RequestGroupState.QUEUED:
+                _drop_if_given_up(group)
             if group.state is not ANSWERED or active.is_deciding:
                 group.epoch = epoch
                 if not self._decide_group(active, group, stop_at, now, now_ms):
@@ -606,6 +610,12 @@ class Driver:
             group.finish([refusal] * len(group.requests))
         self.forwarding.forget_answered()
         self._pending.forget_answered()
+
+
+def _drop_if_given_up(group: WriteGroup) -> None:
+    """A broker whose request has timed out closes its connection, and sends the request again on another one."""
+    if group.has_given_up is not None and group.has_given_up():
+        group.finish([timed_out(maybe=False, message="the client hung up; nothing was applied")] * len(group.requests))
 
 
 def _overloaded() -> RefusedError:

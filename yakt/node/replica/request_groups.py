@@ -77,6 +77,8 @@ class WriteGroup(msgspec.Struct, eq=False):
     The other node waits for the commit itself."""
     check: Callable[[Request], RefusedError | None] | None = None
     """Why a command must not be carried out, asked when it is decided: only then has the leader all permissions."""
+    has_given_up: Callable[[], bool] | None = None
+    """Whether the client no longer waits for the answer, where that can be known."""
     results: list[Result] = msgspec.field(default_factory=list)
     ends: list[int] = msgspec.field(default_factory=list)
     epoch: Epoch = Epoch(-1)
