@@ -152,6 +152,8 @@ def test_a_node_that_lost_its_disk_does_not_count_for_the_majority(tmp_path: Pat
         text = victim.get("/readyz?verbose").body
         assert f"node {victim.config.node.id} " in text
         assert "does not vote: its data directory is not the one" in text, text
+        assert "voter_other_disk" in text.splitlines()[-2].removeprefix("codes: ").split()
+        assert 'yakt_health_codes{code="voter_other_disk"} 1.0' in victim.get("/metrics").body
         other.kill()  # two of three are left, but one of them does not count
         until(lambda: leader.get("/readyz").status == 503)
         for node in (leader, victim):

@@ -16,6 +16,7 @@ from yakt.image.image import MetadataImage
 from yakt.metadata import commands as c
 from yakt.metadata.features import METADATA_VERSION
 from yakt.metadata.queries import WhatIfDown, WhatIfEach
+from yakt.metadata.reasons import Reason, ReasonCode
 from yakt.metadata.records import NO_LEADER, ControllerFeature, PartitionChangeRecord, RegisterControllerRecord
 from yakt.metadata.rows import RECOVERING
 from yakt.queries import what_if
@@ -191,7 +192,7 @@ def verdict(answer):
 
 
 def test_a_silent_voter_does_not_count(image: MetadataImage) -> None:
-    reports = {12: None, 13: None, 14: "node 14 is silent"}
+    reports = {12: None, 13: None, 14: Reason(ReasonCode.VOTER_SILENT, "node 14 is silent")}
     down = ask(image, WhatIfDown((12,)), reports=reports, is_present=True)
     assert verdict(down) == (False, "lost")
     assert down.pairs["reasons"] == [
@@ -298,7 +299,9 @@ def test_taking_information_away_never_makes_an_outage_safe() -> None:
         cluster = random_cluster(chance, least)
         voters = chance.sample((*BROKERS, 1, 2), chance.choice((3, 5)))
         silent = chance.sample(voters, chance.randint(0, len(voters) // 2))
-        reports = {voter: "it is silent" if voter in silent else None for voter in voters}
+        reports = {
+            voter: Reason(ReasonCode.VOTER_SILENT, "it is silent") if voter in silent else None for voter in voters
+        }
         unregistered = cluster.reload()
         register_controllers(cluster, {voter: chance.choice((21, 21, 30)) for voter in voters})
         if survey(cluster.image, voters, reports, is_present=True).fate(()) == "lost":

@@ -72,7 +72,8 @@ async def test_what_others_would_refuse_does_not_replace_what_works(
         mount(tmp_path, issuing.issue(*hosts, **options).files())
         await until(keeper.troubles)
         [trouble] = keeper.troubles()
-        assert why in trouble
+        assert trouble.code == "certificate_not_replaced"
+        assert why in trouble.text
         assert keeper.credentials.current is good
         mount(tmp_path, issuing.issue(HOST, CLIENTS, "new.example").files())
         await until(lambda: not keeper.troubles())
@@ -83,11 +84,12 @@ async def test_what_others_would_refuse_does_not_replace_what_works(
 async def test_a_wrong_name_at_the_start_is_said_and_can_be_mended(issuing: Issued, tmp_path: Path) -> None:
     keeper = keeper_of(mount(tmp_path, issuing.issue("other.example", CLIENTS).files()))
     [trouble] = keeper.troubles()
-    assert trouble.endswith("and not for node 0, which needs yakt://company/0 or n0.yakt.example")
+    assert trouble.code == "certificate_refused"
+    assert trouble.text.endswith("and not for node 0, which needs yakt://company/0 or n0.yakt.example")
     mount(tmp_path, issuing.issue(HOST).files())  # while the node still reads its log
     async with running(keeper) as lines:
         await until(lambda: not keeper.troubles())
-    assert lines[0]["event"] == trouble
+    assert (lines[0]["event"], lines[0]["code"]) == (trouble.text, trouble.code)
     assert lines[-1]["event"].startswith("clients that connect to yakt.example refuse")
 
 

@@ -69,7 +69,7 @@ def test_super_users_that_only_one_node_has_are_a_difference() -> None:
     assert differences(mine, saying("User:b", "User:a", "User:a")) == ()
     for other in (saying(), saying("User:a"), saying("User:a", "User:b", partitions=3)):
         [told] = differences(mine, other)
-        assert told.startswith("node 2 has other [controller] settings than node 1: ")
+        assert told.text.startswith("node 2 has other [controller] settings than node 1: ")
     assert differences(mine, HELLO) == (), "a node that sends no hash of its settings"
 
 
@@ -77,9 +77,9 @@ def test_nodes_of_two_releases_differ() -> None:
     mine = attrs.evolve(HELLO, node_id=NodeId(1), release="0.2.0")
     assert differences(mine, attrs.evolve(HELLO, release="0.2.0")) == ()
     [told] = differences(mine, attrs.evolve(HELLO, release="0.3.0"))
-    assert told.startswith("node 2 runs YAKt 0.3.0, and node 1 YAKt 0.2.0: they work together")
+    assert told.text.startswith("node 2 runs YAKt 0.3.0, and node 1 YAKt 0.2.0: they work together")
     [told] = differences(mine, HELLO)
-    assert told.startswith("node 2 runs an earlier release, and node 1 YAKt 0.2.0: ")
+    assert told.text.startswith("node 2 runs an earlier release, and node 1 YAKt 0.2.0: ")
 
 
 def test_nodes_that_serve_others_differ() -> None:
@@ -90,7 +90,7 @@ def test_nodes_that_serve_others_differ() -> None:
         return attrs.evolve(HELLO, security=security_settings(parse_config(text + more, "f")))
 
     def told(mine: Identity, theirs: Identity) -> list[str]:
-        return [one.partition(": ")[0] for one in differences(attrs.evolve(mine, node_id=NodeId(1)), theirs)]
+        return [one.text.partition(": ")[0] for one in differences(attrs.evolve(mine, node_id=NodeId(1)), theirs)]
 
     plain, closed = saying(""), saying('[access]\nrequired = true\nsuper_users = ["User:a", "User:b"]\n')
     assert told(plain, saying("[http]\n")) == told(plain, HELLO) == told(saying(tls), HELLO) == []

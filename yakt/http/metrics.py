@@ -79,7 +79,7 @@ class MetricsPage:
         self._traffic = traffic
         self._ready = False
         self._tolerates: int | None = None
-        self._reasons = 0
+        self._codes: Sequence[str] = ()
         self._voters: Sequence[Pairs] = ()
         self._below_min_isr = 0
         self._registry = CollectorRegistry()
@@ -88,17 +88,16 @@ class MetricsPage:
         self._registry.register(_Gatherer(self))
 
     def text(
-        self, *, ready: bool, tolerates: int | None, reasons: int, voters: Sequence[Pairs], below_min_isr: int
+        self, *, ready: bool, tolerates: int | None, codes: Sequence[str], voters: Sequence[Pairs], below_min_isr: int
     ) -> bytes:
         """The whole page. `ready`: whether a write sent to this node would commit.
 
         `tolerates`: how many more voters may fail before writes stop; None if the leader did not say.
-        `reasons`: how many HEALTH gives. `voters`: the rows of QUORUM SHOW at `yakt follow`. `below_min_isr`: as in
-        SUMMARY.
+        `codes`: as in HEALTH. `voters`: the rows of QUORUM SHOW at `yakt follow`. `below_min_isr`: as in SUMMARY.
         """
         self._ready = ready
         self._tolerates = tolerates
-        self._reasons = reasons
+        self._codes = codes
         self._voters = voters
         self._below_min_isr = below_min_isr
         return generate_latest(self._registry)
@@ -166,7 +165,11 @@ class MetricsPage:
             "1 if a write sent to this node would commit; at a node that only reads, if a read is answered.",
             int(self._ready),
         )
-        yield _gauge("yakt_health_reasons", "Number of things that HEALTH asks an operator to see to.", self._reasons)
+        yield _gauge("yakt_health_reasons", "Number of reasons that HEALTH gives.", len(self._codes))
+        by_code = GaugeMetricFamily("yakt_health_codes", "Number of reasons of HEALTH with this code.", labels=["code"])
+        for code, count in Counter(self._codes).items():
+            by_code.add_metric([code], count)
+        yield by_code
         text = "1 for each voter whose configuration would let a minority with empty disks begin a new cluster."
         unsafe = GaugeMetricFamily("yakt_quorum_voter_file_unsafe", text, labels=["voter"])
         for voter in statistics.voters:

@@ -6,8 +6,10 @@ import trio
 
 from yakt.http.api_request import ApiRequest
 from yakt.http.metrics import Measurements, MetricsPage
+from yakt.metadata.answers import Answer
 from yakt.metadata.printable import printable
 from yakt.metadata.queries import ShowHealth, ShowQuorum, ShowStatus, ShowSummary
+from yakt.metadata.reasons import ReasonCode
 from yakt.node.interface import MetadataService, Traffic
 
 
@@ -34,28 +36,30 @@ class Monitoring:
     async def readiness(self, request: ApiRequest, *, verbose: bool, as_voter: bool) -> tuple[bool, str]:
         """Whether a write sent to this node would commit, as the leader and a majority confirm, and a text saying so.
 
-        `verbose`: the text also has the reasons, and warnings if the node is ready. Only that needs a permission.
+        `verbose`: the text also has the reasons and their codes, also if the node is ready. Only that needs a
+        permission.
         `as_voter`: the node must also vote and have caught up.
         """
         command = ShowHealth(voter=as_voter)
         health = await (request.run(command) if verbose else request.run_for_node(command))
-        is_ready, reasons = health.pairs["ready"] is True, health.pairs["reasons"]
-        assert isinstance(reasons, list)
+        is_ready = health.pairs["ready"] is True
+        reasons, codes = _texts(health, "reasons"), _texts(health, "codes")
         if self._stopping.is_set():
-            is_ready, reasons = False, [*reasons, "this node stops"]
+            is_ready, reasons, codes = False, [*reasons, "this node stops"], [*codes, ReasonCode.STOPPING]
         text = "ok\n" if is_ready else "not ready\n"
         if verbose:
             promise = "reads are answered" if health.pairs.get("read_only") else "a write would commit"
             lines = [f"[+] {promise}\n"] if is_ready else []
             mark = "!" if is_ready else "-"
-            lines += [f"[{mark}] {printable(str(reason))}\n" for reason in reasons]
+            lines += [f"[{mark}] {printable(reason)}\n" for reason in reasons]
+            lines += [f"codes: {' '.join(codes)}\n"] if codes else []
             text = "".join(lines) + text
         return is_ready, text
 
     async def metrics(self, request: ApiRequest) -> bytes:
         """The metrics in Prometheus' text format."""
         health = await request.run(ShowHealth())
-        tolerates, reasons = health.pairs.get("tolerates"), health.pairs["reasons"]
+        tolerates = health.pairs.get("tolerates")
         # A node that only reads is never the leader, so it asks what the leader knows of the voters.
         is_monitor = health.pairs.get("read_only") and tolerates is not None
         replicas = (await request.run_related(ShowQuorum())).rows if is_monitor else ()
@@ -63,7 +67,13 @@ class Monitoring:
         return self._metrics.text(
             ready=health.pairs["ready"] is True,
             tolerates=tolerates if isinstance(tolerates, int) else None,
-            reasons=len(reasons) if isinstance(reasons, list) else 0,
+            codes=_texts(health, "codes"),
             voters=[row.pairs for row in replicas if row.kind == "voter"],
             below_min_isr=int(str(summary.pairs["below_min_isr"])),
         )
+
+
+def _texts(answer: Answer, key: str) -> list[str]:
+    values = answer.pairs.get(key, [])
+    assert isinstance(values, list)
+    return [str(value) for value in values]

@@ -157,7 +157,7 @@ def _plain() -> dict[str, Json]:
         {
             "name": "verbose",
             "in": "query",
-            "description": "include the reasons",
+            "description": "include the reasons and their codes",
             "schema": TEXT,
             "allowEmptyValue": True,
         }

@@ -133,6 +133,7 @@ _NODE = (
         kind="node",
         text="Check with the leader and a majority whether a write sent here now would commit.",
         command=ShowHealth,
+        notes=("If there are reasons=, codes= has a stable code for each; docs/troubleshooting.md explains them.",),
         options=(
             Option(key="voter", type=Boolean(), text="true: ready only if this node also votes and has caught up"),
         ),

@@ -2,14 +2,13 @@
 
 from typing import Literal
 
-import msgspec
-
 from yakt.image.image import MetadataImage
 from yakt.image.unsupported_features import feature_levels
 from yakt.metadata.features import OFF, SUPPORTED
+from yakt.metadata.reasons import Reason, ReasonCode
 
 
-class FileFinding(msgspec.Struct, frozen=True):
+class FileFinding(Reason, frozen=True):
     """`text` says what was found, and what to do. `harm` says what that means for the latest state:
 
     - `incomplete`: the state lacks records that the cluster has written, or may lack them. Nothing that rests on it
@@ -18,7 +17,6 @@ class FileFinding(msgspec.Struct, frozen=True):
     - `none`: the state is the latest one. A part of the past may be missing.
     """
 
-    text: str
     harm: Literal["incomplete", "unsure", "none"]
     is_at_end: bool = False
     """Only the end of the log is lost, as after a power failure or a copy that left files out. A restore goes on."""
@@ -28,6 +26,7 @@ def doubts_about(image: MetadataImage) -> list[FileFinding]:
     """Why the answers from a lenient image may be wrong."""
     found = [
         FileFinding(
+            ReasonCode.UNKNOWN_LEVEL,
             f"{name} is at level {level}, which this release of YAKt does not know: use a newer release if answers "
             "look wrong",
             "unsure",
@@ -41,5 +40,5 @@ def doubts_about(image: MetadataImage) -> list[FileFinding]:
             f"{records} skipped as unknown or not fitting, so answers may be wrong, no snapshot is written and nothing "
             "is trimmed: use a newer release of YAKt"
         )
-        found.append(FileFinding(text, "incomplete"))
+        found.append(FileFinding(ReasonCode.RECORDS_SKIPPED, text, "incomplete"))
     return found

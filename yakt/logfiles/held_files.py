@@ -23,6 +23,7 @@ from yakt.logfiles.findings import FileFinding
 from yakt.logfiles.streams import HEAD_BYTES, copy_stream, is_stream, packed
 from yakt.logfiles.traces import Trace, find_traces, what_is_missing
 from yakt.metadata.printable import printable
+from yakt.metadata.reasons import ReasonCode
 from yakt.metadata.tags import BackupTag, backup_tag_of
 from yakt.net import open_files
 from yakt.storage import format as fmt
@@ -216,13 +217,13 @@ def hold_alone(path: Path, closing: ExitStack) -> HeldFiles:
             f"{path}: only the name of a snapshot says at which offset it ends, so all offsets count as 0 or 1: give "
             "it the name again that it had, such as 00000000000000001230-0000000004.checkpoint"
         )
-        held.findings.append(FileFinding(text, "unsure"))
+        held.findings.append(FileFinding(ReasonCode.SNAPSHOT_MISNAMED, text, "unsure"))
     elif (by_name := fmt.parse_snapshot_name(path.name)) is not None and by_name != held.snapshots[0][0]:
         text = (
             f"{path}: by its name, the snapshot ends at offset {by_name.offset} in epoch {by_name.epoch}, but by its "
             f"contents at {end_offset} in epoch {first.leader_epoch}"
         )
-        held.findings.append(FileFinding(text, "unsure"))
+        held.findings.append(FileFinding(ReasonCode.SNAPSHOT_MISNAMED, text, "unsure"))
     return held
 
 
@@ -231,7 +232,7 @@ def _if_part(held: HeldFiles) -> list[FileFinding]:
     if held.backup is None or not held.backup.missing:
         return []
     text = f"{held.name}: this backup has only a part of the metadata. When it was saved: {held.backup.missing}"
-    return [FileFinding(printable(text), "incomplete", is_at_end=True)]
+    return [FileFinding(ReasonCode.PARTIAL_BACKUP, printable(text), "incomplete", is_at_end=True)]
 
 
 def _backup_tag(file: OpenFile) -> BackupTag | None:

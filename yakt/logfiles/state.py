@@ -23,6 +23,7 @@ from yakt.logfiles.findings import FileFinding
 from yakt.logfiles.held_files import HeldFiles, hold_files
 from yakt.logfiles.store import HeldStore
 from yakt.metadata.moments import Time
+from yakt.metadata.reasons import ReasonCode
 from yakt.storage.format import BOOTSTRAP_SNAPSHOT_ID
 from yakt.storage.snapshots import checked_batches
 
@@ -122,7 +123,7 @@ def _replay(files: HeldFiles, store: HeldStore, report: Report, *, lenient: bool
             f"the log ends inside a transaction of Kafka's controllers, whose {len(image.transaction)} records were "
             "left out: a later copy shows what became of it"
         )
-        findings.append(FileFinding(text, "unsure"))
+        findings.append(FileFinding(ReasonCode.OPEN_TRANSACTION, text, "unsure"))
     return StateOfFiles(files, store, image, findings)
 
 

@@ -19,6 +19,7 @@ from yakt.logfiles.files import LogFileError, OpenFile
 from yakt.logfiles.findings import FileFinding
 from yakt.logfiles.held_files import HeldFiles
 from yakt.logfiles.stretches import Break, Stretch, find_stretches
+from yakt.metadata.reasons import ReasonCode
 from yakt.storage.snapshots import SnapshotFile, checked_batches
 
 FINDINGS_MAX = 6
@@ -60,7 +61,11 @@ class HeldStore:
         """The last one in the log."""
         starts = [*(one.start_offset for one in stretches), *(base_offset for base_offset, _ in segments)]
         found = [
-            FileFinding(f"{reason}, and is left out", "incomplete" if offset > self.end_offset else "none")
+            FileFinding(
+                ReasonCode.SNAPSHOT_DAMAGED,
+                f"{reason}, and is left out",
+                "incomplete" if offset > self.end_offset else "none",
+            )
             for reason, offset in damaged.items()
         ]
         found += [self._describe(one, starts) for one in breaks]
@@ -69,7 +74,8 @@ class HeldStore:
         missing = files.missing_after(self.end_offset)
         if missing is not None and all(one.harm == "none" for one in found):
             text = f"{missing}; only what lies before offset {self.end_offset} is read"
-            found.append(FileFinding(f"{text}: copy the whole directory to get the rest", "incomplete", is_at_end=True))
+            text += ": copy the whole directory to get the rest"
+            found.append(FileFinding(ReasonCode.SEGMENTS_MISSING, text, "incomplete", is_at_end=True))
         found.sort(key=lambda one: (one.harm == "none", one.is_at_end))
         self.findings = [*files.findings, *found[:FINDINGS_MAX]]
 
@@ -95,20 +101,27 @@ class HeldStore:
         if any(found.offset < start <= self.end_offset for start in starts):
             advice = "open a .log file instead of the directory to see what lies before"
             return FileFinding(
-                f"{found.reason}; the past begins with the snapshot at offset {self.start_offset}: {advice}", "none"
+                ReasonCode.PAST_DAMAGED,
+                f"{found.reason}; the past begins with the snapshot at offset {self.start_offset}: {advice}",
+                "none",
             )
         text = f"{found.reason}; only what lies before offset {self.end_offset} is read, and the rest was left out"
-        return FileFinding(f"{text}: another copy may have it", "incomplete", found.is_last_batch)
+        return FileFinding(
+            ReasonCode.LOG_DAMAGED, f"{text}: another copy may have it", "incomplete", found.is_last_batch
+        )
 
     def _misfit(self, files: HeldFiles, stretches: list[Stretch], starts: list[Offset]) -> Iterator[FileFinding]:
         """Say if the log goes on after the newest snapshot, but not from it."""
         if starts and min(starts) > self.end_offset:
-            yield FileFinding(_starts_late(files, min(starts), self.end_offset), "incomplete")
+            yield FileFinding(
+                ReasonCode.SEGMENTS_MISSING, _starts_late(files, min(starts), self.end_offset), "incomplete"
+            )
         elif stretches and stretches[-1].end_offset > self.end_offset:
             newest, _ = self.snapshots[-1]
             # A node may end after it has received a snapshot from a later leader, and before it has removed its log.
             is_overtaken = stretches[-1].epoch < newest.epoch
             yield FileFinding(
+                ReasonCode.SNAPSHOT_MISFITS,
                 f"{self._files[newest].path}: the log does not fit this snapshot, so only that is read: if they are "
                 "copies, take the .log and .checkpoint files from one directory at one time",
                 "none" if is_overtaken else "incomplete",

@@ -14,6 +14,7 @@ from yakt.metadata.answers import Answer, Pairs, Result, Row
 from yakt.metadata.entities import Entity, TopicPartition
 from yakt.metadata.moments import Moment
 from yakt.metadata.properties import CHANGING
+from yakt.metadata.reasons import Reason, ReasonCode, health_pairs
 from yakt.metadata.request import Options, Request
 from yakt.node.errors import failed_to_answer, read_only
 from yakt.node.log_view import LogView
@@ -93,14 +94,15 @@ async def show_health(view: LogView, *, as_voter: bool) -> Answer:
     try:
         await view.confirm(Options(timeout_ms=int(HEALTH_S * 1000)))
     except RefusedError:
-        reasons.append(f"no leader at {view.name} confirms reads; read=local shows what this node has")
+        text = f"no leader at {view.name} confirms reads; read=local shows what this node has"
+        reasons.append(Reason(ReasonCode.READS_UNCONFIRMED, text))
     reports = None if reasons else await view.voter_reports()
     tolerates, problems = tolerance(reports) if reports else (None, [])
     if as_voter:
-        reasons.append("this node only reads, and never votes")
-    problems += [finding.text for finding in view.findings()] + view.strain()
+        reasons.append(Reason(ReasonCode.READ_ONLY, "this node only reads, and never votes"))
+    problems += [*view.findings(), *view.strain()]
     is_ready = not reasons and (view.is_live or all(finding.harm != "incomplete" for finding in view.findings()))
-    return Answer({"ready": is_ready, "reasons": reasons + problems, "tolerates": tolerates, "read_only": True})
+    return Answer(health_pairs(reasons + problems, ready=is_ready, tolerates=tolerates, read_only=True))
 
 
 def explain_write(view: LogView) -> Answer:

@@ -14,6 +14,7 @@ from yakt.image.from_log import load_image
 from yakt.image.image import MetadataImage
 from yakt.image.recent_changes import CHANGES_MAX
 from yakt.logger import logger
+from yakt.metadata.reasons import Reason
 from yakt.metadata.settings import ControllerSettings
 from yakt.node.figure_history import FigureHistory
 from yakt.node.leadership import Leadership
@@ -121,7 +122,7 @@ def build_service(
     observers: Observers,
     link_trouble: Callable[[NodeId], str | None],
     random: Callable[[], float],
-    certificate_troubles: Callable[[], list[str]] = list,
+    certificate_troubles: Callable[[], list[Reason]] = list,
     expect_peer: Callable[[NodeId, str], None] = lambda _node, _address: None,
     disk_bytes: Callable[[], tuple[int, int] | None] = lambda: None,
     in_thread: Callable[[Callable[[], None]], Awaitable[None]] = trio.to_thread.run_sync,

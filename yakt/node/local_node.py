@@ -12,6 +12,7 @@ from yakt.image.access import Viewer
 from yakt.image.image import MetadataImage
 from yakt.metadata.answers import Pairs, Result
 from yakt.metadata.entities import Entity, TopicPartition
+from yakt.metadata.reasons import Reason
 from yakt.metadata.request import Request
 from yakt.node.figure_history import FigureHistory
 from yakt.node.leadership import Leadership
@@ -29,10 +30,10 @@ class LocalNode(ReplicaView):
     leadership: Leadership
     explainer: Explainer
     figure_history: FigureHistory
-    differences: dict[NodeId, tuple[str, ...]] = attrs.field(factory=dict)
-    """By node id, how another node differs from this one where it should not, in words for HEALTH."""
-    certificate_troubles: Callable[[], list[str]] = list
-    """Returns what is wrong with the certificate of this node, in words for HEALTH."""
+    differences: dict[NodeId, tuple[Reason, ...]] = attrs.field(factory=dict)
+    """By node id, how another node differs from this one where it should not, for HEALTH."""
+    certificate_troubles: Callable[[], list[Reason]] = list
+    """Returns what is wrong with the certificate of this node, for HEALTH."""
     expect_peer: Callable[[NodeId, str], None] = lambda _node, _address: None
     """Lets in the node with this id for a while, if its certificate is for the host of this address."""
     places: Places = attrs.Factory(Places)
@@ -52,7 +53,7 @@ class LocalNode(ReplicaView):
         others = [one for one in budget.backlogs() if one.work not in known_here]
         return [*(budget.Backlog(work, *waiting) for work, waiting in known_here.items()), *others]
 
-    def strain(self) -> list[str]:
+    def strain(self) -> list[Reason]:
         return describe_overload(self.backlogs()) + self.driver.faults.troubles()
 
     def status(self) -> Pairs:

@@ -23,6 +23,7 @@ from yakt.logfiles.findings import FileFinding, doubts_about
 from yakt.metadata.answers import Answer, Pairs, Result
 from yakt.metadata.entities import Entity, TopicPartition
 from yakt.metadata.queries import ListFeatures
+from yakt.metadata.reasons import Reason
 from yakt.metadata.request import Options, Request
 from yakt.metadata.settings import ControllerSettings
 from yakt.node.errors import read_only
@@ -130,8 +131,8 @@ class LogView(ABC):
         """What waits at this node, for each kind of work."""
         return budget.backlogs()
 
-    def strain(self) -> list[str]:
-        """Sentences for HEALTH on what this node does not get done."""
+    def strain(self) -> list[Reason]:
+        """Reasons for HEALTH on what this node does not get done."""
         return describe_overload(self.backlogs())
 
     def seconds_since_fetch(self) -> float | None:

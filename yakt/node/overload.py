@@ -3,6 +3,7 @@
 from collections.abc import Iterable
 
 from yakt import budget
+from yakt.metadata.reasons import Reason, ReasonCode
 from yakt.queries.explain import duration
 
 OVERLOADED_S = 1.0
@@ -22,8 +23,8 @@ _WAITING = {
 }
 
 
-def describe_overload(backlogs: Iterable[budget.Backlog]) -> list[str]:
-    """A sentence for each kind of work that has waited for too long."""
+def describe_overload(backlogs: Iterable[budget.Backlog]) -> list[Reason]:
+    """A reason for each kind of work that has waited for too long."""
     found = []
     for work, waiting, seconds in backlogs:
         if seconds < OVERLOADED_S or work == budget.BACKGROUND.name:
@@ -32,5 +33,5 @@ def describe_overload(backlogs: Iterable[budget.Backlog]) -> list[str]:
             what = f"the leader's own work has been due for {duration(seconds)}, so a dead broker may still lead"
         else:
             what = f"{waiting} {_WAITING[work]}, the first for {duration(seconds)}"
-        found.append(f"this node is overloaded: {what}")
+        found.append(Reason(ReasonCode.OVERLOADED, f"this node is overloaded: {what}"))
     return found

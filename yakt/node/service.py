@@ -8,6 +8,7 @@ from yakt.image.access import AccessRules, Viewer
 from yakt.metadata import queries
 from yakt.metadata.answers import Result
 from yakt.metadata.commands import AddVoter
+from yakt.metadata.reasons import Reason, ReasonCode
 from yakt.metadata.records import UserScramCredentialRecord
 from yakt.metadata.request import Request
 from yakt.node import admin
@@ -42,7 +43,9 @@ class NodeService(ReadService):
         if found is None:
             return None
         return {
-            voter: None if voter in found.dependable else f"voter {voter} does not count now: HEALTH says why"
+            voter: None
+            if voter in found.dependable
+            else Reason(ReasonCode.VOTER_NOT_COUNTED, f"voter {voter} does not count now: HEALTH says why")
             for voter in self.driver.core.voter_ids
         }
 

@@ -10,11 +10,12 @@ from typing import Literal, TypeAlias
 import msgspec
 
 from yakt.image.state import State
+from yakt.metadata.reasons import Reason, ReasonCode
 from yakt.queries.in_words import numbers
 
 Fate: TypeAlias = Literal["kept", "lost", "unknown"]
-Reports: TypeAlias = Mapping[int, str | None]
-"""What the leader says of each voter: why it does not count, in a sentence, or None if it does."""
+Reports: TypeAlias = Mapping[int, Reason | None]
+"""What the leader says of each voter: why it does not count, or None if it does."""
 
 NO_VOTERS = (
     "nothing here names the voters, and any broker may be one: open a directory that has the log, or ask yakt follow, "
@@ -75,7 +76,7 @@ def survey(state: State, named: Collection[int] | None, reports: Reports | None,
     for voter in voters:
         broker = state.brokers.get(voter)
         if reports and (problem := reports[voter]) is not None:
-            absent[voter] = problem
+            absent[voter] = problem.text
         elif broker is not None and not broker.active:
             absent[voter] = (
                 f"voter {voter} does not count, because its broker is {'fenced' if broker.fenced else 'shutting down'}"
@@ -88,11 +89,17 @@ def survey(state: State, named: Collection[int] | None, reports: Reports | None,
     return Outlook(voters, absent, unheard, is_assumed=not known and bool(voters))
 
 
-def tolerance(reports: Reports) -> tuple[int, list[str]]:
-    """How many more voters may be lost before writes stop, and the sentences for HEALTH."""
+def tolerance(reports: Reports) -> tuple[int, list[Reason]]:
+    """How many more voters may be lost before writes stop, and the reasons for HEALTH."""
     problems = [problem for problem in reports.values() if problem is not None]
     majority = len(reports) // 2 + 1
     spare = len(reports) - len(problems) - majority
     if problems and spare <= 0:
-        problems.append(f"no further voter may be lost: writes need {majority} of {len(reports)} voters")
+        problems.append(no_spare_voter(len(reports)))
     return max(0, spare), problems
+
+
+def no_spare_voter(voters: int) -> Reason:
+    """That writes stop if one more of so many voters is lost."""
+    text = f"no further voter may be lost: writes need {voters // 2 + 1} of {voters} voters"
+    return Reason(ReasonCode.NO_SPARE_VOTER, text)

@@ -11,6 +11,7 @@ from yakt.config.settings import Config, TlsConfig
 from yakt.errors import ConfigError
 from yakt.ids import NodeId
 from yakt.logger import logger
+from yakt.metadata.reasons import Reason, ReasonCode
 from yakt.net.chain import format_time, is_valid, time_problem
 from yakt.net.credentials import Credentials, CredentialsError
 from yakt.net.node_certificate import NodeCertificate
@@ -47,16 +48,20 @@ class CertificateKeeper:
         """Have `run` read the files, whether they have changed or not."""
         self._asked.set()
 
-    def troubles(self) -> list[str]:
-        """What is wrong with the certificate or its files, in words for HEALTH."""
+    def troubles(self) -> list[Reason]:
+        """What is wrong with the certificate or its files, for HEALTH."""
         found = self._troubles_in_use()
         if self._not_replaced is not None:
-            found.append(f"the files of [tls] are not used, and the certificate before still is: {self._not_replaced}")
+            text = f"the files of [tls] are not used, and the certificate before still is: {self._not_replaced}"
+            found.append(Reason(ReasonCode.CERTIFICATE_NOT_REPLACED, text))
         return found
 
-    def _troubles_in_use(self) -> list[str]:
-        found = [self.credentials.trouble(), self._peers_problem(self.credentials.current)]
-        return [trouble for trouble in found if trouble is not None]
+    def _troubles_in_use(self) -> list[Reason]:
+        found = {
+            ReasonCode.CERTIFICATE_EXPIRY: self.credentials.trouble(),
+            ReasonCode.CERTIFICATE_REFUSED: self._peers_problem(self.credentials.current),
+        }
+        return [Reason(code, text) for code, text in found.items() if text is not None]
 
     async def run(self) -> None:
         """Until cancelled. Files that still change are left alone."""
@@ -134,4 +139,4 @@ class CertificateKeeper:
         if now - self._reminded_at >= REMIND_S:
             for trouble in self._troubles_in_use():
                 self._reminded_at = now
-                logger.warning(trouble)
+                logger.warning(trouble.text, code=trouble.code.value)

@@ -39,9 +39,9 @@ class PeerEventHandler:
 
     def _compare(self, peer: Identity) -> None:
         known, found = self.service.node.differences, differences(self.me, peer)
-        for text in found:
-            if text not in known.get(peer.node_id, ()):
-                logger.warning(text)
+        for reason in found:
+            if reason not in known.get(peer.node_id, ()):
+                logger.warning(reason.text, code=reason.code.value)
         known.pop(peer.node_id, None)
         if found:
             known[peer.node_id] = found

@@ -10,6 +10,7 @@ from yakt.config.settings import Config, ControllerConfig
 from yakt.ids import ZERO_UUID, Uuid
 from yakt.image.listener_names import DEFAULT_NAME
 from yakt.metadata.features import KRAFT_VERSION, SUPPORTED
+from yakt.metadata.reasons import Reason, ReasonCode
 from yakt.metadata.records import ControllerEndpoint, ControllerFeature, RegisterControllerRecord
 from yakt.net.address import Address
 from yakt.peer.messages import Feature, Identity
@@ -103,27 +104,30 @@ def security_settings(config: Config) -> str:
     return " ".join(words)
 
 
-def differences(me: Identity, peer: Identity) -> tuple[str, ...]:
-    """How another node differs from this one where it should not, in words.
+def differences(me: Identity, peer: Identity) -> tuple[Reason, ...]:
+    """How another node differs from this one where it should not.
 
     A node that sends no hash of its settings agrees with all.
     """
     found = []
     if peer.release != me.release:
-        found.append(
+        text = (
             f"node {peer.node_id} runs {_name_release(peer)}, and node {me.node_id} {_name_release(me)}: they work "
             "together while you upgrade one node after the other"
         )
+        found.append(Reason(ReasonCode.RELEASES_DIFFER, text))
     if peer.settings not in (me.settings, ZERO_UUID):
-        found.append(
+        text = (
             f"node {peer.node_id} has other [controller] settings than node {me.node_id}: the leader decides by its "
             "own, so make super_users and the others the same on all nodes, and restart the nodes that you change"
         )
+        found.append(Reason(ReasonCode.SETTINGS_DIFFER, text))
     if keys := _security_differences(me, peer):
-        found.append(
+        text = (
             f"node {peer.node_id} differs from node {me.node_id} in {' and '.join(keys)}: a client may be served by "
             "one and refused by the other, so make this the same on all nodes, and restart the nodes that you change"
         )
+        found.append(Reason(ReasonCode.SECURITY_DIFFERS, text))
     return tuple(found)
 
 

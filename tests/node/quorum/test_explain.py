@@ -97,10 +97,10 @@ def test_a_new_cluster_names_the_node_that_has_not_started() -> None:
     )
     explainer = cluster.nodes[NodeId(1)].explainer
     assert f"A {waits.format('')}." in explainer.explain_write(None)
-    assert explainer.no_leader() == f"no leader: a {waits.format(' (127.0.0.1:7103)')}"
+    assert explainer.no_leader().text == f"no leader: a {waits.format(' (127.0.0.1:7103)')}"
     cluster.troubles.clear()
     late.boot()
-    assert explainer.no_leader() == "no leader is known; 3 of 3 voters can elect one, and so many are connected"
+    assert explainer.no_leader().text == "no leader is known; 3 of 3 voters can elect one, and so many are connected"
     cluster.elect()
 
 

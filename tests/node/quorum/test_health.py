@@ -1,6 +1,7 @@
 """Each node says truly how many more voters may be lost, which of them do not count, and what to do."""
 
 from collections.abc import AsyncIterator
+from types import SimpleNamespace
 
 import pytest
 import trio
@@ -11,6 +12,7 @@ from tests.logs import capture_logs
 from tests.node.cluster import parse
 from tests.storage.fake_files import FakeFiles
 from yakt.metadata.answers import Answer, Row
+from yakt.node.local_node import LocalNode
 from yakt.node.quorum.health import assess
 from yakt.node.quorum.leader_log import LeaderLog
 
@@ -37,7 +39,9 @@ def test_each_voter_that_does_not_count_has_its_reason_and_what_to_do() -> None:
     ]
     health = assess(rows, 600)
     assert health.tolerates == 0
-    assert health.problems == (
+    codes = [problem.code for problem in health.problems]
+    assert codes == ["voter_silent", "voter_other_disk", "voter_fell_back", "no_majority"]
+    assert tuple(problem.text for problem in health.problems) == (
         "node 2 (10.0.0.2:7101) has not fetched from the leader for 14 s: "
         "start it, or check why it cannot reach the leader; "
         "if its disk is lost, start it with an empty directory, then QUORUM REPLACE id=2",
@@ -53,7 +57,7 @@ def test_a_voter_that_came_back_without_its_disk_is_not_counted_from_its_first_f
     rows = [voter(1, 0, "leader"), voter(2), voter(3, 300), Row("observer", {"id": 3, "last_fetch_ms": 20})]
     health = assess(rows, 600)
     assert health.tolerates == 0
-    assert "node 3 (10.0.0.3:7101) is an observer and does not vote" in health.problems[0]
+    assert "node 3 (10.0.0.3:7101) is an observer and does not vote" in health.problems[0].text
     rows[2:] = [voter(3, 20), Row("observer", {"id": 3, "last_fetch_ms": 300})]  # started with its own disk again
     assert assess(rows, 600).tolerates == 1
 
@@ -74,7 +78,7 @@ def test_a_voter_that_came_back_without_its_disk_is_not_counted_from_its_first_f
 def test_a_voter_that_fetches_but_could_not_help_is_not_counted(rows: list[Row], can_commit: bool, words: str) -> None:
     health = assess(rows, 600)
     assert (health.can_commit, health.tolerates) == (can_commit, 0)
-    assert words in " ".join(health.problems)
+    assert words in " ".join(problem.text for problem in health.problems)
 
 
 @pytest.fixture
@@ -110,6 +114,7 @@ async def test_every_node_says_how_many_losses_the_quorum_bears(quorum: Quorum) 
         assert (health.pairs["ready"], health.pairs["tolerates"]) == (True, 0)
         first, second = health.pairs["reasons"]  # type: ignore[misc]
         assert str(first).startswith("node 3 (127.0.0.1:7103) has not fetched from the leader for ")
+        assert health.pairs["codes"] == ["voter_silent", "no_spare_voter"]
         assert second == "no further voter may be lost: writes need 2 of 3 voters"
         lines = [row.pairs["text"] for row in (await ask(quorum, node_id, "EXPLAIN write")).rows]
         assert "No further voter may be lost: writes need 2 of 3 voters." in lines
@@ -127,6 +132,15 @@ async def test_a_leader_without_a_majority_names_the_missing_voters(
     assert second.startswith("node 2 (127.0.0.1:7102) has not fetched from the leader for ")
     assert third.startswith("node 3 (127.0.0.1:7103) has not fetched from the leader for ")
     assert last == "writes need 2 of 3 voters"
+    assert health.pairs["codes"] == ["no_majority", "voter_silent", "voter_silent", "no_majority"]
+
+
+@pytest.mark.parametrize(("said", "repeated"), [("overloaded", "overloaded"), ("of_a_later_release", "leader_trouble")])
+async def test_a_follower_repeats_what_the_leader_says_with_its_code(quorum, monkeypatch, said, repeated):
+    strain = [SimpleNamespace(code=SimpleNamespace(value=said), text="it is hard")]
+    monkeypatch.setattr(LocalNode, "strain", lambda node: strain if node.node_id == 1 else [])
+    health = await ask(quorum, 2, "HEALTH")
+    assert (health.pairs["reasons"], health.pairs["codes"]) == (["node 1, the leader, says: it is hard"], [repeated])
 
 
 async def test_a_voter_whose_disk_was_replaced_is_not_counted(quorum: Quorum) -> None:

@@ -76,7 +76,8 @@ async def test_it_lives_through_a_lost_leader_and_its_own_kill_and_serves_withou
             await follower.begin()
             assert await follower.topics("read=local") == ["first", "second"]
             assert (await ask(follower, "TOPIC LIST timeout=300"))[1].name in ("NO_LEADER", "TIMEOUT")
-            assert (await ok(follower, "HEALTH")).pairs["ready"] is False
+            health = (await ok(follower, "HEALTH")).pairs
+            assert (health["ready"], health["codes"][0]) == (False, "reads_unconfirmed")
             await start(cluster, *cluster.nodes)
             await ok(other, "TOPIC CREATE third timeout=60000")
             assert await follower.topics() == ["first", "second", "third"]

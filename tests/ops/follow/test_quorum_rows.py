@@ -32,4 +32,4 @@ def test_a_voter_that_is_silent_or_far_behind_does_not_count(third, problem):
     answer = quorum_answer(response, 0, 1)
     reports = voter_reports(answer.rows)
     assert (reports[1], reports[2], answer.pairs["tolerates"]) == (None, None, int(problem is None))
-    assert reports[3] is None if problem is None else problem in reports[3]
+    assert reports[3] is None if problem is None else problem in reports[3].text

@@ -132,6 +132,7 @@ async def test_unknown_and_unfitting_records_are_skipped_and_stop_snapshots(rich
         assert (await ask("LOG from=556")).rows[0].pairs["fields"] == {"type": 99, "version": 0, "size": 9}
         assert (await ask("SNAPSHOT CREATE")).code == "CONFLICT"
         level, skipped = (await ask("HEALTH")).pairs["reasons"]
+        assert (await ask("HEALTH")).pairs["codes"] == ["unknown_level", "records_skipped"]
     assert "level 999" in level
     assert skipped.startswith("2 records were skipped")
 
@@ -177,6 +178,7 @@ async def test_an_open_transaction_has_no_effect_and_no_snapshot_and_secrets_are
         refusal = await ask("SNAPSHOT CREATE")
         assert (refusal.code, refusal.retry) == ("CONFLICT", False)  # or `snapshot save` would ask again for 15 s
         assert "transaction" in (await ask("HEALTH")).pairs["reasons"][0]
+        assert (await ask("HEALTH")).pairs["codes"] == ["open_transaction"]
         for line in ("CONFIG GET broker/1", "HISTORY broker/1 say=true", "LOG from=555", "DIFF 555 556"):
             shown = repr(await ask(line))
             assert secret.name in shown, line

@@ -1,6 +1,6 @@
 """The commands about the quorum: HEALTH, EXPLAIN write, QUORUM SHOW and QUORUM TRANSFER."""
 
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
 from itertools import chain
 
 import trio
@@ -9,6 +9,7 @@ from yakt.errors import RefusedError
 from yakt.ids import NodeId
 from yakt.metadata.answers import Answer, Pairs, Result, Row
 from yakt.metadata.queries import ShowQuorum
+from yakt.metadata.reasons import Reason, ReasonCode, health_pairs
 from yakt.metadata.request import THIS_NODE, Options, Request
 from yakt.node.admin import HEALTH_S
 from yakt.node.local_node import LocalNode
@@ -21,7 +22,7 @@ from yakt.raft.trust.rules import SIDELINED
 async def show_health(node: LocalNode, *, as_voter: bool = False) -> Answer:
     """HEALTH. Like a write, it needs the leader and a majority to answer; it does not guess from past contacts."""
     began = trio.current_time()
-    ready, reasons = True, list[str]()
+    ready, reasons = True, list[Reason]()
     try:
         await node.confirm(Options(timeout_ms=int(HEALTH_S * 1000)))
     except RefusedError as refusal:
@@ -30,9 +31,10 @@ async def show_health(node: LocalNode, *, as_voter: bool = False) -> Answer:
         if leader is None:
             reasons.append(node.explainer.no_leader())
         elif leader == node.node_id:
-            reasons.append("this node leads, but too few voters answer it")
+            reasons.append(Reason(ReasonCode.NO_MAJORITY, "this node leads, but too few voters answer it"))
         else:
-            reasons.append(f"node {leader} leads, but did not confirm it: {refusal.message}")
+            text = f"node {leader} leads, but did not confirm it: {refusal.message}"
+            reasons.append(Reason(ReasonCode.LEADER_SILENT, text))
     is_known = ready or node.driver.core.is_leader
     rows = await leader_rows(node, began + HEALTH_S) if is_known else None
     found = None if rows is None else _assess(node, rows)
@@ -46,7 +48,8 @@ async def show_health(node: LocalNode, *, as_voter: bool = False) -> Answer:
     reasons += node.explainer.troubles()
     reasons += chain.from_iterable(node.differences.values())
     reasons += node.certificate_troubles()
-    reasons += node.strain() + _strain_of_leader(node, rows or ())
+    reasons += node.strain()
+    reasons += _strain_of_leader(node, rows or ())
     tolerates = None if found is None else found.tolerates
     tolerates = tolerates if ready else 0
     if as_voter and ready and (found is None or not own.is_voter or node.node_id not in found.dependable):
@@ -54,18 +57,19 @@ async def show_health(node: LocalNode, *, as_voter: bool = False) -> Answer:
         if node.node_id not in node.driver.core.voter_ids:
             reasons.append(node.explainer.no_vote())
         elif found is None or not found.problems:  # otherwise, they name this node
-            reasons.append("the leader has not confirmed that this node counts as a voter")
-    return Answer(pairs={"ready": ready, "reasons": reasons, "tolerates": tolerates})
+            text = "the leader has not confirmed that this node counts as a voter"
+            reasons.append(Reason(ReasonCode.VOTER_NOT_COUNTED, text))
+    return Answer(health_pairs(reasons, ready=ready, tolerates=tolerates))
 
 
-def _strain_of_leader(node: LocalNode, rows: Sequence[Row]) -> list[str]:
-    """What another node that leads says of itself in its row."""
-    return [
-        f"node {row.pairs['id']}, the leader, says: {sentence}"
-        for row in rows
-        if row.pairs["id"] != node.node_id and isinstance(strain := row.pairs.get("strain"), list)
-        for sentence in strain
-    ]
+def _strain_of_leader(node: LocalNode, rows: Sequence[Row]) -> Iterator[Reason]:
+    """What another node that leads says of itself in its row. A later release may have codes that this one lacks."""
+    for row in rows:
+        sentences, codes = row.pairs.get("strain"), row.pairs.get("strain_codes")
+        if row.pairs["id"] != node.node_id and isinstance(sentences, list) and isinstance(codes, list):
+            for sentence, code in zip(sentences, codes, strict=False):
+                known = next((one for one in ReasonCode if one == code), ReasonCode.LEADER_TROUBLE)
+                yield Reason(known, f"node {row.pairs['id']}, the leader, says: {sentence}")
 
 
 async def quorum_health(node: LocalNode, deadline: float) -> QuorumHealth | None:
@@ -131,7 +135,8 @@ def replica_rows(node: LocalNode) -> list[Row]:
     rows = health.replica_rows(driver.core.statistics(environment.now()), driver.leader_id, environment.peer_address)
     for row in rows:
         if row.pairs["role"] == "leader" and row.pairs["id"] == node.node_id and (strain := node.strain()):
-            row.pairs["strain"] = [*strain]
+            row.pairs["strain"] = [reason.text for reason in strain]
+            row.pairs["strain_codes"] = [reason.code.value for reason in strain]
     return rows
 
 

@@ -8,14 +8,15 @@ from collections.abc import Callable, Iterator, Sequence
 from typing import TypeAlias
 
 from yakt.ids import ZERO_UUID, NodeId, Uuid, format_uuid
+from yakt.metadata.reasons import Reason, ReasonCode
 from yakt.raft.statistics import Statistics
 from yakt.raft.trust.rules import OwnStanding, is_unsafe_file
 
 PeerAddress: TypeAlias = Callable[[NodeId], str | None]
 
 
-def describe(node: Statistics, address_of: PeerAddress = lambda _: None, file: str = "") -> list[str]:
-    """One sentence for each conflict. `file` is the path of this node's configuration, if that is known."""
+def describe(node: Statistics, address_of: PeerAddress = lambda _: None, file: str = "") -> list[Reason]:
+    """One reason for each conflict. `file` is the path of this node's configuration, if that is known."""
     if node.verdicts.own is OwnStanding.SECOND_CLUSTER and node.log_end_offset:
         return [_second_cluster(node.me.id)]
     if node.verdicts.own is OwnStanding.SECOND_RESTORE:
@@ -24,31 +25,34 @@ def describe(node: Statistics, address_of: PeerAddress = lambda _: None, file: s
     return [*_of_histories(node), *_of_leaders(node), *_of_snapshots(node), *unsafe, *_of_files(node)]
 
 
-def _second_restore(me: NodeId) -> str:
-    return (
+def _second_restore(me: NodeId) -> Reason:
+    return Reason(
+        ReasonCode.SECOND_RESTORE,
         f"the source of node {me} was also restored on other nodes, with other voters, and there must not be two "
         f"clusters, so node {me} no longer leads or votes. To join the others, stop it, move its directory away, name "
         f"all voters in its `voters`, start it, and type QUORUM ENSURE id={me}. To keep this one instead, stop the "
-        "others and restart this node"
+        "others and restart this node",
     )
 
 
-def _second_cluster(me: NodeId) -> str:
-    return (
+def _second_cluster(me: NodeId) -> Reason:
+    return Reason(
+        ReasonCode.SECOND_CLUSTER,
         f"node {me} has begun a new cluster with an empty directory, but other nodes know it as one of their voters, "
         "so it no longer leads. To join them, stop it, name all voters in its `voters`, move its directory away, start "
-        f"it, and type QUORUM REPLACE id={me}. To keep the new cluster instead, stop the others and restart this node"
+        f"it, and type QUORUM REPLACE id={me}. To keep the new cluster instead, stop the others and restart this node",
     )
 
 
-def _of_histories(node: Statistics) -> Iterator[str]:
+def _of_histories(node: Statistics) -> Iterator[Reason]:
     for other, history_id in sorted(node.verdicts.strangers.items()):
-        yield (
+        yield Reason(
+            ReasonCode.OTHER_LINEAGE,
             f"node {other} has another lineage ({_name(history_id)}) than node {node.me.id} "
             f"({_name(node.verdicts.history_id)}), as after a restore, a recovery or a new start, so they take nothing "
             "from one another. "
             "Stop the nodes of the lineage that you do not want, move their directories away, start them, and let each "
-            "vote with QUORUM ENSURE id=ID"
+            "vote with QUORUM ENSURE id=ID",
         )
 
 
@@ -56,35 +60,38 @@ def _name(history_id: Uuid | None) -> str:
     return "the first" if history_id is None or history_id == ZERO_UUID else format_uuid(history_id)
 
 
-def _of_leaders(node: Statistics) -> Iterator[str]:
+def _of_leaders(node: Statistics) -> Iterator[Reason]:
     me = node.me.id
     for peer in node.verdicts.refused:
         assert peer.refusal is not None
-        yield (
+        yield Reason(
+            ReasonCode.LEADER_LACKS_RECORDS,
             f"node {me} refuses to remove its records from offset {peer.refusal.offset} on, which node {peer.key.id} "
             f"lacks as the leader of epoch {peer.refusal.epoch}: a disk was rolled back or restored, and this "
             "directory may have the only copy. `yakt log` shows them. To give them up, move the directory away, "
             f"start node {me}, and type QUORUM REPLACE id={me}; to keep them, stop all nodes, and use yakt recover "
-            "on this directory"
+            "on this directory",
         )
     for other in (peer.key.id for peer in node.verdicts.other_disks if peer.claimed_epoch >= 0):
-        yield (
+        yield Reason(
+            ReasonCode.FALSE_LEADER,
             f"node {other} claims to lead, but not with the disk that votes, and is not followed: stop it, name all "
-            f"voters in its `voters`, move its directory away, start it, and type QUORUM REPLACE id={other}"
+            f"voters in its `voters`, move its directory away, start it, and type QUORUM REPLACE id={other}",
         )
 
 
-def _of_snapshots(node: Statistics) -> Iterator[str]:
+def _of_snapshots(node: Statistics) -> Iterator[Reason]:
     damaged, leader = node.verdicts.damaged_snapshot, node.leader_id
     if damaged is not None:
-        yield (
+        yield Reason(
+            ReasonCode.LEADER_SNAPSHOT_DAMAGED,
             f"node {node.me.id} cannot catch up, because the snapshot at offset {damaged.offset} that "
             f"node {leader} has sent is damaged. It will try again. To end this, let another node lead with QUORUM "
-            f"TRANSFER, or type SNAPSHOT CREATE at node {leader} after a write; and see to the disk of node {leader}"
+            f"TRANSFER, or type SNAPSHOT CREATE at node {leader} after a write; and see to the disk of node {leader}",
         )
 
 
-def _of_files(node: Statistics) -> Iterator[str]:
+def _of_files(node: Statistics) -> Iterator[Reason]:
     voters = tuple(voter.id for voter in node.voters)
     for other, named in node.verdicts.files.items():
         if (
@@ -95,20 +102,22 @@ def _of_files(node: Statistics) -> Iterator[str]:
         ):
             continue
         if node.log_end_offset:
-            yield (
+            yield Reason(
+                ReasonCode.VOTERS_DIFFER,
                 f"the configuration of node {other} names the voters {list(named)}, but they are {list(voters)}: "
                 "once there is a log, `voters` only gives addresses. Correct it, or change who votes with QUORUM ADD "
-                "and QUORUM REMOVE; if the others are lost for good, use yakt recover"
+                "and QUORUM REMOVE; if the others are lost for good, use yakt recover",
             )
         else:
-            yield (
+            yield Reason(
+                ReasonCode.VOTERS_DIFFER,
                 f"the configuration of node {other} names the voters {list(named)}, and that of node {node.me.id} "
-                f"{list(voters)}: make `voters` the same on all nodes"
+                f"{list(voters)}: make `voters` the same on all nodes",
             )
 
 
-def unsafe_files(node: Statistics, voters: Sequence[NodeId], address_of: PeerAddress, file: str = "") -> list[str]:
-    """A sentence for each of these voters whose file lets a minority found a cluster, with the command to mend it."""
+def unsafe_files(node: Statistics, voters: Sequence[NodeId], address_of: PeerAddress, file: str = "") -> list[Reason]:
+    """A reason for each of these voters whose file lets a minority found a cluster, with the command to mend it."""
     found = []
     for voter in voters:
         named = node.verdicts.files.get(voter, ())
@@ -119,8 +128,9 @@ def unsafe_files(node: Statistics, voters: Sequence[NodeId], address_of: PeerAdd
             danger = "names no other voter, so with an empty disk it would begin a new cluster"
         path = shlex.quote(file) if file and voter == node.me.id else "FILE"
         lacking = ",".join(f"{one}@{address_of(one) or 'HOST:PORT'}" for one in voters if one not in named)
-        found.append(
+        text = (
             f"the configuration of node {voter} {danger}: on its machine, type `yakt example-config --update {path} "
             f"--voters {lacking}`. Only QUORUM REMOVE and yakt recover take voters away"
         )
+        found.append(Reason(ReasonCode.VOTERS_UNSAFE, text))
     return found

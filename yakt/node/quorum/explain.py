@@ -12,6 +12,7 @@ from yakt.ids import NodeId
 from yakt.image.access import UNRESTRICTED, Viewer
 from yakt.image.image import MetadataImage
 from yakt.metadata.entities import Entity, TopicPartition
+from yakt.metadata.reasons import Reason, ReasonCode
 from yakt.metadata.settings import ControllerSettings
 from yakt.net.certificates import CertificateTrouble
 from yakt.node.quorum import conflicts
@@ -74,12 +75,12 @@ class Explainer:
         """What the core knows now."""
         return self.driver.core.statistics(self.driver.environment.now())
 
-    def troubles(self) -> list[str]:
+    def troubles(self) -> list[Reason]:
         """What an operator has to see to at this node, whether or not the quorum works."""
         found = conflicts.describe(self.statistics(), self.driver.environment.peer_address, self.file)
         return found + disk_troubles(self.driver, self.store, self.disk_bytes())
 
-    def no_leader(self) -> str:
+    def no_leader(self) -> Reason:
         """Why there is no leader: which voters cannot be reached, and what to do."""
         statistics = self.statistics()
         me, voters = statistics.me.id, [voter.id for voter in statistics.voters]
@@ -88,23 +89,27 @@ class Explainer:
         needed = len(voters) if statistics.needs_all_votes else majority
         verdicts = statistics.verdicts
         if verdicts.own in SIDELINED or verdicts.disk_hangs:
-            return "no leader is known to this node"
+            return Reason(ReasonCode.NO_LEADER, "no leader is known to this node")
         if verdicts.refused:
-            return "this node follows no leader"
+            return Reason(ReasonCode.NO_LEADER, "this node follows no leader")
         if len(voters) - len(lost) < needed and (refused := [node for node in lost if self.certificate_trouble(node)]):
-            return f"no leader: {self._peer_name(refused[0])} runs, but {self.link_trouble(refused[0])}"
+            text = f"no leader: {self._peer_name(refused[0])} runs, but {self.link_trouble(refused[0])}"
+            return Reason(ReasonCode.CERTIFICATE_REFUSED, text)
         if strangers := [node for node in sorted(verdicts.strangers) if node in voters]:
-            return f"no leader: writes need {majority} of {len(voters)} voters, and {strangers} are of another lineage"
+            text = f"no leader: writes need {majority} of {len(voters)} voters, and {strangers} are of another lineage"
+            return Reason(ReasonCode.OTHER_LINEAGE, text)
         if (lost_disks := self._lost_disks(statistics, lost)) is not None:
-            return f"no leader: {lost_disks}"
+            return Reason(lost_disks.code, f"no leader: {lost_disks.text}")
         if len(voters) - len(lost) >= needed:
-            return f"no leader is known; {needed} of {len(voters)} voters can elect one, and so many are connected"
+            text = f"no leader is known; {needed} of {len(voters)} voters can elect one, and so many are connected"
+            return Reason(ReasonCode.ELECTION_PENDING, text)
         names = " and ".join(self._peer_name(node) for node in lost)
         if statistics.needs_all_votes:
-            return f"no leader: {explain.new_cluster_waits(names)}"
-        return f"no leader: writes need {majority} of {len(voters)} voters, and {names} cannot be reached; start them"
+            return Reason(ReasonCode.NEW_CLUSTER_WAITS, f"no leader: {explain.new_cluster_waits(names)}")
+        text = f"no leader: writes need {majority} of {len(voters)} voters, and {names} cannot be reached; start them"
+        return Reason(ReasonCode.NO_MAJORITY, text)
 
-    def _lost_disks(self, statistics: Statistics, unreachable: Collection[NodeId]) -> str | None:
+    def _lost_disks(self, statistics: Statistics, unreachable: Collection[NodeId]) -> Reason | None:
         """What to do if voters that run cannot elect a leader, because they have other disks than those that vote."""
         me, voters = statistics.me.id, [voter.id for voter in statistics.voters]
         replaced = {peer.key.id for peer in statistics.verdicts.other_disks} - {*unreachable}
@@ -112,15 +117,17 @@ class Explainer:
         majority = len(voters) // 2 + 1
         need = f"writes need {majority} of {len(voters)} voters"
         if replaced and len(voters) - len(replaced) - len(unreachable) < majority:
-            return (
+            return Reason(
+                ReasonCode.DISKS_LOST,
                 f"{need}, and {sorted(replaced)} no longer have the disks that vote; start the other voters, or, if "
-                "most disks are lost, use yakt recover on one that is left"
+                "most disks are lost, use yakt recover on one that is left",
             )
         if me in replaced and not statistics.are_voters_in_log:
-            return (
+            return Reason(
+                ReasonCode.VOTE_LOST,
                 f"{need}; this node has lost its vote, and cannot tell who else has: ask a node that kept its disk. If "
                 "a backup was restored twice, a node of the earlier restore knows this one by another disk: stop all "
-                "nodes, use yakt recover on the one whose metadata you want, and start the others empty"
+                "nodes, use yakt recover on the one whose metadata you want, and start the others empty",
             )
         return None
 
@@ -129,16 +136,22 @@ class Explainer:
         trouble = self.link_trouble(node)
         return trouble if isinstance(trouble, CertificateTrouble) else None
 
-    def no_vote(self) -> str:
+    def no_vote(self) -> Reason:
         """Why this node does not vote, and what to do."""
         me = self.driver.core.me.id
         if me in self.driver.core.voter_ids and self.driver.leader_id is None:
-            return "this node is an observer and does not vote: the quorum knows it by another data directory"
+            return Reason(
+                ReasonCode.VOTER_OTHER_DISK,
+                "this node is an observer and does not vote: the quorum knows it by another data directory",
+            )
         if me in self.driver.core.voter_ids:
-            return f"this node is an observer and does not vote: {other_directory(me)}"
-        return (
+            return Reason(
+                ReasonCode.VOTER_OTHER_DISK, f"this node is an observer and does not vote: {other_directory(me)}"
+            )
+        return Reason(
+            ReasonCode.OBSERVER,
             "this node is an observer: it follows and serves clients, but does not vote; "
-            f"QUORUM ADD id={me} changes that"
+            f"QUORUM ADD id={me} changes that",
         )
 
     def _peer_name(self, node: NodeId) -> str:
@@ -158,13 +171,13 @@ class Explainer:
         else:
             yield from self._write_without_leader(statistics, majority)
         if health is not None:
-            yield from map(_sentence, health.problems)
+            yield from (_sentence(problem.text) for problem in health.problems)
             if health.tolerates:
                 more = "1 more voter fails" if health.tolerates == 1 else f"{health.tolerates} more voters fail"
                 yield f"Writes go on if {more}."
         elif not core.is_voter and statistics.verdicts.own not in SIDELINED:
-            yield _sentence(self.no_vote())
-        yield from map(_sentence, self.troubles())
+            yield _sentence(self.no_vote().text)
+        yield from (_sentence(trouble.text) for trouble in self.troubles())
         if leader is not None and len(core.voter_ids) > 1:
             yield type_("QUORUM SHOW")
         yield "HEALTH makes sure: it asks the leader and a majority, and waits for them for up to a second."
@@ -255,7 +268,7 @@ class Explainer:
         if left < needed and any(map(self.certificate_trouble, lost)):
             yield f"{needed} of {count} voters must elect a leader: see to the certificates first."
         elif (lost_disks := self._lost_disks(statistics, lost)) is not None:
-            yield _sentence(lost_disks)
+            yield _sentence(lost_disks.text)
         elif left < needed and statistics.needs_all_votes:
             yield _sentence(explain.new_cluster_waits(" and ".join(f"node {node}" for node in lost)))
         elif left < needed:
@@ -268,23 +281,26 @@ class Explainer:
         yield type_("STATUS")
 
 
-def disk_troubles(driver: Driver, store: OwnStore, disk_bytes: tuple[int, int] | None) -> list[str]:
+def disk_troubles(driver: Driver, store: OwnStore, disk_bytes: tuple[int, int] | None) -> list[Reason]:
     """What an operator has to see to at the disk of a node. `disk_bytes` are its size, and what is free."""
     me, verdicts, found = driver.core.me.id, driver.core.statistics(driver.environment.now()).verdicts, []
     if verdicts.disk_hangs:
-        found.append(f"the disk of this node, {me}, does not finish a sync: see the kernel's log (dmesg)")
+        text = f"the disk of this node, {me}, does not finish a sync: see the kernel's log (dmesg)"
+        found.append(Reason(ReasonCode.DISK_HANGS, text))
     total, free = disk_bytes or (0, 0)
     newest = store.newest_snapshot
     if verdicts.lacks_room:
-        found.append(
+        text = (
             f"the data directory of this node, {me}, has no room for a new file, and the node ends when "
             "it needs one: its log says why; make room, but delete nothing in the data directory"
         )
+        found.append(Reason(ReasonCode.DISK_FULL, text))
     elif total and free < min(total // 5, ROOM_BYTES) + 2 * (0 if newest is None else newest.size):
-        found.append(
+        text = (
             f"the disk of this node, {me}, is nearly full, and the node ends when it is: make room, or "
             "lower retention_bytes of [log]; delete nothing in the data directory"
         )
+        found.append(Reason(ReasonCode.DISK_NEARLY_FULL, text))
     return found
 
 

@@ -1,7 +1,7 @@
 """How many more voters the quorum can lose, and what to do about the voters that do not count now. Pure.
 
 It is computed from the rows of QUORUM SHOW, which a node gets from the leader, so that it is the same at every node.
-`tolerates` is a promise: with any that many voters stopped, a write commits. Where that is in doubt, it says less.
+`tolerates` is a promise: writes go on if that many voters stop, whichever they are. In doubt, it says less.
 """
 
 import math
@@ -11,28 +11,42 @@ import attrs
 
 from yakt.ids import NodeId, format_uuid
 from yakt.metadata.answers import Pairs, Row
+from yakt.metadata.reasons import Reason, ReasonCode
 from yakt.queries.explain import duration
+from yakt.queries.quorum_outlook import no_spare_voter
 from yakt.raft.statistics import ReplicaStatistics, Statistics, Trouble
 
-_TROUBLES: dict[object, str] = {
-    Trouble.DISK_HANGS: "has waited too long for a sync: see to its disk",
-    Trouble.NO_ROOM: "has no room on its disk, and would end at the next election or write: make room there",
-    Trouble.BEHIND: "is behind, and counts again once it has caught up: QUORUM SHOW tells how far",
-    Trouble.REFUSES: "has committed records that the leader lacks, and does not follow it: its own HEALTH says more",
-    Trouble.ABSTAINS: "would not vote, because a voter knows it by another disk: QUORUM REMOVE it, then QUORUM ADD it",
+_TROUBLES: dict[object, Reason] = {
+    Trouble.DISK_HANGS: Reason(ReasonCode.DISK_HANGS, "has waited too long for a sync: see to its disk"),
+    Trouble.NO_ROOM: Reason(
+        ReasonCode.DISK_FULL, "has no room on its disk, and would end at the next election or write: make room there"
+    ),
+    Trouble.BEHIND: Reason(
+        ReasonCode.VOTER_BEHIND, "is behind, and counts again once it has caught up: QUORUM SHOW tells how far"
+    ),
+    Trouble.REFUSES: Reason(
+        ReasonCode.LEADER_LACKS_RECORDS,
+        "has committed records that the leader lacks, and does not follow it: its own HEALTH says more",
+    ),
+    Trouble.ABSTAINS: Reason(
+        ReasonCode.VOTER_ABSTAINS,
+        "would not vote, because a voter knows it by another disk: QUORUM REMOVE it, then QUORUM ADD it",
+    ),
 }
+"""Each sentence lacks the name of the voter."""
+_UNKNOWN_TROUBLE = Reason(ReasonCode.VOTER_NOT_COUNTED, "cannot be counted on: QUORUM SHOW says why")
 
 
 @attrs.frozen
 class QuorumHealth:
-    """`tolerates` is how many more voters may be lost before writes stop. `problems` are sentences for people.
+    """`tolerates` is how many more voters may be lost before writes stop.
 
     `to_replace` are the voters that run with another disk than the one that votes.
     """
 
     can_commit: bool
     tolerates: int
-    problems: tuple[str, ...]
+    problems: tuple[Reason, ...]
     to_replace: tuple[object, ...] = ()
     dependable: tuple[object, ...] = ()
     """The voters that count, and that are connected with all others that do."""
@@ -95,13 +109,14 @@ def assess(rows: Sequence[Row], fetch_timeout_ms: float, strangers: Collection[o
         cut_off = [other["id"] for other in linked if other["role"] != "leader" and not _are_linked(voter, other)]
         if cut_off:
             name = name_of(voter["id"], voter["address"])
-            problems.append(f"{name} and node {cut_off[0]} cannot reach one another, which an election may need")
+            text = f"{name} and node {cut_off[0]} cannot reach one another, which an election may need"
+            problems.append(Reason(ReasonCode.VOTERS_UNLINKED, text))
         else:
             linked.append(voter)
     if len(counting) < majority:
-        problems.append(f"writes need {majority} of {len(voters)} voters")
+        problems.append(Reason(ReasonCode.NO_MAJORITY, f"writes need {majority} of {len(voters)} voters"))
     elif problems and len(linked) <= majority:
-        problems.append(f"no further voter may be lost: writes need {majority} of {len(voters)} voters")
+        problems.append(no_spare_voter(len(voters)))
     # A leader without room ends at the next write, and then the others go on.
     is_stuck = any(voter["role"] == "leader" and voter.get("trouble") != Trouble.NO_ROOM for voter in missing)
     can_commit = len(counting) >= majority and not is_stuck
@@ -145,22 +160,29 @@ def _silence_ms(replica: Pairs) -> float:
 
 def _problem(
     voter: Pairs, fetch_timeout_ms: float, to_replace: Collection[object], strangers: Collection[object]
-) -> str:
+) -> Reason:
     """Why a voter does not count, and what to do."""
     name = name_of(voter["id"], voter["address"])
     if voter["id"] in to_replace:
-        return f"{name} is an observer and does not vote: {other_directory(voter['id'])}"
+        return Reason(
+            ReasonCode.VOTER_OTHER_DISK, f"{name} is an observer and does not vote: {other_directory(voter['id'])}"
+        )
     if voter["id"] in strangers:
-        return f"{name} does not count, because it has another lineage"
+        return Reason(ReasonCode.OTHER_LINEAGE, f"{name} does not count, because it has another lineage")
     if voter.get("trouble") and _silence_ms(voter) <= 3 * fetch_timeout_ms:
-        return f"{name} {_TROUBLES.get(voter['trouble'], 'cannot be counted on: QUORUM SHOW says why')}"
+        trouble = _TROUBLES.get(voter["trouble"], _UNKNOWN_TROUBLE)
+        return Reason(trouble.code, f"{name} {trouble.text}")
     if voter.get("fell_back"):
-        return f"{name} has lost records that it had confirmed, and counts again once it has caught up"
+        return Reason(
+            ReasonCode.VOTER_FELL_BACK,
+            f"{name} has lost records that it had confirmed, and counts again once it has caught up",
+        )
     silent_ms = voter["last_fetch_ms"]
     since = f"for {duration(silent_ms / 1000)}" if isinstance(silent_ms, int) else "in this epoch"
-    return (
+    return Reason(
+        ReasonCode.VOTER_SILENT,
         f"{name} has not fetched from the leader {since}: start it, or check why it cannot reach the leader; if its "
-        f"disk is lost, start it with an empty directory, then QUORUM REPLACE id={voter['id']}"
+        f"disk is lost, start it with an empty directory, then QUORUM REPLACE id={voter['id']}",
     )
 
 

@@ -5,6 +5,7 @@ import trio
 
 from yakt.ids import Epoch, NodeId
 from yakt.logger import logger
+from yakt.metadata.reasons import Reason
 from yakt.node.quorum.election_log import ElectionLog
 from yakt.node.quorum.explain import Explainer
 from yakt.node.replica.driver import Driver
@@ -27,7 +28,7 @@ class LeaderLog:
         self._is_loss_logged = False
         self._is_observer_logged = False
         self._gave_way_in: Epoch | None = None
-        self._troubles: list[str] = []
+        self._troubles: list[Reason] = []
 
     async def run(self) -> None:
         """Look once a second, until cancelled."""
@@ -40,7 +41,7 @@ class LeaderLog:
         troubles, gave_way_in = self._explainer.troubles(), self._explainer.statistics().verdicts.gave_way_in
         for trouble in troubles:
             if trouble not in self._troubles:
-                logger.warning(trouble)
+                _warn(trouble)
         if gave_way_in != self._gave_way_in:
             logger.warning("this node resigned, because a sync of its disk took too long", epoch=gave_way_in)
         self._troubles, self._gave_way_in = troubles, gave_way_in
@@ -54,9 +55,13 @@ class LeaderLog:
                 self._is_observer_logged = False
             elif not self._is_observer_logged:
                 self._is_observer_logged = True
-                logger.warning(self._explainer.no_vote())
+                _warn(self._explainer.no_vote())
         elif self._lost_at is None:
             self._lost_at = now
         elif now - self._lost_at >= NO_LEADER_S and not self._is_loss_logged:
             self._is_loss_logged = True
-            logger.warning(self._explainer.no_leader())
+            _warn(self._explainer.no_leader())
+
+
+def _warn(reason: Reason) -> None:
+    logger.warning(reason.text, code=reason.code.value)

@@ -57,7 +57,7 @@ class VoterPlanner:
         self._check_releases(node)
         voters = tuple(sorted((*core.voter_ids, node)))
         addresses = {replica.id: info.peer_address for replica, info in core.quorum.peer_info.items()}
-        warning = "; ".join(unsafe_files(core.statistics(now), voters, addresses.get))
+        warning = "; ".join(reason.text for reason in unsafe_files(core.statistics(now), voters, addresses.get))
         return VoterChange(voter, True, voters, command.address or "", warning)
 
     def _check_releases(self, node: NodeId) -> None:

@@ -5,6 +5,7 @@ from collections.abc import Callable
 from yakt.errors import RefusedError
 from yakt.ids import Instant
 from yakt.logger import logger
+from yakt.metadata.reasons import Reason, ReasonCode
 from yakt.net.log_limiter import LogLimiter
 
 SHOWN_S = 600.0
@@ -17,7 +18,7 @@ class DecisionFaults:
     def __init__(self, now: Callable[[], Instant]) -> None:
         self.count = 0
         self._now = now
-        self._last: tuple[Instant, str] | None = None
+        self._last: tuple[Instant, Reason] | None = None
         self._log_limiter = LogLimiter()
 
     def note(self, work: str, exc: Exception) -> None:
@@ -25,9 +26,10 @@ class DecisionFaults:
         self.count += 1
         # The text of any other exception may hold what a user has sent, and everybody may ask for HEALTH.
         why = exc.code if isinstance(exc, RefusedError) else type(exc).__name__
-        self._last = self._now(), f"this node failed to decide {work} ({why}): its log has the details; report them"
+        text = f"this node failed to decide {work} ({why}): its log has the details; report them"
+        self._last = self._now(), Reason(ReasonCode.DECISION_FAILED, text)
         self._log_limiter.log(logger.error, "", self._now(), "a decision failed", work=work, exc_info=exc)
 
-    def troubles(self) -> list[str]:
-        """A sentence about the last fault, if it is recent."""
+    def troubles(self) -> list[Reason]:
+        """The last fault, if it is recent."""
         return [] if self._last is None or self._now() - self._last[0] > SHOWN_S else [self._last[1]]

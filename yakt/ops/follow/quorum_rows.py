@@ -5,6 +5,7 @@ from collections.abc import Sequence
 from yakt.ids import ZERO_UUID, format_uuid
 from yakt.kafka.messages.cluster import DescribeQuorumReplicaState, DescribeQuorumResponse
 from yakt.metadata.answers import Answer, Pairs, Row
+from yakt.metadata.reasons import Reason, ReasonCode
 from yakt.net.address import Address
 from yakt.node.quorum.health import name_of
 from yakt.queries.explain import duration
@@ -60,13 +61,19 @@ def voter_reports(rows: Sequence[Row]) -> Reports:
     return {int(str(row.pairs["id"])): _problem(row.pairs) for row in rows if row.kind == "voter"}
 
 
-def _problem(voter: Pairs) -> str | None:
+def _problem(voter: Pairs) -> Reason | None:
     name, silent_ms = name_of(voter["id"], voter["address"]), voter["last_fetch_ms"]
     if voter["role"] == "leader":
         return None
     if not isinstance(silent_ms, int) or silent_ms > SILENT_MS:
         since = f"for {duration(silent_ms / 1000)}" if isinstance(silent_ms, int) else "in this epoch"
-        return f"{name} has not fetched from Kafka's leader {since}: start that controller, or read its log"
+        return Reason(
+            ReasonCode.VOTER_SILENT,
+            f"{name} has not fetched from Kafka's leader {since}: start that controller, or read its log",
+        )
     if voter.get("trouble"):
-        return f"{name} is behind, and counts again once it has caught up: QUORUM SHOW tells how far"
+        return Reason(
+            ReasonCode.VOTER_BEHIND,
+            f"{name} is behind, and counts again once it has caught up: QUORUM SHOW tells how far",
+        )
     return None

@@ -6,6 +6,7 @@ import attrs
 
 from yakt.logfiles.findings import FileFinding
 from yakt.metadata.answers import Answer
+from yakt.metadata.reasons import Reason, ReasonCode
 from yakt.node.replica_view import ReplicaView
 from yakt.ops.follow.link import KafkaLink
 from yakt.ops.follow.quorum_rows import voter_reports
@@ -17,7 +18,7 @@ class FollowerView(ReplicaView):
     """`own_troubles` returns what is wrong with the disk and the certificate of this node."""
 
     link: KafkaLink
-    own_troubles: Callable[[], list[str]]
+    own_troubles: Callable[[], list[Reason]]
 
     def seconds_since_fetch(self) -> float:
         return self.link.seconds_since_fetch()
@@ -31,9 +32,12 @@ class FollowerView(ReplicaView):
 
     def findings(self) -> list[FileFinding]:
         """A lost link does the state no harm: no read is confirmed meanwhile."""
-        trouble = self.link.trouble or self.link.describe_trouble
-        lost = [] if trouble is None else [FileFinding(trouble, "none")]
-        return [*lost, *super().findings(), *(FileFinding(text, "none") for text in self.own_troubles())]
+        lost = []
+        if self.link.trouble is not None:
+            lost = [FileFinding(ReasonCode.CANNOT_FOLLOW, self.link.trouble, "none")]
+        elif self.link.describe_trouble is not None:
+            lost = [FileFinding(ReasonCode.QUORUM_UNKNOWN, self.link.describe_trouble, "none")]
+        return [*lost, *super().findings(), *(FileFinding(own.code, own.text, "none") for own in self.own_troubles())]
 
     async def show_quorum(self) -> Answer:
         return await self.link.describe() or await super().show_quorum()

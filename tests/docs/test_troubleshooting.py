@@ -1,0 +1,57 @@
+"""Each code of HEALTH and each alert has its entry in docs/troubleshooting.md, and the commands there exist."""
+
+import re
+from pathlib import Path
+
+import pytest
+
+from yakt import cli
+from yakt.line.grammar import usage_fault
+from yakt.metadata.reasons import ReasonCode
+
+ROOT = Path(__file__).parents[2]
+PAGE = (ROOT / "docs" / "troubleshooting.md").read_text(encoding="utf-8")
+ALERTS = re.findall(r"- alert: (\w+)", (ROOT / "tools" / "alerts.yml").read_text(encoding="utf-8"))
+RELEASED_CODES = """
+    no_majority new_cluster_waits election_pending no_leader leader_silent disks_lost vote_lost stopping
+    no_spare_voter voter_silent voter_behind voter_fell_back voters_unlinked voter_other_disk voter_abstains
+    voter_not_counted observer disk_hangs disk_full disk_nearly_full leader_snapshot_damaged other_lineage
+    second_cluster second_restore false_leader leader_lacks_records voters_differ voters_unsafe releases_differ
+    settings_differ security_differs certificate_expiry certificate_refused certificate_not_replaced overloaded
+    decision_failed leader_trouble read_only reads_unconfirmed cannot_follow quorum_unknown unknown_level
+    records_skipped log_damaged past_damaged segments_missing snapshot_damaged snapshot_misfits snapshot_misnamed
+    partial_backup open_transaction
+"""
+
+
+def entries(heading):
+    """The name, the meaning and the advice in each row of the tables whose first column has this heading."""
+    tables = re.findall(rf"^\| {heading} \| what it means \| what to type \|\n.*\n((?:\|.*\n)+)", PAGE, re.MULTILINE)
+    return [[cell.strip() for cell in row.strip("|").split("|")] for table in tables for row in table.splitlines()]
+
+
+@pytest.mark.parametrize(("heading", "names"), [("code", list(ReasonCode)), ("alert", ALERTS)])
+def test_each_has_one_entry_that_says_what_it_means_and_what_to_type(heading, names):
+    found = entries(heading)
+    assert sorted(name for name, _, _ in found) == sorted(f"`{name}`" for name in names)
+    assert [name for name, meaning, advice in found if not meaning.endswith((".", ".**")) or "`" not in advice] == []
+
+
+def test_each_code_is_given_somewhere():
+    sources = "".join(path.read_text(encoding="utf-8") for path in (ROOT / "yakt").rglob("*.py"))
+    assert {code.name for code in ReasonCode} == set(re.findall(r"ReasonCode\.([A-Z_]+)", sources))
+
+
+def test_released_codes_stay():
+    assert set(RELEASED_CODES.split()) - set(ReasonCode) == set()
+
+
+def test_the_commands_can_be_typed():
+    commands = {command.replace("id=N", "id=1") for command in re.findall(r"`yakt ([^`]+)`", PAGE)}
+    assert len(commands) > 30
+    for command in sorted(commands):
+        words = command.split()
+        if words[0] not in cli.SUBCOMMANDS or cli.is_for_server(words):
+            assert usage_fault(command.removesuffix(" --server HOST:PORT")) is None
+        elif len(words) > 2 or words[-1].isupper():  # otherwise the text only names the command
+            cli.load_subcommand(words[0], cli.SUBCOMMANDS[words[0]])[1].parse_args(words[1:])

@@ -1,0 +1,92 @@
+"""The reasons of HEALTH: a stable code for programs, and a sentence for people.
+
+A code names the kind of problem, and the sentence says which node or file has it. A code that was released keeps its
+name and its meaning. Each has an entry in docs/troubleshooting.md, and a test holds the two together.
+"""
+
+from collections.abc import Sequence
+from enum import StrEnum, auto
+
+import msgspec
+
+from yakt.metadata.answers import Pairs
+
+
+class ReasonCode(StrEnum):
+    """Its value is its name in lower case."""
+
+    # Why no write commits
+    NO_MAJORITY = auto()
+    NEW_CLUSTER_WAITS = auto()
+    ELECTION_PENDING = auto()
+    NO_LEADER = auto()
+    LEADER_SILENT = auto()
+    DISKS_LOST = auto()
+    VOTE_LOST = auto()
+    STOPPING = auto()
+    # Why a voter does not count
+    NO_SPARE_VOTER = auto()
+    VOTER_SILENT = auto()
+    VOTER_BEHIND = auto()
+    VOTER_FELL_BACK = auto()
+    VOTERS_UNLINKED = auto()
+    VOTER_OTHER_DISK = auto()
+    VOTER_ABSTAINS = auto()
+    VOTER_NOT_COUNTED = auto()
+    OBSERVER = auto()
+    # Disks
+    DISK_HANGS = auto()
+    DISK_FULL = auto()
+    DISK_NEARLY_FULL = auto()
+    LEADER_SNAPSHOT_DAMAGED = auto()
+    # Logs that contradict one another
+    OTHER_LINEAGE = auto()
+    SECOND_CLUSTER = auto()
+    SECOND_RESTORE = auto()
+    FALSE_LEADER = auto()
+    LEADER_LACKS_RECORDS = auto()
+    # Configurations and certificates
+    VOTERS_DIFFER = auto()
+    VOTERS_UNSAFE = auto()
+    RELEASES_DIFFER = auto()
+    SETTINGS_DIFFER = auto()
+    SECURITY_DIFFERS = auto()
+    CERTIFICATE_EXPIRY = auto()
+    CERTIFICATE_REFUSED = auto()
+    CERTIFICATE_NOT_REPLACED = auto()
+    # Work that a node does not get done
+    OVERLOADED = auto()
+    DECISION_FAILED = auto()
+    LEADER_TROUBLE = auto()
+    # `yakt follow` and `yakt open`
+    READ_ONLY = auto()
+    READS_UNCONFIRMED = auto()
+    CANNOT_FOLLOW = auto()
+    QUORUM_UNKNOWN = auto()
+    UNKNOWN_LEVEL = auto()
+    RECORDS_SKIPPED = auto()
+    LOG_DAMAGED = auto()
+    PAST_DAMAGED = auto()
+    SEGMENTS_MISSING = auto()
+    SNAPSHOT_DAMAGED = auto()
+    SNAPSHOT_MISFITS = auto()
+    SNAPSHOT_MISNAMED = auto()
+    PARTIAL_BACKUP = auto()
+    OPEN_TRANSACTION = auto()
+
+
+class Reason(msgspec.Struct, frozen=True):
+    """Something that an operator has to see to. `text` says what it is, and what to do."""
+
+    code: ReasonCode
+    text: str
+
+
+def health_pairs(reasons: Sequence[Reason], *, ready: bool, tolerates: int | None, read_only: bool = False) -> Pairs:
+    """The reply to HEALTH. `codes` has the code of each reason, in the same order, and is left out if there is none."""
+    pairs: Pairs = {"ready": ready, "reasons": [reason.text for reason in reasons], "tolerates": tolerates}
+    if read_only:
+        pairs["read_only"] = True
+    if reasons:
+        pairs["codes"] = [reason.code.value for reason in reasons]
+    return pairs
