@@ -1,4 +1,4 @@
-"""Nodes of an earlier release and of the working tree form one cluster, and a cluster is upgraded node by node.
+"""Nodes of an earlier release and of the working tree form one cluster; a cluster is upgraded, and taken back.
 
 The earlier releases come from this repository's own history. Where the history is not there (a shallow clone, an sdist)
 the tests are skipped; test_stored_by_releases.py needs none.
@@ -13,8 +13,9 @@ import trio
 
 from tests.checked_load import CheckedLoad
 from tests.ops.backup.commands import start
+from tests.support.bad_days import until
 from tests.support.cluster import HANGS_S, ask, leader_of, ok, steady
-from tests.support.releases import RELEASES, SOURCES, check_out, cluster_of_releases, image_hash
+from tests.support.releases import RELEASES, SOURCES, check_out, cluster_of_releases, image_hash, run_release
 from tests.support.voters import check_round, voter_configs
 from yakt import __version__
 from yakt.client.trio_connection import TrioConnection
@@ -191,6 +192,57 @@ async def test_a_cluster_serves_while_it_is_upgraded_and_can_grow_afterwards(
             assert await read_all(node) == before
         await check_round(list(cluster.nodes.values()), load)
     for node in cluster.nodes.values():
+        assert "Traceback" not in node.log_path.read_text()
+
+
+async def test_the_upgrade_can_be_taken_back(tmp_path: Path, tmp_path_factory: pytest.TempPathFactory) -> None:
+    """The last release goes on from the log, the snapshots and the voters that this one has written."""
+    last = check_out(RELEASES[-1], tmp_path_factory.mktemp("last"))
+    configs = [steady(config) for config in voter_configs(tmp_path, voters=3, nodes=3)]
+    sources = dict.fromkeys((1, 2, 3), last)
+    async with cluster_of_releases(configs, tmp_path, sources) as cluster:
+        first, second, _ = nodes = list(cluster.nodes.values())
+        await start(cluster, 1, 2, 3)
+        await check_node(first, 100, lambda _: second)
+        load = CheckedLoad(lambda: [node.line_address for node in nodes if node.state == "serving"])
+
+        async def roll(to: Path) -> None:
+            for node in nodes:
+                with trio.fail_after(HANGS_S):
+                    cluster.terminate(node.id)
+                    await node.wait_until("down")
+                    sources[node.id] = to
+                    await start(cluster, node.id)
+                    await until(node, "HEALTH voter=true", lambda said: said["ready"])
+
+        await roll(SOURCES)
+        await check_node(second, 101, lambda _: first)
+        for line in (
+            "BROKER HEARTBEAT 101",
+            "TOPIC CREATE kept replication=1",
+            "QUORUM REMOVE id=3",
+            "QUORUM ADD id=3",
+        ):
+            await ok(first, f"{line} timeout=60000")
+        for node in nodes:
+            await ok(node, "SNAPSHOT CREATE wait=true timeout=60000")
+            await ok(node, "BLAME topic/kept timeout=60000")
+        backup = str(tmp_path / "backup")
+        await trio.run_process(run_release(SOURCES, "snapshot", "save", backup, "--server", str(first.line_address)))
+        await trio.run_process(run_release(last, "snapshot", "verify", backup))
+        before = await read_all(first)
+        load.checked_end = int(str((await ok(first, "STATUS")).pairs["applied"]))
+        async with trio.open_nursery() as clients:
+            clients.start_soon(load.run, random.Random(1))
+            await roll(last)
+            with trio.fail_after(HANGS_S):
+                await load.wait_progress()
+            clients.cancel_scope.cancel()
+        for node in nodes:
+            assert (await ok(node, "STATUS")).pairs["version"] != __version__
+            assert await read_all(node) == before
+        await check_round(nodes, load)
+    for node in nodes:
         assert "Traceback" not in node.log_path.read_text()
 
 
