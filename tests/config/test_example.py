@@ -116,7 +116,7 @@ def test_a_further_node_on_a_machine_of_its_own(tmp_path: Path) -> None:
 @pytest.mark.parametrize(
     ("arguments", "message"),
     [
-        (["--join", "{first}"], "--join needs the id of the further node"),
+        (["--join", "{first}"], "--join needs the id of the new node"),
         (["--join", "{first}", "--id", "2"], "node 2 is one of its voters: choose an id that no node has"),
         (["--join", "{first}", "--id", "1000000"], "a port is a number"),
         (["--join", "{first}", "--id", "4", "--host", "n4:7101"], '"n4:7101" is no host name or IP address'),

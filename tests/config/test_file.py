@@ -107,7 +107,7 @@ VOTER_1 = '    { id = 1, address = "10.0.0.1:7101" },\n'
         (
             "id = 1\ndata",
             "id = 3\ndata",
-            "f:8: 3 is not the id of a voter; those are 1, 2. A further node needs an address of its own: "
+            "f:8: 3 is not the id of a voter; those are 1, 2. A node that joins needs an address of its own: "
             '[peer] listen = "HOST:PORT" @ $.node.id',
         ),
         ('data = "d"', 'data = ""', 'f:9: a directory is needed, found the text "" @ $.node.data'),

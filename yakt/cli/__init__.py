@@ -39,35 +39,52 @@ class Subcommand(NamedTuple):
     summary: str
 
 
-SUBCOMMANDS: Mapping[str, Subcommand] = {
-    "serve": Subcommand("yakt.server.serve", "run one node in the foreground"),
-    "dev": Subcommand(
-        "yakt.lab.dev.command", "run a cluster on this machine with a live feed, or play a tour of a failover"
-    ),
-    "swarm": Subcommand(
-        "yakt.lab.swarm.command", "run simulated brokers on a cluster, and make them crash, lag or flap"
-    ),
-    "bench": Subcommand("yakt.lab.bench.command", "measure writes, reads and failover of a cluster"),
-    "sim": Subcommand("yakt.lab.sim.command", "run clusters on a simulated network, disk and clock to find faults"),
-    "snapshot": Subcommand(
-        "yakt.ops.backup.command", "save a running cluster's metadata in a file, check it, or restore it"
-    ),
-    "recover": Subcommand("yakt.ops.backup.recover", "go on with one node when most of the voters are lost for good"),
-    "follow": Subcommand(
-        "yakt.ops.follow.command", "serve history and reads beside a running Kafka cluster, which stays unchanged"
-    ),
-    "open": Subcommand(
-        "yakt.ops.open.command", "ask questions of a Kafka or YAKt directory, snapshot or backup, which stays unchanged"
-    ),
-    "log": Subcommand("yakt.ops.log.command", "show or verify the metadata log of a YAKt or Kafka node, offline"),
-    "check-config": Subcommand("yakt.ops.setup.check_config", "check configuration files"),
-    "probe": Subcommand("yakt.client.probe", "ask the node on this machine whether it answers, without a login"),
-    "example-config": Subcommand("yakt.ops.setup.example_config", "write configuration files to start from"),
-    "certs": Subcommand(
-        "yakt.ops.setup.certs", "make certificates for a trial or a small installation, and renew them"
-    ),
-    "completion": Subcommand("yakt.cli.completion", "print a script that completes yakt commands in bash, zsh or fish"),
+_GROUPS: Mapping[str, Mapping[str, Subcommand]] = {
+    "Set up and run a node": {
+        "example-config": Subcommand("yakt.ops.setup.example_config", "write configuration files to start from"),
+        "check-config": Subcommand("yakt.ops.setup.check_config", "check configuration files"),
+        "certs": Subcommand(
+            "yakt.ops.setup.certs", "make certificates for a trial or a small installation, and renew them"
+        ),
+        "serve": Subcommand("yakt.server.serve", "run one node in the foreground"),
+        "probe": Subcommand("yakt.client.probe", "ask the node on this machine whether it answers, without a login"),
+        "completion": Subcommand(
+            "yakt.cli.completion", "print a script that completes yakt commands in bash, zsh or fish"
+        ),
+    },
+    "Back up and repair": {
+        "snapshot": Subcommand(
+            "yakt.ops.backup.command", "save a running cluster's metadata in a file, check it, or restore it"
+        ),
+        "recover": Subcommand(
+            "yakt.ops.backup.recover", "go on with one node when most of the voters are lost for good"
+        ),
+        "log": Subcommand("yakt.ops.log.command", "show or verify the metadata log of a YAKt or Kafka node, offline"),
+    },
+    "Look into a cluster without changing it": {
+        "open": Subcommand("yakt.ops.open.command", "ask questions of a Kafka or YAKt directory, snapshot or backup"),
+        "follow": Subcommand("yakt.ops.follow.command", "serve history and reads beside a running Kafka cluster"),
+    },
+    "Try and test": {
+        "dev": Subcommand(
+            "yakt.lab.dev.command", "run a cluster on this machine with a live feed, or play a tour of a failover"
+        ),
+        "swarm": Subcommand(
+            "yakt.lab.swarm.command", "run simulated brokers on a cluster, and make them crash, lag or flap"
+        ),
+        "bench": Subcommand("yakt.lab.bench.command", "measure writes, reads and failover of a cluster"),
+        "sim": Subcommand("yakt.lab.sim.command", "run clusters on a simulated network, disk and clock to find faults"),
+    },
 }
+SUBCOMMANDS: Mapping[str, Subcommand] = {name: one for group in _GROUPS.values() for name, one in group.items()}
+_QUESTIONS = {
+    "health": "say whether a write would commit, and what needs attention",
+    "explain": "say why a partition (orders:0), a broker (broker/1) or a write is in trouble",
+    "whatif": "say what the loss of brokers would do: whatif down rack=a, whatif each broker",
+    "history": "show who changed something, when and why: history topic/orders say=true",
+    "help": "list all commands that a server takes; help topic create explains one",
+}
+"""The lines of the protocol that the overview names."""
 
 
 _SNAPSHOT_ID = re.compile(r"[0-9]+(-[0-9]+)?")
@@ -184,20 +201,22 @@ def _die_of(number: signal.Signals) -> None:
 
 
 def _overview() -> str:
-    width = max(len(name) for name in SUBCOMMANDS)
-    lines = [f"  {name:{width}}  {subcommand.summary}" for name, subcommand in SUBCOMMANDS.items()]
+    groups = {"Ask a running cluster": _QUESTIONS}
+    groups |= {title: {name: one.summary for name, one in group.items()} for title, group in _GROUPS.items()}
+    width = max(len(name) for group in groups.values() for name in group)
+    lines = []
+    for title, group in groups.items():
+        lines += [f"{title}:", *(f"  {name:{width}}  {summary}" for name, summary in group.items()), ""]
     return "\n".join(
         [
             "usage: yakt COMMAND …",
             "",
-            "YAKt is a KRaft metadata quorum. Commands:",
-            *lines,
+            "YAKt is a KRaft metadata quorum.",
             "",
+            *lines,
             "Any other command is sent to a server as a line of the line protocol, for instance",
             "  yakt topic create orders partitions=6",
             "  yakt status --json",
-            "  yakt help                                    lists these commands",
-            "  yakt help topic create                       explains one of them",
             "--server HOST:PORT[,…] or $YAKT_SERVER names the servers; by default, they are 127.0.0.1:7201 to 7203.",
             "--user USER or $YAKT_USER logs in; the password is $YAKT_PASSWORD, or asked for.",
             "",

@@ -39,7 +39,7 @@ _OPTIONS = (
 _NEEDS = {
     "--server": "an address, HOST:PORT",
     "--user": "the name of a user",
-    "--ca": "a file with the authorities to believe",
+    "--ca": "a file with the trusted certificate authorities",
     "--cert": "a file with your certificate",
     "--key": "a file with the key of your certificate",
 }

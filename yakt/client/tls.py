@@ -78,7 +78,7 @@ def choose_for_process(ca: File = None, cert: File = None, key: File = None) -> 
 
 def add_tls_options(parser: "argparse.ArgumentParser") -> None:
     """Declare `--ca`, `--cert` and `--key`."""
-    for name, what in (("ca", "the authorities to believe"), ("cert", "your certificate"), ("key", "its key")):
+    for name, what in (("ca", "the trusted certificate authorities"), ("cert", "your certificate"), ("key", "its key")):
         parser.add_argument(f"--{name}", metavar="FILE", help=f"{what}, for TLS (default: $YAKT_{name.upper()})")
 
 

@@ -34,10 +34,10 @@ def add_arguments(parser: argparse.ArgumentParser) -> "argparse._MutuallyExclusi
     )  # fmt: skip
     places.add_argument(
         "--join", type=Path, metavar="FILE",
-        help="a further node for the cluster of this configuration file, with --id",
+        help="configure a new node for the cluster of this configuration file, with --id",
     )  # fmt: skip
-    parser.add_argument("--id", type=int, help="the id of the further node")
-    parser.add_argument("--host", help="the machine of the further node, by name or IP address (default: the same one)")
+    parser.add_argument("--id", type=int, help="the id of the new node")
+    parser.add_argument("--host", help="the machine of the new node, by name or IP address (default: the same one)")
     return places
 
 
@@ -62,7 +62,7 @@ def _parse_hosts(text: str) -> Sequence[str]:
 def run(arguments: argparse.Namespace) -> int:
     """Write the files, and print how to start the nodes. Raises ConfigError."""
     if arguments.id is not None or arguments.host is not None:
-        raise ConfigError(["--id and --host belong to --join FILE, which configures a further node for a cluster"])
+        raise ConfigError(["--id and --host belong to --join FILE, which configures a new node for a cluster"])
     directory: Path = arguments.directory.absolute()
     hosts: Sequence[str] = arguments.hosts
     nodes = len(hosts) or arguments.nodes
@@ -98,7 +98,7 @@ def write_joining(arguments: argparse.Namespace) -> tuple[Path, list[str]]:
     source: Path = arguments.join
     node_id: int | None = arguments.id
     if node_id is None or node_id < 0:
-        raise ConfigError(["--join needs the id of the further node, a number that no node or broker has: --id 4"])
+        raise ConfigError(["--join needs the id of the new node, a number that no node or broker has: --id 4"])
     host: str | None = arguments.host
     if host is not None:
         try:

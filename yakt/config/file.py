@@ -503,8 +503,8 @@ def _missing_address(document: Mapping[str, object], voters: Sequence[VoterAddre
     """This node is not among the voters, and does not say where it is reached."""
     known = ", ".join(str(voter.id) for voter in voters if voter)
     return _Fault(
-        f"{_own_id(document)} is not the id of a voter; those are {known}. A further node needs an address of its own: "
-        '[peer] listen = "HOST:PORT"',
+        f"{_own_id(document)} is not the id of a voter; those are {known}. A node that joins needs an address "
+        'of its own: [peer] listen = "HOST:PORT"',
         ("node", "id"),
     )
 

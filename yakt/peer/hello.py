@@ -11,7 +11,7 @@ from yakt.peer.messages import Identity, Refusal, Welcome
 from yakt.raft.trust.rules import are_strangers
 
 _OTHER_HISTORY = (
-    "the two nodes have different histories, after a restore or a recovery, or because the cluster was started anew "
+    "the two nodes have different lineages, after a restore or a recovery, or because the cluster was started anew "
     "with empty directories; HEALTH says what to do"
 )
 

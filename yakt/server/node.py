@@ -45,7 +45,7 @@ async def run(config: Config, *, stop: trio.Event | None = None, file: Path | No
     """
     sys.setswitchinterval(0.0005)  # so that a worker thread continues soon after it has synced the log
     if config.http is not None and (install := install_command()):
-        raise ConfigError([f"HTTP needs further packages: {install}; or remove the table [http] @ $.http"])
+        raise ConfigError([f"HTTP needs more packages: {install}; or remove the table [http] @ $.http"])
     check_movable(config.node.data)
     store = open_store(
         config.node.data,

@@ -1,4 +1,4 @@
-"""A cluster moves from Kafka's controllers to YAKt and back, as docs/kafka.md describes it, while a broker keeps
+"""A cluster moves from Kafka's controllers to YAKt and back, as docs/moving.md describes it, while a broker keeps
 running. It has the features that its release turns on by default."""
 
 from collections.abc import Callable, Sequence

@@ -63,7 +63,7 @@ def main(argv: Sequence[str] | None = None) -> int:
     is_piped = sys.stdin is None or not sys.stdin.isatty()
     missing = [name for name in PROMPT_PACKAGES if importlib.util.find_spec(name) is None]
     if missing and not is_piped:
-        _complain(f"the prompt needs further packages: {sys.executable} -m pip install {' '.join(missing)}")
+        _complain(f"the prompt needs more packages: {sys.executable} -m pip install {' '.join(missing)}")
         return REFUSED
     signal.signal(signal.SIGINT, signal.SIG_DFL)  # until there is a prompt, Ctrl-C ends the shell without a traceback
     return trio.run(_run_script if is_piped else _run_prompt, servers, arguments.json, login)

@@ -35,7 +35,7 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
         help="measure this running cluster, HOST:PORT[,…], and delete afterwards what was created (default: start a "
         "new cluster; $YAKT_SERVER is ignored)",
     )
-    for name, of in (("ca", "the authorities to believe"), ("cert", "your certificate"), ("key", "its key")):
+    for name, of in (("ca", "the trusted certificate authorities"), ("cert", "your certificate"), ("key", "its key")):
         parser.add_argument(
             f"--{name}", metavar="FILE", help=f"for a --server with TLS: {of} (default: $YAKT_{name.upper()})"
         )

@@ -133,7 +133,7 @@ def run(arguments: argparse.Namespace) -> int:
         kept = "kept" if arguments.data is not None else "removed at the end"
         print(f"yakt dev: {nodes}{then}; data and logs in {directory}, {kept}", flush=True)
         if install := install_command():
-            print(f"yakt dev: without the HTTP API and its page, which need further packages: {install}", flush=True)
+            print(f"yakt dev: without the HTTP API and its page, which need more packages: {install}", flush=True)
         secure, host = certs if arguments.secure else None, arguments.advertise
         run_with = functools.partial(run_dev, configs, directory, arguments.tour, certs=secure)
         if arguments.simulated:

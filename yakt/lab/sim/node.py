@@ -470,7 +470,7 @@ class SimulatedNode(ABC):
             if taken and not self.disk.end_offset:
                 self.move_to(sender.history)
             elif taken and sender.has_log and not self._is_own_voters_vote(sender, taken[0]):
-                raise ViolationError("S23 HistoriesNeverMix", f"another history makes node {self.id} do {taken[0]}")
+                raise ViolationError("S23 HistoriesNeverMix", f"another lineage makes node {self.id} do {taken[0]}")
         plan = self.crash_plan
         if plan.steps >= 0 and len(effects) > 1:
             plan.steps -= 1

@@ -111,7 +111,7 @@ class Repairs:
         node.replace_disk()
 
     def _make_main(self, history: SimulatedHistory) -> None:
-        self.scheduler.log("sim", f"goes on with the history that starts at {history.checker.start}")
+        self.scheduler.log("sim", f"goes on with the lineage that starts at {history.checker.start}")
         self.histories.main = history
 
     def _recover(self, node: SimulatedNode, *, is_mistake: bool = False) -> SimulatedHistory:
@@ -212,7 +212,7 @@ class Repairs:
         start = state.snapshot_id
         for lost in (history.checker for history in earlier):
             if any(end >= start.offset or epoch >= start.epoch for end, epoch, *_ in (*lost.hashes, lost.start[::-1])):
-                raise ViolationError("S25 CountersJump", f"a history starts at {start}, which a lost one has reached")
+                raise ViolationError("S25 CountersJump", f"a lineage starts at {start}, which a lost one has reached")
         history = self.histories.begin(voters, start, snapshot.log_hash)
         history.snapshots[start, snapshot.data] = snapshot
         self._made[history] = again + 1

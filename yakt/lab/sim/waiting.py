@@ -38,4 +38,4 @@ def wait_for_commits(simulation: Simulation, count: int, limit: float, check: st
 
 def _describe(node: SimulatedNode) -> str:
     state = f"{node.role} in epoch {node.epoch}" if node.is_up else "down"
-    return f"node {node.id} is {state}" + ("" if node.history is node.histories.main else ", of another history")
+    return f"node {node.id} is {state}" + ("" if node.history is node.histories.main else ", of another lineage")

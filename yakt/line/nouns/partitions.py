@@ -74,7 +74,7 @@ PARTITIONS = (
         reply=("offset", "adding", "removing", "done"),
         notes=(
             "The reassignment is complete when the new replicas are in sync.",
-            "A further PARTITION REASSIGN replaces one that is not complete.",
+            "Another PARTITION REASSIGN replaces one that is not complete.",
         ),
         examples=(Example(line="PARTITION REASSIGN orders:0 replicas=[2,3]", text="to the brokers 2 and 3"),),
     ),

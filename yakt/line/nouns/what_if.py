@@ -22,7 +22,7 @@ _OPTIONS = (
     ),
 )
 _NOTES = (
-    "reasons= says what else than partitions makes it unsafe: the quorum, or something that is not known.",
+    "reasons= says why it is not safe, apart from partitions: the quorum, or something that is not known.",
     "left_out= counts the partitions that would suffer but do not count, and left_out_topics= their topics.",
     "With safe=false, `yakt whatif` exits with status 5. Without timeout=, it may work for two minutes.",
 )

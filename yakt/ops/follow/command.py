@@ -82,7 +82,7 @@ def run(arguments: argparse.Namespace) -> int:
     log, access, tls = load_node_settings(arguments.config)
     install = install_command()
     if install and arguments.http is not None:
-        raise YaktError(f"--http needs further packages: {install}")
+        raise YaktError(f"--http needs more packages: {install}")
     http = None if install else arguments.http or HTTP
     logger.write = LogLines(sys.stderr.fileno(), "text", "info", colors=sys.stderr.isatty())
     with ExitStack() as stack:

@@ -101,7 +101,7 @@ def _pkcs12_to_pem(data: bytes, store: str, properties: Mapping[str, str], passp
         from cryptography.hazmat.primitives.serialization import pkcs12
     except ImportError:
         raise ValueError(
-            f"{store}.location is a PKCS12 store, which needs a further package: pip install cryptography"
+            f"{store}.location is a PKCS12 store, which needs another package: pip install cryptography"
         ) from None
     try:
         password = properties.get(f"{store}.password", "").encode() or None

@@ -158,7 +158,7 @@ def _load(path: Path, closing: ExitStack) -> StateOfFiles:
 async def _serve(path: Path, line: Address, http: Address | None, closing: ExitStack) -> None:
     """Serve until SIGTERM or Ctrl-C."""
     if http is not None and (install := install_command()):
-        raise YaktError(f"--http needs further packages: {install}")
+        raise YaktError(f"--http needs more packages: {install}")
     config = reading.reading_config("", path, line, http)
     listeners = await reading.open_client_listeners(config)  # first, so that a port in use costs no long load
     opened = _load(path, closing)

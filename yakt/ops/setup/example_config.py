@@ -73,7 +73,7 @@ def run(arguments: argparse.Namespace) -> int:
         load_config(file)
     except ConfigError as exc:
         lines += ["The node cannot start with the file yet:", *(f"  {problem}" for problem in exc.problems)]
-    lines += ["Check it, and start the node once all controllers are stopped, as docs/kafka.md says:"]
+    lines += ["Check it, and start the node once all controllers are stopped, as docs/moving.md says:"]
     lines += [f"  yakt {command} {shlex.quote(str(file))}" for command in ("check-config", "serve")]
     print("\n".join(map(printable, lines)))
     return 0
