@@ -6,8 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.ops.open.test_command import yakt_open
-from tests.ops.open.test_node import LOG, flip, opened, reading, remove
+from tests.ops.open.files import LOG, flip, opened, reading, remove, yakt_open
 from yakt import cli
 from yakt.lab.dev.configs import dev_configs, format_config
 

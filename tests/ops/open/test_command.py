@@ -15,11 +15,10 @@ from pathlib import Path
 
 import pytest
 
+from tests.ops.open.files import OPEN, yakt_open
 from yakt.cli.completion import complete_arguments
 
 pytestmark = [pytest.mark.processes, pytest.mark.slow]
-
-OPEN = (sys.executable, "-m", "yakt", "open")
 
 
 @pytest.fixture
@@ -41,10 +40,6 @@ def rich(kafka_logs: Path, tmp_path: Path) -> Iterator[Path]:
     before = contents()
     yield path
     assert contents() == before
-
-
-def yakt_open(*words: object, script: str = "") -> "subprocess.CompletedProcess[str]":
-    return subprocess.run([*OPEN, *map(str, words)], input=script, capture_output=True, text=True, check=False)
 
 
 def test_a_command_a_script_and_a_backup(rich: Path, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:

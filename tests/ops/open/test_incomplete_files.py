@@ -5,8 +5,8 @@ from pathlib import Path
 
 import pytest
 
-from tests.ops.log.test_log import write_log
-from tests.ops.open.test_node import LAST_SEGMENT, LOG, flip, opened, reading, remove
+from tests.ops.open.files import LAST_SEGMENT, LOG, flip, opened, reading, remove
+from tests.support.written_log import write_log
 from yakt import cli
 from yakt.logfiles.files import UnreadableError
 from yakt.ops.backup.backup_file import read_backup

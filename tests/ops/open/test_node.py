@@ -3,30 +3,24 @@
 import json
 import shutil
 import tarfile
-from collections.abc import AsyncIterator, Awaitable, Callable
-from contextlib import ExitStack, asynccontextmanager
+from contextlib import ExitStack
 from pathlib import Path
-from typing import Any
 
 import pytest
 import trio
 
-from tests.node.cluster import parse
+from tests.ops.open.files import LAST_SEGMENT, LOG, flip, opened, reading, remove
 from yakt.batch import RecordBatch, UnknownControl
 from yakt.errors import RefusedError
 from yakt.ids import Epoch, Offset, Uuid
 from yakt.logfiles.files import LogFileError, UnreadableError
-from yakt.logfiles.state import StateOfFiles, load_image, open_state
+from yakt.logfiles.state import load_image, open_state
 from yakt.metadata import records as r
 from yakt.metadata.codec import encode, encode_version
-from yakt.ops.open.node import build_reader
 from yakt.wire import batch as wire
 
-LOG = "__cluster_metadata-0"
-LAST_SEGMENT = f"{LOG}/{505:020}.log"
 NOW_MS = 1_800_000_000_000
 UNKNOWN_CONTROL = UnknownControl(99, b"\0\0\0\x63", b"new")
-Ask = Callable[[str], Awaitable[Any]]
 
 
 @pytest.fixture
@@ -35,35 +29,9 @@ def rich(kafka_logs: Path, tmp_path: Path) -> Path:
     return shutil.copytree(kafka_logs / "3.9.1-rich", tmp_path / "rich")
 
 
-@asynccontextmanager
-async def reading(path: Path) -> AsyncIterator[Ask]:
-    with ExitStack() as closing:
-        async with trio.open_nursery() as nursery:
-            service = build_reader(open_state(path, closing), nursery)
-            yield lambda line: service.submit(parse(line))
-            nursery.cancel_scope.cancel()
-
-
-def opened(path: Path) -> StateOfFiles:
-    with ExitStack() as closing:
-        return open_state(path, closing)
-
-
 def append(rich: Path, *values: bytes) -> None:
     with (rich / LAST_SEGMENT).open("ab") as file:
         file.write(wire.encode(RecordBatch(Offset(555), Epoch(2), len(values), *wire.seal(values, NOW_MS))))
-
-
-def flip(path: Path, position: int) -> None:
-    data = bytearray(path.read_bytes())
-    data[position] ^= 0x55
-    path.chmod(0o600)
-    path.write_bytes(data)
-
-
-def remove(rich: Path, pattern: str) -> None:
-    for file in rich.glob(pattern):
-        file.unlink()
 
 
 async def test_time_stands_still(rich: Path, autojump_clock: trio.testing.MockClock) -> None:
