@@ -7,6 +7,7 @@ from concurrent.futures import ThreadPoolExecutor
 import pytest
 from confluent_kafka import Consumer, KafkaException, Producer
 
+from tests.lab.broker import parties
 from tests.lab.broker.records import TRANSACTIONAL, batch, committed, encoded
 from tests.lab.broker.scene import IDS, Scene
 from tests.lab.broker.wire import WAIT_S, Wire, eventually
@@ -243,3 +244,15 @@ def test_a_real_client_copies_each_record_once_through_kills_pauses_and_lags(see
         with Wire(cluster.address(cluster.partition("out").leader)) as wire:
             assert wire.stable_values("out") == values
             assert len(wire.values("out")) > 2 * len(values)  # markers, and aborted records
+
+
+@pytest.mark.slow
+@pytest.mark.processes
+def test_sending_offsets_does_not_hang_in_a_cluster_that_has_never_had_a_group() -> None:
+    with KafkaCluster(brokers=1, timeout=WAIT_S) as cluster, Wire(cluster.address(11)) as wire:
+        cluster.create_topic("t")
+        producer = parties.Producer(wire, wire, "t")
+        assert (wire.coordinator("t", key_type=1), parties.patiently(producer.init)) == (11, 0)
+        assert producer.add_offsets() == 0  # clients look for the group's coordinator only after this
+        assert (wire.coordinator("t"), producer.commit(wire, 5), producer.end(commits=True)) == (11, 0, 0)
+        assert wire.committed("t", "t") == (0, 5)

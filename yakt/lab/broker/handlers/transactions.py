@@ -10,7 +10,9 @@ from yakt.kafka.messages.brokers import AllocateProducerIdsRequest
 from yakt.lab.broker.batches import NO_PRODUCER, Marker, marker_batch
 from yakt.lab.broker.call import CONTROLLER_S, Call, wait_for, wall_ms
 from yakt.lab.broker.consumer_group import by_topic
+from yakt.lab.broker.coordinator import OFFSETS_TOPIC
 from yakt.lab.broker.errors import RequestError
+from yakt.lab.broker.handlers.metadata import create_missing
 from yakt.lab.broker.messages import logs
 from yakt.lab.broker.messages import transactions as wire
 from yakt.lab.broker.patterns import Pattern
@@ -103,8 +105,13 @@ def add_partitions_to_txn(request: wire.AddPartitionsToTxnRequest, call: Call) -
     return wire.AddPartitionsToTxnResponse(topics=add(only))
 
 
-def add_offsets_to_txn(request: wire.AddOffsetsToTxnRequest, call: Call) -> wire.AddOffsetsToTxnResponse:
-    """Adds the group's partition of `__consumer_offsets`, whose marker then decides about the offsets."""
+async def add_offsets_to_txn(request: wire.AddOffsetsToTxnRequest, call: Call) -> wire.AddOffsetsToTxnResponse:
+    """Adds the group's partition of `__consumer_offsets`, whose marker then decides about the offsets.
+
+    That topic may not exist yet: a producer looks for the group's coordinator only after this has succeeded.
+    """
+    if call.failure is None:
+        await create_missing((OFFSETS_TOPIC,), call)
 
     def add() -> None:
         call.transaction(request.transactional_id)
