@@ -114,6 +114,20 @@ def test_uniform_moves_only_what_a_new_member_gets() -> None:
         assert all(set(target[member]) <= set(keys) for member, keys in before.items())
 
 
+def test_a_second_member_of_a_large_group_does_not_stop_the_brokers() -> None:
+    class Counted(tuple):
+        looks = 0
+
+        def __getitem__(self, index):
+            Counted.looks += 1
+            return super().__getitem__(index)
+
+    sizes = {A: 2000}
+    target = uniform({"x": sizes, "y": sizes}, sizes, {"x": [Counted((A, number)) for number in range(2000)]})
+    assert (len(target["x"]), len(target["y"])) == (1000, 1000)
+    assert Counted.looks < 10 * 2000
+
+
 def test_range_keeps_equal_numbers_together() -> None:
     target = by_range({"x": (A, B), "y": (B, A)}, {A: 3, B: 3}, {})
     assert [by_topic(target[member]) for member in "xy"] == [{A: (0, 1), B: (0, 1)}, {A: (2,), B: (2,)}]

@@ -46,10 +46,12 @@ def uniform(subscriptions: Subscriptions, sizes: Mapping[Uuid, int], before: Tar
         return min((target[member] for member in readers[topic]), key=len)
 
     def give_one_away(keys: list[PartitionKey]) -> bool:
-        for topic, index in {key[0]: index for index, key in enumerate(keys)}.items():
-            if len(receiver := poorest(topic)) < len(keys) - 1:
+        tried = set()
+        for index in reversed(range(len(keys))):
+            if (topic := keys[index][0]) not in tried and len(receiver := poorest(topic)) < len(keys) - 1:
                 receiver.append(keys.pop(index))
                 return True
+            tried.add(topic)
         return False
 
     kept = {key for keys in target.values() for key in keys}
