@@ -159,3 +159,16 @@ def test_no_pattern_takes_exponential_time_or_much_memory() -> None:
     for huge in ("((a{1000}){1000}){1000}", "(" * 5000, "((()){1000}){1000}", "[" * 9000, "a" * 30_000):
         with pytest.raises(RequestError, match="INVALID_REGULAR_EXPRESSION"):
             Pattern(huge)
+
+
+def test_a_pattern_with_repeated_empty_alternatives_does_not_stop_the_brokers() -> None:
+    with pytest.raises(RequestError, match="too large"):
+        Pattern(f"({'|' * 9000}){{1000}}")
+    assert Pattern("|".join(f"orders-of-region-{number}" for number in range(200))).matches("orders-of-region-199")
+
+
+def test_patterns_count_against_the_memory_of_groups() -> None:
+    group = ConsumerGroup({})
+    request = wire.ConsumerGroupHeartbeatRequest("g", "m", subscribed_topic_regex="a{1000}", topic_partitions=())
+    group.heartbeat(0, request, Joiner("c", "/h", 1, ""), RULES)
+    assert group.size > 100_000

@@ -99,7 +99,10 @@ class ConsumerGroup:
     def size(self) -> int:
         """Roughly the bytes that its members take."""
         return sum(
-            MEMBER_OVERHEAD + len(one.id) + sum(map(len, one.names)) + 200 * (len(one.names) + len(one.assigned))
+            MEMBER_OVERHEAD
+            + len(one.id)
+            + sum(map(len, one.names))
+            + 200 * (len(one.names) + len(one.assigned) + (one.pattern.steps if one.pattern else 0))
             for one in self.members.values()
         )
 

@@ -12,7 +12,7 @@ from typing import TypeAlias
 from yakt.kafka.error_codes import ErrorCode
 from yakt.lab.broker.errors import RequestError
 
-STATES_MAX = 5000
+STEPS_MAX = 6000
 SIZE_MAX = 10_000
 REPEATS_MAX = 1000
 
@@ -40,6 +40,8 @@ class Pattern:
 
     def __init__(self, text: str) -> None:
         self.text = text
+        self.steps = 0
+        """How many lead from one state to another. Its memory, and the work for each character, grow with them."""
         self._states: list[tuple[re.Pattern[str] | None, list[int]]] = [(None, [])]
         """For each: what must come next in the name, if anything, and the states that follow."""
         try:
@@ -75,7 +77,8 @@ class Pattern:
         return _MATCH in seen
 
     def _state(self, test: re.Pattern[str] | None, following: list[int]) -> int:
-        if len(self._states) >= STATES_MAX:
+        self.steps += len(following)
+        if self.steps > STEPS_MAX:
             raise ValueError("it is too large")
         self._states.append((test, following))
         return len(self._states) - 1
