@@ -1,5 +1,7 @@
 """The active controller: first records, guards, checks, batches and their limits."""
 
+import gc
+import weakref
 from typing import Any
 
 import pytest
@@ -10,7 +12,7 @@ from yakt.controller.partition_jobs import SLICE
 from yakt.controller.record_writer import RECORDS_MAX
 from yakt.errors import RefusedError
 from yakt.ids import Instant
-from yakt.image import snapshot
+from yakt.image import snapshot, tables
 from yakt.metadata import commands as c
 from yakt.metadata import records as r
 from yakt.metadata.answers import Answer
@@ -41,6 +43,17 @@ def test_a_further_leader_writes_nothing(cluster: Cluster) -> None:
     end = cluster.active.end_offset
     cluster.lead()
     assert cluster.active.end_offset == end + 1  # its LeaderChange
+
+
+def test_the_controller_of_a_former_leader_stayed_in_memory(cluster: Cluster) -> None:
+    cluster.broker(1)
+    former = weakref.ref(cluster.active)
+    gc.disable()
+    try:
+        cluster.lead()
+        assert former() is None
+    finally:
+        gc.enable()
 
 
 @pytest.mark.parametrize("name", ["Bootstrap records", "x"])
@@ -97,6 +110,32 @@ def test_if_offset_from_before_a_restore_does_not_take_a_lost_entity_for_unchang
     assert code_of(cluster.submit(metrics("x", "b"), if_offset=lost_end)) == "CONFLICT"
     assert cluster.submit(metrics("x", "b"), if_offset=cluster.image.end_offset).wrote
     assert cluster.submit(metrics("y", "b"), if_offset=0).wrote
+
+
+def test_if_offset_passed_after_many_other_removals(cluster: Cluster, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(tables, "REMOVALS_MAX", 8)
+    user = (("user", "alice"),)
+    set_quota = c.AlterQuota(user, (c.QuotaChange("producer_byte_rate", 1), c.QuotaChange("consumer_byte_rate", 1)))
+    cluster.broker(1)
+    for command in (c.CreateTopic("gone"), c.CreateTopic("kept"), metrics("kept"), metrics("less"), set_quota):
+        cluster.do(command)
+    cluster.do(c.SetConfigs(Entity("client-metrics", "less"), (("interval.ms", "1000"),)))
+    read_at = cluster.image.end_offset
+    cluster.do(c.DeleteTopic("gone"))
+    cluster.do(c.DeleteConfigs(Entity("client-metrics", "less"), ("interval.ms",)))
+    cluster.do(c.DeleteQuotas(user, ("producer_byte_rate",)))
+    for name in "abcdefghij":
+        cluster.do(c.CreateTopic(name))
+        cluster.do(c.SetConfigs(Entity("topic", name), (("retention.ms", "1000"),)))
+        cluster.do(c.DeleteTopic(name))
+        cluster.do(c.AlterQuota((("user", name),), set_quota.changes))
+        cluster.do(c.DeleteQuotas((("user", name),)))
+    for command in (c.CreateTopic("gone"), metrics("less", "b"), c.DeleteQuotas(user)):
+        assert code_of(cluster.submit(command, if_offset=read_at)) == "CONFLICT"
+    for command in (c.AddPartitions("kept", 2), metrics("kept", "b")):
+        assert cluster.submit(command, if_offset=read_at).wrote
+    assert cluster.submit(c.CreateTopic("gone"), if_offset=cluster.image.end_offset).wrote
+    assert cluster.submit(c.CreateTopic("new"), if_offset=0).wrote
 
 
 def test_if_offset_sees_what_is_not_committed(cluster: Cluster) -> None:

@@ -3,6 +3,7 @@
 import pytest
 
 from tests.controller.cluster import Cluster, code_of, metrics
+from yakt.controller.origin_tags import CACHED_S
 from yakt.ids import Instant
 from yakt.metadata import commands as c
 from yakt.metadata import records as r
@@ -45,3 +46,12 @@ def test_a_text_that_no_reader_could_take_is_refused(cluster: Cluster) -> None:
     decided = cluster.active.submit(asked, Instant(0.0), 0)
     assert code_of(decided) == "BAD_ARGUMENT"
     assert not decided.wrote
+
+
+def test_the_origins_of_single_requests_piled_up_in_a_leader() -> None:
+    cluster = Cluster()
+    for number in range(100):
+        cluster.now += CACHED_S / 10
+        request = Request(metrics("x", str(number)), origin=Origin(client="admin"))
+        assert cluster.active.submit(request, cluster.now, cluster.now_ms).wrote
+    assert len(cluster.active._origins._cached) <= 11

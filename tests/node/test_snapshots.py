@@ -79,3 +79,19 @@ async def test_nothing_is_trimmed_after_a_skip(skipped: int, monkeypatch: pytest
     node.driver.loader.image.skipped = skipped
     Snapshots(node.store, node.driver, LogConfig(), at_once).trim()
     assert bool(cleaned_at) is not bool(skipped)
+
+
+async def test_memory_grew_with_removals_that_the_retention_had_deleted(monkeypatch: pytest.MonkeyPatch) -> None:
+    node = Cluster(size=1).elect()
+    image, removed_at = node.driver.loader.image, []
+    for name in "abc":
+        commit(node, r.TopicRecord(name, Uuid(b"t" * 16)), r.RemoveTopicRecord(Uuid(b"t" * 16)))
+        removed_at.append(image.end_offset - 1)
+    monkeypatch.setattr(type(node.store), "start_offset", removed_at[2])
+    snapshots = Snapshots(node.store, node.driver, LogConfig(), at_once)
+    snapshots.trim()
+    assert [image.topic_changed_offset(name) for name in "abc"] == removed_at, "FETCH needs those of recent changes"
+    image.recent_changes.begin_at(image.end_offset)
+    snapshots.trim()
+    assert [image.topic_changed_offset(name) for name in "abc"] == [None, None, removed_at[2]]
+    assert image.topics.base.removals_from == removed_at[1] + 1

@@ -108,13 +108,13 @@ class ActiveController:
             quorum=quorum,
         )  # fmt: skip
         self._writer = RecordWriter(self.delta, self._context)
-        self._origins = OriginTags()
+        self._origins = OriginTags(self._context)
         self._sliced: SlicedCommand | None = None
         """The rest of a large command that is being decided."""
         self._command_offset = next_offset
         """Where the records of the last command begin."""
         self._hashes = ImageHashes(self.delta, now)
-        self._background = BackgroundWork(image, self._context, self._writer.write_own, self._take_back)
+        self._background = BackgroundWork(image, self._context, self._writer.write_own)
         self._observed_until = Instant(-math.inf)
         open_sessions(image, self._context)
         self._write_first_records()
@@ -384,7 +384,8 @@ class ActiveController:
         """Do what is due, or a slice of it."""
         context, writer = self._context, self._writer
         context.now, context.now_ms = now, now_ms
-        self._background.run(self.delta)
+        # If it kept this method, the cycle would keep a former leader's controller in memory, with its image.
+        self._background.run(self.delta, self._take_back)
         if now >= self._hashes.deadline:
             writer.write([self._hashes.report(context.next_offset, now)], NO_TAG)
         if writer.wrote_at + IDLE_S <= min(now, self._observed_until):

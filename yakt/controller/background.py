@@ -8,6 +8,7 @@ An operation can fail, as a command can. It is then taken back and reported, and
 
 import math
 from collections.abc import Callable
+from typing import TypeAlias
 
 import attrs
 
@@ -29,6 +30,8 @@ JOB_COST = 20
 RETRY_S = 1.0
 """The pause before work that has failed is tried again."""
 
+OnFailure: TypeAlias = Callable[[str, Exception], None]
+
 
 @attrs.frozen
 class OwnOperation:
@@ -40,18 +43,16 @@ class OwnOperation:
 
 
 class BackgroundWork:
-    """`write` takes the records of an operation and their reason. `on_failure` is told what has raised, and why."""
+    """`write` takes the records of an operation and their reason."""
 
     def __init__(
         self,
         image: MetadataImage,
         context: DecisionContext,
         write: Callable[[list[Record], str], None],
-        on_failure: Callable[[str, Exception], None],
     ) -> None:
         self._context = context
         self._write = write
-        self._on_failure = on_failure
         self._failed: list[PartitionJob] = []
         self._retry_at = Instant(math.inf)
         self._elections = (
@@ -82,8 +83,8 @@ class BackgroundWork:
     def _next_periodic(self) -> Instant:
         return min(self._token_expiry.due_at, *[election.deadline for election in self._elections])
 
-    def run(self, state: State) -> None:
-        """Do everything that is due; of jobs, only as much as one slice."""
+    def run(self, state: State, on_failure: OnFailure) -> None:
+        """Do everything that is due; of jobs, only as much as one slice. `on_failure` is told what raised, and why."""
         context = self._context
         jobs, sessions, now = context.jobs, context.sessions, context.now
         while (ended := sessions.expire(now)) is not None:
@@ -95,11 +96,11 @@ class BackgroundWork:
             self._failed, self._retry_at = [], Instant(math.inf)
         room = SLICE
         while jobs and room > 0:
-            room -= self._run_job(state, jobs.first)
+            room -= self._run_job(state, jobs.first, on_failure)
         if now >= self._periodic_at:
-            self._run_periodic(state, now)
+            self._run_periodic(state, now, on_failure)
 
-    def _run_job(self, state: State, job: PartitionJob) -> int:
+    def _run_job(self, state: State, job: PartitionJob, on_failure: OnFailure) -> int:
         """Do a slice of the first job; returns its cost."""
         context = self._context
         try:
@@ -113,11 +114,11 @@ class BackgroundWork:
                 context.jobs.drop_first()
             self._failed.append(job)
             self._retry_at = min(self._retry_at, Instant(context.now + RETRY_S))
-            self._on_failure(f"what follows because {job.reason}", exc)
+            on_failure(f"what follows because {job.reason}", exc)
             return SLICE
         return cost
 
-    def _run_periodic(self, state: State, now: Instant) -> None:
+    def _run_periodic(self, state: State, now: Instant, on_failure: OnFailure) -> None:
         try:
             for election in self._elections:
                 self._write([*election.advance(state, self._context.settings, now)], election.reason)
@@ -125,7 +126,7 @@ class BackgroundWork:
                 self._write(self._token_expiry.remove_expired(state, now), "delegation tokens expired")
         except Exception as exc:
             self._periodic_at = max(self._next_periodic(), Instant(now + RETRY_S))
-            self._on_failure("the periodic elections and the expiry of tokens", exc)
+            on_failure("the periodic elections and the expiry of tokens", exc)
         else:
             self._periodic_at = self._next_periodic()
 

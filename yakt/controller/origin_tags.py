@@ -1,6 +1,7 @@
 """The tagged field that says who asked for an operation and why, encoded for the first of its records."""
 
 from yakt.batch import Tags
+from yakt.controller.decision import DecisionContext
 from yakt.errors import CodecError
 from yakt.metadata import errors
 from yakt.metadata.answers import Pairs
@@ -10,6 +11,8 @@ from yakt.wire.interpreter import encode_tags
 
 CACHED_MAX = 4096
 """Origins that are kept encoded: about one per connection."""
+CACHED_S = 30.0
+"""For how long, as long as new ones come: each request by Kafka's protocol or HTTP has an origin of its own."""
 TEXT_SIZE_MAX = 4096
 """The most bytes that each text of an origin may have: above the limits of the line protocol, far below Kafka's."""
 
@@ -35,7 +38,9 @@ NO_TAG = EncodedOrigin(0, ())
 class OriginTags:
     """Encodes origins, and keeps those of commands without a request id: all commands of a connection share one."""
 
-    def __init__(self) -> None:
+    def __init__(self, context: DecisionContext) -> None:
+        self._context = context
+        self._cleared_at = context.now
         self._cached: dict[int, tuple[Origin, EncodedOrigin]] = {}
         """By the `id` of the origin, which is kept in the value so that no other object can get this `id`."""
 
@@ -45,8 +50,9 @@ class OriginTags:
         if cached is not None and cached[0] is origin and cached[1].count == count:
             return cached[1]
         made = encode_tag(origin, count)
-        if len(self._cached) >= CACHED_MAX:
+        if len(self._cached) >= CACHED_MAX or self._context.now >= self._cleared_at + CACHED_S:
             self._cached.clear()
+            self._cleared_at = self._context.now
         self._cached[id(origin)] = (origin, made)
         return made
 

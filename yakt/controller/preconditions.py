@@ -5,6 +5,7 @@ from typing import assert_never
 from yakt.controller import quotas, scram
 from yakt.controller.decision import QuorumView
 from yakt.controller.delta import MetadataDelta
+from yakt.image.image import MetadataImage
 from yakt.image.lookups import config_resource
 from yakt.image.state import State
 from yakt.metadata import commands as c
@@ -24,13 +25,29 @@ def check_unchanged(state: MetadataDelta, quorum: QuorumView | None, command: c.
             f"{subject} changed at offset {changed_offset}, which is not below if-offset={if_offset}; read it again",
             changed=changed_offset,
         )
-    known_from = state.image.exact_from
+    known_from = max(state.image.exact_from, _removals_known_from(state.image, command, changed_offset))
     if 0 < if_offset < known_from:  # at offset 0 nothing existed, so nothing can have been deleted since
         raise errors.conflict(
             f"{subject} may have changed since if-offset={if_offset}: changes are known only from offset "
-            f"{known_from} on, as after a restore; read it again",
+            f"{known_from} on, as after a restore, or when old removals were forgotten; read it again",
             changed=known_from - 1,
         )
+
+
+def _removals_known_from(image: MetadataImage, command: c.Command, changed_offset: int | None) -> int:
+    """Below this offset, a removal that is forgotten may have been the last change of the command's subject."""
+    match command:
+        # These are about several rows, so the last change of one says nothing about the others.
+        case c.SetFeatures():
+            return image.feature_table.removals_from
+        case c.AlterQuota() | c.DeleteQuotas():
+            return image.quotas.base.removals_from
+        case c.SetScramCredential() | c.UpsertScramCredential() | c.DeleteScramCredentials():
+            return image.scram_table.removals_from
+        case c.AddAcls() | c.DeleteAcls():
+            return image.acl_table.removals_from
+        case _:
+            return max(table.removals_from for table in image.tables) if changed_offset is None else 0
 
 
 def _last_change(state: State, quorum: QuorumView | None, command: c.Command) -> tuple[str, int | None]:

@@ -224,6 +224,11 @@ class MetadataImage(State):
         """Keep the effects of the changes since the last batch, but tell nobody of them."""
         self._journal.take(len(self._journal.changes))
 
+    def forget_removals(self, end_offset: int) -> None:
+        """Forget when rows were removed below an offset, except for the removals that are among `recent_changes`."""
+        for table in self.tables:
+            table.forget_removals(min(end_offset, self.recent_changes.start_offset))
+
     def abandon_batch(self) -> None:
         """A record did not fit. Forget the changes before it, which would keep their tables in memory for ever."""
         self._journal.undo(0)

@@ -194,6 +194,7 @@ class Table(Rows[K, R]):
     __slots__ = (
         "__weakref__",
         "_order",
+        "_part_removals",
         "_removals",
         "get",
         "hash_of",
@@ -202,6 +203,7 @@ class Table(Rows[K, R]):
         "notes_removals",
         "noun",
         "pins",
+        "removals_from",
         "watched",
     )
 
@@ -220,7 +222,11 @@ class Table(Rows[K, R]):
         self.pins: list[PinnedRows[K, R]] = []
         self._order: list[Any] | None = None
         self._removals: dict[tuple[K, str | None], int] = {}
-        """Offsets at which keys, or parts of their rows, were removed: the newest REMOVALS_MAX at most."""
+        """Offsets at which keys, or parts of their rows, were removed, oldest first: REMOVALS_MAX at most."""
+        self.removals_from = 0
+        """Removals below this offset may have been forgotten."""
+        self._part_removals: dict[K, int] = {}
+        """When a row last lost a part. This is a change of the row, so it is known for as long as the row exists."""
 
     def all_keys(self) -> Collection[K]:
         return self.items.keys()
@@ -271,7 +277,7 @@ class Table(Rows[K, R]):
             elif items.pop(key, None) is not None and self._order is not None:
                 del self._order[bisect_left(self._order, key)]
             if change.removed:
-                self._note_removal(key, change.part, change.offset)
+                self._note_removal(change)
             elif self._removals:
                 self._removals.pop((key, change.part), None)
             journal.append(change)
@@ -284,29 +290,43 @@ class Table(Rows[K, R]):
         """The dicts that grow with the number of rows."""
         return [self.items]
 
-    def _note_removal(self, key: K, part: str | None, offset: int) -> None:
+    def _note_removal(self, change: Change) -> None:
         if not self.notes_removals:
             return
-        removals = self._removals
-        if len(removals) >= REMOVALS_MAX:
-            removals = self._removals = dict(islice(removals.items(), REMOVALS_MAX // 2, None))
-        removals[key, part] = offset
-        if part is not None:
-            removals[key, None] = offset
+        if len(self._removals) >= REMOVALS_MAX:
+            self._forget_oldest_removals(REMOVALS_MAX // 2)
+        key, removals = change.key, self._removals
+        if change.part is not None:
+            removals[key, change.part] = change.offset
+        if change.row is not None:
+            self._part_removals[key] = change.offset
+        else:
+            self._part_removals.pop(key, None)
+            removals.pop((key, None), None)  # an earlier one would keep its place in the order
+            removals[key, None] = change.offset
+
+    def forget_removals(self, end_offset: int) -> None:
+        """Forget the removals below an offset."""
+        self._forget_oldest_removals(bisect_left(list(self._removals.values()), end_offset))
+
+    def _forget_oldest_removals(self, count: int) -> None:
+        if count:
+            self.removals_from = max(self.removals_from, max(islice(self._removals.values(), count)) + 1)
+            self._removals = dict(islice(self._removals.items(), count, None))
 
     def removed_offset(self, key: K, part: str | None) -> int | None:
         """When this key, or part of its row, was removed; None if it exists or the removal is no longer known."""
         return self._removals.get((key, part))
 
     def changed_offset(self, key: K) -> int | None:
-        row, removed = self.items.get(key), self._removals.get((key, None))
+        row = self.items.get(key)
         if row is None:
-            return removed
-        changed = _offset_of(row)
-        return changed if removed is None else max(changed, removed)
+            return self._removals.get((key, None))
+        return max(_offset_of(row), self._part_removals.get(key, -1))
 
     def newest_offset(self) -> int:
-        return max(max(map(_offset_of, self.items.values()), default=-1), max(self._removals.values(), default=-1))
+        removals = chain(self._removals.values(), self._part_removals.values())
+        return max(chain(map(_offset_of, self.items.values()), removals), default=-1)
 
     def sorted_keys(self) -> list[K]:
         if self._order is None:

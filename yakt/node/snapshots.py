@@ -278,6 +278,7 @@ class Snapshots(SnapshotsOnRequest):
         if self.driver.loader.image.skipped:
             return  # a newer release can make sense of the records
         oldest = self.store.clean(self.driver.environment.wall_ms())
+        self.driver.loader.image.forget_removals(self.store.start_offset)
         if oldest is not None:
             logger.info("log trimmed", start=self.store.start_offset, oldest_snapshot=oldest.offset)
             self.driver.take(events.LogTrimmed(oldest))
