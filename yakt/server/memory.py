@@ -1,6 +1,7 @@
 """When a node frees memory, so that clients never wait long for it."""
 
 import gc
+import sys
 
 import trio
 
@@ -11,6 +12,11 @@ THRESHOLDS = (50_000, 2, 500)
 """Of the garbage collector. Tables reach its oldest generation while they are small, and that is seldom collected."""
 FREE_S = 1.0
 """How often a node looks for images that nobody uses any more."""
+COLLECT_S = 10.0
+"""How often garbage is collected besides. The thresholds count objects, which a quiet node takes hours to reach, while
+each failed attempt to connect leaves 15 KB in a reference cycle."""
+SMALL_BLOCKS = 1_000_000
+"""A process with fewer blocks of memory than this collects all generations then, which takes it some milliseconds."""
 
 
 def begin_serving() -> None:
@@ -30,3 +36,11 @@ async def free_old_images(old_images: OldImages) -> None:
         await trio.sleep(FREE_S)
         while old_images.free_slice():
             await budget.wait(budget.BACKGROUND)
+
+
+async def collect_garbage() -> None:
+    """Runs until it is cancelled."""
+    while True:
+        await trio.sleep(COLLECT_S)
+        await budget.wait(budget.BACKGROUND)
+        gc.collect(2 if sys.getallocatedblocks() < SMALL_BLOCKS else 0)

@@ -1,0 +1,32 @@
+"""A node frees what nobody uses, however quiet it is."""
+
+import gc
+import weakref
+
+import pytest
+import trio
+
+from yakt.server import memory
+
+
+class Cycle:
+    def __init__(self):
+        self.itself = self
+
+
+@pytest.mark.parametrize(("small_blocks", "is_old_freed"), [(1 << 40, True), (0, False)])
+async def test_garbage_piled_up_in_a_quiet_node(small_blocks, is_old_freed, autojump_clock, monkeypatch):
+    """A large node leaves its old generations alone: to go through its tables would keep clients waiting."""
+    monkeypatch.setattr(memory, "SMALL_BLOCKS", small_blocks)
+    gc.disable()
+    try:
+        kept = Cycle()
+        gc.collect(1)
+        old, young = weakref.ref(kept), weakref.ref(Cycle())
+        del kept
+        with trio.move_on_after(memory.COLLECT_S * 1.5):
+            await memory.collect_garbage()
+        assert young() is None
+        assert (old() is None) == is_old_freed
+    finally:
+        gc.enable()
