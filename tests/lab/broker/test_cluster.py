@@ -19,6 +19,7 @@ from tests.lab.broker.parties import (
 from tests.lab.broker.records import encoded
 from tests.lab.broker.samples import VERSIONS, sample
 from tests.lab.broker.wire import WAIT_S, Wire
+from yakt.batch import RecordBatch
 from yakt.client.trio_client import open_client
 from yakt.kafka import apis as controller_apis
 from yakt.kafka import codec
@@ -30,7 +31,11 @@ from yakt.lab.broker.controller import Controller
 from yakt.lab.broker.messages import descriptions, groups, logs
 from yakt.lab.dev.cluster import open_cluster
 from yakt.lab.dev.configs import dev_configs, for_brokers
+from yakt.metadata.codec import encode_version
+from yakt.metadata.records import RemoveTopicRecord, TopicRecord
+from yakt.net.address import Address
 from yakt.testing import KafkaCluster
+from yakt.wire.batch import seal
 
 pytestmark = pytest.mark.processes
 
@@ -326,3 +331,13 @@ async def test_the_image_begins_with_a_snapshot_if_the_log_is_trimmed(tmp_path: 
             nursery.cancel_scope.cancel()
     assert told[0] is None
     assert all(controller.image.config(16, str(number), "metrics") for number in range(count))
+
+
+def test_the_memory_of_brokers_grew_with_each_change_of_the_metadata() -> None:
+    controller = Controller([Address("127.0.0.1", 1)])
+    for offset, record in enumerate((TopicRecord("t", b"t" * 16), RemoveTopicRecord(b"t" * 16))):
+        controller._uncommitted.append(RecordBatch(offset, 1, 1, *seal([encode_version(record, 0)], 1)))
+    controller._high_watermark = 2
+    assert [change.removed for change in controller._replay()] == [False, True]
+    assert controller.image.recent_changes.changes == []
+    assert controller.image.topic_changed_offset("t") is None

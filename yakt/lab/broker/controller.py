@@ -184,7 +184,12 @@ class Controller:
         """Apply the batches that the high watermark has passed."""
         committed = [batch for batch in self._uncommitted if batch.end_offset <= self._high_watermark]
         del self._uncommitted[: len(committed)]
-        return [change for batch in committed for change in replay(self.image, batch)]
+        image = self.image
+        changes = [change for batch in committed for change in replay(image, batch)]
+        # Brokers have no use for the image's past.
+        image.recent_changes.begin_at(image.end_offset)
+        image.forget_removals(image.end_offset)
+        return changes
 
     async def _fetch_snapshot(self, connection: Connection, named: fetch.FetchSnapshotReference) -> MetadataImage:
         snapshot_id = fetch.FetchedSnapshotId(named.end_offset, named.epoch)
