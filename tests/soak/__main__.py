@@ -45,6 +45,8 @@ SAMPLES, INTERVALS, RESTARTS = 360, 15, 60
 """In a run of any length, as far as its time allows."""
 SAMPLE_MIN_S, RESTART_MIN_S = 0.25, 1.0
 WRITES_PER_SAMPLE = 5
+TOPICS_MAX = 20
+"""With more, it is the metadata itself that grows, and the figures say nothing about leaks."""
 WORK = ("created", "written", "read")
 """What the clients must have done in each third of the run."""
 
@@ -68,6 +70,8 @@ class Soak:
             for task in (self._restart, self._watch, self._check_progress):
                 nursery.start_soon(task)
             await self._measure()
+            if (count := len(self.brokers.image.topics)) > TOPICS_MAX:
+                self.problems.append(f"{count} topics are left: the clients have not deleted what they created")
             nursery.cancel_scope.cancel()
 
     async def _run_clients(self) -> None:

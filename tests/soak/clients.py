@@ -25,6 +25,8 @@ ROUNDS_OF_CLIENTS = 60
 """After so many rounds the producer and the consumer are replaced, so that producer ids and groups come and go too."""
 TIMEOUT_S = 30
 LASTING = "lasting"
+PRODUCER = {"enable.idempotence": True, "message.timeout.ms": TIMEOUT_S * 1000, "allow.auto.create.topics": False}
+"""A producer goes on asking for the topics that it has written to. By default, that creates the deleted ones again."""
 
 
 def run(servers: str) -> None:
@@ -41,7 +43,7 @@ def run(servers: str) -> None:
 
     count("created", admin.create_topics([NewTopic(LASTING, 3, 2)]))
     for generation in itertools.count():
-        producer = Producer({**common, "enable.idempotence": True, "message.timeout.ms": TIMEOUT_S * 1000})
+        producer = Producer({**common, **PRODUCER})
         consumer = Consumer({**common, "group.id": f"group{generation % 3}", "auto.offset.reset": "earliest"})
         consumer.subscribe([LASTING])
         for number in range(ROUNDS_OF_CLIENTS):
