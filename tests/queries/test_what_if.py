@@ -17,7 +17,13 @@ from yakt.metadata import commands as c
 from yakt.metadata.features import METADATA_VERSION
 from yakt.metadata.queries import WhatIfDown, WhatIfEach
 from yakt.metadata.reasons import Reason, ReasonCode
-from yakt.metadata.records import NO_LEADER, ControllerFeature, PartitionChangeRecord, RegisterControllerRecord
+from yakt.metadata.records import (
+    NO_LEADER,
+    ConfigRecord,
+    ControllerFeature,
+    PartitionChangeRecord,
+    RegisterControllerRecord,
+)
 from yakt.metadata.rows import RECOVERING
 from yakt.queries import what_if
 from yakt.queries.quorum_outlook import survey
@@ -326,6 +332,50 @@ def test_taking_information_away_never_makes_an_outage_safe() -> None:
                 for what, change in lessened.items():
                     assert not judge(whole | change)["safe"], (seed, away, what)
     assert min(seen["safe"], seen["lost"], seen["kept"]) >= 20, seen
+
+
+def test_an_unknown_minimum_is_not_safe_where_it_matters() -> None:
+    cluster = new_cluster()
+    cluster.topic("two", (11, 12))
+    cluster.topic("three", (13, 14, 15))
+
+    def judge(*away, **options):
+        return ask(cluster.image, WhatIfDown(away, **options), knows_min_isr=False).pairs
+
+    for away in ((11,), (13, 14)):
+        pairs = judge(*away)
+        assert (pairs["safe"], pairs["at_risk"], pairs["reasons"]) == (False, 1, [what_if.UNKNOWN_MIN_ISR])
+        assert judge(*away, min_isr=1)["safe"]
+        assert judge(*away, except_topics=("two", "three"))["safe"]
+    assert judge(13)["safe"]
+    assert judge(11, except_unavoidable=True)["safe"]
+    assert not judge(13, 14, except_unavoidable=True)["safe"]
+    each = ask(cluster.image, WhatIfEach("broker"), knows_min_isr=False)
+    assert [row.pairs["id"] for row in each.rows if not row.pairs["safe"]] == [11, 12]
+    configure(cluster, "broker/", MIN_ISR, 1)
+    assert judge(11, 13, 14)["safe"]
+
+
+def test_moving_the_configs_from_the_log_to_the_files_never_makes_an_outage_safe() -> None:
+    """But for a minimum of three or more with which a partition could never spare a replica."""
+    seen = Counter[str]()
+    for seed in range(60):
+        chance = random.Random(seed)
+        cluster = random_cluster(chance, {})
+        whole = cluster.reload()
+        for resource, values in whole.configs.each():
+            for value in values:
+                cluster.write(ConfigRecord(*resource, value.key, None))
+        for away in [*((one,) for one in BROKERS), tuple(chance.sample(BROKERS, 2))]:
+            question = WhatIfDown(away, except_topics=tuple(chance.sample("abcd", 3)))
+            rows = {(row.topic, row.partition): row for row in whole.partitions.rows()}
+            for harm in (row.pairs for row in ask(whole, question).rows):
+                row = rows[harm["topic"], harm["partition"]]
+                had = len(row.replicas) - max(len(row.adding), len(row.removing))
+                if harm["effect"] != "below_min_isr" or harm["min_isr"] <= max(2, had - 1):
+                    assert not ask(cluster.image, question, knows_min_isr=False).pairs["safe"], (seed, away)
+                    seen["needs the configs"] += ask(cluster.image, question).pairs["safe"]
+    assert seen["needs the configs"] >= 20, seen
 
 
 # --- pages

@@ -60,7 +60,7 @@ class Forecasts:
         if is_present:  # The leader is asked last, because a forecast can take long.
             reports = await self._voter_reports()
             quorum = survey(view.present.image, view.voter_ids(), reports, is_present=True)
-        known = Circumstances(offset, quorum, view.present.image.skipped or skipped, doubts)
+        known = Circumstances(offset, quorum, view.present.image.skipped or skipped, doubts, view.knows_min_isr)
         return what_if.answer(forecast, question, known, viewer)
 
     async def _is_confirmed(self) -> bool:

@@ -60,6 +60,8 @@ class LogView(ABC):
     snapshots: SnapshotsOnRequest
     commit_seconds: Histogram = attrs.Factory(Histogram)
     """The time from a proposal to its commit, for those that this node made as the leader."""
+    knows_min_isr: bool = True
+    """Whether `settings` have min.insync.replicas of the brokers' files, and not just Kafka's default."""
     started_at: float = attrs.Factory(trio.current_time)
     times: RecordTimes = attrs.field(init=False)
     timeline: Timeline = attrs.field(init=False)

@@ -4,7 +4,8 @@ The controller's own rules decide (`partition_change.broker_removal`). A control
 even if they all fail at once, and so does this, by rising id. No partition depends on another, so one pass over all
 partitions serves any number of outages, and the state is only read.
 
-`safe=true` is a promise, so it needs all that it rests on: a whole state, and a quorum that is known to last.
+`safe=true` is a promise, so it needs all that it rests on: a whole state, a quorum that is known to last, and the
+minimum of replicas in sync wherever it matters.
 """
 
 from bisect import bisect_right
@@ -28,7 +29,7 @@ from yakt.metadata.queries import WhatIfDown, WhatIfEach
 from yakt.metadata.records import NO_LEADER
 from yakt.metadata.rows import RECOVERING, PartitionRow
 from yakt.metadata.settings import ControllerSettings
-from yakt.queries.min_isr import Minimums
+from yakt.queries.min_isr import Minimums, highest_minimum
 from yakt.queries.pages import number_key, partition_key
 from yakt.queries.quorum_outlook import Outlook
 
@@ -39,6 +40,10 @@ EFFECTS: tuple[Effect, ...] = ("offline", "unclean", "below_min_isr")
 _RANKS = {effect: rank for rank, effect in enumerate((*EFFECTS, None))}
 _LEVEL_OF_3_7, _LEVEL_OF_4_1 = 19, 27
 """The highest metadata.version that these releases of Kafka support."""
+UNKNOWN_MIN_ISR = (
+    "whether enough replicas stay in sync depends on min.insync.replicas of the brokers' files, which the log does not "
+    "have: give it as min-isr=, which is 1 if the files do not set it"
+)
 PIECE = 50
 """How many partitions are looked at between two pauses: about a millisecond of work."""
 
@@ -66,6 +71,8 @@ class Outage:
         self.effects = Counter[Effect]()
         self.moved = 0
         self.left_out = 0
+        self.at_risk = 0
+        """The partitions that do not suffer with the assumed minimum, but would with a higher one."""
 
 
 class Forecast:
@@ -123,11 +130,24 @@ class Forecast:
         if len(fencings) == 1 or not (row.adding or row.removing):
             return fencings[0].after(row, away)
         outcomes = {fencing.completion: fencing.after(row, away) for fencing in fencings}
-        ranks = {rule: _RANKS[_effect(row, after, minimums.of(after))] for rule, after in outcomes.items()}
+        ranks = {
+            rule: (_RANKS[_effect(row, after, minimums.of(after))], not self._is_at_risk(after, minimums))
+            for rule, after in outcomes.items()
+        }
         worst = min(ranks, key=ranks.__getitem__)
         if any(after != outcomes[worst] for after in outcomes.values()):
             self.assumed_release = worst.value
         return outcomes[worst]
+
+    def _is_at_risk(self, after: PartitionRow, minimums: Minimums) -> bool:
+        """Whether it depends on the brokers' files that the partition takes writes, and the question lacks them."""
+        is_given = self._question.min_isr is not None
+        return not is_given and len(after.isr) < highest_minimum(after) and minimums.in_log(after) is None
+
+    def _is_left_out(self, before: PartitionRow, away: int, min_isr: int) -> bool:
+        # Once a replica is missing already, waiting for it would help, however few there are.
+        is_unavoidable = away == 1 and len(before.isr) == len(before.replicas) == min_isr
+        return before.topic in self._excepted or (is_unavoidable and self._question.except_unavoidable)
 
     def _note(self, outage: Outage, before: PartitionRow, after: PartitionRow, away: int, minimums: Minimums) -> bool:
         """Count what the outage, which takes `away` of its replicas, does to a partition. True: it is left out."""
@@ -138,10 +158,10 @@ class Forecast:
         outage.moved += after.leader not in (before.leader, NO_LEADER)
         effect = _effect(before, after, min_isr)
         if effect is None:
+            if self._is_at_risk(after, minimums) and not self._is_left_out(before, away, highest_minimum(after)):
+                outage.at_risk += 1
             return False
-        # Once a replica is missing already, waiting for it would help, however few there are.
-        is_unavoidable = away == 1 and len(before.isr) == len(before.replicas) == min_isr
-        if before.topic in self._excepted or (is_unavoidable and self._question.except_unavoidable):
+        if self._is_left_out(before, away, min_isr):
             outage.left_out += 1
             self.left_out_topics.add(before.topic)
             return True
@@ -247,12 +267,18 @@ def _racks(state: State) -> dict[str, list[int]]:
 
 class Circumstances(msgspec.Struct, frozen=True):
     """What an answer needs besides the forecast. `skipped` counts the records that the state lacks, and `doubts` say
-    why else it may not be that of the cluster: with either, nothing is safe."""
+    why else it may not be that of the cluster: with either, nothing is safe. `knows_min_isr`: the settings have
+    the minimum of the brokers' files, and not just Kafka's default."""
 
     offset: int
     quorum: Outlook
     skipped: int = 0
     doubts: Sequence[str] = ()
+    knows_min_isr: bool = True
+
+    def at_risk(self, outage: Outage) -> int:
+        """How many partitions may suffer for all that is known of their minimum."""
+        return 0 if self.knows_min_isr else outage.at_risk
 
 
 def answer(forecast: Forecast, question: Question, known: Circumstances, viewer: Viewer) -> Answer:
@@ -274,7 +300,10 @@ def answer(forecast: Forecast, question: Question, known: Circumstances, viewer:
     if _leaves_out(question):
         pairs |= {"left_out": forecast.left_out, "left_out_topics": len(forecast.left_out_topics)}
     reasons = [*known.doubts, *(reason for one in forecast.outages for reason in known.quorum.reasons(one.brokers))]
+    if at_risk := sum(map(known.at_risk, forecast.outages)):
+        reasons.append(UNKNOWN_MIN_ISR)
     seldom: Pairs = {
+        "at_risk": at_risk,
         "assumed_release": forecast.assumed_release,
         "assumed_voters": list(known.quorum.voters) if known.quorum.is_assumed else None,
         "skipped": known.skipped,
@@ -292,8 +321,9 @@ def _leaves_out(question: Question) -> bool:
 
 def _verdict(outage: Outage, known: Circumstances) -> Pairs:
     quorum = known.quorum.fate(outage.brokers)
+    is_known = not known.skipped and not known.doubts and not known.at_risk(outage)
     return {
-        "safe": not outage.effects and quorum == "kept" and not known.skipped and not known.doubts,
+        "safe": not outage.effects and quorum == "kept" and is_known,
         **{effect: outage.effects[effect] for effect in EFFECTS},
         "moved": outage.moved,
         "quorum": quorum,

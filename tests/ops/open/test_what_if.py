@@ -47,6 +47,14 @@ async def test_a_damaged_log_is_not_safe_and_an_empty_one_is_refused(kafka_logs,
     assert await verdicts(path) == {}
 
 
+async def test_files_do_not_tell_the_minimum_of_the_brokers(kafka_logs):
+    default = await ask(kafka_logs / "3.9.1-rich", "WHATIF EACH broker")
+    given = await ask(kafka_logs / "3.9.1-rich", "WHATIF EACH broker min-isr=1")
+    assert default.pairs["at_risk"]
+    assert "min-isr=" in default.pairs["reasons"][-1]
+    assert "at_risk" not in given.pairs
+
+
 def take_away(log, chance):
     """Lose something of the log's files as disks and copies do. Returns what."""
     segments, snapshots = sorted(log.glob("*.log")), sorted(log.glob("*.checkpoint"))

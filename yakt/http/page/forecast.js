@@ -21,7 +21,7 @@ export function lossView(state, subject, { assume, turnAnswer }) {
   const findings = [
     ...Object.entries(EFFECTS).map(([effect, [, , text]]) => pairs[effect] > 0 && `${many(pairs[effect], "partition")} ${text}`),
     pairs.quorum === "lost" && "The quorum would lose its majority: no leader could be elected for any partition.",
-    !harmed && "No partition would lose its leader or fall below min.insync.replicas.",
+    !harmed && !pairs.at_risk && "No partition would lose its leader or fall below min.insync.replicas.",
     pairs.moved > 0 && `${many(pairs.moved, "partition")} would get another leader.`,
   ];
   const isHidden = pairs.next === undefined && !answerAfter.length && rows.length < harmed;
@@ -57,7 +57,7 @@ export function restartView(state, { assume, turnAnswer }) {
 
 /** What else than partitions makes it unsafe, and what the forecast could not know. */
 function doubts(pairs, assume) {
-  const choice = h("select", { onchange: (event) => assume(Number(event.target.value)) }, [1, 2, 3, 4, 5].map((value) => h("option", { selected: value === pairs.assumed_min_isr }, value)));
+  const choice = h("select", { onchange: (event) => assume(Number(event.target.value)) }, ["?", 1, 2, 3, 4, 5].map((value) => h("option", { selected: value === (pairs.at_risk ? "?" : pairs.assumed_min_isr), disabled: value === "?" }, value)));
   return [
     (pairs.reasons ?? []).map((reason) => h("p", { class: "note", key: reason }, sentence(reason))),
     pairs.assumed_release && h("p", { class: "note", key: "release" }, `The release of the controllers is not certain. Reassignments are taken to end as in Kafka ${pairs.assumed_release}.`),

@@ -7,10 +7,8 @@ import tempfile
 from contextlib import ExitStack
 from pathlib import Path
 
-import attrs
 import trio
 
-from yakt.config.settings import ControllerConfig
 from yakt.errors import YaktError
 from yakt.kafka.client import ClientSettings
 from yakt.logger import logger
@@ -43,7 +41,6 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
     add(
         "--min-isr",
         type=_min_isr,
-        default=1,
         metavar="N",
         help="min.insync.replicas of the brokers' files (default: 1)",
     )
@@ -88,6 +85,5 @@ def run(arguments: argparse.Namespace) -> int:
     with ExitStack() as stack:
         data = arguments.data or Path(stack.enter_context(tempfile.TemporaryDirectory(prefix="yakt-follow-")))
         config = reading_config("", data, arguments.line, http, log=log, access=access, tls=tls)
-        config = attrs.evolve(config, controller=ControllerConfig(min_insync_replicas=arguments.min_isr))
-        trio.run(node.run, config, LeaderSearch(arguments.controllers, client, arguments.cluster_id))
+        trio.run(node.run, config, LeaderSearch(arguments.controllers, client, arguments.cluster_id), arguments.min_isr)
     return 0

@@ -39,8 +39,9 @@ RAFT = RaftConfig(fetch_timeout=5.0, retry_backoff=0.1)
 TRIM_S = 60.0
 
 
-async def run(config: Config, search: LeaderSearch) -> None:
-    """Follow until SIGTERM or SIGINT. The cluster id is that of `search`, not of `config`. Raises YaktError."""
+async def run(config: Config, search: LeaderSearch, min_isr: int | None = None) -> None:
+    """Follow until SIGTERM or SIGINT. The cluster id is that of `search`, not of `config`. `min_isr` is that of the
+    brokers' files, if it is known. Raises YaktError."""
     stop = trio.Event()
     keeper = None if config.tls is None else CertificateKeeper(load_credentials(config.tls), config)
     try:
@@ -53,7 +54,7 @@ async def run(config: Config, search: LeaderSearch) -> None:
                 search.cluster_id = cluster_id
                 config = attrs.evolve(config, cluster=attrs.evolve(config.cluster, id=cluster_id))
             while not stop.is_set():
-                config = await _follow_one_history(config, search, keeper, stop)
+                config = await _follow_one_history(config, search, min_isr, keeper, stop)
             nursery.cancel_scope.cancel()
     except BaseExceptionGroup as group:
         if (failed := group.subgroup(OSError)) is not None and isinstance(failed.exceptions[0], OSError):
@@ -88,7 +89,7 @@ async def _cluster_id(data: Path, search: LeaderSearch, stop: trio.Event) -> str
 
 
 async def _follow_one_history(
-    config: Config, search: LeaderSearch, keeper: CertificateKeeper | None, stop: trio.Event
+    config: Config, search: LeaderSearch, min_isr: int | None, keeper: CertificateKeeper | None, stop: trio.Event
 ) -> Config:
     """Serve until `stop`, or until Kafka contradicts the log, which is then set aside. Offsets go back after that, so
     clients have to connect again. Returns the configuration with the ports that were bound."""
@@ -101,7 +102,7 @@ async def _follow_one_history(
     try:
         async with trio.open_nursery() as nursery:
             link = KafkaLink(search, store, data)
-            settings = controller_settings(config)
+            settings = attrs.evolve(controller_settings(config), min_insync_replicas=min_isr or 1)
             driver = build_driver(
                 link, store, store.recovered, settings,
                 voters=(), raft=RAFT, new_uuid=new_uuid, random=random.random, lenient=True,
@@ -116,6 +117,7 @@ async def _follow_one_history(
                 present=driver.loader,
                 history=History(store, driver.loader),
                 snapshots=Snapshots(store, driver, log_settings(config), chance=random.random),
+                knows_min_isr=min_isr is not None,
                 driver=driver,
                 link=link,
                 own_troubles=lambda: (
