@@ -1,6 +1,7 @@
 """What the other files of a directory say of its log. They tell of lost segments, which leave no gap at its end."""
 
 import re
+import struct
 from collections.abc import Iterator, Sequence
 from contextlib import suppress
 from pathlib import Path
@@ -12,6 +13,9 @@ from yakt.storage import format as fmt
 
 _OF_A_SEGMENT = re.compile(r"(\d{20})\.(index|timeindex|snapshot)")
 """Kafka's two indexes have the offset of their segment. A `.snapshot` has an offset at which the log once ended."""
+_INDEX_ENTRY = struct.Struct(">ii")
+"""The offset of a record, counted from that of the segment, and its position."""
+_INDEX_BYTES_MAX = 16 << 20
 
 
 @attrs.frozen
@@ -28,6 +32,10 @@ def find_traces(directory: Path, names: Sequence[str]) -> Iterator[Trace]:
     for name in names:
         if found := _OF_A_SEGMENT.fullmatch(name):
             yield Trace(name, int(found[1]), is_segment=found[2] != "snapshot")
+    indexes = [name for name in names if _OF_A_SEGMENT.fullmatch(name) and name.endswith(".index")]
+    with suppress(OSError):
+        if indexes and (last := _last_indexed(directory / max(indexes))) is not None:
+            yield Trace(max(indexes), last + 1)
     epochs = Path(fmt.EPOCH_CHECKPOINT).name
     with suppress(OSError, CodecError):
         for start in fmt.parse_epoch_checkpoint(_small_file(directory / epochs))[-1:]:
@@ -36,6 +44,18 @@ def find_traces(directory: Path, names: Sequence[str]) -> Iterator[Trace]:
         with suppress(OSError, CodecError):
             stored = fmt.parse_high_watermark(_small_file(directory.parent / fmt.HIGH_WATERMARK))
             yield Trace(fmt.HIGH_WATERMARK, stored.offset)
+
+
+def _last_indexed(path: Path) -> int | None:
+    """The offset of the last entry of one of Kafka's indexes. While Kafka runs, zeros follow that entry."""
+    if not path.is_file():
+        return None
+    with path.open("rb") as file:
+        data = file.read(_INDEX_BYTES_MAX)
+    end = -(-len(data.rstrip(b"\0")) // _INDEX_ENTRY.size) * _INDEX_ENTRY.size
+    if not 0 < end <= len(data):
+        return None
+    return int(path.stem) + int(_INDEX_ENTRY.unpack_from(data, end - _INDEX_ENTRY.size)[0])
 
 
 def _small_file(path: Path) -> bytes:

@@ -47,6 +47,22 @@ async def test_a_damaged_log_is_not_safe_and_an_empty_one_is_refused(kafka_logs,
     assert await verdicts(path) == {}
 
 
+@pytest.mark.parametrize("zeros", [0, 4096])
+async def test_a_segment_that_was_cut_short_is_not_safe_though_kafka_was_not_stopped(kafka_logs, tmp_path, zeros):
+    """A running Kafka has written no .snapshot file for the end of its log, and its index ends in zeros."""
+    path = shutil.copytree(kafka_logs / "4.3.1-level21", tmp_path / "copy", ignore=shutil.ignore_patterns("*.snapshot"))
+    (path / LOG / "leader-epoch-checkpoint").unlink()
+    [segment], [index] = (path / LOG).glob("*.log"), (path / LOG).glob("*.index")
+    for file in (segment, index):
+        file.chmod(0o600)
+    index.write_bytes(index.read_bytes() + bytes(zeros))
+    assert (await ask(path, "HEALTH")).pairs["ready"]
+    segment.write_bytes(segment.read_bytes()[:6000])
+    pairs = (await ask(path, "WHATIF EACH broker min-isr=1")).pairs
+    assert pairs["safe"] is False
+    assert f"{index.name} shows that it has reached offset 153" in pairs["reasons"][0]
+
+
 async def test_files_do_not_tell_the_minimum_of_the_brokers(kafka_logs):
     default = await ask(kafka_logs / "3.9.1-rich", "WHATIF EACH broker")
     given = await ask(kafka_logs / "3.9.1-rich", "WHATIF EACH broker min-isr=1")
