@@ -34,6 +34,19 @@ async def test_a_restore_with_a_file_that_names_only_its_node_gives_no_second_le
         await write(second, "later")
 
 
+async def test_one_node_is_not_restored_beside_running_voters_that_its_file_does_not_name(tmp_path):
+    async with three_nodes(tmp_path) as cluster:
+        first, old, new = cluster.node(1), tmp_path / "old", tmp_path / "new"
+        await yakt("snapshot", "save", str(old), "--server", str(first.line_address))
+        await ok(first, "QUORUM REMOVE id=3 timeout=60000")  # From now on, the log has the addresses of the voters.
+        await yakt("snapshot", "save", str(new), "--server", str(first.line_address))
+        await cluster.kill(1)
+        alone = attrs.evolve(first.config.cluster, voters=first.config.cluster.voters[:1])
+        first.config = attrs.evolve(first.config, cluster=alone)
+        assert "node 2 runs at" in await restore(first, new, "--only-voter", status=1)
+        assert "voters of this metadata (2 and 3) still run" in await restore(first, old, "--only-voter")
+
+
 async def test_a_second_restore_of_one_node_needs_no_count_and_is_not_disturbed_by_a_node_of_the_first(tmp_path):
     async with three_nodes(tmp_path) as cluster:
         backup, (first, second, third) = await saved(cluster, tmp_path), cluster.nodes.values()

@@ -99,6 +99,10 @@ def run(arguments: argparse.Namespace) -> int:
     held, now_ms = _held(backup, config.node.data, config.node.id), int(time.time() * 1000)
     if arguments.only_voter or arguments.again:  # The counters are as old as the source that ends last.
         backup.image.timestamp_ms = latest.image.timestamp_ms
+    others = {voter.id: str(voter.address) for voter in config.cluster.voters}
+    if arguments.only_voter and backup.image.voters is not None:  # The file of a first node may name no other.
+        others = {one.id: one.peer_address for one in backup.image.voters.voters if one.peer_address} | others
+    others.pop(config.node.id, None)
     only_voter = None
     if arguments.only_voter:
         only_voter = _only_voter(backup.image, config)
@@ -107,7 +111,6 @@ def run(arguments: argparse.Namespace) -> int:
         state = recovered_state(backup.image, me, latest.snapshot_id.epoch, name, now_ms, arguments.again)
     else:
         state = restore_state(backup.image, latest.snapshot_id, now_ms, arguments.again, voters)
-    others = {voter.id: str(voter.address) for voter in config.cluster.voters if voter.id != config.node.id}
     check_voters(
         others,
         config.cluster.id,
@@ -123,6 +126,11 @@ def run(arguments: argparse.Namespace) -> int:
             f"warning: {config_path} does not name {numbers(lacking)}, which the cluster of this metadata had. "
             "Nodes that are restored with different `voters` do not form one cluster: make them the same in all files, "
             "or restore one node alone with --only-voter."
+        )
+    if only_voter is not None and (unasked := sorted(set(known) - {config.node.id, *others})):
+        complain(
+            f"warning: could not check whether the other voters of this metadata ({numbers(unasked)}) still run, "
+            f"because {config_path} does not name them. Make sure that they are stopped, and stay so."
         )
     with keeping_owner(config.node.data):
         restore(backup.image, state, config, _directory_id, only_voter)
