@@ -7,7 +7,7 @@ import shutil
 import attrs
 import pytest
 
-from tests.ops.backup.commands import restore, stop_all, yakt
+from tests.ops.backup.commands import recover, restore, stop_all, yakt
 from tests.support.bad_days import has, health, name_voters, start_nodes, three_nodes, write
 from tests.support.cluster import ask, ok
 
@@ -77,6 +77,18 @@ async def test_if_every_node_is_restored_as_the_only_voter_only_the_last_one_ser
         for node_id in (1, 2):
             await health(cluster.node(node_id), ready=False, reason="was also restored on other nodes")
         await write(cluster.node(3), "later")
+
+
+async def test_nodes_that_are_recovered_and_restored_from_other_sources_give_no_second_leader(tmp_path):
+    async with three_nodes(tmp_path) as cluster:
+        backup, (first, second, third) = await saved(cluster, tmp_path), cluster.nodes.values()
+        await recover(first)
+        await restore(second, backup, "--only-voter")
+        await recover(third)
+        await start_nodes(cluster, 1, 2, 3)
+        for node in (first, second):
+            await health(node, ready=False, reason="was also restored on other nodes")
+        await write(third, "later")
 
 
 async def test_where_two_restores_of_all_nodes_meet_health_gives_advice_that_needs_no_leader(tmp_path):

@@ -28,7 +28,7 @@ def describe(node: Statistics, address_of: PeerAddress = lambda _: None, file: s
 def _second_restore(me: NodeId) -> Reason:
     return Reason(
         ReasonCode.SECOND_RESTORE,
-        f"the source of node {me} was also restored on other nodes, with other voters, and there must not be two "
+        "this cluster was also restored on other nodes, or recovered there, with other voters. There must not be two "
         f"clusters, so node {me} no longer leads or votes. To join the others, stop it, move its directory away, name "
         f"all voters in its `voters`, start it, and type QUORUM ENSURE id={me}. To keep this one instead, stop the "
         "others and restart this node",

@@ -5,8 +5,6 @@ at its next start the node is elected by itself. The lost voters may have gone o
 the clock: `restored_state` says why.
 """
 
-import hashlib
-
 import attrs
 from msgspec.structs import replace
 
@@ -51,10 +49,12 @@ def recovered_state(
     return RestoredState(start, start.epoch, history_id)
 
 
-def name_of_restore(source: MetadataImage, now_ms: int, chance: bytes) -> Uuid:
-    """A name that no lineage has had. Nodes can tell from it that another was restored from the same source."""
-    origin = RESTORED_ALONE + hashlib.sha256(f"{source.end_offset} {source.hash}".encode()).digest()
-    return Uuid((origin[:ALONE_SOURCE_SIZE] + now_ms.to_bytes(6, "big") + chance)[:16])
+def name_of_lineage(now_ms: int, chance: bytes) -> Uuid:
+    """A name that no lineage has had. If two nodes were each made the only voter, it tells them which came later.
+
+    All sources count as one, since the directories and backups of a cluster differ, and only one node may serve it.
+    """
+    return Uuid((RESTORED_ALONE.ljust(ALONE_SOURCE_SIZE, b"-") + now_ms.to_bytes(6, "big") + chance)[:16])
 
 
 def _describe(image: MetadataImage, me: ReplicaKey) -> Voter:

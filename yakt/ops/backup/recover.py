@@ -23,7 +23,7 @@ from yakt.logfiles.files import LogFileError, UnreadableError
 from yakt.logfiles.held_files import hold_files
 from yakt.logfiles.state import load_image
 from yakt.ops.backup.arguments import add_shared_arguments
-from yakt.ops.backup.only_voter import Survivor, recovered_state
+from yakt.ops.backup.only_voter import Survivor, name_of_lineage, recovered_state
 from yakt.ops.backup.owner import keeping_owner
 from yakt.ops.backup.restore import snapshot_parts
 from yakt.ops.backup.restored_state import RestoredState
@@ -86,7 +86,8 @@ def run(arguments: argparse.Namespace) -> int:
         if not arguments.yes and not _is_confirmed(survivor):
             print("Nothing was changed.")
             return REFUSED
-        name, now_ms = Uuid(uuid.uuid4().bytes), int(time.time() * 1000)
+        now_ms = int(time.time() * 1000)
+        name = name_of_lineage(now_ms, uuid.uuid4().bytes)
         state = recovered_state(image, survivor.me, store.recovered.epoch, name, now_ms, arguments.again)
         _keep_old_log(directory)
         install_recovery(store, image, state)

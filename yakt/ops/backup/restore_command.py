@@ -25,7 +25,7 @@ from yakt.ops.backup import for_kafka
 from yakt.ops.backup.arguments import add_shared_arguments
 from yakt.ops.backup.backup_file import Backup, describe, read_backup
 from yakt.ops.backup.newer import Merged, merge
-from yakt.ops.backup.only_voter import name_of_restore, recovered_state
+from yakt.ops.backup.only_voter import name_of_lineage, recovered_state
 from yakt.ops.backup.owner import keeping_owner
 from yakt.ops.backup.restore import check_empty, restore
 from yakt.ops.backup.restored_state import RestoredState, restore_state
@@ -106,7 +106,7 @@ def run(arguments: argparse.Namespace) -> int:
     only_voter = None
     if arguments.only_voter:
         only_voter = _only_voter(backup.image, config)
-        name = name_of_restore(backup.image, now_ms, uuid.uuid4().bytes)
+        name = name_of_lineage(now_ms, uuid.uuid4().bytes)
         me = ReplicaKey(only_voter.id, only_voter.directory_id)
         state = recovered_state(backup.image, me, latest.snapshot_id.epoch, name, now_ms, arguments.again)
     else:
