@@ -40,7 +40,7 @@ _MIN = Option(
 _AT = Option(
     key="at",
     type=OffsetOrTime(),
-    text="read the past: the state below this offset, or just before this time (2026-03-01T14:05:00Z)",
+    text="read the past: the state below this offset, or just before this time (2026-03-01T14:05:00Z; no zone: UTC)",
     fields=("at_offset",),
 )
 
