@@ -49,10 +49,25 @@ def until(condition: Callable[[], object], what: str) -> None:
         time.sleep(0.4)
 
 
-def helm(home: Path, *words: object, values: Mapping[str, Any], status: int = 0) -> "subprocess.CompletedProcess[str]":
-    """Run helm with nothing of the user's own settings, and with the cluster whose files are in `home`, if any."""
+def helm(
+    home: Path, *words: object, values: Mapping[str, Any] | str, status: int | None = 0, chart: Path = CHART
+) -> "subprocess.CompletedProcess[str]":
+    """Run helm with nothing of the user's own settings, and with the cluster whose files are in `home`, if any.
+
+    `values` can also be the text of a file.
+    """
     environment = ("env", "-i", f"PATH={os.environ['PATH']}", f"HOME={home}", f"KUBECONFIG={home}/kubeconfig")
-    return run(*environment, "helm", *words, CHART, "--values", "-", text=json.dumps(values), status=status)
+    text = values if isinstance(values, str) else json.dumps(values)
+    return run(*environment, "helm", *words, chart, "--values", "-", text=text, status=status)
+
+
+def umbrella(directory: Path, *aliases: str, chart: Path = CHART) -> Path:
+    """Make a chart that has this one under each alias."""
+    shutil.copytree(chart, directory / "charts" / "yakt")
+    dependencies = [{"name": "yakt", "version": ">0.0.0", "alias": alias} for alias in aliases]
+    description = {"apiVersion": "v2", "name": "platform", "version": "1.0.0", "dependencies": dependencies}
+    (directory / "Chart.yaml").write_text(json.dumps(description))
+    return directory
 
 
 @attrs.frozen

@@ -10,7 +10,7 @@ from typing import Any
 import attrs
 import pytest
 
-from tests.tools.chart.control_plane import ControlPlane, helm, running_control_plane, until
+from tests.tools.chart.control_plane import CHART, ControlPlane, helm, run, running_control_plane, umbrella, until
 from tests.tools.chart.pods import Kubelet, Pod, running_kubelet
 from yakt.ops.setup.certs import make_authority, make_certificates
 
@@ -111,6 +111,46 @@ def test_the_api_server_accepts_all_objects_at_the_restricted_level(plane: Contr
     print(accepted)
     assert accepted.count("created (server dry run)") == 8
     assert 'would violate PodSecurity "restricted' in apply({"podSecurityContext": {"runAsNonRoot": False}}, 1)
+
+
+@pytest.mark.parametrize(("alias", "options"), [("", ()), ("", ("--reuse-values",)), ("east", ())])
+def test_an_upgrade_from_the_last_chart_keeps_names_volumes_and_the_id(
+    plane: ControlPlane, tmp_path: Path, alias: str, options: tuple[str, ...]
+) -> None:
+    if run("git", "-C", CHART, "archive", "--output", tmp_path / "old.tar", "0b50071", status=None).returncode:
+        pytest.skip("the history of the repository has no 0b50071")
+    shutil.unpack_archive(tmp_path / "old.tar", tmp_path / "old", filter="data")
+    namespace = f"upgraded-{alias}{len(options)}"
+    plane.make_namespace(namespace)
+    values: dict[str, Any] = {**SECURE, "firstId": 9000, "settings": {"log": {"retention_ms": 86_400_000}}}
+    charts = [tmp_path / "old", CHART]
+    if alias:  # The last chart ignored it. In the end the volumes grow, and a second cluster is added.
+        values = {alias: values}
+        charts = [umbrella(tmp_path / str(place), alias, chart=chart) for place, chart in enumerate(charts)]
+        charts.append(umbrella(tmp_path / "both", alias, "west"))
+
+    def listed(kind: str, group: str = "api") -> list[Any]:
+        return list(plane.do("GET", f"/{group}/v1/namespaces/{namespace}/{kind}")["items"])
+
+    def state() -> dict[str, object]:
+        """A pod is restarted if its specification or its file changes."""
+        objects = listed("statefulsets", "apis/apps") + listed("cronjobs", "apis/batch") + listed("configmaps")
+        objects += listed("services") + listed("poddisruptionbudgets", "apis/policy") + listed("persistentvolumeclaims")
+        return {one["metadata"]["uid"]: (one["metadata"]["name"], one.get("spec"), one.get("data")) for one in objects}
+
+    words = "upgrade", "--install", "--disable-openapi-validation", "--namespace", namespace, "prod"
+    helm(plane.home, *words, values=values, chart=charts[0])
+    until(lambda: len(listed("persistentvolumeclaims")) == 3, "the volumes are claimed")
+    before = state()
+    helm(plane.home, *words, *options, values=values, chart=charts[1])
+    assert state() == before
+    if alias:
+        plane.do("DELETE", f"/apis/apps/v1/namespaces/{namespace}/statefulsets/prod-yakt")
+        before = state()
+        values[alias]["volume"] = {"size": "10Gi"}
+        helm(plane.home, *words, values=values, chart=charts[2])
+        assert before.items() <= state().items()
+        assert [one["metadata"]["name"] for one in listed("statefulsets", "apis/apps")] == ["prod-west", "prod-yakt"]
 
 
 def add_secrets(kubelet: Kubelet, directory: Path) -> None:
@@ -261,16 +301,18 @@ def test_a_backup_is_restored_in_pods_that_run_no_node(plane: ControlPlane, tmp_
         release.write(0, "saved")
         release.yakt(0, "snapshot save /var/lib/yakt/monday.backup")
         release.yakt(0, f"quota set user=later producer_byte_rate=1 {WAIT}")
-        shutil.copy(kubelet.claimed("data-yakt-0") / "monday.backup", kubelet.claimed("data-yakt-1"))
-        (kubelet.claimed("data-yakt-1") / "monday.backup").chmod(0o644)
 
         release.upgrade(maintenance=True)
+        plane.do("DELETE", f"{kubelet.api}/pods")
         release.wait(running=2, ready=[0, 1])
         for pod in kubelet.pods.values():
             pod.exec("mv /var/lib/yakt/data /var/lib/yakt/data.old")
-            pod.exec("sh -c 'cat /var/lib/yakt/monday.backup | yakt snapshot restore - --config /etc/yakt/config/*'")
+        restore = "yakt snapshot restore - --config /etc/yakt/config/node.toml --only-voter"
+        release.pod(0).exec(f"sh -c '{restore} < /var/lib/yakt/monday.backup'")
 
         release.upgrade(maintenance=False)
         plane.do("DELETE", f"{kubelet.api}/pods")
+        release.wait(running=2, ready=[0])
+        release.yakt(0, f"quorum ensure id=1 address={release.address(1)} {WAIT}")
         release.wait(running=2, ready=[0, 1])
         release.check_data(1)

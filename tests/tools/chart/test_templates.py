@@ -6,8 +6,10 @@ from pathlib import Path
 from typing import Any
 
 import pytest
+import yaml
 
-from tests.tools.chart.control_plane import CHART, helm, need
+from tests.tools.chart.control_plane import CHART, helm, need, umbrella
+from tests.tools.chart.rules import format_rules, rules
 from yakt import __version__
 from yakt.config.exposure import lockout_warning, port_warnings
 from yakt.config.file import parse_config
@@ -15,6 +17,11 @@ from yakt.config.settings import Config
 
 pytestmark = [pytest.mark.processes, pytest.mark.external]
 SECURE = {"tls": {"secretName": "tls"}, "logins": {"secretName": "admin"}}
+EVERYTHING = {
+    "backup": {"schedule": "0 3 * * *", "claimName": "backups"},
+    "monitoring": {"serviceMonitor": True, "alerts": True},
+}
+DIGEST = "sha256:" + "0123456789abcdef" * 4
 
 
 @pytest.fixture(autouse=True)
@@ -25,6 +32,15 @@ def pod(monkeypatch: pytest.MonkeyPatch) -> None:
 
 def config_of(rendered: str) -> Config:
     return parse_config(textwrap.dedent(rendered.partition("node.toml: |\n")[2].partition("---")[0]), "node.toml")
+
+
+def objects_of(rendered: str) -> list[Any]:
+    return [one for one in yaml.safe_load_all(rendered) if one]
+
+
+def pods_of(rendered: str) -> list[Any]:
+    specs = [one["spec"] for one in objects_of(rendered) if one["kind"] in ("StatefulSet", "CronJob")]
+    return [spec.get("jobTemplate", {"spec": spec})["spec"]["template"] for spec in specs]
 
 
 def test_the_chart_has_the_version_of_the_release() -> None:
@@ -66,8 +82,168 @@ def test_probes_follow_a_listener_without_tls(tmp_path: Path) -> None:
         ({"replicaCount": 5}, "replicaCount"),
         ({"settings": {"node": {"data": "/tmp"}}}, "settings.node is written by the chart"),
         ({"backup": {"schedule": "0 3 * * *"}}, "set backup.claimName"),
+        ({"replicas": None}, "replicas"),
+        ({"clusterDomain": "cluster local"}, "clusterDomain"),
+        ({"volume": {"size": "10GB"}}, "size"),
+        ({"logins": {"secretName": "admin", "admin": "User:admin"}}, "admin"),
+        ({"fullnameOverride": "Quorum"}, "cannot name a Service"),
+        ({"podLabels": {"app.kubernetes.io/name": "x"}}, "by which the chart finds its pods"),
+        ({"image": {"tag": 20261224}}, "write it in quotes"),
+        ({"image": {"tag": 1.0}}, "write it in quotes"),
+        ({"image": {"repository": "yakt:0.3"}}, "is not the name of an image"),
+        ({"image": {"digest": "0123"}}, "is not the name of an image"),
+        ({"settings": {"logs": {"retention_ms": 1000}}}, "settings.logs is unknown: the tables are access, "),
+        ({"settings": {"log": {"retention.ms": 1000}}}, "settings.log.retention.ms is unknown: that table has "),
+        ({"settings": {"log": {"retention_ms": "7d"}}}, 'is "7d", but must be a whole number of at least 100 (ms)'),
         ({**SECURE, "monitoring": {"serviceMonitor": True}}, "set monitoring.secretName"),
     ],
 )
 def test_values_that_are_refused(tmp_path: Path, values: dict[str, Any], message: str) -> None:
     assert message in helm(tmp_path, "template", "yakt", values=values, status=1).stderr
+
+
+def test_the_rules_for_settings_are_those_of_a_node(rewrite: bool) -> None:
+    path = CHART / "settings.json"
+    if rewrite:
+        path.write_text(format_rules())
+    assert path.read_text() == format_rules(), "run tools/test --rewrite tests/tools/chart/test_templates.py"
+
+
+@pytest.mark.parametrize("limit", ["least", "most"])
+def test_every_number_can_be_given_as_text(tmp_path: Path, limit: str) -> None:
+    settings = {name: {key: one[limit] for key, one in keys.items() if limit in one} for name, keys in rules().items()}
+    config = config_of(helm(tmp_path, "template", "yakt", values={"settings": settings}).stdout)
+    for name, keys in settings.items():
+        assert {key: str(getattr(getattr(config, name), key)) for key in keys} == keys
+
+
+@pytest.mark.parametrize(
+    ("typed", "meant"),
+    [
+        ('log: {retention_ms: "604800000"}', "log: {retention_ms: 604800000}"),
+        ("log: {retention_ms: 6e+6, segment_bytes: ' 08_192'}", "log: {retention_ms: 6000000, segment_bytes: 8192}"),
+        ("log: {retention_ms: null}, tls: {}, limits: ~, node: {}, kafka: {listen: ~, listener_name: ''}", ""),
+        ("controller: {topic_deletion: 'False'}", "controller: {topic_deletion: false}"),
+        ("http: {names: [a.example, null]}", "http: {names: [a.example]}"),
+    ],
+)  # fmt: skip
+def test_settings_are_converted_and_nulls_left_out(tmp_path: Path, typed: str, meant: str) -> None:
+    one, other = (helm(tmp_path, "template", "yakt", values=f"settings: {{{text}}}").stdout for text in (typed, meant))
+    assert one == other
+    config_of(one)
+
+
+TYPED = {  # what helm must accept, and what it may
+    "log.retention_ms": (["1e3"], ["99", "-1", "1000.5", "true", "[1000]", "{a: 1}", "9223372036854775808", "'0x100'"]),
+    "quorum.kraft_version": (["0", "'0'", "~"], ["2", "true"]),
+    "controller.topic_deletion": (["off"], ["0", "'no'", "optional"]),
+    "controller.super_users": (
+        ["[]", '["User:CN=é \\"<b>\\" 😀"]'],
+        ["User:a", "[a]", "[User: a]", '["U:\\x7f"]', "['U: ']"],
+    ),
+    "http.names": (["['*.a.example']"], ["a.example", "['a:80']", "[1]", "[[a]]", "['${HOST}']"]),
+    "http.tls": (["false", "'false'"], ["true", "optional"]),
+    "peer.tls": ([], ["optional", "false", "true", "maybe"]),
+    "kafka.protocol": (["SASL_PLAINTEXT"], ["SSL", "ssl", "PLAINTEXT"]),
+    "kafka.listener_name": (["QUORUM"], ["A,B", "1"]),
+    "kafka.listen": (["0.0.0.0:7401"], ["7401", "':7401'", "'[::]:7201'", "'::1:7401'", "'[1::2::3]:1'", "a:70000"]),
+    "kafka.advertised": (
+        ["'k${POD_INDEX}.example:3000${POD_INDEX}'", "'[2001:db8::1]:9'", "10.0.0.1:9"],
+        ["'[::]:1'", "0.0.0.0:1", "SSL://a:1", "'${HOST}:1'", "10.0.0.256:1", "a..b:1", "a-:1"],
+    ),
+    "access.first_user": ([], ["admin", "User:admin"]),
+    "access.first_password_file": ([], ["/a", "~/a"]),
+    "tls.principal": ([], ["cn", "CN", "'RULE:CN=(.*/$1/'", "'RULE:CN=(.*)/$/'", "'RULE:a'", "'RULE:\\p{L}/x/'"]),
+}  # fmt: skip
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("place", TYPED)
+def test_a_node_accepts_whatever_helm_accepts(tmp_path: Path, place: str) -> None:
+    (table, key), (good, others) = place.split("."), TYPED[place]
+    depends_on_secrets = "tls" in place or key in ("protocol", "first_user", "first_password_file")
+    for secrets in ({}, SECURE) if depends_on_secrets else ({},):
+        for typed in (*good, *others):
+            values = f"settings:\n  {table}:\n    {key}: {typed}\n" + (yaml.safe_dump(secrets) if secrets else "")
+            done = helm(tmp_path, "template", "yakt", values=values, status=0 if typed in good else None)
+            if done.returncode:
+                assert f"settings.{table}" in done.stderr, values
+            else:
+                config_of(done.stdout)
+
+
+def test_rules_for_principals_and_a_protocol_beside_tls(tmp_path: Path) -> None:
+    principal = r"RULE:^CN=(?!x)(?<name>.*?),OU=a\/b$/${name}$1/L, DEFAULT"
+    values = {**SECURE, "settings": {"tls": {"principal": principal}, "kafka": {"tls": "false"}}}
+    config = config_of(helm(tmp_path, "template", "yakt", values=values).stdout)
+    assert (config.tls.principal, config.kafka.security_protocol) == (principal, "SASL_PLAINTEXT")
+    values["settings"] = {"kafka": {"tls": False, "protocol": "SSL"}}
+    assert "contradicts" in helm(tmp_path, "template", "yakt", values=values, status=1).stderr
+
+
+@pytest.mark.parametrize(
+    ("settings", "image"),
+    [
+        ("image.tag=20261224", "yakt:20261224"),
+        ("image.tag=1.10", "yakt:1.10"),
+        ("image.tag=", f"yakt:{__version__}"),
+        ("image.tag=null", f"yakt:{__version__}"),
+        (f"image.digest={DIGEST}", f"yakt@{DIGEST}"),
+        (f"image.tag={DIGEST}", f"yakt@{DIGEST}"),
+        (f"image.tag=1.0@{DIGEST}", f"yakt:1.0@{DIGEST}"),
+        (f"image.repository=yakt@{DIGEST}", f"yakt@{DIGEST}"),
+        ("global.imageRegistry=mirror.example/all/,image.repository=ops/yakt", "mirror.example/all/ops/yakt:latest"),
+        ("global.imageRegistry=mirror.example,image.repository=own.example:5000/yakt", "mirror.example/yakt:latest"),
+    ],
+)
+def test_the_name_of_the_image(tmp_path: Path, settings: str, image: str) -> None:
+    rendered = helm(tmp_path, "template", "yakt", "--set", settings, values=EVERYTHING).stdout
+    assert [pod["spec"]["containers"][0]["image"] for pod in pods_of(rendered)] == [image] * 2
+
+
+def test_objects_are_complete_for_gitops_and_labels_are_texts(tmp_path: Path) -> None:
+    pairs = {"scrape": True, "cost": 20261224, "gone": None}
+    values = {**EVERYTHING, "podLabels": pairs, "nodeSelector": pairs, "global": {"imagePullSecrets": ["pull"]}}
+    rendered = helm(tmp_path, "template", "--namespace=2026", "yakt", values=values).stdout
+    assert [one["metadata"]["namespace"] for one in objects_of(rendered)] == ["2026"] * 8
+    [nodes] = [one["spec"] for one in objects_of(rendered) if one["kind"] == "StatefulSet"]
+    [claim] = nodes["volumeClaimTemplates"]
+    assert (claim["apiVersion"], claim["kind"]) == ("v1", "PersistentVolumeClaim")
+    assert "cost" not in nodes["selector"]["matchLabels"]
+    for pod in pods_of(rendered):
+        assert pod["spec"]["nodeSelector"] == {"scrape": "true", "cost": "20261224"}
+        assert pod["spec"]["nodeSelector"].items() <= pod["metadata"]["labels"].items()
+        assert pod["spec"]["imagePullSecrets"] == [{"name": "pull"}]
+
+
+def test_openshift_can_choose_the_ids(tmp_path: Path) -> None:
+    values = "podSecurityContext: {runAsUser: null, runAsGroup: null, fsGroup: null}"
+    [pod] = pods_of(helm(tmp_path, "template", "yakt", values=values).stdout)
+    assert pod["spec"]["securityContext"].keys() == {"runAsNonRoot", "fsGroupChangePolicy", "seccompProfile"}
+
+
+@pytest.mark.parametrize(
+    ("values", "names"),
+    [
+        ({}, ["prod-east", "prod-west-2"]),
+        ({"fullnameOverride": "quorum"}, ["prod-west-2", "quorum"]),
+        ({"nameOverride": "yakt"}, ["prod-west-2", "prod-yakt"]),
+    ],
+)
+def test_two_aliases_are_two_clusters(tmp_path: Path, values: dict[str, Any], names: list[str]) -> None:
+    chart = umbrella(tmp_path / "platform", "east", "West_2")
+    both = {"east": {**EVERYTHING, **values}, "West_2": EVERYTHING}
+    rendered = helm(tmp_path, "template", "prod", values=both, chart=chart).stdout
+    objects = objects_of(rendered)
+    assert len({(one["kind"], one["metadata"]["name"]) for one in objects}) == 16
+    sets = [one for one in objects if one["kind"] == "StatefulSet"]
+    assert sorted(one["metadata"]["name"] for one in sets) == names
+    assert sets[0]["spec"]["selector"] != sets[1]["spec"]["selector"]
+    for own in (r'\n    id = "\w{22}"', 'replacement: "yakt/.*"'):
+        assert len(set(re.findall(own, rendered))) == 2
+
+
+@pytest.mark.parametrize("key", ["fullnameOverride", "nameOverride"])
+def test_two_aliases_cannot_share_their_pods(tmp_path: Path, key: str) -> None:
+    chart, values = umbrella(tmp_path / "platform", "east", "west"), {"east": {key: "same"}, "west": {key: "same"}}
+    assert "would share their pods" in helm(tmp_path, "template", "prod", values=values, chart=chart, status=1).stderr

@@ -4,6 +4,7 @@ apiVersion: batch/v1
 kind: CronJob
 metadata:
   name: {{ include "yakt.name" . }}-backup
+  namespace: {{ quote .Release.Namespace }}
   labels: {{- include "yakt.labels" . | nindent 4 }}
 spec:
   schedule: {{ quote .Values.backup.schedule }}
@@ -17,6 +18,7 @@ spec:
           labels:
             {{- include "yakt.labels" . | nindent 12 }}
             app.kubernetes.io/component: backup
+            {{- with include "yakt.podLabels" . }}{{ trim . | nindent 12 }}{{ end }}
         spec:
           {{- include "yakt.pod" . | nindent 10 }}
           restartPolicy: Never

@@ -14,8 +14,11 @@ a second node, and waits for it.
 apiVersion: v1
 kind: ConfigMap
 metadata:
-  name: {{ include "yakt.name" . }}
+  name: {{ include "yakt.name" . | quote }}
+  namespace: {{ quote .Release.Namespace }}
   labels: {{- include "yakt.labels" . | nindent 4 }}
+  annotations:
+    yakt/chart: {{ quote .Chart.Name }} # its alias, if it has one
 data:
   node.toml: |
     [cluster]

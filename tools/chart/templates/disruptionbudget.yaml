@@ -1,7 +1,8 @@
 apiVersion: policy/v1
 kind: PodDisruptionBudget
 metadata:
-  name: {{ include "yakt.name" . }}
+  name: {{ include "yakt.name" . | quote }}
+  namespace: {{ quote .Release.Namespace }}
   labels: {{- include "yakt.labels" . | nindent 4 }}
 spec:
   maxUnavailable: 1

@@ -3,10 +3,11 @@
 apiVersion: monitoring.coreos.com/v1
 kind: ServiceMonitor
 metadata:
-  name: {{ include "yakt.name" . }}
+  name: {{ include "yakt.name" . | quote }}
+  namespace: {{ quote .Release.Namespace }}
   labels:
     {{- include "yakt.labels" . | nindent 4 }}
-    {{- with .Values.monitoring.labels }}{{ toYaml . | nindent 4 }}{{ end }}
+    {{- with include "yakt.pairs" .Values.monitoring.labels }}{{ trim . | nindent 4 }}{{ end }}
 spec:
   selector: # the Service that has all pods, also those that are not ready
     matchLabels: {{- include "yakt.nodeLabels" . | nindent 6 }}
@@ -14,7 +15,7 @@ spec:
     - port: http
       path: /metrics
       relabelings: # The alerts expect a job for each cluster, whose name begins with "yakt".
-        - {action: replace, targetLabel: job, replacement: "yakt/{{ .Release.Namespace }}/{{ .Release.Name }}"}
+        - {action: replace, targetLabel: job, replacement: "yakt/{{ include "yakt.path" . }}"}
         - {action: replace, targetLabel: instance, sourceLabels: [__meta_kubernetes_pod_name]}
       {{- if include "yakt.hasTls" (list . "http") }}
       scheme: https
@@ -35,9 +36,10 @@ spec:
 apiVersion: monitoring.coreos.com/v1
 kind: PrometheusRule
 metadata:
-  name: {{ include "yakt.name" . }}
+  name: {{ include "yakt.name" . | quote }}
+  namespace: {{ quote .Release.Namespace }}
   labels:
     {{- include "yakt.labels" . | nindent 4 }}
-    {{- with .Values.monitoring.labels }}{{ toYaml . | nindent 4 }}{{ end }}
+    {{- with include "yakt.pairs" .Values.monitoring.labels }}{{ trim . | nindent 4 }}{{ end }}
 spec: {{- .Files.Get "alerts.yml" | nindent 2 }}
 {{- end }}

@@ -2,6 +2,7 @@ apiVersion: v1
 kind: Service
 metadata:
   name: {{ include "yakt.name" . }}-nodes
+  namespace: {{ quote .Release.Namespace }}
   labels: {{- include "yakt.nodeLabels" . | nindent 4 }}
 spec:
   clusterIP: None
@@ -16,7 +17,8 @@ spec:
 apiVersion: v1
 kind: Service
 metadata:
-  name: {{ include "yakt.name" . }}
+  name: {{ include "yakt.name" . | quote }}
+  namespace: {{ quote .Release.Namespace }}
   labels: {{- include "yakt.labels" . | nindent 4 }}
 spec:
   selector: {{- include "yakt.nodeLabels" . | nindent 4 }}

@@ -1,8 +1,10 @@
+{{- include "yakt.claimNames" . }}
 {{- $scheme := include "yakt.hasTls" (list . "http") | empty | ternary "HTTP" "HTTPS" }}
 apiVersion: apps/v1
 kind: StatefulSet
 metadata:
-  name: {{ include "yakt.name" . }}
+  name: {{ include "yakt.name" . | quote }}
+  namespace: {{ quote .Release.Namespace }}
   labels: {{- include "yakt.nodeLabels" . | nindent 4 }}
 spec:
   replicas: {{ int .Values.replicas }}
@@ -16,11 +18,13 @@ spec:
     matchLabels: {{- include "yakt.nodeLabels" . | nindent 6 }}
   template:
     metadata:
-      labels: {{- include "yakt.nodeLabels" . | nindent 8 }}
+      labels:
+        {{- include "yakt.nodeLabels" . | nindent 8 }}
+        {{- with include "yakt.podLabels" . }}{{ trim . | nindent 8 }}{{ end }}
       annotations:
         # A changed setting restarts the nodes. A change of `replicas` does not, unless the node was alone.
         checksum/settings: {{ list (include "yakt.settings" .) (include "yakt.clusterId" .) (empty .Values.beginAlone) | toJson | sha256sum | quote }}
-        {{- with .Values.podAnnotations }}{{ toYaml . | nindent 8 }}{{ end }}
+        {{- with include "yakt.pairs" .Values.podAnnotations }}{{ trim . | nindent 8 }}{{ end }}
     spec:
       {{- include "yakt.pod" . | nindent 6 }}
       affinity: {{ toJson .Values.affinity }}
@@ -88,7 +92,7 @@ spec:
             {{- end }}
       volumes:
         - {name: tmp, emptyDir: {}}
-        - {name: config, configMap: {name: {{ include "yakt.name" . }}}}
+        - {name: config, configMap: {name: {{ include "yakt.name" . | quote }}}}
         {{- with .Values.tls.secretName }}
         - name: tls
           secret: {secretName: {{ quote . }}, defaultMode: 288} # 0440: a node refuses a key that everybody can read
@@ -98,7 +102,9 @@ spec:
           secret: {secretName: {{ quote . }}, defaultMode: 288, optional: true}
         {{- end }}
   volumeClaimTemplates:
-    - metadata:
+    - apiVersion: v1
+      kind: PersistentVolumeClaim
+      metadata:
         name: data
         annotations:
           # Kubernetes refuses changes here. Another first id would replace all pods by ones with empty volumes.
@@ -110,4 +116,4 @@ spec:
         {{- end }}
         resources:
           requests:
-            storage: {{ .Values.volume.size }}
+            storage: {{ quote .Values.volume.size }}
