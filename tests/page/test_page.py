@@ -100,10 +100,10 @@ def test_a_fenced_broker_is_told_in_words_and_explained_on_click(cluster: Nodes,
     page = show(cluster[0])
     expect(title(page)).to_have_text("All is well")
     cluster.leader().lines("BROKER FENCE 12")
-    expect(title(page)).to_have_text("2 partitions short of replicas")
+    expect(title(page)).to_have_text("2 partitions short of replicas: orders:0, orders:1")
     expect(page.locator("#problems li").first).to_contain_text("Broker 12 is fenced")
     expect(page.locator("#feed li").filter(has_text=re.compile("broker 12 .*fenced")).first).to_be_visible()
-    page.locator("#problems li a").filter(has_text="Broker 12").click()
+    page.locator("#problems").get_by_role("link", name="Broker 12", exact=True).click()
     dialog = page.get_by_role("dialog", name="Broker 12")
     expect(dialog.locator(".explanation")).to_contain_text("fenced")
     expect(dialog.locator("table")).to_contain_text("orders:0")
@@ -112,7 +112,7 @@ def test_a_fenced_broker_is_told_in_words_and_explained_on_click(cluster: Nodes,
     page.keyboard.press("Escape")
     expect(dialog).to_be_hidden()
     cluster.leader().lines("BROKER HEARTBEAT 12")
-    expect(page.locator("#problems li").filter(has_text="Broker 12")).to_have_count(0)
+    expect(page.locator("#problems li").first).to_contain_text("Broker 12 is lagging")
 
 
 def test_partitions_below_their_minimum_are_a_figure_and_the_headline(cluster: Nodes, show: Any) -> None:
@@ -125,7 +125,7 @@ def test_partitions_below_their_minimum_are_a_figure_and_the_headline(cluster: N
         "BROKER FENCE 15",
     )
     assert [line["_"] for line in said] == ["ok"] * 4, said
-    expect(title(page)).to_have_text("1 partition below the minimum of replicas")
+    expect(title(page)).to_have_text("1 partition below the minimum of replicas: strict:0")
     expect(page.locator(".figures div").filter(has_text=figure).locator("dd")).to_have_text("1")
     expect(page.locator("#problems tbody tr").first).to_contain_text("below minimum; in sync: 11")
     expect(page.locator("#topics tbody tr").filter(has_text="strict")).to_contain_text("1 below minimum")

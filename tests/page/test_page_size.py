@@ -55,6 +55,8 @@ def test_a_hundred_thousand_partitions(nodes: Nodes, browser: Any) -> None:
     verdict_s = time.monotonic() - began
     expect(page.locator("#topics tbody tr")).to_have_count(25)
     expect(page.locator("#brokers tbody tr")).to_have_count(25)
+    expect(page.locator("#problems li").first).to_contain_text("Broker 20 is fenced")
+    expect(page.locator("#topics").get_by_role("button", name="Next")).to_be_enabled()
     loaded_s = time.monotonic() - began
     began = time.monotonic()
     page.get_by_label("Search topics by name").fill("199")

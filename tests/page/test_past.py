@@ -40,17 +40,17 @@ def test_a_change_leads_to_its_moment_and_the_address_keeps_it(node: Node, show:
     expect(page.locator("#bars .of-brokers")).to_have_attribute("d", re.compile("^M"))
     page.locator("#feed li").filter(has_text="broker 12 was fenced").locator("a.when").click()
     for _ in range(2):
-        expect(page.locator("#verdict h1")).to_have_text("1 partition without a leader")
+        expect(page.locator("#verdict h1")).to_have_text("1 partition without a leader: single:0")
         expect(page.locator("#past")).to_contain_text("You are looking at the past")
         expect(page.locator("#feed li").first).to_contain_text("broker 12 was fenced")
         page.reload()
     page.get_by_role("link", name="Back to now").click()
-    expect(page.locator("#verdict h1")).to_have_text("1 partition short of replicas")
+    expect(page.locator("#verdict h1")).to_have_text("1 partition short of replicas: orders:0")
     expect(page.locator("#past")).to_be_hidden()
     page.get_by_role("button", name="Earlier").press("Enter")
-    expect(page.locator("#verdict h1")).to_have_text("1 partition without a leader")
+    expect(page.locator("#verdict h1")).to_have_text("1 partition without a leader: single:0")
     page.get_by_role("button", name="Later").press("Enter")
-    expect(page.locator("#verdict h1")).to_have_text("1 partition short of replicas")
+    expect(page.locator("#verdict h1")).to_have_text("1 partition short of replicas: orders:0")
 
 
 def test_a_moment_that_cannot_be_shown_is_not_taken_for_the_past(node: Node, show: Any) -> None:

@@ -19,10 +19,10 @@ let announced = "";
 let feedDrawn = null;
 
 function draw() {
-  const { level, nodes } = verdictView(state);
+  const { level, title, nodes } = verdictView(state);
   byId("verdict").className = level;
   patch(byId("verdict"), nodes);
-  announce(byId("verdict").querySelector("h1")?.textContent ?? "", state.status);
+  announce(title, state.status);
   const { status } = state;
   document.documentElement.classList.toggle("in-past", state.past !== null);
   document.documentElement.classList.toggle("lost", state.isLost);
@@ -31,7 +31,7 @@ function draw() {
     patch(byId("served"), servedView(state));
     document.documentElement.classList.toggle("read-only", status.read_only === true);
     document.documentElement.classList.toggle("from-files", status.role === "reader");
-    document.title = `${state.past === null ? "" : "In the past: "}${byId("verdict").querySelector("h1").textContent} · YAKt ${status.cluster ?? ""}`;
+    document.title = `${state.past === null ? "" : "In the past: "}${title} · YAKt ${status.cluster ?? ""}`;
   }
   patch(body("problems"), problemsView(state));
   patch(body("quorum"), quorumView(state));

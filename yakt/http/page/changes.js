@@ -7,18 +7,20 @@ import { clock, day, many, moment, number } from "./words.js";
 /**
  * A line for each operation, under its day; it can be opened to show the other changes that the operation made. Its time leads
  * to the state just after it. `isCut` says that the oldest operation may have more changes, and `past` is the offset shown.
+ * Without `namesClients`, the client that asked is only a tooltip: it is the same on most lines.
  */
-export function changeList(groups, { isCut, past }) {
+export function changeList(groups, { isCut, past, namesClients }) {
   return h("ol", { class: "feed-list", reversed: true, key: "changes" }, groups.map(({ head, changed, count, last }, place) => {
     const time = h("time", { datetime: new Date(head.time).toISOString() }, clock(head.time));
     const isNewDay = day(head.time) !== day(groups[place - 1]?.head.time ?? Date.now());
     const listed = changed.filter((event) => event.kind === "partition").length;
     const least = isCut && place === groups.length - 1 ? "at least " : "";
+    const who = [head.who, namesClients && head.client].filter(Boolean).join(", ");
     return h("li", { key: `${head.kind} ${head.name} ${head.offset}`, class: past !== null && last >= past ? "later" : null },
       isNewDay && h("p", { class: "day" }, day(head.time)),
       head.kind === "quorum" ? h("span", { class: "when" }, time) : momentLink(last + 1, time, { class: "when", title: `Show the cluster just after this: ${moment(head.time)}, offset ${number(last + 1)}` }),
-      h("div", { class: head.kind }, sentence(head),
-        head.who && h("small", {}, ` (${head.who})`),
+      h("div", { class: head.kind, title: head.client }, sentence(head),
+        who && h("small", {}, ` (${who})`),
         changed.length > 0 && h("details", {}, h("summary", {}, `${least}${many(count, "partition")}${changed.length > listed ? ` and ${many(changed.length - listed, "config")}` : ""} changed with it`),
           h("ul", {}, changed.map((event) => h("li", { key: `${event.name} ${event.offset}` }, sentence(event)))),
           count > listed && h("p", {}, `and ${number(count - listed)} more`))));

@@ -54,7 +54,7 @@ function historyView({ open, past, status }, turn) {
   if (!groups.length) return h("p", {}, `The log has no changes of it${askedAt === null ? "" : " before this moment"}.${lost}`);
   return [
     h("p", { class: "note", key: "note" }, `The newest first. Pick a time to see the state just after that change.${lost}`),
-    h("div", { class: "changes", key: "list" }, changeList(groups, { isCut, past })),
+    h("div", { class: "changes", key: "list" }, changeList(groups, { isCut, past, namesClients: true })),
     (isCut || hasNewer) && h("nav", { class: "pages", key: "pages", "aria-label": "Pages of the history" }, h("span", {}),
       h("button", { type: "button", disabled: !hasNewer, onclick: () => turn(null) }, "Newer"),
       h("button", { type: "button", disabled: !isCut, onclick: () => turn(answer.pairs.next) }, "Older")),

@@ -38,8 +38,8 @@ const grown = (group, event) => ({
 export function eventOf(row) {
   const about = subject(row);
   const user = row._ === "acl" ? row.by_principal : row.principal;
-  const who = [row.by && `by ${row.by}`, user, row.client && `client ${row.client}`, row.reason && `“${row.reason}”`].filter(Boolean).join(", ");
-  return { kind: row._, name: `${row._} ${about?.name ?? row.offset}`, offset: row.offset, time: row.time, say: row.say, about, who, isFenced: row.fenced === true };
+  const who = [row.by && `by ${row.by}`, user, row.reason && `“${row.reason}”`].filter(Boolean).join(", ");
+  return { kind: row._, name: `${row._} ${about?.name ?? row.offset}`, offset: row.offset, time: row.time, say: row.say, about, who, client: row.client && `client ${row.client}`, isFenced: row.fenced === true };
 }
 
 /** What the dialog shows for this change, if anything. */

@@ -6,7 +6,7 @@ import { ask, containing, PAGE, quoted } from "./lines.js";
 import { onTravel, settle } from "./moment.js";
 import { changed, state } from "./state.js";
 
-export const PROBLEMS = 8;
+const PROBLEMS = 100; // of each kind, from which the page tells what each broker has caused
 export const TILES = 1000;
 
 let shownOffset = -1; // the offset of the state that the lists show
@@ -21,7 +21,7 @@ function wanted(when) {
     [`PARTITION LIST below-min-isr=true limit=${PROBLEMS} ${when}`, (reply) => (state.problems.below = reply)],
     [`PARTITION LIST under-replicated=true limit=${PROBLEMS} ${when}`, (reply) => (state.problems.under = reply)],
     [`BROKER LIST fenced=true counts=true limit=${PROBLEMS} ${when}`, (reply) => (state.problems.fenced = reply)],
-    [`BROKER LIST limit=${TILES} ${when}`, (reply) => (state.tiles = reply.ok ? reply.rows : state.tiles)],
+    [`BROKER LIST counts=true limit=${TILES} ${when}`, (reply) => (state.tiles = reply.ok ? reply.rows : state.tiles)],
     [
       `BROKER LIST counts=true limit=${PAGE} ${brokers.fenced ? "fenced=true " : ""}${paging(brokers)}${when}`,
       (reply) => fill(brokers, reply),

@@ -1,5 +1,6 @@
 // Descriptions of elements that the page and its dialog both use. Pure.
 
+import { isLagging } from "./causes.js";
 import { h, icon } from "./dom.js";
 import { PAGE } from "./lines.js";
 import { brokerStatus, condition, number } from "./words.js";
@@ -28,8 +29,9 @@ export const partitionTable = (rows, key, caption) =>
     return [name, [link("partition", name), row.leader === -1 ? "none" : row.leader, row.replicas.join(", "), sign(level, text)]];
   }));
 
-/** `turn` is called with the key after which the next page begins, or with null for the page before. */
+/** `turn` is called with the key after which the next page begins, or with null for the page before. One page needs no pager. */
 export function pager(list, what, total, turn) {
+  if (list.next === null && !list.after.length) return null;
   const first = list.after.length * PAGE;
   return h("nav", { class: "pages", key: "pages", "aria-label": `Pages of ${what}` },
     h("span", {}, list.rows.length ? `${number(first + 1)} to ${number(first + list.rows.length)}${total === null ? "" : ` of ${number(total)}`}` : ""),
@@ -37,18 +39,17 @@ export function pager(list, what, total, turn) {
     h("button", { type: "button", disabled: list.next === null, onclick: () => turn(list.next) }, "Next"));
 }
 
-/** The pager of a reply, if it has more than one page. */
-export const pagerOf = ({ rows, pairs }, after, what, turn) =>
-  (pairs.next !== undefined || after.length > 0) && pager({ rows, after, next: pairs.next ?? null }, what, null, turn);
+/** The pager of a reply. */
+export const pagerOf = ({ rows, pairs }, after, what, turn) => pager({ rows, after, next: pairs.next ?? null }, what, null, turn);
 
+/** Every count of a topic, so that the topics add up to the figures at the top. */
 export function topicCondition(row) {
-  if (row.leaderless) return sign("bad", `${number(row.leaderless)} without a leader`);
-  if (row.below_min_isr) return sign("bad", `${number(row.below_min_isr)} below minimum`);
-  if (row.under_replicated) return sign("warn", `${number(row.under_replicated)} short of replicas`);
+  const counts = [["bad", row.leaderless, "without a leader"], ["bad", row.below_min_isr, "below minimum"], ["warn", row.under_replicated, "short of replicas"]].filter(([, count]) => count);
+  if (counts.length) return counts.map(([level, count, text]) => h("div", {}, sign(level, `${number(count)} ${text}`)));
   return row.partitions ? sign("ok", "in sync") : sign("off", "no partitions");
 }
 
 export function tile(row) {
   const [level, word] = brokerStatus(row);
-  return h("a", { key: row.id, href: `#broker/${row.id}`, class: `tile ${level}`, title: `Broker ${row.id}, ${word}`, "aria-label": `Broker ${row.id}, ${word}` }, level !== "ok" && icon(level), row.id);
+  return h("a", { key: row.id, href: `#broker/${row.id}`, class: `tile ${level}${isLagging(row) ? " lagging" : ""}`, title: `Broker ${row.id}, ${word}`, "aria-label": `Broker ${row.id}, ${word}` }, level !== "ok" && icon(isLagging(row) ? "wait" : level), row.id);
 }

@@ -16,7 +16,7 @@ export const state = {
   pastFeed: { groups: [] }, // the same, up to the moment that is shown
   isFeedPaused: false,
   problems: { leaderless: null, below: null, under: null, fenced: null },
-  tiles: null, // every broker, for the tiles
+  tiles: null, // every broker, for the tiles and as the causes of problems
   brokers: { rows: null, search: "", after: [], next: null, fenced: false },
   topics: { rows: null, search: "", after: [], next: null, problems: false },
   open: null, // what the dialog is about: {kind, name, after}, the question that is asked, and its answer

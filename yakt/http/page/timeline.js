@@ -69,6 +69,7 @@ export function drawTimeline() {
   if (!status) return;
   const all = stops();
   byId("time").classList.toggle("no-log", !hasLog(state));
+  byId("time").classList.toggle("failed", state.pastError !== "");
   slider.max = Math.max(0, all.length - 1);
   slider.disabled = !all.length;
   if (pastWanted === null) slider.value = slider.max;
@@ -154,6 +155,7 @@ byId("period").addEventListener("change", ({ target }) => {
   centreMs = null;
   reload();
 });
+byId("unfold").addEventListener("click", ({ target }) => target.setAttribute("aria-expanded", !byId("time").classList.toggle("folded")));
 byId("now").addEventListener("click", () => {
   travel(null);
   slider.focus();

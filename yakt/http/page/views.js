@@ -1,9 +1,14 @@
 // Turns the state into descriptions of elements. Pure.
 
+import { causes, isLagging } from "./causes.js";
 import { h, icon } from "./dom.js";
-import { PROBLEMS, TILES } from "./lists.js";
+import { TILES } from "./lists.js";
 import { link, momentLink, pager, partitionTable, sign, tile, topicCondition } from "./parts.js";
-import { brokerStatus, duration, isSilent, many, moment, number, present, replacement, sentence, silence, verdict } from "./words.js";
+import { brokerStatus, duration, fault, isSilent, many, moment, number, present, replacement, sentence, silence, verdict } from "./words.js";
+
+const BROKERS_MAX = 6; // that the problems describe; the others are only named
+const LINKS_MAX = 30;
+const ROWS_MAX = 12;
 
 /** Who serves the page, and for a node that only reads, where its records come from. */
 export function servedView({ status, isLost }) {
@@ -20,35 +25,49 @@ export function pastView(state) {
 }
 
 export function verdictView(state) {
-  const { level, title, more } = verdict(state);
+  const { level, title, more, about } = verdict(state);
   const { summary } = state;
+  const aside = (count, word) => count > 0 && `${number(count)} ${word}`;
+  const figure = (name, value, kind, ...asides) => h("div", { key: name, class: kind }, h("dt", {}, name), h("dd", {}, number(value)), asides.length > 0 && h("dd", { class: "aside" }, asides.filter(Boolean).join(", ")));
   const figures = summary && [
-    ["Brokers", number(summary.brokers), summary.fenced ? `${number(summary.fenced)} fenced` : ""],
-    ["Topics", number(summary.topics), ""],
-    ["Partitions", number(summary.partitions), summary.reassigning ? `${number(summary.reassigning)} moving` : ""],
-    ["Without a leader", number(summary.leaderless), ""],
-    ["Below minimum", number(summary.below_min_isr), ""],
-    ["Short of replicas", number(summary.under_replicated), ""],
-    ...(state.status?.read_only ? [] : [["Commits / s", state.past === null ? number(state.commitsPerSecond === null ? null : Math.round(state.commitsPerSecond)) : "–", ""]]),
-    ["Offset", number(summary.offset), ""],
+    figure("Brokers", summary.brokers, null, aside(summary.fenced, "fenced"), aside(state.tiles?.filter(isLagging).length, "lagging")),
+    figure("Topics", summary.topics),
+    figure("Partitions", summary.partitions, null, aside(summary.reassigning, "moving")),
+    figure("Without a leader", summary.leaderless),
+    figure("Below minimum", summary.below_min_isr),
+    figure("Short of replicas", summary.under_replicated),
+    !state.status?.read_only && figure("Commits / s", state.past === null && state.commitsPerSecond !== null ? Math.round(state.commitsPerSecond) : null, "less"),
+    figure("Offset", summary.offset, "less"),
   ];
   return {
     level,
+    title,
     nodes: [
-      h("div", {}, h("h1", {}, icon(level, level), h("span", {}, title)), h("p", { class: "more" }, more)),
-      figures && h("dl", { class: "figures" }, figures.map(([name, value, aside]) => h("div", { key: name }, h("dt", {}, name), h("dd", {}, value, aside && h("small", {}, ` ${aside}`))))),
+      h("div", {}, h("h1", {}, icon(level, level), h("span", {}, title, about && partitionLinks(state, about))), h("p", { class: "more" }, about && firstCause(state), more)),
+      figures && h("dl", { class: "figures" }, figures),
     ],
   };
+}
+
+/** The partitions that the headline counts: both of two, or the first of more. */
+function partitionLinks({ problems }, [kind, count]) {
+  const rows = problems[kind]?.rows.slice(0, count === 2 ? 2 : 1) ?? [];
+  return rows.length > 0 && h("span", { class: "which" }, rows.map((row, place) => [place ? ", " : ": ", link("partition", `${row.topic}:${row.partition}`)]), count > rows.length && ` and ${number(count - rows.length)} more`);
+}
+
+function firstCause(state) {
+  const [first] = causes(state).brokers;
+  return first?.partitions.length > 0 && h("strong", {}, brokerIs(first, state.past === null && state.status.role !== "reader" ? "is" : "was"), ". ");
 }
 
 // --- problems
 
 export function problemsView(state) {
-  const { summary, problems, quorum, status } = state;
+  const { summary, quorum, status } = state;
   if (!summary || !status) return h("p", { class: "empty" }, "Loading…");
   const isNow = state.past === null;
   const list = [];
-  const say = (key, level, first, second) => list.push(h("li", { key }, icon(level, level), h("div", {}, h("p", {}, first), second && h("p", {}, second))));
+  const say = (key, level, first, second, third) => list.push(h("li", { key }, icon(level, level), h("div", {}, h("p", {}, first), second && h("p", {}, second), third)));
   const why = h("a", { href: "#write" }, "Explain");
   if (isNow && state.isLost) say("lost", "bad", `${status.read_only ? "YAKt" : `Node ${status.node}`} does not answer this page`, "What follows is the last known state.");
   else if (status.read_only) for (const reason of isNow ? (state.health?.reasons ?? []) : []) say(reason, "warn", sentence(reason));
@@ -59,26 +78,29 @@ export function problemsView(state) {
     for (const row of quorum.rows)
       if (isSilent(row))
         say(`voter-${row.id}`, "warn", `Node ${row.id} is silent`, [row.last_fetch_ms === null ? "It has not fetched since this leader was elected. " : `It last fetched ${duration(row.last_fetch_ms)} ago. `, silence(state).replace(/^[^.]*\. /, ""), !status.read_only && [" ", replacement(row, quorum.rows), h("code", {}, `QUORUM REPLACE id=${row.id}`)]]);
-  const fenced = problems.fenced?.rows ?? [];
-  const more = Math.max(0, summary.fenced - fenced.length);
-  if (fenced.length > 3)
-    say("fenced", "warn", `${many(summary.fenced, "broker")} are fenced`, [
-      fenced.map((row, place) => [place ? ", " : "", link("broker", row.id)]),
-      more > 0 && ` and ${number(more)} more: the list of brokers, with "Fenced only", has all of them`,
-    ]);
-  for (const row of fenced.length > 3 ? [] : fenced)
-    say(`broker-${row.id}`, "warn", [link("broker", row.id, `Broker ${row.id}`), " is fenced"], row.replicas ? `It holds ${many(row.replicas, "replica")}, ${number(row.out_of_sync)} of them out of sync.` : "It holds no replicas.");
-  const partitions = new Map();
-  for (const reply of [problems.leaderless, problems.below, problems.under]) for (const row of reply?.rows ?? []) partitions.set(`${row.topic}:${row.partition}`, partitions.get(`${row.topic}:${row.partition}`) ?? { ...row, isBelow: reply === problems.below });
-  const rows = [...partitions.values()].slice(0, PROBLEMS);
-  if (!list.length && !rows.length)
+  const { brokers, others } = causes(state);
+  for (const row of brokers.slice(0, BROKERS_MAX)) say(`broker-${row.id}`, row.harm ? "bad" : "warn", brokerIs(row, "is"), holdings(row), foldedPartitions(row));
+  const rest = brokers.slice(BROKERS_MAX);
+  if (rest.length)
+    say("brokers", "warn", `And ${many(rest.length, "more broker")}`, [rest.slice(0, LINKS_MAX).map((row, place) => [place ? ", " : "", link("broker", row.id), ` (${fault(row)})`]), rest.length > LINKS_MAX && ", … The tiles under “Brokers” show the others."]);
+  if (!list.length && !others.length)
     return h("p", { class: "empty" }, sign("ok", isNow ? "Nothing is wrong as far as this node can see." : "Nothing was wrong with the metadata."));
-  const total = summary.leaderless + summary.under_replicated;
-  const found = [
-    h("ul", { class: "problem-list", key: "list" }, list),
-    rows.length > 0 && partitionTable(rows, "problems", total > rows.length ? `The first ${rows.length} of the partitions with problems; the list of topics, with "With problems only", leads to all of them.` : "Partitions with problems"),
-  ];
-  return summary.leaderless ? found.reverse() : found; // partitions without a leader come first
+  return [h("ul", { class: "problem-list", key: "list" }, list), others.length > 0 && partitionTable(others.slice(0, ROWS_MAX), "others", "Partitions with problems that no broker explains")];
+}
+
+const brokerIs = (row, is) => [link("broker", row.id, `Broker ${row.id}`), ` ${is} ${fault(row)}`];
+
+function holdings({ replicas, out_of_sync: behind, partitions }) {
+  if (replicas === undefined) return "Partitions have replicas there.";
+  if (!replicas) return "It holds no replicas.";
+  const isLast = partitions.some((row) => row.leader === -1);
+  return [behind > 0 && `${number(behind)} of its ${many(replicas, "replica")} ${behind === 1 ? "is" : "are"} out of sync. `, isLast ? "It holds replicas of partitions without a leader." : !behind && `It holds ${many(replicas, "replica")}.`];
+}
+
+function foldedPartitions({ id, partitions }) {
+  const rows = partitions.slice(0, ROWS_MAX);
+  return rows.length > 0 && h("details", {}, h("summary", {}, "Its partitions with problems"),
+    partitionTable(rows, "partitions", ["The worst first. ", link("broker", id, `All partitions of broker ${id}`)]));
 }
 
 // --- quorum
@@ -164,9 +186,10 @@ function tilesView({ tiles, summary, brokers }) {
   return h("div", { class: "racks", key: "tiles" },
     names.map((rack) => {
       const rows = racks.get(rack);
-      const away = rows.filter((row) => brokerStatus(row)[0] !== "ok").length;
+      const words = rows.map((row) => brokerStatus(row)[1]);
+      const counts = [...new Set(words)].sort().map((word) => `${number(words.filter((one) => one === word).length)} ${word}`);
       return h("section", { class: "rack", key: `rack ${rack}`, "aria-label": rack === null ? "Brokers without a rack" : `Rack ${rack}` },
-        h("h3", {}, rack ? link("rack", rack) : h("span", {}, "No rack"), h("small", {}, away ? `${number(away)} of ${number(rows.length)} not alive` : `${number(rows.length)} alive`)),
+        h("h3", {}, rack ? link("rack", rack) : h("span", {}, "No rack"), h("small", {}, counts.join(", "))),
         h("p", {}, rows.map(tile)));
     }),
     summary.brokers > TILES && h("p", { class: "empty" }, `The first ${number(TILES)} of ${number(summary.brokers)} brokers.`));

@@ -1,5 +1,7 @@
 // Describes the state of `state.js` in words. Pure.
 
+import { isLagging } from "./causes.js";
+
 const whole = new Intl.NumberFormat("en-GB");
 export const number = (value) => (value === null || value === undefined ? "–" : whole.format(value));
 export const many = (count, one, more = `${one}s`) => `${number(count)} ${count === 1 ? one : more}`;
@@ -23,7 +25,7 @@ export const localTime = (ms) => new Date(ms - new Date(ms).getTimezoneOffset() 
 /** What the newest state is called. Files have no "now". */
 export const present = ({ status }) => (status?.role === "reader" ? "the end of the log" : "now");
 
-/** The state as a title and a sentence with details. `level` is ok, warn, bad or wait. */
+/** The state as a title and a sentence with details. `level` is ok, warn, bad or wait. `about` says which partitions a title counts, and how many. */
 export function verdict(state) {
   const { status, summary, past } = state;
   if (state.refusal) return { level: "bad", title: "You have no permission to see this cluster", more: `${state.refusal}.` };
@@ -69,13 +71,13 @@ export const sentence = (text) => `${text[0].toUpperCase()}${text.slice(1)}.`;
 
 function verdictOf(summary, context, is) {
   const [can, are, has] = is === "is" ? ["can", "are", "has"] : ["could", "were", "had"];
-  const them = summary.leaderless === 1 ? "it" : "them";
+  const these = (count) => (count === 1 ? "this partition" : "these partitions");
   if (summary.leaderless > 0)
-    return { level: "bad", title: `${many(summary.leaderless, "partition")} without a leader`, more: `Clients ${can} neither write to ${them} nor read from ${them}. ${context}` };
+    return { level: "bad", about: ["leaderless", summary.leaderless], title: `${many(summary.leaderless, "partition")} without a leader`, more: `Clients ${can} neither write to nor read from ${these(summary.leaderless)}. ${context}` };
   if (summary.below_min_isr > 0)
-    return { level: "bad", title: `${many(summary.below_min_isr, "partition")} below the minimum of replicas`, more: `Fewer replicas than min.insync.replicas ${are} in sync, so writes with acks=all ${are} refused. ${context}` };
+    return { level: "bad", about: ["below", summary.below_min_isr], title: `${many(summary.below_min_isr, "partition")} below the minimum of replicas`, more: `Fewer replicas than min.insync.replicas ${are} in sync, so writes with acks=all ${are} refused. ${context}` };
   if (summary.under_replicated > 0)
-    return { level: "warn", title: `${many(summary.under_replicated, "partition")} short of replicas`, more: `Clients ${can} use ${summary.under_replicated === 1 ? "it" : "them all"}, but fewer replicas than wanted ${are} in sync. ${context}` };
+    return { level: "warn", about: ["under", summary.under_replicated], title: `${many(summary.under_replicated, "partition")} short of replicas`, more: `Clients ${can} use ${these(summary.under_replicated)}, but fewer replicas than wanted ${are} in sync. ${context}` };
   if (summary.fenced > 0)
     return { level: "warn", title: `${many(summary.fenced, "broker")} fenced`, more: `Every partition ${has} a leader and all its replicas in sync. ${context}` };
   const title = `All ${is} well`;
@@ -124,4 +126,7 @@ export function condition(row) {
 }
 
 const STATUSES = { ALIVE: ["ok", "alive"], FENCED: ["warn", "fenced"], SHUTTING_DOWN: ["move", "shutting down"], CLOSED: ["off", "unregistered"] };
-export const brokerStatus = (row) => STATUSES[row.status] ?? ["off", String(row.status).toLowerCase()];
+export const brokerStatus = (row) => (isLagging(row) ? ["warn", "lagging"] : (STATUSES[row.status] ?? ["off", String(row.status).toLowerCase()]));
+
+/** What is wrong with a broker that explains problems, after "is". */
+export const fault = (row) => ({ CLOSED: "not registered", UNKNOWN: "out of sync" })[row.status] ?? brokerStatus(row)[1];
