@@ -175,6 +175,17 @@ def test_a_heartbeat_without_permission_kept_a_dead_broker_alive(monkeypatch: py
     assert asking.results == [refusal]
 
 
+def test_a_heartbeat_that_was_only_checked_kept_a_dead_broker_alive() -> None:
+    cluster = Cluster()
+    leader = cluster.elect()
+    register(cluster, leader, 1)
+    for _ in range(3):
+        asking = leader.write("BROKER HEARTBEAT 1 check=true")
+        cluster.run(0.8)
+        assert "check=true" in asking.text
+    assert fenced(leader) == {1: True}
+
+
 def test_a_write_does_not_wait_for_a_crowd_of_commands_of_another_kind(monkeypatch: pytest.MonkeyPatch) -> None:
     cluster = Cluster()
     leader = cluster.elect()

@@ -470,8 +470,9 @@ class Driver:
         now, check = self.environment.now(), group.check
         admitted = [(one, beat) for one, beat in beats if check is None or check(one) is None]
         if len(admitted) < len(group.requests) or not all(active.may_pass(one, now) for one in group.requests):
-            for _, beat in admitted:
-                active.note_arrival(beat, now)
+            for one, beat in admitted:
+                if not one.options.check:
+                    active.note_arrival(beat, now)
             return False
         group.results += [active.let_pass(one, now) for one in group.requests]
         group.ends += [0] * len(group.requests)
