@@ -12,10 +12,12 @@ from tests.kafka.harness import running_quorum
 from tests.logs import capture_logs
 from tests.node.client import Client, make_client
 from tests.node.cluster import Cluster, parse
+from tests.support.passes import longest_pass
 from yakt.errors import RefusedError
 from yakt.ids import Instant, NodeId
 from yakt.metadata.answers import Answer, Result
 from yakt.metadata.request import Request
+from yakt.node import reads
 from yakt.node.interface import WatchEvent
 from yakt.node.snapshots import PROMISED_MAX
 from yakt.storage.store import LogLimits
@@ -260,6 +262,31 @@ async def test_fetch_waits_for_a_change(client: Client, nursery: trio.Nursery) -
     await trio.testing.wait_all_tasks_blocked()
     assert len(replies) == 1
     assert "entity=client-metrics/b" in replies[0]
+
+
+@pytest.mark.parametrize("woken_by", ["its confirmation", "a change", "the end of its wait"])
+async def test_waiting_fetches_were_all_answered_in_one_pass(client, autojump_clock, monkeypatch, woken_by) -> None:
+    """So long a pass makes the voters take their leader for dead."""
+    await client.ask("CONFIG SET client-metrics/a metrics=1")
+    since, answer = client.service.applied_end_offset - (woken_by == "its confirmation"), reads.answer
+
+    def slowly(*arguments):
+        autojump_clock.jump(0.01)
+        return answer(*arguments)
+
+    async def fetch() -> None:
+        found = await client.ask(f"FETCH since={since} wait=4000")
+        assert bool(found.rows) == (woken_by != "the end of its wait")
+
+    async with longest_pass() as passes, trio.open_nursery() as nursery:
+        for _ in range(200):
+            nursery.start_soon(fetch)
+        if woken_by != "its confirmation":
+            await trio.sleep(1)
+        monkeypatch.setattr(reads, "answer", slowly)
+        if woken_by == "a change":
+            await client.ask("CONFIG SET client-metrics/b metrics=1")
+    assert passes.seconds < 0.05
 
 
 async def test_fetch_returns_without_rows_when_its_wait_is_over(client: Client) -> None:

@@ -9,7 +9,7 @@ import attrs
 import msgspec
 import trio
 
-from yakt.budget import Backlog
+from yakt import budget
 from yakt.errors import RefusedError
 from yakt.ids import NodeId, Offset
 from yakt.image.access import AccessRules, Viewer, login_of, login_refusal
@@ -106,7 +106,7 @@ class ReadService:
         """See `MetadataService.refused_logins`."""
         return self._passwords.refused
 
-    def backlogs(self) -> Sequence[Backlog]:
+    def backlogs(self) -> Sequence[budget.Backlog]:
         """See `MetadataService.backlogs`."""
         return self.view.backlogs()
 
@@ -211,7 +211,10 @@ class ReadService:
             result = await self.submit(Request(heartbeat, request.origin, options))
             if not isinstance(result, Answer):
                 return result
+        work = budget.BULK if fetch.broker is None else budget.FETCHES
         await self.view.confirm(request.options)
+        until = trio.current_time() + fetch.wait_ms / 1000
+        await budget.wait(work)
         since = None if fetch.since is None else self.view.history.locate(fetch.since)
         fetch = msgspec.structs.replace(fetch, since=since)
         if since is not None and since < self.submissions.oldest_in_memory:
@@ -219,16 +222,16 @@ class ReadService:
             if found.rows or fetch.wait_ms == 0:
                 return found
             fetch = msgspec.structs.replace(fetch, since=found.pairs["next"])
-        with trio.move_on_after(fetch.wait_ms / 1000):
-            while (refusal := self.submissions.admit(request)) is None:
-                found = answer(self.image, fetch, viewer)
-                if found.rows or fetch.wait_ms == 0:
-                    return found
-                if "snapshot" not in found.pairs:  # changes that are hidden are not looked through again
-                    fetch = msgspec.structs.replace(fetch, since=found.pairs["next"])
+        while (refusal := self.submissions.admit(request)) is None:
+            found = answer(self.image, fetch, viewer)
+            if found.rows or trio.current_time() >= until:
+                return found
+            if "snapshot" not in found.pairs:  # changes that are hidden are not looked through again
+                fetch = msgspec.structs.replace(fetch, since=found.pairs["next"])
+            with trio.move_on_at(until):
                 await self._hub.wait_applied()
-            return refusal
-        return answer(self.image, fetch, viewer)
+            await budget.wait(work)
+        return refusal
 
 
 @attrs.define(eq=False)
