@@ -147,6 +147,16 @@ async def test_a_whole_past_state_is_refused_while_memory_is_short(client, monke
     assert (await client.ask(f"SUMMARY at={offset}")).pairs["partitions"] == 1000
 
 
+async def test_a_watch_that_ended_for_lack_of_memory_was_told_that_it_was_too_slow(client, monkeypatch, tmp_path):
+    monkeypatch.setattr(history, "ROOM_RECORDS", 300)
+    offset = await fill(client, 2)
+    machine(tmp_path, monkeypatch, {"proc/meminfo": "MemTotal: 1048576 kB\nMemAvailable: 51200 kB\n"})
+    client.service.image.recent_changes.start_offset = client.service.applied_end_offset
+    with pytest.raises(RefusedError, match="too little memory") as refused:
+        await anext(client.service.watch(offset - 1, None, None))
+    assert refused.value.code == "LOST"
+
+
 @pytest.mark.parametrize(("cache_mib", "has_room"), [(0, False), (500, True)])
 @pytest.mark.parametrize(
     ("line", "group", "limit", "use", "cache"),

@@ -109,7 +109,8 @@ class LogWatcher:
                             self.next_offset = end_offset
                 except RefusedError as refusal:
                     details = {"since": self.next_offset}
-                    raise RefusedError("LOST", "this watch fell too far behind", details=details) from refusal
+                    why = refusal.message if refusal.code == "OVERLOADED" else "this watch fell too far behind"
+                    raise RefusedError("LOST", why, details=details) from refusal
             elif changes := recent.since(self.next_offset, SLICE_CHANGES):
                 for change in changes:
                     if (event := await self._select(change)) is not None:
