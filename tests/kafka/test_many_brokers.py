@@ -9,7 +9,7 @@ import trio.testing
 
 from tests.kafka.harness import Client, KafkaServer
 from tests.node.cluster import parse
-from tests.support.passes import longest_pass
+from tests.support.passes import crowd_of_lists, longest_pass
 from yakt import budget
 from yakt.ids import Offset
 from yakt.kafka import apis, codec
@@ -17,6 +17,7 @@ from yakt.kafka import fetch as translation
 from yakt.kafka.messages import brokers, connections, fetch
 from yakt.metadata.answers import Answer
 from yakt.node import observers, places, shared_responses
+from yakt.wire.frame import encode_frame
 
 SIZE = 77_777
 
@@ -167,6 +168,23 @@ async def test_a_heartbeat_does_not_wait_for_a_crowd_of_requests(server: KafkaSe
         assert trio.current_time() - began < 0.25
         assert {one.work for one in budget.backlogs() if one.waiting} == {"requests"}
     assert passes.seconds < 0.05
+
+
+@pytest.mark.parametrize(
+    ("client_id", "piece", "lines"), [("c", 10, 0), ("c" * 32_000, 4000, 1)], ids=["small", "large"]
+)
+async def test_each_piece_of_a_request_stood_behind_all_lists(server, autojump_clock, client_id, piece, lines) -> None:
+    """A small request never stands in their line, and a large one once."""
+    await register(server, 11)
+    broker = await server.connect(is_lockstep=True)
+    request = brokers.BrokerHeartbeatRequest(11, server.service.image.brokers.get(11).epoch, 1 << 40)
+    frame = b"".join(encode_frame([codec.encode_request(apis.BROKER_HEARTBEAT, 1, 1, client_id, request)]))
+    async with crowd_of_lists(autojump_clock):
+        began = trio.current_time()
+        for start in range(0, len(frame), piece):
+            await broker.stream.send_all(frame[start : start + piece])
+        await broker.receive()
+        assert trio.current_time() - began < 2 + 10 * lines
 
 
 async def test_a_broker_that_does_not_read_holds_up_no_other(

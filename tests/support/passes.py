@@ -4,6 +4,8 @@ from contextlib import asynccontextmanager
 
 import trio
 
+from yakt import budget
+
 
 class LongestPass(trio.abc.Instrument):
     def __init__(self) -> None:
@@ -29,3 +31,20 @@ async def longest_pass():
         await trio.lowlevel.checkpoint()
     finally:
         trio.lowlevel.remove_instrument(passes)
+
+
+@asynccontextmanager
+async def crowd_of_lists(clock):
+    """During the block, whoever stands in the budget's line for bulk waits for seconds on this virtual clock."""
+
+    async def make_lists() -> None:
+        while True:
+            await budget.wait(budget.BULK)
+            clock.jump(0.02)
+
+    async with trio.open_nursery() as nursery:
+        for _ in range(400):
+            nursery.start_soon(make_lists)
+        await trio.sleep(0.5)
+        yield
+        nursery.cancel_scope.cancel()

@@ -294,8 +294,8 @@ class _Connection:
                         await self._stream.receive_some(RECEIVE_SIZE)
                     raise RefusedError("UNAUTHENTICATED", self._login.failure)
             self._use_memory(frames.pending)
-            if not requests:  # a piece of a large one
-                await budget.wait(budget.BULK)
+            if not requests:  # Only a piece of one has come. It stands in line when it is whole.
+                await budget.wait(budget.BULK, is_begun=True)
             idle_timeout = self._apply_login()
             if not frames.pending:
                 deadline = trio.current_time() + idle_timeout
