@@ -45,7 +45,7 @@ class RecordTimes:
             known = self._known.get(offset)
             if known is None:
                 known = self._look_up(offset, image)
-                await budget.wait(budget.BULK)
+                await budget.wait(budget.BULK, is_begun=True)  # for a reply that has had its turn, as that to a write
             found.append(known)
         return found
 
@@ -66,7 +66,7 @@ class RecordTimes:
 
     async def first_at(self, time_ms: int, end_offset: int) -> int:
         """See `first_at` of this module."""
-        await budget.wait(budget.BULK)
+        await budget.wait(budget.REQUESTS)
         return first_at(self._store, time_ms, end_offset)
 
 

@@ -20,7 +20,6 @@ AGE_MAX_MS = 600_000
 CHANGES_MAX = 10_000
 """The changes in one answer. The next request goes on from its `offset`."""
 
-
 _SECONDS_SINCE_2001 = 1_000_000_000
 _DECIMAL = re.compile(r"[0-9]+(\.[0-9]*)?")
 
@@ -44,11 +43,13 @@ async def fetch(request: ApiRequest, fields: Fields, *, view: bool, heartbeat: b
         broker_id = None
     since = position or 0
     answer = await request.run(FetchChanges(since, limit=CHANGES_MAX, broker=broker_id, view=view))
+    # A broker sends its next heartbeat only after this reply, which therefore does not wait for lists.
+    state_work = budget.CATCHING_UP if heartbeat else budget.BULK
     if answer.pairs.get("snapshot"):
-        return await _state_reply(request, answer, answer.pairs.get("reason"))
+        return await _state_reply(request, answer, answer.pairs.get("reason"), state_work)
     if answer.rows and await _is_too_old(request, since, given_ms):
-        return await _state_reply(request, await request.run_related(FetchChanges(None, view=view)), "old")
-    return await _changes_reply(request, answer)
+        return await _state_reply(request, await request.run_related(FetchChanges(None, view=view)), "old", state_work)
+    return await _changes_reply(request, answer, budget.FETCHES if heartbeat else budget.BULK)
 
 
 async def _read_position(request: ApiRequest, fields: Fields) -> tuple[int | None, int | None]:
@@ -94,16 +95,16 @@ async def _is_too_old(request: ApiRequest, since: int, given_ms: int | None) -> 
     return is_old(integer_of((await request.run_for_node(ShowQuorum())).pairs, "time"), given_ms)
 
 
-async def _state_reply(request: ApiRequest, answer: Answer, reason: object) -> RouteReply:
+async def _state_reply(request: ApiRequest, answer: Answer, reason: object, work: budget.Work) -> RouteReply:
     body: dict[str, object] = {"kind": "snapshot", "offset": answer.pairs["next"]}
     if reason is not None:
         body["reason"] = reason
-    upserted, _ = await _by_record(request, answer)
+    upserted, _ = await _by_record(request, answer, work)
     return RouteReply({**body, "state": upserted})
 
 
-async def _changes_reply(request: ApiRequest, answer: Answer) -> RouteReply:
-    upserted, deleted = await _by_record(request, answer)
+async def _changes_reply(request: ApiRequest, answer: Answer, work: budget.Work) -> RouteReply:
+    upserted, deleted = await _by_record(request, answer, work)
     body: dict[str, object] = {"kind": "diff", "offset": answer.pairs["next"]}
     if answer.pairs["next"] != answer.pairs["high_watermark"]:
         body["more"] = True
@@ -111,7 +112,7 @@ async def _changes_reply(request: ApiRequest, answer: Answer) -> RouteReply:
 
 
 async def _by_record(
-    request: ApiRequest, answer: Answer
+    request: ApiRequest, answer: Answer, work: budget.Work
 ) -> tuple[dict[str, list[Envelope]], dict[str, list[Envelope]]]:
     """The envelopes of what exists and of what was deleted, each by the name of the record."""
     upserted: dict[str, list[Envelope]] = defaultdict(list)
@@ -119,7 +120,7 @@ async def _by_record(
     times = await read_times(request, answer.rows)
     uuids = await uuids_in(request, answer.rows)
     for row, time_ms in zip(answer.rows, times, strict=True):
-        await budget.wait(budget.BULK)
+        await budget.wait(work)
         record = RECORD_OF[row.kind]
         is_deleted = bool(row.pairs.get("deleted"))
         fields = (key_of if is_deleted else fields_of)(row.kind, row.pairs, uuids)

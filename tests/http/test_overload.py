@@ -1,0 +1,63 @@
+"""The HTTP listener in this process, on a virtual clock, while a crowd asks for lists."""
+
+import json
+
+import pytest
+import trio
+
+from tests.node.client import make_client
+from tests.node.cluster import Cluster
+from tests.support.passes import crowd_of_lists
+from yakt.http.listener import serve
+from yakt.node.interface import Traffic
+
+
+@pytest.fixture
+async def client(nursery, autojump_clock):
+    [node] = Cluster(size=1, trio_clock=True).up()
+    return make_client(node, nursery)
+
+
+@pytest.fixture
+def traffic():
+    return Traffic()
+
+
+@pytest.fixture
+async def send(nursery, client, traffic):
+    """Sends a request over a new connection, and returns that."""
+    listeners = await trio.open_tcp_listeners(0, host="127.0.0.1")
+    nursery.start_soon(serve, client.service, listeners, None, frozenset(), {"http": traffic}, trio.Event())
+
+    async def send(method, path, body=""):
+        stream = await trio.open_tcp_stream(*listeners[0].socket.getsockname())
+        head = f"Host: 127.0.0.1\r\nConnection: close\r\nContent-Type: application/json\r\nContent-Length: {len(body)}"
+        await stream.send_all(f"{method} {path} HTTP/1.1\r\n{head}\r\n\r\n{body}".encode())
+        return stream
+
+    return send
+
+
+async def body_of(stream):
+    async with stream:
+        return json.loads(b"".join([data async for data in stream]).partition(b"\r\n\r\n")[2])
+
+
+@pytest.mark.parametrize("kind", ["snapshot", "diff"])
+async def test_a_broker_waited_behind_all_lists_before_it_could_send_its_next_heartbeat(
+    client, send, autojump_clock, kind
+):
+    await client.ask("BROKER REGISTER 1 host=h port=1 alive=true")
+    fields = {"brokerId": 1, "offset": 1 if kind == "diff" else 10**6}
+    async with crowd_of_lists(autojump_clock):
+        began = trio.current_time()
+        assert (await body_of(await send("POST", "/v1/metadata/broker", json.dumps(fields))))["kind"] == kind
+        assert trio.current_time() - began < 2
+
+
+async def test_a_write_timed_out_behind_lists_after_it_was_committed(send, autojump_clock):
+    async with crowd_of_lists(autojump_clock):
+        began = trio.current_time()
+        reply = await body_of(await send("POST", "/v1/brokers", '{"brokerId": 1, "brokerHost": "h", "brokerPort": 1}'))
+        assert "code" not in reply
+        assert trio.current_time() - began < 2
