@@ -43,6 +43,16 @@ async def body_of(stream):
         return json.loads(b"".join([data async for data in stream]).partition(b"\r\n\r\n")[2])
 
 
+async def test_lists_were_made_for_clients_that_had_given_up(client, send, traffic, autojump_clock, monkeypatch):
+    submitted, submit = [], client.service.submit_all
+    monkeypatch.setattr(client.service, "submit_all", lambda requests: submitted.extend(requests) or submit(requests))
+    async with crowd_of_lists(autojump_clock):
+        await (await send("GET", "/v1/topics")).aclose()
+        await trio.sleep(2)
+        await body_of(await send("GET", "/v1/brokers"))
+    assert {type(one.command).__name__ for one in submitted} == {"ListBrokers"}
+
+
 @pytest.mark.parametrize("kind", ["snapshot", "diff"])
 async def test_a_broker_waited_behind_all_lists_before_it_could_send_its_next_heartbeat(
     client, send, autojump_clock, kind

@@ -34,6 +34,8 @@ NEEDS_HTTPS = (
 )
 GRACE_S = 2.0
 """The time that requests under way still have when the node stops."""
+_HAS_HUNG_UP = "yakt.has_hung_up"
+"""In the state of a connection: a function that tells whether its client has closed it."""
 
 
 @attrs.frozen(kw_only=True)
@@ -110,7 +112,9 @@ class _Server:
                 await trio.sleep_forever()
             return message
 
-        await budget.wait(work)
+        waited_s = await budget.wait(work)
+        if waited_s >= budget.LATE_S and scope.get("method") == "GET" and scope["state"][_HAS_HUNG_UP]():
+            return
         try:
             await self._application(scope, watched_receive, watched_send)
         except Exception:  # Hypercorn would end the response without a word in the log
@@ -216,6 +220,7 @@ class _HttpConnection(TCPServer):
         self._stall = stall
         self._has_tls = isinstance(stream, TlsStream)
         self._is_read_to_end = False
+        state[_HAS_HUNG_UP] = lambda: self._is_read_to_end
         self.kafka_host: str | None = None
         """The client's host, if it speaks Kafka's protocol."""
 
