@@ -71,3 +71,12 @@ async def test_a_write_timed_out_behind_lists_after_it_was_committed(send, autoj
         reply = await body_of(await send("POST", "/v1/brokers", '{"brokerId": 1, "brokerHost": "h", "brokerPort": 1}'))
         assert "code" not in reply
         assert trio.current_time() - began < 2
+
+
+async def test_a_committed_write_whose_reply_could_not_be_made_was_called_not_applied(client, send, monkeypatch):
+    monkeypatch.setattr("yakt.node.reads.SLOW_MAX", 0)
+    reply = await body_of(await send("POST", "/v1/brokers", '{"brokerId": 1, "brokerHost": "h", "brokerPort": 1}'))
+    assert client.service.image.brokers.get(1) is not None
+    assert (reply["code"], reply["applied"]) == ("OVERLOADED", "maybe")
+    reply = await body_of(await send("GET", "/v1/brokers"))
+    assert (reply["code"], reply["applied"]) == ("OVERLOADED", "no")

@@ -13,6 +13,7 @@ from yakt.line.declarations import COMMANDS
 from yakt.line.registry import CommandSpec
 from yakt.metadata.answers import Answer, Value
 from yakt.metadata.commands import Command
+from yakt.metadata.properties import PROPERTIES
 from yakt.metadata.queries import AdminCommand, CheckPermissions, ListFeatures, Query
 from yakt.metadata.request import THIS_NODE, Options, Origin, Request
 from yakt.node.interface import MetadataService
@@ -46,6 +47,7 @@ class ApiRequest:
     parameters: dict[str, str]
     route_parameters: dict[str, str] = attrs.Factory(dict)
     """The parameters that `take_parameter` removed from `parameters`."""
+    _has_written: bool = attrs.field(init=False, default=False)
 
     def take_parameter(self, name: str) -> str | None:
         """Remove a parameter that the route itself defines. None if it is missing or empty."""
@@ -130,8 +132,18 @@ class ApiRequest:
                 raise _by_field_name(command, refusal) from None
         (result,) = await self.service.submit_all((Request(command, origin, options),))
         if isinstance(result, RefusedError):
-            raise result
+            raise _after_write(result) if self._has_written and result.retry else result
+        self._has_written |= PROPERTIES[type(command)].way == "write" and not options.check
         return result
+
+
+def _after_write(refusal: RefusedError) -> RefusedError:
+    """The same refusal for a request that has written something before, and so must not be told that it has not."""
+    message = f"a write of this request was applied, but what had to follow it failed: {refusal.message}"
+    hint = "check first what was applied"
+    return RefusedError(
+        refusal.code, message, kafka=refusal.kafka, hint=hint, retry=True, maybe=True, details=refusal.details
+    )
 
 
 def _by_field_name(command: msgspec.Struct, refusal: BadValueError) -> RefusedError:
