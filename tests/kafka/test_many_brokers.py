@@ -187,6 +187,18 @@ async def test_each_piece_of_a_request_stood_behind_all_lists(server, autojump_c
         assert trio.current_time() - began < 2 + 10 * lines
 
 
+async def test_a_former_leader_said_for_minutes_that_brokers_wait_for_a_place(server, monkeypatch, autojump_clock):
+    """They go to the next leader, and leave their connections open."""
+    await fill(server)
+    monkeypatch.setattr(places, "PLACES", 1)
+    for broker in (1, 2, 3):
+        await fetch_into([], await server.connect(), broker, 0)
+    assert server.node.observers.places.waiting[0]
+    server.node.driver.on_leader_change()
+    await trio.sleep(2)
+    assert server.node.observers.places.waiting == (0, 0)
+
+
 async def test_a_broker_that_does_not_read_holds_up_no_other(
     server: KafkaServer, autojump_clock: trio.testing.MockClock
 ) -> None:

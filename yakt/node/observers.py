@@ -76,6 +76,7 @@ class Observers:
             nursery.start_soon(self._drop_unused)
             while True:
                 await leadership.wait_change()
+                self.places.clear()  # Brokers go to the next leader, and may leave their connections open.
                 self._release_all()
 
     async def fetch(self, observer: "LogObserver", request: FetchRequest) -> SharedResult[FetchResponse]:

@@ -50,6 +50,13 @@ class Places:
         if self._used_at.pop(observer, None) is not None:
             self._fill()
 
+    def clear(self) -> None:
+        """Nobody has a place or waits for one any more."""
+        for _, placed in self._line.values():
+            placed.set()
+        self._line.clear()
+        self._used_at.clear()
+
     def _fill(self) -> None:
         now, used_at = trio.current_time(), self._used_at
         while self._line:
