@@ -3,6 +3,7 @@
 import os
 import resource
 import shutil
+import socket
 import subprocess
 from collections.abc import Iterator
 from contextlib import contextmanager
@@ -14,6 +15,7 @@ from confluent_kafka.admin import AdminClient, NewTopic
 from tests.lab.broker.records import encoded
 from tests.lab.broker.wire import WAIT_S, Wire
 from yakt.cli import main
+from yakt.lab.dev.configs import dev_configs
 from yakt.lab.dev.own_command import yakt_command
 
 pytestmark = pytest.mark.processes
@@ -128,3 +130,10 @@ def test_clients_of_a_secure_cluster_log_in_and_the_controller_knows_who_they_ar
 def test_refusals(arguments: str, words: str, capsys: pytest.CaptureFixture[str]) -> None:
     assert main(["dev", *arguments.split()]) != 0
     assert words in capsys.readouterr().err
+
+
+def test_a_second_port_that_is_in_use_gives_no_traceback(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
+    base = dev_configs(tmp_path, nodes=3, base_port=0)[0].peer.listen.port - 1
+    with socket.create_server(("127.0.0.1", base + 412)):
+        assert main(["dev", "--simulated", "1", "--advertise", "localhost", "--base-port", str(base)]) != 0
+    assert f"port {base + 412} (broker 11, for --advertise)" in capsys.readouterr().err

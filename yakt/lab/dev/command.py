@@ -126,7 +126,7 @@ def run(arguments: argparse.Namespace) -> int:
             configs = secured(configs, certs, ports if releases else ())
         files = [certs / name for name in ("ca.pem", f"{ADMIN}.pem", f"{ADMIN}.key")] if arguments.secure else []
         choose_for_process(*files)
-        check_ports(configs, ports)
+        check_ports(configs, ports, is_advertised=arguments.advertise is not None)
         nodes = "1 node starts" if len(configs) == 1 else f"{len(configs)} nodes start"
         kind = "simulated Kafka" if arguments.simulated else "Kafka"
         then = f", then {len(ports)} {kind} broker{'s' if len(ports) > 1 else ''}" if ports else ""

@@ -92,10 +92,19 @@ def for_brokers(
     return tuple(made), {broker_id: base_port + _BROKERS + broker_id for broker_id in ids}
 
 
-def check_ports(configs: Sequence[Config], broker_ports: Mapping[int, int] | None = None) -> None:
-    """Raise ConfigError if another program listens on one of the ports; it names the port and what to do."""
+def check_ports(
+    configs: Sequence[Config], broker_ports: Mapping[int, int] | None = None, *, is_advertised: bool = False
+) -> None:
+    """Raise ConfigError if another program listens on one of the ports; it names the port and what to do.
+
+    Brokers that are advertised have a second port each, on all interfaces. These follow that of the last broker.
+    """
     wanted = [(f"{name} of node {config.node.id}", address) for config, name, address in _ports(configs)]
-    wanted += [(f"broker {broker_id}", Address(_HOST, port)) for broker_id, port in (broker_ports or {}).items()]
+    ports = broker_ports or {}
+    for broker_id, port in ports.items():
+        wanted.append((f"broker {broker_id}", Address(_HOST, port)))
+        if is_advertised and port:
+            wanted.append((f"broker {broker_id}, for --advertise", Address("0.0.0.0", port + len(ports))))
     for name, address in wanted:
         reason = _why_taken(address)
         if reason is not None:
