@@ -95,7 +95,15 @@ class ArgumentType(Protocol):
         ...
 
 
-class Integer(msgspec.Struct, frozen=True):
+class _WrittenPlainly(msgspec.Struct, frozen=True):
+    """A type whose values are written as `plain_value` has them."""
+
+    def write(self, value: object) -> Value:
+        """See `ArgumentType.write`."""
+        return plain_value(value)
+
+
+class Integer(_WrittenPlainly, frozen=True):
     """A whole number from `low` to `high`, both inclusive."""
 
     low: int = 0
@@ -114,12 +122,8 @@ class Integer(msgspec.Struct, frozen=True):
             raise ValueError(f"must be at most {self.high}, not {value}")
         return number
 
-    def write(self, value: object) -> Value:
-        """See `ArgumentType.write`."""
-        return plain_value(value)
 
-
-class OffsetOrTime(msgspec.Struct, frozen=True):
+class OffsetOrTime(_WrittenPlainly, frozen=True):
     """An offset, or a time in the form of ISO 8601, of Kafka's logs, or in ms. A time without a zone is in UTC."""
 
     form: str = "offset|time"
@@ -141,10 +145,6 @@ class OffsetOrTime(msgspec.Struct, frozen=True):
         if not 0 <= time_ms <= TIME_MS_MAX:
             raise ValueError(f"must be a time between 1970 and 9999, not {shown(value)}")
         return Time(time_ms)
-
-    def write(self, value: object) -> Value:
-        """See `ArgumentType.write`."""
-        return plain_value(value)
 
 
 class Number(msgspec.Struct, frozen=True):
@@ -171,7 +171,7 @@ class Number(msgspec.Struct, frozen=True):
         return f"{Decimal(repr(value)):f}".removesuffix(".0") if isinstance(value, float) else plain_value(value)
 
 
-class Boolean(msgspec.Struct, frozen=True):
+class Boolean(_WrittenPlainly, frozen=True):
     """`true` or `false`."""
 
     form: str = "true|false"
@@ -185,12 +185,8 @@ class Boolean(msgspec.Struct, frozen=True):
             return False
         raise ValueError(f"must be true or false, not {shown(value)}")
 
-    def write(self, value: object) -> Value:
-        """See `ArgumentType.write`."""
-        return plain_value(value)
 
-
-class Text(msgspec.Struct, frozen=True):
+class Text(_WrittenPlainly, frozen=True):
     """A text of `low` to `high` bytes of UTF-8. Which texts are valid is for the command to decide."""
 
     high: int = 32767
@@ -212,12 +208,8 @@ class Text(msgspec.Struct, frozen=True):
             raise ValueError("must not be empty")
         return value
 
-    def write(self, value: object) -> Value:
-        """See `ArgumentType.write`."""
-        return plain_value(value)
 
-
-class Host(msgspec.Struct, frozen=True):
+class Host(_WrittenPlainly, frozen=True):
     """A host name or an IP address. The controller decides which are valid."""
 
     form: str = "host"
@@ -228,12 +220,8 @@ class Host(msgspec.Struct, frozen=True):
         text = Text(1024, low=1).read(value)
         return text[1:-1] if text.startswith("[") and text.endswith("]") and ":" in text else text
 
-    def write(self, value: object) -> Value:
-        """See `ArgumentType.write`."""
-        return plain_value(value)
 
-
-class AddressText(msgspec.Struct, frozen=True):
+class AddressText(_WrittenPlainly, frozen=True):
     """The address of a listener, `host:port`."""
 
     form: str = "host:port"
@@ -245,10 +233,6 @@ class AddressText(msgspec.Struct, frozen=True):
         if address.is_wildcard or not address.port:
             raise ValueError(f"must be an address that others can connect to, not {shown(value)}")
         return str(address)
-
-    def write(self, value: object) -> Value:
-        """See `ArgumentType.write`."""
-        return plain_value(value)
 
 
 class Choice(msgspec.Struct, frozen=True):
@@ -409,7 +393,7 @@ class AclResource(msgspec.Struct, frozen=True):
         return f"{acls.RESOURCE_TYPE_NAMES.get(kind, kind)}/{name or ''}"
 
 
-class AclHost(msgspec.Struct, frozen=True):
+class AclHost(_WrittenPlainly, frozen=True):
     """The host of an ACL. An IPv6 address is written as Kafka compares it: an ACL of `::1` would never apply."""
 
     form: str = "host"
@@ -419,10 +403,6 @@ class AclHost(msgspec.Struct, frozen=True):
         """See `ArgumentType.read`."""
         text = Text(1024, low=1).read(value)
         return acls.host_of(text) if text.count(":") > 1 else text
-
-    def write(self, value: object) -> Value:
-        """See `ArgumentType.write`."""
-        return plain_value(value)
 
 
 class HistorySubject(msgspec.Struct, frozen=True):
@@ -457,7 +437,7 @@ class HistorySubject(msgspec.Struct, frozen=True):
         return EntityName().write(value)
 
 
-class BrokerIds(msgspec.Struct, frozen=True):
+class BrokerIds(_WrittenPlainly, frozen=True):
     """A list of broker ids, `[1,2,3]`."""
 
     form: str = "[broker,…]"
@@ -472,12 +452,8 @@ class BrokerIds(msgspec.Struct, frozen=True):
             raise ValueError(f"must have at most {REPLICAS_MAX} brokers, and this has {len(ids)}")
         return ids
 
-    def write(self, value: object) -> Value:
-        """See `ArgumentType.write`."""
-        return plain_value(value)
 
-
-class TopicNames(msgspec.Struct, frozen=True):
+class TopicNames(_WrittenPlainly, frozen=True):
     """Names of topics, with commas between them or as a list."""
 
     form: str = "topic,…"
@@ -489,10 +465,6 @@ class TopicNames(msgspec.Struct, frozen=True):
         if not isinstance(names, list) or not all(isinstance(name, str) and name.strip() for name in names):
             raise ValueError(f"must be names of topics with commas between them, such as a,b, not {shown(value)}")
         return tuple(str(name).strip() for name in names)
-
-    def write(self, value: object) -> Value:
-        """See `ArgumentType.write`."""
-        return plain_value(value)
 
 
 class ReplicaAssignment(msgspec.Struct, frozen=True):

@@ -37,7 +37,13 @@ from yakt.metadata.queries import (
 _OFFSET = Integer(form="offset")
 _MOMENT = OffsetOrTime()
 _SINCE = Option(key="since", type=_MOMENT, text="the next= of the reply before, or a time (default: everything)")
-_MILLISECONDS = Integer(0, 3_600_000, form="ms")
+_WAIT = Option(
+    key="wait",
+    type=Integer(0, 3_600_000, form="ms"),
+    text="if nothing has changed, wait for a change for this long, in ms",
+    fields=("wait_ms",),
+    waits=True,
+)
 
 _CONNECTION = (
     CommandSpec(
@@ -277,13 +283,7 @@ _CHANGES = (
         options=(
             _SINCE,
             LIMIT,
-            Option(
-                key="wait",
-                type=_MILLISECONDS,
-                text="if nothing has changed, wait for a change for this long, in ms",
-                fields=("wait_ms",),
-                waits=True,
-            ),
+            _WAIT,
             Option(key="broker", type=ID, text="count this as a heartbeat of this broker"),
             Option(key="epoch", type=Integer(-1), text="its broker epoch (default: that of its registration)"),
         ),
@@ -304,13 +304,7 @@ _CHANGES = (
         options=(
             _SINCE,
             LIMIT,
-            Option(
-                key="wait",
-                type=_MILLISECONDS,
-                text="if nothing has changed, wait for a change for this long, in ms",
-                fields=("wait_ms",),
-                waits=True,
-            ),
+            _WAIT,
         ),
         rows=("broker", "topic", "partition"),
         reply=("next", "high_watermark"),
