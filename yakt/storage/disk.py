@@ -10,13 +10,16 @@ operation and the reason.
 
 import contextlib
 import errno as errno_codes
-from collections.abc import Sequence
-from typing import Protocol
+from collections.abc import Callable, Sequence
+from typing import Protocol, TypeVar, TypeVarTuple
 
 import attrs
 
 from yakt.errors import StorageError
 from yakt.storage import format as fmt
+
+T = TypeVar("T")
+Ts = TypeVarTuple("Ts")
 
 
 class FileSystem(Protocol):
@@ -120,27 +123,15 @@ class File:
 
     def read(self, position: int, count: int) -> bytes:
         """Return the bytes `[position, position + count)`, or fewer at the end of the file."""
-        self.disk.check()
-        try:
-            return self.disk.files.read(self.handle, position, count)
-        except OSError as exc:
-            raise self.disk.failed("read", self.name, exc) from exc
+        return self.disk.attempt("read", self.name, self.disk.files.read, self.handle, position, count)
 
     def sync(self) -> None:
         """Make all that was written durable. May be called from any thread. The file's name is not covered."""
-        self.disk.check()
-        try:
-            self.disk.files.sync(self.handle)
-        except OSError as exc:
-            raise self.disk.failed("fdatasync", self.name, exc) from exc
+        self.disk.attempt("fdatasync", self.name, self.disk.files.sync, self.handle)
 
     def truncate(self, size: int) -> None:
         """Shorten the file to `size` bytes, durably."""
-        self.disk.check()
-        try:
-            self.disk.files.truncate(self.handle, size)
-        except OSError as exc:
-            raise self.disk.failed("truncate", self.name, exc) from exc
+        self.disk.attempt("truncate", self.name, self.disk.files.truncate, self.handle, size)
         self.size = size
         self.sync()
 
@@ -163,6 +154,14 @@ class FailStopDisk:
         """Raise StorageError if an earlier operation has failed."""
         if self.failure is not None:
             raise StorageError(f"not attempted after an earlier failure: {self.failure}")
+
+    def attempt(self, operation: str, name: str, action: Callable[[*Ts], T], *arguments: *Ts) -> T:
+        """Call the file system, unless an earlier operation has failed. Raises StorageError for an OSError."""
+        self.check()
+        try:
+            return action(*arguments)
+        except OSError as exc:
+            raise self.failed(operation, name, exc) from exc
 
     def failed(self, operation: str, name: str, error: OSError) -> StorageError:
         """Record a failure, and return the exception to raise."""
@@ -196,11 +195,7 @@ class FailStopDisk:
 
     def make_directory(self, name: str) -> None:
         """Create a directory if it does not exist."""
-        self.check()
-        try:
-            self.files.make_directory(name)
-        except OSError as exc:
-            raise self.failed("mkdir", name, exc) from exc
+        self.attempt("mkdir", name, self.files.make_directory, name)
 
     def open(self, name: str, create: bool = False) -> File:
         """Open a file for reading and writing.
@@ -239,19 +234,11 @@ class FailStopDisk:
 
     def rename(self, old: str, new: str) -> None:
         """Rename a file, replacing any other. `sync_directory` makes it durable."""
-        self.check()
-        try:
-            self.files.rename(old, new)
-        except OSError as exc:
-            raise self.failed(f"rename to {new}", old, exc) from exc
+        self.attempt(f"rename to {new}", old, self.files.rename, old, new)
 
     def unlink(self, name: str) -> None:
         """Delete a file. `sync_directory` makes it durable."""
-        self.check()
-        try:
-            self.files.unlink(name)
-        except OSError as exc:
-            raise self.failed("unlink", name, exc) from exc
+        self.attempt("unlink", name, self.files.unlink, name)
 
     def restrict(self, name: str, mode: int) -> str | None:
         """Set the permissions of a file or directory.
@@ -259,16 +246,8 @@ class FailStopDisk:
         Returns a message if others keep more permissions, because the file belongs to another user or the file system
         has no permissions. The node can work nevertheless.
         """
-        self.check()
-        try:
-            return self.files.restrict(name, mode)
-        except OSError as exc:
-            raise self.failed("chmod", name, exc) from exc
+        return self.attempt("chmod", name, self.files.restrict, name, mode)
 
     def sync_directory(self, name: str) -> None:
         """Make new, renamed and deleted names in a directory durable."""
-        self.check()
-        try:
-            self.files.sync_directory(name)
-        except OSError as exc:
-            raise self.failed("fsync of the directory", name, exc) from exc
+        self.attempt("fsync of the directory", name, self.files.sync_directory, name)

@@ -95,8 +95,6 @@ class StoreStatistics(msgspec.Struct, frozen=True):
     segments: int
     snapshots: int
     snapshot_bytes: int
-    flushes: int
-    start_offset: Offset
     end_offset: Offset
     flushed_offset: Offset
 
@@ -245,7 +243,6 @@ class Store:
         self._snapshots = snapshots
         self._newest = newest
         self._log: SegmentedLog = recovered_log.log
-        self._flushes = 0
         self._mark_snapshot()
         snapshots.on_adopted = self._on_snapshot
         control = _control(snapshots, newest, recovered_log)
@@ -315,7 +312,6 @@ class Store:
     def finish_flush(self, flush: PendingFlush) -> Offset:
         """The flush has run. Returns the offset below which all records are durable."""
         self._disk.check()
-        self._flushes += flush.end_offset > self._log.flushed_offset
         flushed_offset = self._log.finish_flush(flush)
         if self._committed > self._high_watermark.offset:
             self.note_committed(self._committed)
@@ -520,8 +516,6 @@ class Store:
             segments=len(log.segments),
             snapshots=len(self.snapshots),
             snapshot_bytes=sum(size for _, size in self.snapshots),
-            flushes=self._flushes,
-            start_offset=log.start_offset,
             end_offset=log.end_offset,
             flushed_offset=log.flushed_offset,
         )
