@@ -7,8 +7,8 @@ on in memory, and a flush is done at once.
 import random
 import time
 from bisect import bisect_right
-from collections.abc import Callable, Iterator, Sequence
-from typing import cast
+from collections.abc import Callable, Sequence
+from typing import Any, NoReturn, cast
 
 from yakt.batch import ControlRecord, RecordBatch
 from yakt.ids import Epoch, Instant, NodeId, Offset, OffsetAndEpoch, ReplicaKey, Uuid
@@ -17,7 +17,7 @@ from yakt.metadata.answers import Result
 from yakt.metadata.request import Request
 from yakt.metadata.settings import ControllerSettings
 from yakt.node.assembly import build_driver
-from yakt.node.replica.environment import Flush
+from yakt.node.replica.environment import Environment, Flush
 from yakt.node.replica.request_groups import WriteGroup
 from yakt.peer import codec
 from yakt.raft import events
@@ -100,26 +100,16 @@ class MemoryDisk:
     def remember_voter(self, voter: ReplicaKey) -> None:
         pass
 
-    def write_snapshot_part(self, snapshot_id: OffsetAndEpoch, position: int, data: bytes) -> None:
+    def _no_snapshots(self, *arguments: Any, **keywords: Any) -> NoReturn:
         raise AssertionError("these nodes take no snapshots")
 
-    def check_download(self, snapshot_id: OffsetAndEpoch) -> bool:
-        raise AssertionError("these nodes take no snapshots")
-
-    def install_snapshot(self, snapshot_id: OffsetAndEpoch) -> None:
-        raise AssertionError("these nodes take no snapshots")
-
-    def read_snapshot(self, snapshot_id: OffsetAndEpoch, position: int, max_bytes: int) -> bytes:
-        raise AssertionError("these nodes take no snapshots")
-
-    def snapshot_batches(self, snapshot_id: OffsetAndEpoch) -> Iterator[RecordBatch]:
-        raise AssertionError("these nodes take no snapshots")
+    write_snapshot_part = check_download = install_snapshot = read_snapshot = snapshot_batches = _no_snapshots
 
     def snapshot_control(self, snapshot_id: OffsetAndEpoch) -> tuple[ControlRecord, ...]:
         return ()
 
 
-class InProcessNode:
+class InProcessNode(Environment):
     """One node, and the environment of its driver."""
 
     def __init__(self, cluster: "InProcessCluster", number: int) -> None:
@@ -177,7 +167,7 @@ class InProcessNode:
         frame = b"".join([bytes([self.id]), *codec.encode(api, message, correlation, PROTOCOL)])
         self.cluster.nodes[to].mail.append(frame)
 
-    def forward(self, to: NodeId, correlation: int, writes: WriteGroup) -> bool:
+    def forward(self, to: NodeId, correlation: int, group: WriteGroup) -> bool:
         return False
 
     def start_flush(self, flush: Flush) -> bool:
@@ -185,15 +175,6 @@ class InProcessNode:
 
     def disconnect(self, peer: NodeId) -> None:
         raise AssertionError("these nodes trust one another")
-
-    def voters_changed(self) -> None:
-        pass
-
-    def line_address(self, node: NodeId) -> str | None:
-        return None
-
-    def peer_address(self, node: NodeId) -> str | None:
-        return None
 
 
 class InProcessCluster:

@@ -4,21 +4,19 @@
 """
 
 from collections.abc import Callable
+from functools import cached_property
 from typing import Any
 
 import attrs
 from msgspec.structs import replace
 
 from yakt.batch import LeaderChange, RecordBatch
-from yakt.ids import Epoch, Instant, NodeId, Offset, OffsetAndEpoch
+from yakt.ids import Epoch, Instant, Offset, OffsetAndEpoch
 from yakt.image.image import MetadataImage
 from yakt.lab.sim import state_machine
 from yakt.lab.sim.disk import SimulatedDisk, StoredSnapshot
-from yakt.lab.sim.histories import Histories
 from yakt.lab.sim.node import SimulatedNode, VoterChange
-from yakt.lab.sim.parameters import Parameters
 from yakt.lab.sim.requests import ClientRead, ClientWrites, CommittedWrite, Refused
-from yakt.lab.sim.scheduler import Scheduler
 from yakt.lab.sim.state_machine import StateMachine, WriteId
 from yakt.ops.backup.restored_state import RestoredState
 from yakt.raft.core import RaftCore
@@ -76,17 +74,9 @@ class AppendedWrite:
 class CoreNode(SimulatedNode):
     """A voter that runs the core with a small state machine. A client sends it one write at a time."""
 
-    def __init__(
-        self,
-        node_id: NodeId,
-        scheduler: Scheduler,
-        parameters: Parameters,
-        voters: tuple[NodeId, ...],
-        histories: Histories,
-        on_crash: Callable[[SimulatedNode], None],
-    ) -> None:
-        super().__init__(node_id, scheduler, parameters, voters, histories, on_crash)
-        self._effect_handlers: dict[type[Effect], Callable[[Any], None]] = {
+    @cached_property
+    def _effect_handlers(self) -> dict[type[Effect], Callable[[Any], None]]:
+        return {
             Send: self._send,
             Append: self._append,
             Commit: self._commit,
@@ -127,7 +117,7 @@ class CoreNode(SimulatedNode):
         self.state_machine = _load(self.disk)
         self._snapshot_end = self.state_machine.applied_end
         self.checker.log_start_changed(self)
-        self.core = self.make_core(RaftCore, state_machine.seal_control)
+        self.core = self.make_core(state_machine.seal_control)
         effects = self.core.start(self.now())
         self.checker.started(self)
         self._finish_turn(effects)

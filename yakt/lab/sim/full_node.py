@@ -40,12 +40,11 @@ from yakt.metadata.settings import ControllerSettings
 from yakt.node.quorum.voter_plans import VoterPlanner
 from yakt.node.replica.decision_faults import DecisionFaults
 from yakt.node.replica.driver import Driver
-from yakt.node.replica.environment import Flush
+from yakt.node.replica.environment import Environment, Flush
 from yakt.node.replica.loader import Loader
 from yakt.node.replica.request_groups import ReadGroup, WriteGroup
 from yakt.ops.backup.restored_state import RestoredState
 from yakt.raft import effects as do
-from yakt.raft.core import RaftCore
 from yakt.raft.events import (
     AddVoterRequested,
     Event,
@@ -179,7 +178,7 @@ class SlowLoader(Loader):
         return self._loading is not None and self.node.now() < self.loaded_at
 
 
-class FullNode(SimulatedNode):
+class FullNode(SimulatedNode, Environment):
     """A voter that runs a real node's driver, and is that driver's `Environment`."""
 
     driver: CheckedDriver
@@ -198,7 +197,7 @@ class FullNode(SimulatedNode):
         self._earliest_now = self._next_slice_at = Instant(0.0)
         self._has_started = False
         self.checker.log_start_changed(self)
-        self.core = self.make_core(RaftCore, lambda records: seal_control(records, self.wall_ms()))
+        self.core = self.make_core(lambda records: seal_control(records, self.wall_ms()))
         loader = self._loader = SlowLoader(image, disk, self._make_active)
         loader.node = self
         self.driver = CheckedDriver(self.core, disk, loader, self)
@@ -391,11 +390,11 @@ class FullNode(SimulatedNode):
         assert not isinstance(to, ObserverId)
         self.network.send(self.id, to, message, correlation)
 
-    def forward(self, to: NodeId, correlation: int, writes: WriteGroup) -> bool:
+    def forward(self, to: NodeId, correlation: int, group: WriteGroup) -> bool:
         link = self.network.links[self.id, to]
         if not link.is_open:
             return False
-        message = ForwardedWrites(tuple(writes.requests), link.generation)
+        message = ForwardedWrites(tuple(group.requests), link.generation)
         self.network.send(self.id, to, message, correlation, is_request=True)  # type: ignore[arg-type]
         return True
 
@@ -408,15 +407,6 @@ class FullNode(SimulatedNode):
     def _probe(self) -> None:
         if (flush := self.driver.begin_probe()) is not None:
             self.start_flush_of(self._run, self.driver.flushed, flush, is_probe=True)
-
-    def voters_changed(self) -> None:
-        pass
-
-    def line_address(self, node: NodeId) -> str | None:
-        return None
-
-    def peer_address(self, node: NodeId) -> str | None:
-        return None
 
     # --- the checker
 

@@ -10,15 +10,9 @@ from yakt.lab.sim.disk import SimulatedDisk
 from yakt.raft.events import Source
 from yakt.raft.messages import (
     BeginQuorumEpochRequest,
-    EndQuorumEpochRequest,
     FetchRequest,
-    FetchResponse,
-    FetchSnapshotRequest,
-    FetchSnapshotResponse,
     Message,
-    QuorumEpochResponse,
-    ReadIndexRequest,
-    ReadIndexResponse,
+    Request,
     VoteRequest,
     VoteResponse,
 )
@@ -60,55 +54,30 @@ class MessageChecks:
     def __init__(self, record_leader: Callable[[Epoch, NodeId], None]) -> None:
         self.votes: dict[tuple[Uuid, Epoch], ReplicaKey] = {}
         self._record_leader = record_leader
-        self._sends = {
-            FetchRequest: self._fetch_request_sent,
-            FetchResponse: self._response_sent,
-            VoteRequest: self._vote_request_sent,
-            VoteResponse: self._vote_response_sent,
-            BeginQuorumEpochRequest: self._begin_sent,
-            EndQuorumEpochRequest: self._request_sent,
-            QuorumEpochResponse: self._response_sent,
-            FetchSnapshotRequest: self._request_sent,
-            FetchSnapshotResponse: self._response_sent,
-            ReadIndexRequest: self._request_sent,
-            ReadIndexResponse: self._response_sent,
-        }
 
     def sent(self, node: CheckedNode, to: Source, message: Message, correlation: int) -> None:
         """A node sends a message. What it says must be durable, and must not contradict an earlier message."""
-        self._sends[type(message)](node, to, message, correlation)  # type: ignore[operator]
-
-    def _request_sent(self, node: CheckedNode, _to: Source, message: FetchRequest, _correlation: int) -> None:
         if message.epoch > node.disk.quorum_state.epoch:
             raise ViolationError(
                 "S4 DurableBeforeSend",
                 f"node {node.id} sends epoch {message.epoch}, but has stored {node.disk.quorum_state.epoch}: {message}",
             )
-
-    def _response_sent(self, node: CheckedNode, to: Source, message: FetchResponse, correlation: int) -> None:
-        self._request_sent(node, to, message, correlation)  # type: ignore[arg-type]
-        if message.leader_id is not None:
-            self._record_leader(message.epoch, message.leader_id)
-
-    def _fetch_request_sent(self, node: CheckedNode, to: Source, message: FetchRequest, correlation: int) -> None:
-        self._request_sent(node, to, message, correlation)
-        if message.replica is not None and message.fetch_offset > node.disk.safe_end:
-            raise ViolationError(
-                "S4 DurableBeforeSend",
-                f"node {node.id} fetches from {message.fetch_offset}, but only {node.disk.safe_end} is durable",
-            )
-
-    def _vote_request_sent(self, node: CheckedNode, to: Source, message: VoteRequest, correlation: int) -> None:
-        self._request_sent(node, to, message, correlation)  # type: ignore[arg-type]
-        if not message.pre_vote:
-            self._record_vote(node, message.epoch, node.key)
-
-    def _vote_response_sent(self, node: CheckedNode, to: Source, message: VoteResponse, correlation: int) -> None:
-        self._response_sent(node, to, message, correlation)  # type: ignore[arg-type]
-        if message.granted:
-            request = node.vote_requests[to, correlation]
-            if not request.pre_vote:
-                self._record_vote(node, request.epoch, request.candidate)
+        if type(message) is FetchRequest:
+            if message.replica is not None and message.fetch_offset > node.disk.safe_end:
+                raise ViolationError(
+                    "S4 DurableBeforeSend",
+                    f"node {node.id} fetches from {message.fetch_offset}, but only {node.disk.safe_end} is durable",
+                )
+        elif type(message) is VoteRequest:
+            if not message.pre_vote:
+                self._record_vote(node, message.epoch, node.key)
+        elif not isinstance(message, Request) or type(message) is BeginQuorumEpochRequest:
+            if message.leader_id is not None:
+                self._record_leader(message.epoch, message.leader_id)
+            if type(message) is VoteResponse and message.granted:
+                request = node.vote_requests[to, correlation]
+                if not request.pre_vote:
+                    self._record_vote(node, request.epoch, request.candidate)
 
     def _record_vote(self, node: CheckedNode, epoch: Epoch, candidate: ReplicaKey) -> None:
         election = node.disk.quorum_state
@@ -119,7 +88,3 @@ class MessageChecks:
                 "S4 DurableBeforeSend",
                 f"node {node.id} votes for {candidate.id} in {epoch}, but its disk has {election}",
             )
-
-    def _begin_sent(self, node: CheckedNode, to: Source, message: BeginQuorumEpochRequest, correlation: int) -> None:
-        self._request_sent(node, to, message, correlation)  # type: ignore[arg-type]
-        self._record_leader(message.epoch, message.leader_id)

@@ -9,7 +9,7 @@ A message to or from a node with a slow link takes time by its size, and waits f
 The simulated records and snapshots are tiny, so `Parameters` says how many bytes they count as.
 """
 
-from typing import NamedTuple, Protocol, TypeAlias
+from typing import NamedTuple, Protocol, TypeAlias, get_args
 
 from yakt.batch import RecordBatch
 from yakt.ids import NodeId, ReplicaKey
@@ -18,24 +18,17 @@ from yakt.lab.sim.parameters import Parameters
 from yakt.lab.sim.scheduler import Scheduler
 from yakt.raft.events import BytesArrived, Event, PeerMet, StrangerMet
 from yakt.raft.messages import (
-    BeginQuorumEpochRequest,
-    EndQuorumEpochRequest,
-    FetchRequest,
     FetchResponse,
-    FetchSnapshotRequest,
     FetchSnapshotResponse,
     Message,
-    ReadIndexRequest,
-    VoteRequest,
+    Request,
 )
 from yakt.raft.trust.rules import are_strangers
 
 Direction: TypeAlias = tuple[NodeId, NodeId]
 """From the first node to the second."""
 
-REQUESTS = frozenset(
-    (FetchRequest, FetchSnapshotRequest, VoteRequest, BeginQuorumEpochRequest, EndQuorumEpochRequest, ReadIndexRequest)
-)
+REQUESTS = frozenset(get_args(Request))
 RESET_S = 0.002
 """After a restart, this long until the peers of a node learn that their old connections to it have ended."""
 REPEAT_TIMEOUTS = 60.0

@@ -270,11 +270,11 @@ class SimulatedNode(ABC):
             self.move_to(self.histories.begin(self.disk.voters))
         self._founded[self.key] = self.history
 
-    def make_core(self, core_class: type[RaftCore], seal_control: SealControl) -> RaftCore:
+    def make_core(self, seal_control: SealControl) -> RaftCore:
         """The core as a real node creates it from its data directory."""
         disk, parameters = self.disk, self.parameters
         election = disk.quorum_state
-        return core_class(
+        return RaftCore(
             me=self.key,
             voters=disk.voters,
             config=RaftConfig(

@@ -67,7 +67,7 @@ class Disk(Protocol):
 
 
 class Environment(Protocol):
-    """What a driver needs besides its disk."""
+    """What a driver needs besides its disk. The defaults are for an environment without links to other nodes."""
 
     def now(self) -> Instant:
         """The monotonic clock, in seconds."""
@@ -88,11 +88,14 @@ class Environment(Protocol):
 
     def voters_changed(self) -> None:
         """The log names other voters, or other addresses: connect to those that are new."""
-        ...
+        return
 
     def disconnect(self, peer: NodeId) -> None:
         """Close the connections with a node. They are opened again, with new hellos."""
         ...
 
-    def line_address(self, node: NodeId) -> str | None: ...
-    def peer_address(self, node: NodeId) -> str | None: ...
+    def line_address(self, node: NodeId) -> str | None:
+        return None
+
+    def peer_address(self, node: NodeId) -> str | None:
+        return None

@@ -20,7 +20,7 @@ from yakt.metadata.answers import Answer
 from yakt.net.address import Address
 from yakt.node.flusher import Flusher
 from yakt.node.replica.driver import Driver
-from yakt.node.replica.environment import Flush
+from yakt.node.replica.environment import Environment, Flush
 from yakt.node.replica.request_groups import WriteGroup
 from yakt.ops.follow import directory
 from yakt.ops.follow.fetching import ContradictionError, Fetcher, check_history
@@ -66,7 +66,7 @@ class _LastRequest(Generic[_T]):
         return taken
 
 
-class KafkaLink:
+class KafkaLink(Environment):
     """Implements the driver's `Environment`. Call `attach` before `run`."""
 
     _driver: Driver
@@ -283,9 +283,3 @@ class KafkaLink:
 
     def disconnect(self, peer: NodeId) -> None:
         """Kafka's controllers send no hello that could be out of date."""
-
-    def line_address(self, node: NodeId) -> str | None:
-        return None
-
-    def peer_address(self, node: NodeId) -> str | None:
-        return None
