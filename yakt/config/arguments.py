@@ -1,7 +1,20 @@
-"""What the commands that write configurations and certificates share in their arguments."""
+"""The types of arguments that several commands share."""
 
 import argparse
+from collections.abc import Callable
 from pathlib import Path
+
+
+def parsed_by(parse: Callable[[str], object]) -> Callable[[str], object]:
+    """The type of an argument that shows the message of a ValueError, which argparse would replace by its own."""
+
+    def read(text: str) -> object:
+        try:
+            return parse(text)
+        except ValueError as exc:
+            raise argparse.ArgumentTypeError(str(exc)) from None
+
+    return read
 
 
 def directory_path(text: str) -> Path:

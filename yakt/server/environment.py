@@ -19,7 +19,6 @@ from yakt.raft.events import ObserverId
 from yakt.raft.messages import Message
 from yakt.raft.voters import VoterSet
 from yakt.server.forwarded import request_of
-from yakt.storage.store import Store
 
 
 def _event_loop_clock() -> Callable[[], Instant]:
@@ -34,12 +33,11 @@ class ServerEnvironment:
     The driver is made with its environment, and the links and the flusher need the driver, so they are set later.
     """
 
-    store: Store
     peer_addresses: dict[NodeId, str]
     """From the configuration, or else from the data directory."""
-    links: Links | None = None
-    flusher: Flusher | None = None
-    voters: VoterSet | None = None
+    links: Links = attrs.field(init=False, repr=False)
+    flusher: Flusher = attrs.field(init=False, repr=False)
+    voters: VoterSet = attrs.field(init=False, repr=False)
     observers: Observers = attrs.Factory(Observers)
     now: Callable[[], Instant] = attrs.Factory(_event_loop_clock)
 
@@ -47,44 +45,35 @@ class ServerEnvironment:
         return time.time_ns() // 1_000_000
 
     def send(self, to: events.Source, message: Message, correlation: int) -> None:
-        assert self.links is not None
         if isinstance(to, ObserverId):
             self.observers.deliver(to, message, correlation)
         else:
             self.links.send(to, message, correlation)
 
     def forward(self, to: NodeId, correlation: int, group: WriteGroup) -> bool:
-        assert self.links is not None
         return self.links.forward(to, request_of(group, to, self.now()), correlation)
 
     def start_flush(self, flush: Flush) -> bool:
-        assert self.flusher is not None
         return self.flusher.start(flush)
 
     def voters_changed(self) -> None:
-        assert self.links is not None
-        assert self.voters is not None
         record = self.voters.record
         self.links.members.name_voters({} if record is None else {one.id: one.peer_address for one in record.voters})
 
     def disconnect(self, peer: NodeId) -> None:
-        assert self.links is not None
         self.links.disconnect(peer)
 
     def line_address(self, node: NodeId) -> str | None:
-        assert self.links is not None
         addresses = self.links.addresses(node)
         return None if addresses is None else addresses.line
 
     def peer_address(self, node: NodeId) -> str | None:
-        known = None if self.links is None else self.links.identity(node)
+        known = self.links.identity(node)
         return known.peer if known is not None and known.peer else self.peer_addresses.get(node)
 
     def kafka_address(self, node: NodeId) -> Address | None:
         """Where Kafka's clients reach a node: from its hello, or else from the voters' record; None if neither has
         it."""
-        assert self.links is not None
-        assert self.voters is not None
         addresses = self.links.addresses(node)
         if addresses is not None and addresses.kafka is not None:
             return Address.parse(addresses.kafka)
@@ -92,7 +81,6 @@ class ServerEnvironment:
 
     def link_trouble(self, node: NodeId) -> str | None:
         """Why there is no connection to a node; None while there is one."""
-        assert self.links is not None
         for link in self.links.statistics():
             if link.peer == node:
                 return None if link.dialled else link.trouble or "not tried yet"
@@ -100,5 +88,4 @@ class ServerEnvironment:
 
     def expect_peer(self, node: NodeId, address: str) -> None:
         """See `KnownNodes.expect`."""
-        assert self.links is not None
         self.links.members.expect(node, address)

@@ -31,7 +31,7 @@ from yakt.server.parts import Listeners, assemble, identity_of, new_uuid, open_l
 from yakt.server.room import watch_room
 from yakt.server.running_node import RunningNode
 from yakt.server.settings import FOUNDING_WAIT_S, log_limits
-from yakt.server.signals import handle_signals
+from yakt.server.signals import handle_signals, until
 from yakt.storage.store import Store, open_store
 
 STOP_S = 3.0
@@ -96,6 +96,7 @@ async def _run(config: Config, store: Store, stop: trio.Event, file: Path | None
             nursery.start_soon(keeper.run)
         listeners = await _open_unless_stopped(config, stop)
         if listeners is None:
+            logger.info("stopping")
             nursery.cancel_scope.cancel()
             return
         service, environment = assemble(config, store, identity_of(config, store, listeners), keeper, nursery)
@@ -118,16 +119,8 @@ async def _run(config: Config, store: Store, stop: trio.Event, file: Path | None
 async def _open_unless_stopped(config: Config, stop: trio.Event) -> Listeners | None:
     """The listeners; None if the node is stopped while it waits for its name."""
     listeners = None
-    async with trio.open_nursery() as nursery:
-
-        async def end_at_stop() -> None:
-            await stop.wait()
-            logger.info("stopping")
-            nursery.cancel_scope.cancel()
-
-        nursery.start_soon(end_at_stop)
+    async with until(stop):
         listeners = await open_listeners(config)
-        nursery.cancel_scope.cancel()
     return listeners
 
 
@@ -137,8 +130,6 @@ async def _serve(
     """Start all tasks, and return when the node has been stopped and has handed over."""
     local = service.node
     driver = local.driver
-    assert environment.flusher is not None
-    assert environment.links is not None
     clients = client_listeners(node.config)
     nursery.start_soon(environment.flusher.run)
     driver.start()

@@ -84,7 +84,7 @@ def assemble(
     """A node whose driver is not started. Raises StorageError if this release cannot use what is stored."""
     chance = random.Random(secrets.randbits(64)).random
     settings, recovered = controller_settings(config), store.recovered
-    environment = ServerEnvironment(store, {voter.id: str(voter.address) for voter in config.cluster.voters})
+    environment = ServerEnvironment({voter.id: str(voter.address) for voter in config.cluster.voters})
     driver = build_driver(
         environment,
         store,

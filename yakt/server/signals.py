@@ -1,7 +1,8 @@
 """What a node does on signals: SIGTERM and SIGINT stop it in order, and nothing else ends it unless it must."""
 
 import signal
-from collections.abc import Callable
+from collections.abc import AsyncIterator, Callable
+from contextlib import asynccontextmanager
 
 import trio
 
@@ -27,3 +28,17 @@ async def handle_signals(
             else:
                 name = signal.Signals(number).name
                 logger.warning("signal ignored; restart the node to apply a changed configuration", signal=name)
+
+
+@asynccontextmanager
+async def until(stop: trio.Event) -> AsyncIterator[None]:
+    """Cancel the block when `stop` is set. What it raises comes in a group."""
+
+    async def cancel_at_stop() -> None:
+        await stop.wait()
+        nursery.cancel_scope.cancel()
+
+    async with trio.open_nursery() as nursery:
+        nursery.start_soon(cancel_at_stop)
+        yield
+        nursery.cancel_scope.cancel()

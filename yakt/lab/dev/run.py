@@ -30,6 +30,7 @@ from yakt.lab.dev.processes import ProcessError, Report
 from yakt.lab.dev.secure import ADMIN, client_properties, describe_access, set_up_users
 from yakt.lab.dev.simulated import SimulatedRun
 from yakt.line.replies import format_value
+from yakt.server.signals import until
 from yakt.terminal import Keyboard
 
 REPLY_S = 15.0
@@ -68,13 +69,7 @@ class DevRun:
 
     async def _until_stopped(self, work: Callable[[], Awaitable[int]]) -> int:
         status = 0
-
-        async def cancel_on_stop() -> None:
-            await self.stop.wait()
-            nursery.cancel_scope.cancel()
-
-        async with trio.open_nursery() as nursery:
-            nursery.start_soon(cancel_on_stop)
+        async with until(self.stop):
             try:
                 for node_id in self.cluster.nodes:
                     self.cluster.start(node_id)
@@ -83,7 +78,6 @@ class DevRun:
             except ProcessError as exc:
                 self.say(f"yakt dev: {exc}")
                 status = 1
-            nursery.cancel_scope.cancel()
         return status
 
     # --- live

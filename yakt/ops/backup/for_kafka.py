@@ -6,10 +6,11 @@ from collections.abc import Iterator
 from pathlib import Path
 
 from yakt.batch import KRaftVersion
+from yakt.config.arguments import parsed_by
 from yakt.errors import CodecError, RefusedError, StorageError
 from yakt.ids import format_uuid
 from yakt.image.image import MetadataImage
-from yakt.net.address import Address, parse_controllers
+from yakt.net.address import parse_controllers
 from yakt.ops.backup.backup_file import Backup
 from yakt.ops.backup.owner import keeping_owner
 from yakt.ops.backup.restore import snapshot_parts
@@ -23,7 +24,7 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
     """Declare how a restore with --kafka reaches the other controllers."""
     parser.add_argument(
         "--controllers",
-        type=_addresses,
+        type=parsed_by(parse_controllers),
         default=(),
         metavar="HOST:PORT[,…]",
         help="with --kafka, the controllers that must be stopped (default: those that the backup names)",
@@ -34,13 +35,6 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
         metavar="FILE",
         help="with --kafka, the properties of Kafka's tools, to ask controllers that need TLS or SASL",
     )
-
-
-def _addresses(text: str) -> tuple[Address, ...]:
-    try:
-        return parse_controllers(text)
-    except ValueError as exc:
-        raise argparse.ArgumentTypeError(str(exc)) from None
 
 
 def check_stopped(arguments: argparse.Namespace, backup: Backup, cluster_id: str, state: RestoredState) -> None:

@@ -9,6 +9,7 @@ from pathlib import Path
 
 import trio
 
+from yakt.config.arguments import parsed_by
 from yakt.errors import YaktError
 from yakt.kafka.client import ClientSettings
 from yakt.logger import logger
@@ -22,20 +23,22 @@ from yakt.server.log_lines import LogLines
 from yakt.server.reading import reading_config
 
 LINE, HTTP = Address("127.0.0.1", 7201), Address("127.0.0.1", 7301)
+_ADDRESS = parsed_by(Address.parse)
+_CONTROLLERS = parsed_by(parse_controllers)
 
 
 def add_arguments(parser: argparse.ArgumentParser) -> None:
     """Declare what may follow `yakt follow`."""
     add = parser.add_argument
-    add("controllers", type=_controllers, metavar="HOST:PORT[,…]", help="the controller listeners of the Kafka cluster")
+    add("controllers", type=_CONTROLLERS, metavar="HOST:PORT[,…]", help="the controller listeners of the Kafka cluster")
     add(
         "--data",
         type=Path,
         metavar="DIR",
         help="keep 90 days or 2 GiB of history here (default: a temporary directory)",
     )
-    add("--line", type=_address, default=LINE, metavar="ADDR", help=f"serve the line protocol here (default: {LINE})")
-    add("--http", type=_address, metavar="ADDR", help=f"serve HTTP and the live page here (default: {HTTP})")
+    add("--line", type=_ADDRESS, default=LINE, metavar="ADDR", help=f"serve the line protocol here (default: {LINE})")
+    add("--http", type=_ADDRESS, metavar="ADDR", help=f"serve HTTP and the live page here (default: {HTTP})")
     add("--cluster-id", type=_cluster_id, metavar="ID", help="the id of the cluster, if Kafka does not tell it")
     add("--command-config", type=Path, metavar="FILE", help="the properties of Kafka's tools, for TLS and SASL")
     add(
@@ -45,20 +48,6 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
         help="min.insync.replicas of the brokers' files (default: 1)",
     )
     add("--config", type=Path, metavar="FILE", help="a file with a node's tables [log], [tls] and [access]")
-
-
-def _address(text: str) -> Address:
-    try:
-        return Address.parse(text)
-    except ValueError as exc:
-        raise argparse.ArgumentTypeError(str(exc)) from None
-
-
-def _controllers(text: str) -> tuple[Address, ...]:
-    try:
-        return parse_controllers(text)
-    except ValueError as exc:
-        raise argparse.ArgumentTypeError(str(exc)) from None
 
 
 def _min_isr(text: str) -> int:

@@ -31,7 +31,7 @@ from yakt.server.certificates import CertificateKeeper, load_credentials
 from yakt.server.node import cause_of
 from yakt.server.parts import new_uuid
 from yakt.server.settings import access_rules, controller_settings, log_limits, log_settings
-from yakt.server.signals import handle_signals
+from yakt.server.signals import handle_signals, until
 from yakt.storage.store import Store, open_store
 
 RAFT = RaftConfig(fetch_timeout=5.0, retry_backoff=0.1)
@@ -72,19 +72,12 @@ async def _cluster_id(data: Path, search: LeaderSearch, stop: trio.Event) -> str
     if stored is not None:
         return stored
     found = None
-    async with trio.open_nursery() as nursery:
-
-        async def end_at_stop() -> None:
-            await stop.wait()
-            nursery.cancel_scope.cancel()
-
-        nursery.start_soon(end_at_stop)
+    async with until(stop):
         address, leader_id, epoch = await search.find()
         found = search.cluster_id
         if found is None:
             async with connect(address, search.settings) as connection:
                 found = await KafkaLeader(connection, None, leader_id, epoch).find_cluster_id()
-        nursery.cancel_scope.cancel()
     return found
 
 

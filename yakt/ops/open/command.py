@@ -23,6 +23,7 @@ import trio
 from yakt.client import one_shot
 from yakt.client.exit_status import DONE, USAGE
 from yakt.client.output import Progress, complain
+from yakt.config.arguments import parsed_by
 from yakt.errors import YaktError
 from yakt.logfiles.findings import doubts_about
 from yakt.logfiles.state import StateOfFiles, open_state
@@ -41,6 +42,7 @@ PROGRESS_S = 0.3
 CLUSTER_VARIABLES = ("YAKT_USER", "YAKT_CA", "YAKT_CERT", "YAKT_KEY")
 """These say how to log in at a running cluster, and do not apply to files."""
 CLUSTER_OPTIONS = ("--server", "--user", "--ca", "--cert", "--key")
+_ADDRESS = parsed_by(Address.parse)
 
 
 def add_arguments(parser: argparse.ArgumentParser) -> None:
@@ -72,15 +74,8 @@ Nothing in PATH is written or locked, and its server may be running. Commands th
 
 def _add_options(parser: argparse.ArgumentParser) -> None:
     parser.add_argument("--json", action="store_true", help="print replies as JSON objects, one a line")
-    parser.add_argument("--line", type=_address, metavar="HOST:PORT", help="serve the line protocol at this address")
-    parser.add_argument("--http", type=_address, metavar="HOST:PORT", help="serve HTTP and the page at this address")
-
-
-def _address(text: str) -> Address:
-    try:
-        return Address.parse(text)
-    except ValueError as exc:
-        raise argparse.ArgumentTypeError(str(exc)) from None
+    parser.add_argument("--line", type=_ADDRESS, metavar="HOST:PORT", help="serve the line protocol at this address")
+    parser.add_argument("--http", type=_ADDRESS, metavar="HOST:PORT", help="serve HTTP and the page at this address")
 
 
 def run(arguments: argparse.Namespace) -> int:
