@@ -38,7 +38,6 @@ def statistics(**other: Any) -> Statistics:
         "voters": (replica(ME, 9, 0, 0), replica(FOLLOWER, 8, 0.5, 2.0), replica(UNHEARD, None, None, None)),
         "observers": (replica(BROKER, 7, 0.25, 0.75),),
         "parked_fetches": 0,
-        "are_reads_waiting": False,
         "transfer_to": None,
         "is_handing_over": False,
     }

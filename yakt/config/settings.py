@@ -69,13 +69,6 @@ class ClusterConfig:
     id: _ClusterId
     voters: tuple[VoterAddress, ...]
 
-    def voter(self, node_id: NodeId) -> VoterAddress:
-        """The voter with that id. Raises KeyError."""
-        for voter in self.voters:
-            if voter.id == node_id:
-                return voter
-        raise KeyError(node_id)
-
 
 @attrs.frozen
 class NodeConfig:

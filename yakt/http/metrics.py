@@ -70,7 +70,7 @@ class Measurements(Protocol):
         ...
 
 
-class MetricsPage:
+class MetricsPage(Collector):
     """Writes the page that /metrics shows."""
 
     def __init__(self, service: MetadataService, measurements: Measurements, traffic: Mapping[str, Traffic]) -> None:
@@ -85,7 +85,7 @@ class MetricsPage:
         self._registry = CollectorRegistry()
         ProcessCollector(registry=self._registry)
         PlatformCollector(registry=self._registry)
-        self._registry.register(_Gatherer(self))
+        self._registry.register(self)
 
     def text(
         self, *, ready: bool, tolerates: int | None, codes: Sequence[str], voters: Sequence[Pairs], below_min_isr: int
@@ -255,17 +255,6 @@ class MetricsPage:
         for reason, count in self._service.refused_logins.items():
             refused.add_metric([reason], count)
         yield refused
-
-
-class _Gatherer(Collector):
-    def __init__(self, metrics: MetricsPage) -> None:
-        self._metrics = metrics
-
-    def collect(self) -> Iterator[Metric]:
-        return self._metrics.collect()
-
-    def describe(self) -> Iterator[Metric]:
-        return iter(())
 
 
 _NAMES = {spec.command: spec.name for spec in reversed(list(COMMANDS))}  # FetchChanges is FETCH, not VIEW

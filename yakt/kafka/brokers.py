@@ -7,7 +7,7 @@ from msgspec import UNSET
 
 from yakt.kafka.error_codes import ErrorCode
 from yakt.kafka.messages import brokers as wire
-from yakt.kafka.plan import BROKER_TIMEOUT_MS, DEFAULT_TIMEOUT_MS, Plan, error_of, message_of
+from yakt.kafka.plan import BROKER_TIMEOUT_MS, DEFAULT_TIMEOUT_MS, Plan, error_of, message_of, number_of
 from yakt.kafka.request_context import RequestContext
 from yakt.metadata import commands
 from yakt.metadata.answers import Answer, Result
@@ -55,7 +55,7 @@ def broker_registration(request: wire.BrokerRegistrationRequest, context: Reques
     def respond(results: Sequence[Result]) -> wire.BrokerRegistrationResponse:
         [result] = results
         if isinstance(result, Answer):
-            return wire.BrokerRegistrationResponse(broker_epoch=_number(result, "epoch"))
+            return wire.BrokerRegistrationResponse(broker_epoch=number_of(result, "epoch"))
         return wire.BrokerRegistrationResponse(error_code=error_of(result))
 
     return Plan([command], respond, timeout_ms=BROKER_TIMEOUT_MS)
@@ -88,7 +88,7 @@ def allocate_producer_ids(request: wire.AllocateProducerIdsRequest, context: Req
 
     def respond(answer: Answer) -> wire.AllocateProducerIdsResponse:
         return wire.AllocateProducerIdsResponse(
-            producer_id_start=_number(answer, "first"), producer_id_len=_number(answer, "count")
+            producer_id_start=number_of(answer, "first"), producer_id_len=number_of(answer, "count")
         )
 
     command = commands.AllocateProducerIds(request.broker_id, request.broker_epoch)
@@ -182,9 +182,3 @@ def unregister_broker(request: wire.UnregisterBrokerRequest, context: RequestCon
         return wire.UnregisterBrokerResponse(error_code=error_of(result), error_message=message_of(result))
 
     return Plan([commands.UnregisterBroker(request.broker_id)], respond)
-
-
-def _number(answer: Answer, key: str) -> int:
-    value = answer.pairs[key]
-    assert isinstance(value, int)
-    return value

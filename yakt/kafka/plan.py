@@ -107,6 +107,13 @@ def refusal(code: ErrorCode, message: str) -> RefusedError:
     return RefusedError(code.name, message, kafka=code)
 
 
+def number_of(answer: Answer, key: str) -> int:
+    """A pair of an answer that is known to be a number."""
+    value = answer.pairs[key]
+    assert isinstance(value, int)
+    return value
+
+
 def error_of(result: Result) -> int:
     """Kafka's error code of a result, 0 for an answer."""
     return code_of(result) if isinstance(result, RefusedError) else ErrorCode.NONE

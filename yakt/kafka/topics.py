@@ -11,7 +11,7 @@ from yakt.image.effective_configs import ConfigSource
 from yakt.kafka.configs import default_topic_configs
 from yakt.kafka.error_codes import ErrorCode
 from yakt.kafka.messages import topics as wire
-from yakt.kafka.plan import Plan, attempt, batch, error_of, message_of, refusal
+from yakt.kafka.plan import Plan, attempt, batch, error_of, message_of, number_of, refusal
 from yakt.kafka.request_context import RequestContext
 from yakt.metadata import commands, errors
 from yakt.metadata.answers import Answer, Result
@@ -137,8 +137,8 @@ def _created(
     return wire.CreatableTopicResult(
         topic.name,
         topic_id,
-        num_partitions=_number(result, "partitions"),
-        replication_factor=_number(result, "replication"),
+        num_partitions=number_of(result, "partitions"),
+        replication_factor=number_of(result, "replication"),
         configs=configs_of(topic.configs),
     )
 
@@ -152,12 +152,6 @@ def _configs(
         wire.CreatableTopicConfigs(name, value, config_source=source)
         for name, (value, source) in sorted({**defaults, **values}.items())
     )
-
-
-def _number(answer: Answer, key: str) -> int:
-    value = answer.pairs[key]
-    assert isinstance(value, int)
-    return value
 
 
 def delete_topics(request: wire.DeleteTopicsRequest, context: RequestContext) -> Plan:

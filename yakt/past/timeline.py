@@ -23,6 +23,7 @@ from yakt.metadata.queries import ShowTimeline
 from yakt.past.history import History
 from yakt.past.pieces import PIECE_RECORDS
 from yakt.past.service_store import ServiceStore
+from yakt.queries.selection import BROKER_RECORDS
 from yakt.wire.batch import timestamp_ms
 
 MARKS_MAX = 20_000
@@ -30,13 +31,6 @@ READ_BYTES = 16 * 1024
 STRIDE_RECORDS = 20_000
 """For how many records the index is asked at a time. Other readers of the past wait meanwhile."""
 
-_OF_BROKERS = (
-    r.RegisterBrokerRecord,
-    r.UnregisterBrokerRecord,
-    r.BrokerRegistrationChangeRecord,
-    r.FenceBrokerRecord,
-    r.UnfenceBrokerRecord,
-)
 _NO_CHANGES = (r.NoOpRecord, r.BeginTransactionRecord, r.EndTransactionRecord, r.AbortTransactionRecord)
 _END = attrgetter("end")
 
@@ -107,7 +101,7 @@ class Timeline:
         for records, _ in decode_pieces(batch.body, PIECE_RECORDS, lenient=True):
             for record in records:
                 changes += not isinstance(record, _NO_CHANGES)
-                brokers += isinstance(record, _OF_BROKERS)
+                brokers += isinstance(record, BROKER_RECORDS)
             await budget.wait(budget.BULK)
         if not changes:
             return

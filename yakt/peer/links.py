@@ -55,8 +55,6 @@ class LinkStatistics:
     protocol: int
     trouble: str | None
     """Why this node has no connection that it dialled; None while it has one."""
-    dropped: int
-    """How many messages the present connections dropped because a queue was full."""
 
 
 class Links:
@@ -140,7 +138,6 @@ class Links:
                 accepted=member.accepted is not None,
                 protocol=member.dialled.protocol if member.dialled is not None else 0,
                 trouble=member.trouble,
-                dropped=sum(link.dropped for link in (member.dialled, member.accepted) if link is not None),
             )
             for node, member in sorted(self.members.items())
             if member.is_named

@@ -20,7 +20,7 @@ BROKERS = "brokers"
 """They are few, and they explain the changes of partitions, so they share one key."""
 EVERYTHING = "everything"
 """The key of records that can change anything: the marks of transactions, and a ClearElrRecord for all topics."""
-_BROKER_RECORDS = (
+BROKER_RECORDS = (
     r.RegisterBrokerRecord,
     r.UnregisterBrokerRecord,
     r.BrokerRegistrationChangeRecord,
@@ -46,7 +46,7 @@ def keys_of(record: Record) -> tuple[Key, ...]:
             return (EVERYTHING,)
         case r.FeatureLevelRecord():
             return ("features",)
-    return (BROKERS,) if isinstance(record, _BROKER_RECORDS) else _keys_of_client(record)
+    return (BROKERS,) if isinstance(record, BROKER_RECORDS) else _keys_of_client(record)
 
 
 def _keys_of_client(record: Record) -> tuple[Key, ...]:

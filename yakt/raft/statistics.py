@@ -95,7 +95,6 @@ class Statistics(LogProgress, frozen=True, kw_only=True):
     newest_snapshot: OffsetAndEpoch | None
     observers: tuple[ReplicaStatistics, ...]
     parked_fetches: int
-    are_reads_waiting: bool
     transfer_to: NodeId | None
     """The target of a leadership transfer that is in progress."""
     is_handing_over: bool
@@ -129,7 +128,6 @@ def take(quorum: Quorum, now: Instant) -> Statistics:
         voters=tuple(_voter(quorum, leader, voter, now) for voter in quorum.voters.ids),
         observers=() if leader is None else _observers(quorum, leader, now),
         parked_fetches=0 if leader is None else len(leader.parked),
-        are_reads_waiting=quorum.reads.is_waiting,
         transfer_to=None if leader is None or leader.transfer is None else leader.transfer.to,
         is_handing_over=isinstance(role, Resigned) and not role.acknowledged.issuperset(quorum.voters.others),
         are_voters_in_log=quorum.voters.is_in_log,

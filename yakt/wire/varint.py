@@ -33,9 +33,7 @@ def read_uvarint(data: bytes, position: int) -> tuple[int, int]:
 
 def read_varint(data: bytes, position: int) -> tuple[int, int]:
     """Decode a signed number of up to 32 bits. Returns it, and the position after it. Raises CodecError."""
-    number, after = _read_groups(data, position, _UVARINT_BYTES_MAX)
-    if number >= 1 << 32:
-        raise CodecError("a varint over 32 bits", position)
+    number, after = read_uvarint(data, position)
     return (number >> 1) ^ -(number & 1), after
 
 

@@ -25,7 +25,8 @@ def test_no_file_names_a_minority_while_one_node_becomes_seven(tmp_path, capsys)
         assert main(["check-config", *map(str, files)]) == 0
         sizes.append(len(named(files[0])))
     assert sizes == [2, 3, 3, 3, 6, 6]
-    assert str(load_config(tmp_path / "node1.toml").cluster.voter(5).address) == "n5.example:7101"
+    addresses = {one.id: one.address for one in load_config(tmp_path / "node1.toml").cluster.voters}
+    assert str(addresses[5]) == "n5.example:7101"
     assert (
         "node1.toml: changed; its node needs no restart. If it is a copy, install it on n1.example"
         in capsys.readouterr().out

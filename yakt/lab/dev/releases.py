@@ -103,10 +103,8 @@ class Release:
     def _find(self, tool: str) -> str | None:
         """The main class of one of TOOLS. 3.9 has no share groups, for example."""
         mains = (f"{package}.{TOOLS[tool]}" for package in _PACKAGES)
-        return next((main for main in mains if main.replace(".", "/") + ".class" in self._classes()), None)
-
-    def _classes(self) -> frozenset[str]:
-        return _classes_of(self.jars, self.version)
+        classes = _classes_of(self.jars, self.version)
+        return next((main for main in mains if main.replace(".", "/") + ".class" in classes), None)
 
 
 def find_release(version: str | None, say: Callable[[str], None]) -> Release:
