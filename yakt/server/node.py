@@ -121,7 +121,7 @@ async def _open_unless_stopped(config: Config, stop: trio.Event) -> Listeners | 
     listeners = None
     async with until(stop):
         listeners = await open_listeners(config)
-    return listeners
+    return listeners  # noqa: RET504 (the block may be cancelled)
 
 
 async def _serve(
