@@ -493,8 +493,8 @@ MUTANTS = (
         edits=(
             (
                 "yakt/controller/active.py",
-                "        return self._write(decision, origin, crc, values)",
-                "        return self._write(decision, without_request(origin), crc, values)",
+                "        return self._write(decision, records, request.origin, crc, values)",
+                "        return self._write(decision, records, without_request(request.origin), crc, values)",
             ),
         ),
         checks=frozenset({"S16"}),
@@ -506,7 +506,7 @@ MUTANTS = (
         edits=(
             (
                 "yakt/node/replica/driver.py",
-                "half_decided = [self._take_half_decided()] if self._has_begun_group else []",
+                "half_decided = self._take_half_decided()",
                 "half_decided: list[WriteGroup] = []",
             ),
         ),
