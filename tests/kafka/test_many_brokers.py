@@ -122,7 +122,7 @@ async def test_brokers_that_read_the_whole_log_made_the_leader_lose_its_leadersh
         assert trio.current_time() - began < 0.1
         assert len(seen) < 500
     assert passes.seconds < 0.05
-    assert max(seconds for _, _, seconds in seen) < 1.5
+    assert max(seconds for _, _, seconds in seen) < 2, "a broker gives up a fetch after that"
     assert work["reads"] - sum(has_records for _, has_records, _ in seen) < 30, "`catch_up` reads once for each of them"
 
 

@@ -17,7 +17,7 @@ from yakt.errors import RefusedError
 from yakt.ids import Instant, NodeId
 from yakt.metadata.answers import Answer, Result
 from yakt.metadata.request import Request
-from yakt.node import reads
+from yakt.node import reads, submissions
 from yakt.node.interface import WatchEvent
 from yakt.node.snapshots import PROMISED_MAX
 from yakt.storage.store import LogLimits
@@ -287,6 +287,28 @@ async def test_waiting_fetches_were_all_answered_in_one_pass(client, autojump_cl
         if woken_by == "a change":
             await client.ask("CONFIG SET client-metrics/b metrics=1")
     assert passes.seconds < 0.05
+
+
+@pytest.mark.parametrize("line", ["TOPIC LIST", "TOPIC LIST min=1"])
+async def test_lists_that_were_confirmed_together_made_one_long_pass(
+    client: Client, autojump_clock, monkeypatch: pytest.MonkeyPatch, line: str
+) -> None:
+    answer, replies = submissions.answer, []
+
+    def slowly(*arguments):
+        autojump_clock.jump(0.01)
+        return answer(*arguments)
+
+    async def ask() -> None:
+        replies.append(await client.text(line))
+
+    await client.ask("CONFIG SET client-metrics/b metrics=1")
+    monkeypatch.setattr(submissions, "answer", slowly)
+    async with longest_pass() as passes, trio.open_nursery() as nursery:
+        for _ in range(200):
+            nursery.start_soon(ask)
+    assert passes.seconds < 0.05
+    assert [reply[:10] for reply in replies] == ["OK count=0"] * 200
 
 
 async def test_fetch_returns_without_rows_when_its_wait_is_over(client: Client) -> None:

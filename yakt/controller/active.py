@@ -386,10 +386,14 @@ class ActiveController:
         context.now, context.now_ms = now, now_ms
         # If it kept this method, the cycle would keep a former leader's controller in memory, with its image.
         self._background.run(self.delta, self._take_back)
-        if now >= self._hashes.deadline:
-            writer.write([self._hashes.report(context.next_offset, now)], NO_TAG)
-        if writer.wrote_at + IDLE_S <= min(now, self._observed_until):
-            writer.write([NoOpRecord()], NO_TAG)
+        try:
+            if now >= self._hashes.deadline:
+                writer.write([self._hashes.report(context.next_offset, now)], NO_TAG)
+            if writer.wrote_at + IDLE_S <= min(now, self._observed_until):
+                writer.write([NoOpRecord()], NO_TAG)
+        except Exception as exc:
+            writer.wrote_at = now  # so that it is not due again at once
+            self._take_back("a record of the image's hash, or of idleness", exc)
 
     def note_observer(self, now: Instant) -> None:
         """An observer has fetched: for a while, keep the log growing, so that it learns that it is up to date."""

@@ -191,7 +191,10 @@ class ReadService:
         if first.options.at_offset is not None:
             await self.view.confirm(first.options)
             return await log_queries.answers_at(self.view.history, requests, viewer, self.submissions.answers)
-        assert isinstance(command, queries.FetchChanges)
+        if not isinstance(command, queries.FetchChanges):  # confirmed lists; see `Submissions.must_wait`
+            await budget.wait(budget.BULK)
+            submissions = self.submissions
+            return [submissions.admit(one) or submissions.answers(self.image, (one,))[0] for one in requests]
         return [await self._fetch(first, command, viewer)]
 
     async def _voter_reports(self) -> Reports | None:

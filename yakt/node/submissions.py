@@ -11,12 +11,14 @@ from typing import TypeAlias
 
 import attrs
 
+from yakt import budget
 from yakt.errors import NotLeaderError, RefusedError
 from yakt.ids import Instant
 from yakt.image.access import UNRESTRICTED, AccessRules, Viewer
 from yakt.image.image import MetadataImage
 from yakt.metadata.answers import Result
 from yakt.metadata.properties import Way
+from yakt.metadata.queries import FetchChanges
 from yakt.metadata.request import Options, Origin, Request
 from yakt.node import admin
 from yakt.node.errors import failed_to_answer
@@ -35,6 +37,8 @@ from yakt.node.replica.request_groups import (
 from yakt.queries.answer import answer
 
 Deliver: TypeAlias = Callable[[Sequence[Result]], None]
+LIST_ROWS_MIN = 100
+"""A query that may have so many rows counts as bulk in the budget."""
 
 
 class Submissions:
@@ -144,7 +148,19 @@ class Submissions:
 
     def serve(self, group: ReadGroup) -> None:
         """Answer a group of queries from the image as it is now."""
-        group.finish(self.answers(self._present.image, group.requests))
+        if self.must_wait(group.requests):
+            group.state = RequestGroupState.ANSWERED
+            self.start_slow(group.requests, group.deliver)
+        else:
+            group.finish(self.answers(self._present.image, group.requests))
+
+    @staticmethod
+    def must_wait(requests: Sequence[Request]) -> bool:
+        """Whether confirmed queries begin with a long list for which this pass has no time. Hundreds of them can be
+        confirmed at once, as after an election."""
+        first = requests[0]
+        is_list = first.expected_rows >= LIST_ROWS_MIN and type(first.command) is not FetchChanges
+        return is_list and not budget.has_time(budget.BULK)
 
     def answers(self, image: MetadataImage, requests: Sequence[Request]) -> list[Result]:
         """The answers to queries from this image, with a refusal for each that cannot be answered."""
@@ -213,7 +229,10 @@ class _TurnReads:
         owner = self.owner
         image = owner.view.present.image
         for submission in self._take_submissions():
-            owner.deliver(submission, owner.answers(image, submission.requests))
+            if owner.must_wait(submission.requests):
+                owner.start_slow(submission.requests, partial(owner.deliver, submission))
+            else:
+                owner.deliver(submission, owner.answers(image, submission.requests))
 
     def _take_submissions(self) -> list[Submission]:
         """All of them. None is kept in memory once it is answered."""
