@@ -27,6 +27,7 @@ from yakt.lab.broker.config import BrokerConfig
 from yakt.lab.broker.consumer_group import Topic
 from yakt.lab.broker.controller import Controller
 from yakt.lab.broker.coordinator import OFFSETS_TOPIC, TRANSACTIONS_TOPIC
+from yakt.lab.broker.free_memory import return_free_memory
 from yakt.lab.broker.isr_changes import request_isr_changes
 from yakt.lab.broker.listener import EVERYWHERE, Port
 from yakt.lab.broker.orders import FailOrder, Failures
@@ -153,7 +154,7 @@ class SimulatedBrokers:
 
         A new cluster gets the features that a new one of Kafka has, as far as simulated brokers know them.
         """
-        for task in (self._heartbeats.run, self._keep_isrs, self._keep_deadlines):
+        for task in (self._heartbeats.run, self._keep_isrs, self._keep_deadlines, return_free_memory):
             self._nursery.start_soon(task)
         self._nursery.start_soon(self.controller.follow, self._take_changes)
         if is_new:
