@@ -19,6 +19,7 @@ class Breach(StrEnum):
     VOTED_AGAIN = "voted in an epoch that it had been in"
     VOTED_FOR_LESS = "voted for a log without records that it had stored"
     FORGOT_DISKS = "voted without knowing the disks that it had known"
+    FORGOT_VOTERS = "voted without knowing the voters that it had stored"
     FOLLOWED_OLD_LEADER = "followed the leader of an epoch that it had left"
 
 
@@ -27,6 +28,7 @@ class _Forgotten:
     epoch: Epoch
     end: OffsetAndEpoch
     directories: dict[NodeId, Uuid]
+    voters: frozenset[NodeId]
 
 
 class Rollbacks:
@@ -45,10 +47,11 @@ class Rollbacks:
     def rolled_back(self, key: ReplicaKey, lost: SimulatedDisk) -> None:
         """`lost` is the disk as it was before the copy was put back."""
         self.lost.append((key, lost))
-        now = _Forgotten(lost.quorum_state.epoch, _end(lost), lost.directories)
+        now = _Forgotten(lost.quorum_state.epoch, _end(lost), lost.directories, frozenset(lost.voters))
         before = self._forgotten.get(key, now)
         known = before.directories | now.directories
-        self._forgotten[key] = _Forgotten(max(before.epoch, now.epoch), max(before.end, now.end), known)
+        voters = before.voters | now.voters
+        self._forgotten[key] = _Forgotten(max(before.epoch, now.epoch), max(before.end, now.end), known, voters)
 
     def voted(self, key: ReplicaKey, disk: SimulatedDisk, epoch: Epoch, candidate: SimulatedDisk) -> None:
         """A node is about to store a vote, perhaps for itself."""
@@ -62,6 +65,8 @@ class Rollbacks:
             disk.voters_below(disk.end_offset) is None and not forgotten.directories.items() <= disk.directories.items()
         ):
             self._note(Breach.FORGOT_DISKS, epoch)
+        elif disk.voters_below(disk.end_offset) is None and not forgotten.voters <= set(disk.voters):
+            self._note(Breach.FORGOT_VOTERS, epoch)
 
     def fetched(self, key: ReplicaKey, epoch: Epoch) -> None:
         """A node fetches from one that still leads this epoch."""
