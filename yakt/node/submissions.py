@@ -127,6 +127,8 @@ class Submissions:
             on_answer([NotLeaderError(self.view.leader_id)] * len(requests))
         elif len(requests) > 1:
             on_answer([RefusedError("INVALID_REQUEST", "only writes are forwarded together", kafka=42)] * len(requests))
+        elif type(requests[0].command) in QUERIES:
+            on_answer([RefusedError("INVALID_REQUEST", "a query is not forwarded: each node answers it", kafka=42)])
         elif (refusal := self.admit(requests[0])) is not None:
             on_answer([refusal])
         else:
