@@ -123,6 +123,7 @@ class KafkaLink(Environment):
             self._check_epoch(leader)
             first.on_bytes = lambda: self._tell(events.BytesArrived(leader_id))
             self._leader = leader
+            self._describe_at = trio.current_time()  # The last description may count a leader that has died.
             logger.info("following", leader=leader_id, epoch=epoch, address=str(address))
             self._tell(events.PeerMet(ReplicaKey(leader_id, ZERO_UUID)))
             self._tell(
