@@ -212,7 +212,10 @@ def test_a_real_client_copies_each_record_once_through_kills_pauses_and_lags(see
 
         def run_instance() -> bool:
             """Whether all is copied. An instance may end in the middle of a transaction."""
-            producer = Producer({**settings, "transactional.id": "copy"})
+            # If the group's coordinator has left the metadata, librdkafka looks for the next one only when some other
+            # connection ends, and ignores its timeout until then (confluentinc/librdkafka#5511).
+            patient = {"connections.max.idle.ms": 3000, "transaction.timeout.ms": 900_000}
+            producer = Producer({**settings, **patient, "transactional.id": "copy"})
             producer.init_transactions(WAIT_S)
             with contextlib.closing(Consumer({**settings, **reading, "enable.auto.commit": False})) as consumer:
                 consumer.subscribe(["in"])
