@@ -37,9 +37,11 @@ from yakt.raft.messages import (
     FetchResponse,
     FetchSnapshotRequest,
     FetchSnapshotResponse,
+    Leadership,
     QuorumEpochResponse,
     ReadIndexRequest,
     ReadIndexResponse,
+    Standing,
     VoteRequest,
     VoteResponse,
 )
@@ -337,6 +339,16 @@ def test_the_number_of_forwarded_lines_is_limited() -> None:
 def test_bytes_without_the_magic_are_not_a_hello() -> None:
     with pytest.raises(CodecError, match="does not come from a node of YAKt"):
         codec.decode_hello(b"SSH-2.0-OpenSSH")
+
+
+def test_a_standing_has_tagged_fields_only_if_it_tells_of_a_leader() -> None:
+    earlier = Standing(Uuid(b"from-monday-0003"), (), Offset(-1))
+    later = Standing(earlier.history_id, (), Offset(-1), leadership=Leadership.PRESENT, epoch=Epoch(7))
+    for standing, tags in ((earlier, "00"), (later, "02 00 02 0003 01 04 00000007")):
+        hello = attrs.evolve(HELLO, standing=standing)
+        frame = codec.encode_hello(hello)
+        assert frame.endswith(bytes.fromhex(f"01 ffffffffffffffff 01 01 {tags}"))
+        assert codec.decode_hello(frame[4:]) == hello
 
 
 def test_a_hello_that_is_too_long_is_not_sent() -> None:

@@ -425,7 +425,7 @@ class ScriptedCluster:
 
     def do_recover(self, number: str) -> None:
         node = self._node(number)
-        self._begin_history(node, b"recovered-by-%03d" % node.id)
+        self._begin_history(node, b"only----node-%03d" % node.id)
         node.disk.snapshot_control = (KRaftVersion(1), Voters((Voter(node.id, self._key(node).directory_id, ()),)))
 
     def do_restore(self, number: str) -> None:

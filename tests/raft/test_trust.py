@@ -1,7 +1,7 @@
 """Every combination of the rules of trust: for one message, and for what can have happened to three nodes."""
 
 import re
-from itertools import combinations_with_replacement, permutations
+from itertools import combinations, combinations_with_replacement, permutations, product
 from pathlib import Path
 
 import pytest
@@ -12,7 +12,7 @@ from yakt.ids import ZERO_UUID, OffsetAndEpoch
 from yakt.raft.core import KRAFT_VERSIONS, ElectionState, LogState
 from yakt.raft.effects import Effects
 from yakt.raft.events import PeerMet
-from yakt.raft.messages import BeginQuorumEpochRequest, Standing, VoteRequest, VoteResponse
+from yakt.raft.messages import BeginQuorumEpochRequest, Leadership, Standing, VoteRequest, VoteResponse
 from yakt.raft.trust import rules
 
 OURS, THEIRS = b"our own lineage.", b"another lineage."
@@ -104,13 +104,17 @@ def check_fates(fates, order):
     had = {}
     for node in order:
         fate = fates[node]
+        had_leader = any(one.core and one.core.is_leader for one in cluster.nodes.values())
         cluster.run({"restored": f"restore {node}", "recovered": f"recover {node}"}.get(fate, ""))
         if not fate.startswith("wiped"):
             had[node] = cluster.nodes[node].disk.recover()
         if fate != "away":
             cluster.run(f"configure {node} {node}" if "alone" in fate else "")
-            cluster.run(f"restart {node} {'wiped' if fate.startswith('wiped') else ''}\nrun 100ms")
-    cluster.run("run 1500ms")
+            cluster.run(f"restart {node} {'wiped' if fate.startswith('wiped') else ''}\nrun 400ms")
+    for _ in range(2):  # Nodes of different lineages dial one another again and again.
+        cluster.run("run 750ms")
+        for one, other in combinations([node for node in order if fates[node] != "away"], 2):
+            cluster.run(f"meet {one} {other}")
     case = f"{fates}, started in the order {order}"
     for node, before in had.items():
         now = cluster.nodes[node].disk.recover()
@@ -119,10 +123,11 @@ def check_fates(fates, order):
     leaders = {node.id: node.disk.history_id for node in cluster.nodes.values() if node.core and node.core.is_leader}
     assert len(set(leaders.values())) == len(leaders), f"two leaders of one lineage: {case}"
     having = {fate: {node for node in fates if fates[node] == fate} for fate in FATES}
-    for fate in ("kept", "restored"):
-        if len(having[fate]) >= 2:
-            assert having[fate] & leaders.keys(), f"a majority does not serve: {case}"
-    assert having["recovered"] <= leaders.keys(), case
+    majority = max(having["kept"], having["restored"], key=len)
+    able = having["recovered"] | (majority if len(majority) >= 2 else set())
+    assert len(able & leaders.keys()) == bool(able), f"not exactly one side serves: {case}"
+    if len(majority) >= 2 and order[-1] not in majority and had_leader:
+        assert majority & leaders.keys(), f"a majority that served was stopped: {case}"
     if len(having["kept"]) < 2:
         assert not having["kept"] & leaders.keys(), f"a minority of the old disks serves: {case}"
     if having["kept"]:
@@ -145,3 +150,61 @@ def check_fates(fates, order):
 )
 def test_of_two_restores_of_one_source_that_could_both_serve_one_gives_way(mine, other, gives_way):
     assert rules.gives_way(Standing(*mine, -1), Standing(*other, -1)) == gives_way
+
+
+OLD, ALL_NODES, ALONE = b"new-first leader", b"from-monday-0003", b"only----10:00:00"
+NOT_SAID, NOT_YET, ABSENT, PRESENT = Leadership
+
+
+def standing(name, voters, leadership, epoch):
+    return Standing(name, tuple(range(1, voters + 1)), -1, leadership=leadership, epoch=epoch)
+
+
+@pytest.mark.parametrize(
+    ("stops", "goes_on"),
+    [
+        ((ALONE, 1, NOT_YET, 900), (ALL_NODES, 3, PRESENT, 100)),
+        ((ALONE, 1, PRESENT, 900), (ALL_NODES, 3, PRESENT, 100)),
+        ((ALONE, 1, PRESENT, 900), (OLD, 3, PRESENT, 5)),
+        ((ALL_NODES, 3, NOT_YET, 100), (ALONE, 1, PRESENT, 900)),
+        ((OLD, 3, ABSENT, 5), (ALONE, 1, PRESENT, 900)),
+        ((OLD, 1, PRESENT, 5), (ALONE, 1, PRESENT, 900)),
+        ((ALONE, 2, PRESENT, 900), (b"only----11:00:00", 2, PRESENT, 950)),
+        ((b"only----11:00:00", 1, PRESENT, 950), (ALONE, 3, PRESENT, 900)),
+        ((b"from-friday-0001", 1, PRESENT, 200), (ALL_NODES, 3, PRESENT, 100)),
+        ((ALL_NODES, 3, NOT_YET, 100), (b"from-monday-0001", 1, ABSENT, 100)),
+        ((b"from-monday-0001", 1, PRESENT, 100), (ALL_NODES, 3, ABSENT, 100)),
+    ],
+)
+def test_of_two_lineages_that_could_both_serve_one_gives_way(stops, goes_on):
+    assert rules.gives_way(standing(*stops), standing(*goes_on))
+    assert not rules.gives_way(standing(*goes_on), standing(*stops))
+
+
+@pytest.mark.parametrize("leadership", [NOT_YET, ABSENT, PRESENT])
+@pytest.mark.parametrize(
+    "old",
+    [
+        (OLD, 3, ABSENT, 5),
+        (OLD, 3, NOT_SAID, 0),
+        (OLD, 1, PRESENT, 5),
+        (b"from-friday-0003", 3, ABSENT, 100),
+        (b"from-friday-0001", 1, PRESENT, 100),
+        (b"only----09:00:00", 1, PRESENT, 800),
+        (b"only----09:00:00", 3, ABSENT, 800),
+    ],
+)
+def test_one_old_machine_that_returns_does_not_stop_a_repair(old, leadership):
+    for repair in ((ALONE, 1), (ALONE, 3), (ALL_NODES, 3)):
+        assert not rules.gives_way(standing(*repair, leadership, 900), standing(*old))
+
+
+def test_two_lineages_never_both_give_way_and_never_both_keep_their_leaders():
+    names = (OLD, ZERO_UUID, ALL_NODES, b"from-monday-0001", b"from-friday-0003", ALONE, b"only----11:00:00")
+    every = [standing(*one) for one in product(names, (1, 2, 3, 5), (NOT_YET, ABSENT, PRESENT), (1, 2))]
+    for one, other in combinations(every, 2):
+        if rules.are_strangers(one.history_id, other):
+            stopped = rules.gives_way(one, other) + rules.gives_way(other, one)
+            is_fork = one.leadership is other.leadership is PRESENT
+            assert stopped <= 1, (one, other)
+            assert stopped or not (is_fork and rules.is_repair(one.history_id)), (one, other)

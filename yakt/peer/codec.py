@@ -40,6 +40,7 @@ from yakt.raft.messages import (
     FetchResponse,
     FetchSnapshotRequest,
     FetchSnapshotResponse,
+    Leadership,
     LogRange,
     QuorumEpochResponse,
     ReadIndexRequest,
@@ -121,6 +122,8 @@ _STANDING = struct_of(
     voters_offset=INT64,
     named_in_file=ARRAY(INT32),
     disks=ARRAY(_REPLICA),
+    leadership=field(MAPPED(INT16, int, Leadership), tag=0),
+    epoch=field(INT32, tag=1),
 )
 
 IDENTITY = struct_of(

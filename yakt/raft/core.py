@@ -27,6 +27,8 @@ Where to read on:
 from collections.abc import Callable, Mapping
 from typing import assert_never
 
+from msgspec.structs import replace
+
 from yakt.batch import Endpoint, RecordBatch
 from yakt.ids import NEVER, Epoch, Instant, NodeId, Offset, ReplicaKey, Uuid
 from yakt.raft import (
@@ -80,6 +82,7 @@ from yakt.raft.messages import (
     FetchResponse,
     FetchSnapshotRequest,
     FetchSnapshotResponse,
+    Leadership,
     Message,
     QuorumEpochResponse,
     ReadIndexRequest,
@@ -100,7 +103,7 @@ from yakt.raft.roles import (
     Role,
     Unattached,
 )
-from yakt.raft.trust.rules import SIDELINED
+from yakt.raft.trust.rules import SIDELINED, is_repair
 from yakt.raft.trust.state import Trust
 from yakt.raft.voters import VoterSet
 
@@ -175,7 +178,8 @@ class RaftCore:
         if quorum.is_voter and not quorum.voters.others:
             log = quorum.log
             is_new = not log.end_offset or (log.end_offset == log.start_offset and not quorum.voters.is_in_log)
-            if is_new and quorum.config.founding_wait and isinstance(quorum.role, Unattached):
+            may_have_rival = is_new or is_repair(quorum.trust.history_id)
+            if may_have_rival and quorum.config.founding_wait and isinstance(quorum.role, Unattached):
                 quorum.role.deadline = Instant(now + quorum.config.founding_wait)
             else:
                 vote.start_election(quorum, effects)
@@ -242,6 +246,7 @@ class RaftCore:
                 self._on_peer_met(effects, event)
             case StrangerMet(peer=replica, standing=standing):
                 quorum.trust.on_stranger_met(effects, replica, standing)
+                quorum.trust.compare_lineages(self.standing, standing)
             case BytesArrived(source=peer):
                 if peer not in quorum.trust.distrusted:
                     fetch.on_bytes_arrived(quorum, effects, peer)
@@ -425,6 +430,7 @@ class RaftCore:
             return
         quorum.trust.on_peer_met(effects, replica, event.standing, quorum.epoch, is_leader=self.is_leader)
         if quorum.trust.is_stranger(replica.id):
+            quorum.trust.compare_lineages(self.standing, event.standing)
             return
         if isinstance(quorum.role, Unattached) and quorum.role.deadline == NEVER and quorum.may_stand:
             quorum.role.deadline = quorum.election_deadline(effects.now)  # This node is a voter after all.
@@ -522,7 +528,12 @@ class RaftCore:
     @property
     def standing(self) -> Standing:
         """What this node says in its hello."""
-        return self.quorum.trust.standing
+        quorum = self.quorum
+        if self.is_leader or quorum.hears_leader:
+            leadership = Leadership.PRESENT
+        else:
+            leadership = Leadership.NOT_YET if quorum.log.is_as_restored else Leadership.ABSENT
+        return replace(quorum.trust.standing, leadership=leadership, epoch=quorum.epoch)
 
     @property
     def me(self) -> ReplicaKey:

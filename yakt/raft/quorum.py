@@ -12,7 +12,8 @@ from yakt.ids import Epoch, Instant, NodeId, Offset, ReplicaKey
 from yakt.raft.effects import Commit, Effects
 from yakt.raft.log import RaftLog
 from yakt.raft.pace import Pace
-from yakt.raft.roles import DamagedDownload, Follower, Leader, Role, SnapshotDownload
+from yakt.raft.roles import DamagedDownload, Follower, Leader, LeaderContact, Role, SnapshotDownload
+from yakt.raft.trust.rules import SIDELINED
 from yakt.raft.trust.state import Trust
 from yakt.raft.voters import VoterSet
 
@@ -53,8 +54,8 @@ class RaftConfig:
     kraft_version: int = 0
     """A leader raises kraft.version to this level as soon as all voters support it. It never lowers it."""
     founding_wait: float = 0.0
-    """A node whose file makes it the only voter waits this long before it first leads a new or a restored log. If its
-    file is wrong, the other nodes of its cluster can tell it so meanwhile."""
+    """An only voter waits this long before it first leads a new, a restored or a recovered log, and again after it has
+    given way. If that was a mistake, the other nodes of its cluster can tell it so meanwhile."""
 
     fetch_max_wait_ms: int = attrs.field(init=False)
     request_timeout: float = attrs.field(init=False)
@@ -169,6 +170,11 @@ class Quorum:
         return None if leader_id == self.me.id and not isinstance(self.role, Leader) else leader_id
 
     @property
+    def hears_leader(self) -> bool:
+        """Whether this node follows a leader that answers its fetches."""
+        return isinstance(self.role, Follower) and self.role.leader_contact is LeaderContact.CONFIRMED
+
+    @property
     def is_voter(self) -> bool:
         """Whether this node may vote and stand for election. Otherwise it is an observer.
 
@@ -184,7 +190,7 @@ class Quorum:
         It may be the only node that has the record of its removal. The voters that lack it cannot be elected then, so
         this node must lead until the record is committed. It does not count its own vote (Raft dissertation, 4.2.2).
         """
-        if self.voters.includes_me:
+        if self.voters.includes_me or self.trust.own in SIDELINED:
             return self.is_voter
         return self.voters.included_me_before and self.voters.record_offset >= self.high_watermark
 

@@ -9,7 +9,7 @@ from yakt.ids import ZERO_UUID, Epoch, Instant, NodeId, Offset, OffsetAndEpoch, 
 from yakt.raft import voter_records
 from yakt.raft.messages import FetcherState
 from yakt.raft.quorum import Quorum
-from yakt.raft.roles import Follower, Leader, LeaderContact, ReplicaProgress, Resigned
+from yakt.raft.roles import Leader, ReplicaProgress, Resigned
 from yakt.raft.trust.rules import OwnStanding, Sender, is_unsafe_file
 from yakt.raft.trust.state import Peer
 
@@ -114,7 +114,7 @@ def take(quorum: Quorum, now: Instant) -> Statistics:
         role=role.name,
         epoch=quorum.epoch,
         leader_id=quorum.leader_id,
-        hears_leader=isinstance(role, Follower) and role.leader_contact is LeaderContact.CONFIRMED,
+        hears_leader=quorum.hears_leader,
         is_voter=quorum.is_voter,
         needs_all_votes=quorum.needs_all_votes,
         kraft_version=quorum.voters.kraft_version,

@@ -126,3 +126,62 @@ async def test_the_command_that_health_names_keeps_the_first_node_from_founding_
         assert (await ok(first, "STATUS")).pairs["log_end"] == 0
         await start_nodes(cluster, 2, 3)
         assert await has(first, "a")
+
+
+async def stopped_serving(node):
+    await health(node, ready=False, reason="also restored")
+    _, end = await ask(node, "CONFIG SET client-metrics/fork metrics=1 timeout=300")
+    assert end.kind != "ok"
+
+
+@pytest.mark.parametrize("way", ["restore", "recover"])
+async def test_an_only_voter_acknowledges_nothing_beside_a_restored_majority_that_serves(tmp_path, way):
+    async with three_nodes(tmp_path) as cluster:
+        backup, (first, second, third) = await saved(cluster, tmp_path), cluster.nodes.values()
+        await (recover(first) if way == "recover" else restore(first, backup, "--only-voter"))
+        for node in (second, third):
+            await restore(node, backup)
+        await start_nodes(cluster, 2, 3)
+        await write(second, "before")
+        await start_nodes(cluster, 1)
+        await stopped_serving(first)
+        status = (await ok(first, "STATUS")).pairs
+        assert status["log_end"] == status["log_start"]
+        await write(second, "later")
+
+
+@pytest.mark.parametrize("way", ["only voter", "short file"])
+async def test_nodes_that_are_restored_beside_one_that_serves_do_not_cost_its_acknowledged_writes(tmp_path, way):
+    async with three_nodes(tmp_path) as cluster:
+        backup, (first, second, third) = await saved(cluster, tmp_path), cluster.nodes.values()
+        if way == "short file":
+            name_voters(first, 1)
+            alone = attrs.evolve(first.config.cluster, voters=first.config.cluster.voters[:1])
+            first.config = attrs.evolve(first.config, cluster=alone)
+        await restore(first, backup, *(["--only-voter"] if way == "only voter" else []))
+        for node in (second, third):
+            await restore(node, backup)
+        await start_nodes(cluster, 1)
+        await write(first, "acknowledged")
+        await start_nodes(cluster, 2, 3)
+        for node in (second, third):
+            await stopped_serving(node)
+        assert await has(first, "acknowledged")
+        await cluster.kill(2)
+        shutil.rmtree(second.config.node.data)
+        await start_nodes(cluster, 2)
+        await ok(first, "QUORUM ENSURE id=2 timeout=60000")
+        assert await has(second, "acknowledged")
+
+
+async def test_an_old_majority_that_returns_to_a_recovered_node_does_not_go_on_as_the_old_cluster(tmp_path):
+    async with three_nodes(tmp_path) as cluster:
+        await saved(cluster, tmp_path)
+        first, second, third = cluster.nodes.values()
+        await recover(first)
+        await start_nodes(cluster, 1)
+        await write(first, "acknowledged")
+        await start_nodes(cluster, 2, 3)
+        for node in (second, third):
+            await stopped_serving(node)
+        await write(first, "later")

@@ -25,6 +25,7 @@ from yakt.lab.sim.simulation import Simulation
 from yakt.lab.sim.trials import run_trials
 from yakt.lab.sim.waiting import wait, wait_for_commits
 from yakt.raft.fetch_snapshot import RETRY_TIMEOUTS
+from yakt.raft.trust.rules import is_repair
 
 LEADER_WITHIN = 10
 """Election timeouts."""
@@ -60,7 +61,7 @@ def heal_and_wait(simulation: Simulation) -> None:
     for nodes in dict.fromkeys((tuple(members), tuple(simulation.nodes))):
         if _can_go_on(simulation, nodes):
             try:
-                _check_progress(simulation, nodes, late, unit)
+                _check_progress_of_main(simulation, nodes, late, unit)
             except ViolationError as violation:
                 if not violation.check.startswith("L") or _can_go_on(simulation, nodes):
                     raise
@@ -71,7 +72,7 @@ def heal_and_wait(simulation: Simulation) -> None:
         _restart_nodes(simulation, simulation.nodes)
     simulation.repairs.begin_anew("to end the run")
     _restart_nodes(simulation, simulation.nodes)
-    _check_progress(simulation, simulation.nodes, late, unit)
+    _check_progress_of_main(simulation, simulation.nodes, late, unit)
 
 
 def _can_go_on(simulation: Simulation, members: Collection[NodeId]) -> bool:
@@ -95,6 +96,18 @@ def _time_of_old_delays(simulation: Simulation, before: Parameters) -> float:
     )
 
 
+def _check_progress_of_main(simulation: Simulation, members: Collection[NodeId], late: float, unit: float) -> None:
+    """Of two lineages that could both serve, the nodes may have stopped the one that the operator wants to keep."""
+    try:
+        _check_progress(simulation, members, late, unit)
+    except ViolationError as violation:
+        if not violation.check.startswith("L") or not simulation.repairs.keep_main():
+            raise
+        simulation.histories.excuse("the nodes of a lineage were emptied, to which the wanted one had given way")
+        _restart_nodes(simulation, members)
+        _check_progress(simulation, members, late, unit)
+
+
 def _check_progress(simulation: Simulation, members: Collection[NodeId], late: float, unit: float) -> None:
     connected = [simulation.nodes[each] for each in members]
     is_whole = len(connected) == len(simulation.nodes)
@@ -114,15 +127,20 @@ def _check_progress(simulation: Simulation, members: Collection[NodeId], late: f
 
 
 def _check_one_restore_serves(simulation: Simulation, limit: float) -> None:
-    """A node that was restored with a file that names only itself must not lead beside the others."""
-    alone = simulation.repairs.restored_alone.get(simulation.histories.main)
+    """After a restore or a recovery, no other lineage may have a leader that meets the nodes of the main one."""
+    main = simulation.histories.main
+
+    def leads_beside_main(node: SimulatedNode) -> bool:
+        if node.history is main or node.core is None or not node.core.is_leader:
+            return False
+        verdicts = node.core.statistics(node.now()).verdicts
+        met = [name for other, name in verdicts.strangers.items() if simulation.nodes[other].history is main]
+        return any(is_repair(name) or is_repair(verdicts.history_id) for name in met)
 
     def is_done() -> bool:
-        return not any(
-            node.history is alone and node.is_up and node.role == "leader" for node in simulation.nodes.values()
-        )
+        return not any(map(leads_beside_main, simulation.nodes.values()))
 
-    wait(simulation, limit, is_done, "L13 OneRestoreServes", "two leaders of one restore")
+    wait(simulation, limit, is_done, "L13 OneRestoreServes", "leaders of two lineages")
 
 
 def _check_idle(simulation: Simulation, nodes: list[SimulatedNode], late: float, unit: float) -> None:

@@ -15,8 +15,9 @@ from yakt.lab.sim.disk import SavedElection, SimulatedDisk, StoredSnapshot
 from yakt.lab.sim.histories import SimulatedHistory
 from yakt.lab.sim.node import START_MS, SimulatedNode
 from yakt.lab.sim.operator import Operator
-from yakt.ops.backup.only_voter import recovered_state
+from yakt.ops.backup.only_voter import name_of_lineage, recovered_state
 from yakt.ops.backup.restored_state import RestoredState, restore_state
+from yakt.raft.trust.rules import OwnStanding
 
 AGAIN_MAX = 8
 """No operator keeps count of more jumps than these."""
@@ -45,8 +46,6 @@ class Repairs:
         """By all restores and recoveries so far, each with the number of jumps that it counts as."""
         self._fixed: set[SimulatedHistory] = set()
         """Those of them that have made a fixed jump: on all nodes, or with `again`."""
-        self.restored_alone: dict[SimulatedHistory, SimulatedHistory] = {}
-        """By a restore: the lineage of the one node of it whose file named only itself."""
 
     @property
     def _now_ms(self) -> int:
@@ -103,6 +102,16 @@ class Repairs:
             for node in strangers:
                 self._empty(node)
 
+    def keep_main(self) -> bool:
+        """If nodes of the main history have given way to another, do what HEALTH advises to keep their side."""
+        members = self.operator.members
+        stopped = [one for one in members if one.core and one.core.quorum.trust.own is OwnStanding.SECOND_RESTORE]
+        if stopped:
+            self.empty_strangers()
+        for node in stopped:
+            node.crash("to take part again")
+        return bool(stopped)
+
     def _empty(self, node: SimulatedNode) -> None:
         """Its configuration gets the voters of the main history, or all nodes if that has named them in its log."""
         node.crash("to be emptied")
@@ -128,7 +137,8 @@ class Repairs:
         return history
 
     def _only_voter(self, me: ReplicaKey, epoch: Epoch, since: Sequence[SimulatedHistory]) -> Repair:
-        name, now_ms = Uuid(self.scheduler.random.randbytes(16)), self._now_ms + REPAIR_MS // 2
+        now_ms = self._now_ms + REPAIR_MS // 2
+        name = name_of_lineage(now_ms, self.scheduler.random.randbytes(16))
         return partial(recovered_state, me=me, epoch=epoch, history_id=name, now_ms=now_ms, again=self._again(since))
 
     def _restore_one(self, node: SimulatedNode, *, is_mistake: bool) -> SimulatedHistory | None:
@@ -166,7 +176,7 @@ class Repairs:
         if others and not is_mistake and not parameters.keeps_files and parameters.change_voters_every is None:
             node = others[0]  # Its file names only itself, as in a cluster that grew from this node.
             state, snapshot = node.rewrite(saved, end_offset, _at(saved_ms, partial(repair, voters=(node.id,))))
-            alone = self.restored_alone[history] = self.histories.begin([node.id], state.snapshot_id, snapshot.log_hash)
+            alone = self.histories.begin([node.id], state.snapshot_id, snapshot.log_hash)
             alone.snapshots[state.snapshot_id, snapshot.data] = snapshot
             self._put(node, alone, state, snapshot, (node.id,))
         return history

@@ -20,7 +20,7 @@ def describe(node: Statistics, address_of: PeerAddress = lambda _: None, file: s
     if node.verdicts.own is OwnStanding.SECOND_CLUSTER and node.log_end_offset:
         return [_second_cluster(node.me.id)]
     if node.verdicts.own is OwnStanding.SECOND_RESTORE:
-        return [_second_restore(node.me.id)]
+        return [_second_restore(node.me.id), *_of_histories(node)]
     unsafe = unsafe_files(node, [voter.id for voter in node.voters], address_of, file)
     return [*_of_histories(node), *_of_leaders(node), *_of_snapshots(node), *unsafe, *_of_files(node)]
 
@@ -28,10 +28,10 @@ def describe(node: Statistics, address_of: PeerAddress = lambda _: None, file: s
 def _second_restore(me: NodeId) -> Reason:
     return Reason(
         ReasonCode.SECOND_RESTORE,
-        "this cluster was also restored on other nodes, or recovered there, with other voters. There must not be two "
-        f"clusters, so node {me} no longer leads or votes. To join the others, stop it, move its directory away, name "
-        f"all voters in its `voters`, start it, and type QUORUM ENSURE id={me}. To keep this one instead, stop the "
-        "others and restart this node",
+        "this cluster was also restored on other nodes, or recovered, or goes on there without this node's repair. "
+        f"There must not be two clusters, so node {me} no longer leads or votes. To join the others, stop it, move its "
+        f"directory away, name all voters in its `voters`, start it, and type QUORUM ENSURE id={me}. To keep this side "
+        "instead, stop the others and restart its nodes",
     )
 
 

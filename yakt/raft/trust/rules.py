@@ -15,7 +15,7 @@ from collections.abc import Collection
 from enum import Enum, Flag, auto
 
 from yakt.ids import ZERO_UUID, NodeId, Uuid
-from yakt.raft.messages import Standing
+from yakt.raft.messages import Leadership, Standing
 
 FOUNDED = b"new-"
 """The name that a first leader gives to its lineage begins with these bytes."""
@@ -81,7 +81,7 @@ class OwnStanding(Enum):
     SOUND = auto()
     OTHER_DISK = auto()  # It cannot know what its earlier disk promised, so it votes only if the log names this one.
     SECOND_CLUSTER = auto()  # It has begun a cluster beside its own, or was about to. It neither votes nor leads.
-    SECOND_RESTORE = auto()  # Its source was also restored elsewhere: see `gives_way`. It neither votes nor leads.
+    SECOND_RESTORE = auto()  # Another lineage serves in place of its own: see `gives_way`. It neither votes nor leads.
 
 
 class Finding(Enum):
@@ -90,7 +90,7 @@ class Finding(Enum):
     KNOWN_BY_OTHER_DISK = auto()  # from a node of its lineage: replaced_disk_makes_an_observer
     KNOWN_BY_THIS_DISK = auto()  # from a leader: voter_is_known_by_a_disk_from_before_the_first_election
     CLUSTER_WAS_THERE = auto()  # before the one that a minority began: first_node_returns_with_an_empty_disk
-    RIVAL_RESTORE = auto()  # of the same source, which could serve too: one_file_of_a_restore_names_only_its_node
+    RIVAL_RESTORE = auto()  # or recovery, of which only one may serve: one_file_of_a_restore_names_only_its_node
     JOINED = auto()  # It had no log, and takes a leader's: first_node_is_told_before_it_begins_a_cluster
 
 
@@ -100,6 +100,7 @@ NEXT_STANDING = {
     (OwnStanding.SOUND, Finding.CLUSTER_WAS_THERE): OwnStanding.SECOND_CLUSTER,
     (OwnStanding.OTHER_DISK, Finding.CLUSTER_WAS_THERE): OwnStanding.SECOND_CLUSTER,
     (OwnStanding.SOUND, Finding.RIVAL_RESTORE): OwnStanding.SECOND_RESTORE,
+    (OwnStanding.OTHER_DISK, Finding.RIVAL_RESTORE): OwnStanding.SECOND_RESTORE,
     (OwnStanding.SECOND_CLUSTER, Finding.JOINED): OwnStanding.OTHER_DISK,
 }
 """Any other finding changes nothing."""
@@ -124,20 +125,40 @@ def voters_to_name(named: Collection[NodeId], nodes: Collection[NodeId]) -> tupl
     return tuple(sorted(everybody if len(named) < 3 or is_minority(named, everybody) else named))
 
 
-def gives_way(mine: Standing, other: Standing) -> bool:
-    """Whether one source was restored twice so that both lineages could serve, and `mine` is the one that must not.
+def is_repair(history_id: Uuid | None) -> bool:
+    """Whether this is the name of a restore or a recovery. Earlier releases gave names that do not tell."""
+    return history_id is not None and history_id.startswith((RESTORED, RESTORED_ALONE))
 
-    Of two restores on all nodes, whose voters can have majorities without a common node, that is the one with fewer
-    voters. Of two nodes that were each restored as the only voter and still are, it is the one that was restored first.
+
+def gives_way(mine: Standing, other: Standing) -> bool:
+    """Whether a restore or a recovery has left two lineages that could both serve, and `mine` is the one that must not.
+
+    It is never true for both. The first of these rules that fits decides:
+
+    1. Of two nodes that were each made the only voter and still are, the earlier one gives way.
+    2. One source was restored on all nodes, with voters that can have majorities without a common node. A side that has
+       had no leader yet gives way to one that has, since it has acknowledged nothing. Else that with fewer voters does.
+    3. Nobody gives way to a lineage without a leader, such as that of an old machine that returns alone.
+    4. A node without a leader gives way to a repair with a higher epoch. Epochs jump, so that repair came later.
+    5. The side with fewer voters gives way, or else that with the lower epoch. So a mistake does not stop a majority.
     """
     name, other_name, ours, theirs = mine.history_id, other.history_id, mine.voters, other.voters
-    if name is None or other_name is None:
+    if name is None or other_name is None or not (is_repair(name) or is_repair(other_name)):
         return False
-    if name.startswith(RESTORED_ALONE) and other_name.startswith(name[:ALONE_SOURCE_SIZE]):
-        return len(ours) == len(theirs) == 1 and name < other_name
+    are_both_alone = name.startswith(RESTORED_ALONE) and other_name.startswith(name[:ALONE_SOURCE_SIZE])
+    if are_both_alone and len(ours) == len(theirs) == 1:
+        return name < other_name
     is_same_source = name.startswith(RESTORED) and other_name.startswith(name[:SOURCE_SIZE])
-    can_both_serve = len(ours) // 2 + len(theirs) // 2 + 2 <= len({*ours, *theirs})
-    return is_same_source and can_both_serve and (len(ours), ours) < (len(theirs), theirs)
+    if is_same_source and len(ours) // 2 + len(theirs) // 2 + 2 <= len({*ours, *theirs}):
+        is_unused, is_other_unused = (one.leadership is Leadership.NOT_YET for one in (mine, other))
+        if is_unused != is_other_unused and other.leadership is not Leadership.NOT_SAID:
+            return is_unused
+        return (len(ours), ours) < (len(theirs), theirs)
+    if other.leadership is not Leadership.PRESENT:
+        return False
+    if mine.leadership is not Leadership.PRESENT and is_repair(other_name) and mine.epoch < other.epoch:
+        return True
+    return (len(ours), mine.epoch, name) < (len(theirs), other.epoch, other_name)
 
 
 def are_strangers(one: Uuid | None, other: Standing | None) -> bool:

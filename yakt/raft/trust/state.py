@@ -76,7 +76,7 @@ class Trust:
 
     @property
     def standing(self) -> Standing:
-        """What this node says in its hello."""
+        """What this node says in its hello, but for its leadership and epoch."""
         history_id = self.history_id if self.log.end_offset else None
         return Standing(history_id, self.voters.ids, self.voters.record_offset, self.named_in_file, self._known_disks())
 
@@ -93,6 +93,8 @@ class Trust:
         is_news = message.epoch != epoch or leader_id is None
         if not (is_news or source in self.distrusted) or (peer := self.peers.get(source)) is None:
             return False
+        if self.own is OwnStanding.SECOND_RESTORE and peer.history_id is None:
+            return True  # An emptied node must join the side that serves. This side's epoch could keep it from that.
         this, says = self._this(), _says(source, message, epoch, leader_id)
         distrust = self.distrusted.get(source)
         if distrust is not None and says & DROPPED[This.LOG, distrust]:
@@ -203,7 +205,10 @@ class Trust:
             is_too_few = self.history_id.startswith(FOUNDED) and rules.is_minority(voters, said.voters)
         if is_too_few and any(disk.id == me.id and disk != me for disk in said.disks):
             self.note(Finding.CLUSTER_WAS_THERE)
-        elif rules.gives_way(self.standing, said):
+
+    def compare_lineages(self, mine: Standing, said: Standing | None) -> None:
+        """See whether to give way to a stranger. Only a hello that has just come tells whether that has a leader."""
+        if said is not None and rules.gives_way(mine, said):
             self.note(Finding.RIVAL_RESTORE)
 
     def on_not_recognized(self, effects: Effects, node: NodeId) -> None:
