@@ -1,8 +1,10 @@
 """Partitions, with indexes by broker and by condition, so that no decision has to look at all partitions.
 
 The index of a broker is a list of keys, at eight bytes each; a set of keys per broker took a third of the image's
-memory. Keys are only appended: a key that no longer belongs there is skipped by readers, and removed when half of the
-list is stale. Partitions are listed in the order in which they were added, which is the same on every node.
+memory. Keys are only appended: a key that no longer belongs there is skipped by readers. Once half of a list is stale,
+it is swept, a few keys for each further one that gets stale: all brokers reach that point together, and sweeping their
+lists at once would stop a node for longer than an election timeout. Partitions are listed in the order in which they
+were added, which is the same on every node.
 """
 
 from abc import abstractmethod
@@ -26,7 +28,8 @@ HAS_ELR = 8
 CONDITIONS = (LEADERLESS, NOT_PREFERRED, REASSIGNING, HAS_ELR)
 """Conditions by which decisions look for partitions. Conditions that are only displayed are in PartitionCounts."""
 STALE_KEYS_MIN = 64
-"""Lists with fewer stale keys than this are not cleaned."""
+"""Lists with fewer stale keys than this are not swept."""
+SWEPT_PER_STALE = 4
 
 
 def conditions_of(row: PartitionRow) -> int:
@@ -60,7 +63,7 @@ class Partitions(Rows[PartitionKey, PartitionRow]):
 
 
 class PartitionTable(Table[PartitionKey, PartitionRow], Partitions):
-    __slots__ = ("_by_broker", "_by_condition", "_stale", "counts")
+    __slots__ = ("_by_broker", "_by_condition", "_kept", "_stale", "_swept", "_to_sweep", "counts")
 
     def __init__(self, journal: Journal) -> None:
         super().__init__("partition", journal, hash_of=hash_partition, watched=True)
@@ -68,6 +71,10 @@ class PartitionTable(Table[PartitionKey, PartitionRow], Partitions):
         self._by_broker: defaultdict[int, list[PartitionKey]] = defaultdict(list)
         self._stale: dict[int, int] = {}
         """By broker, how many of its keys are stale or occur twice."""
+        self._to_sweep: dict[int, None] = {}
+        """The brokers whose lists are half stale. The first `_swept` keys of the first list are swept, into `_kept`."""
+        self._swept = 0
+        self._kept: dict[PartitionKey, None] = {}
         self._by_condition: dict[int, dict[PartitionKey, None]] = {condition: {} for condition in CONDITIONS}
         self.counts = PartitionCounts()
 
@@ -79,7 +86,7 @@ class PartitionTable(Table[PartitionKey, PartitionRow], Partitions):
 
     def _indexed(self, changes: Iterable[Change]) -> Iterator[Change]:
         """Pass on each change, and update the indexes once it is carried out."""
-        counts, by_broker = self.counts, self._by_broker
+        counts, by_broker, stale = self.counts, self._by_broker, 0
         for change in changes:
             yield change
             key, old, row = change.key, change.old, change.row
@@ -95,12 +102,16 @@ class PartitionTable(Table[PartitionKey, PartitionRow], Partitions):
                     self._index(key, conditions, 0)
                 for broker_id in old.replicas:
                     self._count_stale(broker_id)
+                stale += len(old.replicas)
             else:
                 counts.subtract(old)
                 counts.add(row)
                 self._index(key, conditions_of(old), conditions_of(row))
                 if old.replicas != row.replicas:
                     self._move(key, old.replicas, row.replicas)
+                    stale += len(old.replicas)
+        if self._to_sweep:
+            self._sweep(stale * SWEPT_PER_STALE)
 
     def _index(self, key: PartitionKey, before: int, after: int) -> None:
         """List the partition by the conditions that it meets after a change."""
@@ -121,16 +132,32 @@ class PartitionTable(Table[PartitionKey, PartitionRow], Partitions):
                 self._count_stale(broker_id)
 
     def _count_stale(self, broker_id: int) -> None:
-        """One more of the broker's keys is stale; remove the stale keys if they are too many."""
-        stale = self._stale.get(broker_id, 0) + 1
-        self._stale[broker_id] = stale
+        stale = self._stale[broker_id] = self._stale.get(broker_id, 0) + 1
         if stale > STALE_KEYS_MIN and stale * 2 > len(self._by_broker[broker_id]):
-            kept = [row.key for row in self.of_broker(broker_id)]
-            del self._stale[broker_id]
-            if kept:
-                self._by_broker[broker_id] = kept
-            else:
-                del self._by_broker[broker_id]
+            self._to_sweep[broker_id] = None
+
+    def _sweep(self, most: int) -> None:
+        """Look at so many keys. A list stays as it is until it has been swept to its end."""
+        get = self.items.get
+        while self._to_sweep and most > 0:
+            broker_id = next(iter(self._to_sweep))
+            keys = self._by_broker[broker_id]
+            some = keys[self._swept : self._swept + most]
+            self._kept |= {key: None for key in some if (row := get(key)) is not None and broker_id in row.replicas}
+            self._swept, most = self._swept + len(some), most - len(some)
+            if self._swept == len(keys):
+                self._replace_keys(broker_id, list(self._kept))
+                del self._to_sweep[broker_id]
+                self._swept, self._kept = 0, {}
+
+    def _replace_keys(self, broker_id: int, kept: list[PartitionKey]) -> None:
+        """Some of those that were kept may have got stale since."""
+        stale = len(kept) - self.count_of(broker_id)
+        del self._by_broker[broker_id], self._stale[broker_id]
+        if kept:
+            self._by_broker[broker_id] = kept
+        if stale:
+            self._stale[broker_id] = stale
 
     def keys_of(self, broker_id: int) -> Collection[PartitionKey]:
         keys = self._by_broker.get(broker_id, ())
