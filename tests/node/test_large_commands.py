@@ -12,7 +12,7 @@ from yakt.ids import Offset
 from yakt.image.replay import deletions
 from yakt.image.tables import Table
 from yakt.metadata.records import Record
-from yakt.node.replica import driver, loader
+from yakt.node.replica import deciding, loader
 
 PARTITIONS = 3000
 LARGE = f"TOPIC CREATE large partitions={PARTITIONS}"
@@ -174,7 +174,7 @@ def test_a_large_command_is_not_applied_if_its_leader_is_replaced_while_it_decid
 
 def begin_many(cluster: Cluster, monkeypatch: pytest.MonkeyPatch) -> tuple[Node, PendingReply]:
     """A leader that has begun to decide a hundred commands, which take many turns."""
-    monkeypatch.setattr(driver, "TURN_RECORDS", 100)
+    monkeypatch.setattr(deciding, "TURN_RECORDS", 100)
     leader = cluster.elect()
     leader.write("BROKER REGISTER 1 host=h port=9092 session=60000", "BROKER HEARTBEAT 1")
     cluster.settle()

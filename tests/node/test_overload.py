@@ -4,7 +4,7 @@ import pytest
 
 from tests.node.cluster import Cluster, Node, PendingReply, parse
 from yakt.errors import RefusedError
-from yakt.node.replica import driver
+from yakt.node.replica import deciding, driver
 from yakt.node.replica.request_groups import WriteGroup
 
 
@@ -136,7 +136,7 @@ def test_commands_are_decided_while_many_partitions_of_a_dead_broker_are_moved(m
     leader.write("TOPIC CREATE t partitions=500 replication=1")
     cluster.settle()
     monkeypatch.setattr("yakt.controller.background.SLICE", 10)
-    monkeypatch.setattr(driver, "TURN_RECORDS", 5)
+    monkeypatch.setattr(deciding, "TURN_RECORDS", 5)
     assert leader.driver.loader.active is not None
     partitions = leader.driver.loader.image.partitions
     cluster.time += 1.99
@@ -190,7 +190,7 @@ def test_a_write_does_not_wait_for_a_crowd_of_commands_of_another_kind(monkeypat
     cluster = Cluster()
     leader = cluster.elect()
     register(cluster, leader, 1)
-    monkeypatch.setattr(driver, "TURN_RECORDS", 10)
+    monkeypatch.setattr(deciding, "TURN_RECORDS", 10)
     leader.holds_flushes = True
     crowd = [leader.write(f"TOPIC CREATE t{number} partitions=10") for number in range(100)]
     other, heartbeat = leader.write("CONFIG SET client-metrics/a metrics=1"), beat(leader, 1)

@@ -25,7 +25,7 @@ from yakt.metadata.answers import Result
 from yakt.metadata.commands import HeartbeatBroker
 from yakt.metadata.records import RegisterControllerRecord
 from yakt.node.errors import changed_before_confirmed, no_leader, not_leader_any_more, timed_out
-from yakt.node.quorum.voter_plans import VOTER_CHANGES, RollCalls
+from yakt.node.replica.deciding import Deciding
 from yakt.node.replica.decision_faults import DecisionFaults
 from yakt.node.replica.environment import Disk, Environment, Flush
 from yakt.node.replica.forwarding import Forwarding
@@ -43,10 +43,6 @@ from yakt.raft.roles import Role
 
 QUEUE_MAX = 20_000
 """Commands that may wait to be decided; more are refused as OVERLOADED."""
-GIVEN_UP_S = 1.0
-"""Before commands that have waited for so long are decided, their client must still be there."""
-TURN_RECORDS = 2000
-"""No further command is decided in a turn that has made so many records: that takes some 50 ms."""
 
 
 class FlushState(Enum):
@@ -108,7 +104,7 @@ class Driver:
         self._flush: Flush | None = None
         """The one that is running."""
         self._pending = PendingGroups(core.read_tickets)
-        self._roll_calls = RollCalls(core, self._pending.next_ticket)
+        self._deciding = Deciding(core, self._queue, self._pending.next_ticket)
         self._next_timeout = NEVER
         """At or before the first deadline of the groups that wait; computed anew whenever it passes."""
         self._applied_epoch = loader.epoch
@@ -236,7 +232,9 @@ class Driver:
                 other = self.forwarding.retry_at
         elif self._flush is None:
             # Groups that the last turn has left in the queue are decided at once, unless they wait for a roll call.
-            other = min(self._roll_calls.wait_until, active.deadline) if self._queue.groups else active.deadline
+            other = (
+                min(self._deciding.roll_calls.wait_until, active.deadline) if self._queue.groups else active.deadline
+            )
         return min(self.core.deadline, self._next_timeout, other)
 
     def end_turn(self) -> None:
@@ -428,29 +426,9 @@ class Driver:
             self.proposals.append_turn(active, self.environment.wall_ms())
 
     def _decide_queue(self, active: ActiveController) -> None:
-        """Decide what is queued, as far as the turn has room, and append it. A large command takes several turns, and
-        its group stays the first in the queue meanwhile."""
-        now, now_ms = self.environment.now(), self.environment.wall_ms()
-        queue, groups = self._queue, self._queue.groups
-        decided: list[WriteGroup] = []
-        was_deciding, epoch = active.is_deciding, self.core.epoch
-        # A turn that ends a large command begins no other one, so that the leader's own work can come between them.
-        stop_at = 0 if was_deciding else active.end_offset + TURN_RECORDS
-        self._roll_calls.wait_until = Instant(0.0)
-        while groups:
-            group = groups[0]
-            if now - group.queued_at > GIVEN_UP_S and group.state is RequestGroupState.QUEUED:
-                _drop_if_given_up(group)
-            if group.state is not ANSWERED or active.is_deciding:
-                group.epoch = epoch
-                if not self._decide_group(active, group, stop_at, now, now_ms):
-                    break
-                decided.append(group)
-            queue.pop()
-            if groups and not self.has_time_for_commands():
-                break
-        if groups and not active.is_deciding and not self._roll_calls.wait_until:
-            queue.put_last(groups[0] if groups[0].state is DECIDING or not decided else decided[-1])
+        """Decide what is queued, as far as the turn has room, and append it."""
+        now, now_ms, was_deciding = self.environment.now(), self.environment.wall_ms(), active.is_deciding
+        decided = self._deciding.decide_queue(active, now, now_ms, self.has_time_for_commands)
         if was_deciding and not active.is_deciding:
             active.register_controllers(self._controllers.values(), now, now_ms)  # what came meanwhile
         self.proposals.append_turn(active, now_ms)
@@ -479,43 +457,6 @@ class Driver:
         group.epoch, group.state, group.ticket = self.core.epoch, UNCONFIRMED, self._pending.next_ticket()
         self._watch_deadline(group)
         self._await_commit(group)
-        return True
-
-    def _decide_group(
-        self, active: ActiveController, group: WriteGroup, stop_at: int, now: Instant, now_ms: int
-    ) -> bool:
-        """Decide what is left of a group; False if that takes another turn, as it does from `stop_at` on."""
-        ends, results = group.ends, group.results
-        end_offset: int = active.end_offset
-        for request in group.requests[len(results) :]:
-            refusal = group.check(request) if group.check is not None and not active.is_deciding else None
-            if refusal is None and type(request.command) in VOTER_CHANGES:
-                refusal = self._roll_calls.check(request, now)
-            if refusal is not None:
-                results.append(refusal)
-                ends.append(0)
-                continue
-            is_due = (end_offset < stop_at or active.is_deciding) and not self._roll_calls.wait_until
-            decision = active.submit(request, now, now_ms) if is_due else None
-            if decision is None:
-                if group.state is not ANSWERED and (results or active.is_deciding or self._roll_calls.wait_until):
-                    group.state = DECIDING
-                return False
-            results.append(decision.result)
-            if decision.wrote:
-                if decision.end_offset > end_offset + 1 and not self.has_time_for_commands():
-                    stop_at = 0  # Commands of one record are too quick to ask after each.
-                end_offset = group.wait_end = decision.end_offset
-                ends.append(end_offset)
-            else:
-                ends.append(0)
-                group.wait_end = max(group.wait_end, decision.end_offset)
-        if group.state is not ANSWERED:
-            if 0 in ends or not ends:
-                group.state = UNCONFIRMED
-                group.ticket = self._pending.next_ticket()
-            else:
-                group.state = DECIDED
         return True
 
     def _await_commit(self, group: WriteGroup) -> None:
@@ -611,12 +552,6 @@ class Driver:
             group.finish([refusal] * len(group.requests))
         self.forwarding.forget_answered()
         self._pending.forget_answered()
-
-
-def _drop_if_given_up(group: WriteGroup) -> None:
-    """A broker whose request has timed out closes its connection, and sends the request again on another one."""
-    if group.has_given_up is not None and group.has_given_up():
-        group.finish([timed_out(maybe=False, message="the client hung up; nothing was applied")] * len(group.requests))
 
 
 def _overloaded() -> RefusedError:
