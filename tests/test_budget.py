@@ -30,7 +30,34 @@ async def test_crowds_of_every_kind_leave_each_pass_short(clock) -> None:
             for _ in range(300):
                 nursery.start_soon(work, clock, kind, 0.001, done, kind.name, 2)
     assert Counter(done) == {kind.name: 600 for kind in budget.KINDS}
-    assert passes.seconds <= sum((2 if kind.rest else 1) * kind.slice_s + 0.001 for kind in budget.KINDS) + 1e-6 < 0.11
+    slices = [(budget.LATE_SLICES_MAX if kind.rest else 1) * kind.slice_s for kind in budget.KINDS]
+    assert passes.seconds <= sum(slices) + 0.001 * len(slices) + 1e-6 < 0.15
+
+
+async def test_the_work_of_another_kind_used_up_the_slice_for_heartbeats(clock) -> None:
+    await work(clock, budget.HEARTBEATS, 0.001, [])
+    await work(clock, budget.COMMANDS, 0.05, [])
+    assert budget.has_time(budget.HEARTBEATS)
+    assert not budget.has_time(budget.COMMANDS)
+
+
+async def test_brokers_that_had_caught_up_timed_out_behind_the_downloads_of_others(clock) -> None:
+    waits = []
+
+    async def ask_again_and_again(kind) -> None:
+        while True:
+            waited_s = await budget.wait(kind)
+            waits.append(waited_s if kind is budget.FETCHES else 0)
+            clock.jump(0.001)
+            await trio.lowlevel.checkpoint()
+
+    with trio.move_on_after(8):
+        async with trio.open_nursery() as nursery:
+            for kind in (budget.HEARTBEATS, budget.COMMANDS, budget.CATCHING_UP, budget.REQUESTS) * 30:
+                nursery.start_soon(ask_again_and_again, kind)
+            for _ in range(500):
+                nursery.start_soon(ask_again_and_again, budget.FETCHES)
+    assert 1 < max(waits) < 2
 
 
 async def test_a_heartbeat_does_not_stand_behind_bulk(clock) -> None:

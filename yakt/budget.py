@@ -6,10 +6,10 @@ leader for dead. So work for clients is done in pieces, and asks before each pie
 
     await budget.wait(budget.BULK)
 
-Each kind of work has a slice of every pass, which begins when that kind first asks. While the slice lasts, `wait`
-returns at once. Afterwards tasks stand in the line of their kind, first in, first out, for a later pass. So a pass
-takes no longer than all slices and one piece of each, and no crowd delays another kind of work: heartbeats never stand
-behind lists. Votes, the fetches of voters, syncs and replay do not ask.
+Each kind of work has a slice of every pass. A piece counts towards it until its task waits or asks again. While the
+slice lasts, `wait` returns at once. Afterwards tasks stand in the line of their kind, first in, first out, for a later
+pass. So a pass takes no longer than all slices and one piece of each, and no crowd delays another kind of work:
+heartbeats never stand behind lists. Votes, the fetches of voters, syncs and replay do not ask.
 
 Ask *after* each wait for a socket or an event. Tasks that ask before it are all woken together, and escape the budget.
 
@@ -39,12 +39,12 @@ REQUESTS = Work("requests", slice_s=0.010)
 """Small requests are read and answered."""
 COMMANDS = Work("commands", slice_s=0.020)
 """The leader decides the commands in its queue."""
-FETCHES = Work("fetches", slice_s=0.006, rest=1.0)
+FETCHES = Work("fetches", slice_s=0.006, rest=2.0)
 """Brokers that have caught up get new records."""
 CATCHING_UP = Work("downloads", slice_s=0.010)
 """Brokers that are behind get a large piece of the log, or of a snapshot."""
-CONNECTIONS = Work("connections", slice_s=0.005)
-"""Clients are accepted, shake hands for TLS, and log in."""
+CONNECTIONS = Work("connections", slice_s=0.010)
+"""Clients are accepted, shake hands for TLS, log in, and have their first small request answered."""
 BULK = Work("bulk", slice_s=0.003)
 """Large requests and replies, lists, questions about the past, WHATIF."""
 WATCHES = Work("watches", slice_s=0.003)
@@ -53,8 +53,9 @@ BACKGROUND = Work("background", slice_s=0.002, rest=4.0)
 """What nobody waits for: snapshots, the index of the past, freeing memory."""
 KINDS = (OWN_WORK, HEARTBEATS, REQUESTS, COMMANDS, FETCHES, CATCHING_UP, CONNECTIONS, BULK, WATCHES, BACKGROUND)
 
-LATE_S = 0.25
-"""Once its first task has waited for so long, a kind that would rest works instead: it gets two slices in a pass."""
+LATE_S, LATE_SLICES_MAX = 0.25, 6
+"""Once its first task has waited for so long, a kind that would rest works instead. It gets two slices in a pass for
+each such time, up to a limit: brokers that wait for 2 s give up, and come back with even more work."""
 WOKEN_MIN, WOKEN_MAX = 4, 256
 """How many tasks of a line are woken for a pass. Between these bounds, it is a quarter more than have fitted lately."""
 
@@ -147,27 +148,30 @@ class _Line:
         self._work = work
         self._budget = budget
         self._pass = -1
-        """The pass of the last slice, which began at `_began_at`."""
-        self._began_at = self._ends_at = self._rests_until = self._late_at = -math.inf
+        """The pass of the last slice, which is `_slice_s` long."""
+        self._slice_s = self._worked_s = 0.0
+        self._rests_until = self._late_at = -math.inf
 
     def has_time(self) -> bool:
-        self.asked_at = now = trio.current_time()
-        if self._pass != self._budget.passes:
+        budget, now = self._budget, trio.current_time()
+        if budget.working is not None:
+            budget.working.end_piece(now)
+        self.asked_at = now
+        if self._pass != budget.passes:
             if now < self.next_slice_at:
                 return False
-            slices = 2 if self._work.rest and self.count and now >= self._late_at else 1
-            self._pass, self._began_at, self._ends_at = self._budget.passes, now, now + slices * self._work.slice_s
-            self._rests_until = now
-            return True
-        if self._ends_at == -math.inf:
+            self._pass, self._slice_s, self._worked_s = budget.passes, self._work.slice_s, 0.0
+            if self._work.rest and self.count and now >= self._late_at:
+                self._slice_s *= min(2 + 2 * (now - self._late_at) / LATE_S, LATE_SLICES_MAX)
+        elif self._worked_s >= self._slice_s:
             return False
-        is_over, worked_s = now >= self._ends_at, now - self._began_at
-        if is_over:
-            self._ends_at = -math.inf
-            if self.last_task is not trio.lowlevel.current_task():  # Other kinds may have had most of that time.
-                worked_s = self._work.slice_s
-        self._rests_until = self._began_at + worked_s * (1 + self._work.rest)
-        return not is_over
+        budget.working = self
+        return True
+
+    def end_piece(self, now: float) -> None:
+        self._worked_s += now - self.asked_at
+        self._rests_until = now + self._worked_s * self._work.rest
+        self._budget.working = None
 
     @property
     def next_slice_at(self) -> float:
@@ -194,12 +198,18 @@ class _Line:
 
 
 class _Budget(trio.abc.Instrument):
-    """Counts the passes of one event loop, and wakes tasks for each."""
+    """Counts the passes of one event loop, wakes tasks for each, and sees when they wait again."""
 
     def __init__(self) -> None:
         self.passes = 0
         self.lines = {work: _Line(work, self) for work in KINDS}
+        self.working: _Line | None = None
+        """The kind of which a piece is being done."""
         self.alarm = trio.CancelScope()
+
+    def after_task_step(self, task: Task) -> None:
+        if self.working is not None:
+            self.working.end_piece(trio.current_time())
 
     def before_io_wait(self, timeout: float) -> None:
         self.passes += 1
