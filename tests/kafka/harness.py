@@ -26,6 +26,7 @@ from yakt.kafka.dispatch import DispatcherSettings
 from yakt.kafka.listener import Connections, KafkaLimits, serve_client
 from yakt.kafka.messages import connections
 from yakt.kafka.request_context import Caller, FindAddress, RequestContext
+from yakt.kafka.sockets import DirectStream
 from yakt.metadata.codec import decode_batch
 from yakt.metadata.records import NoOpRecord, Record
 from yakt.metadata.tags import origin_tag_of
@@ -164,13 +165,17 @@ class KafkaServer:
     credentials: Credentials | None = None
     """If set, clients connect with TLS, which needs real sockets."""
 
-    async def connect(self, *, is_lockstep: bool = False, principal: str = "") -> Client:
+    async def connect(self, *, is_lockstep: bool = False, is_direct: bool = False, principal: str = "") -> Client:
         """A new client, with a certificate that names `principal`. With `is_lockstep`, the server's sends block until
-        the client receives."""
+        the client receives. With `is_direct`, it has a socket, which the server uses as the listener does."""
         ours: trio.abc.Stream
         theirs: trio.abc.Stream
         if self.credentials is not None:
             ours, theirs = await secured_stream_pair(self.credentials)
+            self.nursery.start_soon(_close_at_the_end, ours)
+        elif is_direct:
+            ours, socket = map(trio.SocketStream, trio.socket.socketpair())
+            theirs = DirectStream(socket)
             self.nursery.start_soon(_close_at_the_end, ours)
         else:
             ours, theirs = trio.testing.lockstep_stream_pair() if is_lockstep else trio.testing.memory_stream_pair()

@@ -35,6 +35,12 @@ async def register(server: KafkaServer, *brokers: int) -> None:
     assert all(isinstance(result, Answer) for result in results)
 
 
+@pytest.fixture(autouse=True)
+def short_way_behind(monkeypatch: pytest.MonkeyPatch) -> None:
+    """A broker that lacks the records of `fill` is far behind."""
+    monkeypatch.setattr(observers, "BEHIND_RECORDS", 1000)
+
+
 async def fill(server: KafkaServer) -> None:
     for first in range(1000, 2500, 100):
         await register(server, *range(first, first + 100))
@@ -143,7 +149,7 @@ async def test_only_so_many_brokers_catch_up_at_a_time_and_the_others_keep_their
     assert [bool(one.records) for one in answers] == [True, False, False] * 3 + [True]
     assert all(one.error_code == 0 and one.high_watermark > 1500 for one in answers)
     [health] = await server.service.submit_all([parse("HEALTH")])
-    assert "2 brokers wait for a place to catch up with the log, the first for 2" in str(health.pairs["reasons"])
+    assert "2 brokers wait for a place to catch up with the log, the first for 3" in str(health.pairs["reasons"])
     await fetch_into([], first, 1, server.node.driver.high_watermark - 1)
     answers.clear()
     await fetch_into(answers, third, 3, 0)
@@ -166,8 +172,33 @@ async def test_a_heartbeat_does_not_wait_for_a_crowd_of_requests(server: KafkaSe
         began = trio.current_time()
         await broker.ask(apis.BROKER_HEARTBEAT, 1, request)
         assert trio.current_time() - began < 0.25
-        assert {one.work for one in budget.backlogs() if one.waiting} == {"requests"}
+        assert {one.work for one in budget.backlogs() if one.waiting} == {"connections"}
     assert passes.seconds < 0.05
+
+
+async def test_a_write_stood_behind_the_first_requests_of_a_crowd(server: KafkaServer, slow_responses: None) -> None:
+    known, clients = await server.connect(), [await server.connect() for _ in range(1000)]
+    request = connections.ApiVersionsRequest("a", "1")
+    await known.ask(apis.API_VERSIONS, 3, request)
+    async with trio.open_nursery() as nursery:
+        for client in clients:
+            nursery.start_soon(client.ask, apis.API_VERSIONS, 3, request)
+        await trio.sleep(0.1)
+        began = trio.current_time()
+        await known.ask(apis.API_VERSIONS, 3, request)
+        assert trio.current_time() - began < 0.25
+
+
+async def test_a_piece_of_the_log_was_encoded_again_after_each_commit(server, work, autojump_clock) -> None:
+    """Only a tool needs the high watermark of this moment."""
+    await fill(server)
+    answers: list[Any] = []
+    for broker in (1, 2, 3):
+        await fetch_into(answers, await server.connect(), broker, 0)
+        await register(server, broker)
+    assert work == {"reads": 1, "encodings": 1}
+    await fetch_into(answers, await server.connect(), -1, 0)
+    assert answers[-1].high_watermark == server.node.driver.high_watermark == answers[0].high_watermark + 3
 
 
 @pytest.mark.parametrize(

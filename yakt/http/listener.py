@@ -35,6 +35,7 @@ NEEDS_HTTPS = (
 GRACE_S = 2.0
 """The time that requests under way still have when the node stops."""
 _HAS_HUNG_UP = "yakt.has_hung_up"
+_SMALL_WORK = "yakt.small_work"
 """In the state of a connection: a function that tells whether its client has closed it."""
 
 
@@ -112,7 +113,7 @@ class _Server:
                 await trio.sleep_forever()
             return message
 
-        waited_s = await budget.wait(work)
+        waited_s = await budget.wait(work, is_begun=work is budget.CONNECTIONS)
         if waited_s >= budget.LATE_S and scope.get("method") == "GET" and scope["state"][_HAS_HUNG_UP]():
             return
         try:
@@ -177,7 +178,8 @@ class _Server:
 def _work_of(scope: Scope) -> budget.Work:
     """A GET may be a list, unless it is a probe."""
     if scope.get("method") != "GET" or scope["path"] in ANY_HOST:
-        return budget.REQUESTS
+        small: budget.Work = scope["state"][_SMALL_WORK]()
+        return small
     return budget.WATCHES if scope["path"] == "/v1/watch" else budget.BULK
 
 
@@ -220,9 +222,15 @@ class _HttpConnection(TCPServer):
         self._stall = stall
         self._has_tls = isinstance(stream, TlsStream)
         self._is_read_to_end = False
+        self._reads = 0
         state[_HAS_HUNG_UP] = lambda: self._is_read_to_end
+        state[_SMALL_WORK] = self._small_work
         self.kafka_host: str | None = None
         """The client's host, if it speaks Kafka's protocol."""
+
+    def _small_work(self) -> budget.Work:
+        """A first request is part of connecting, so a crowd of new clients does not delay those that are there."""
+        return budget.REQUESTS if self._reads > 1 else budget.CONNECTIONS
 
     async def _read_data(self) -> None:
         if not self._has_tls:
@@ -230,7 +238,8 @@ class _HttpConnection(TCPServer):
         if self.kafka_host is None:
             with suppress(trio.ClosedResourceError, trio.BrokenResourceError):
                 while data := await self.stream.receive_some(RECEIVE_SIZE):
-                    await budget.wait(budget.REQUESTS)
+                    self._reads += 1
+                    await budget.wait(self._small_work(), is_begun=self._reads == 1)
                     await self.protocol.handle(RawData(bytes(data)))
                 await self.protocol.handle(RawData(b""))
             await self.protocol.handle(Closed())

@@ -1,7 +1,7 @@
 """Answers the requests of one connection through the node's service. It knows messages, but no frame and no socket."""
 
 import time
-from collections.abc import Callable
+from collections.abc import Awaitable, Callable
 from typing import Any
 
 import attrs
@@ -18,10 +18,11 @@ from yakt.kafka.handlers import HANDLERS
 from yakt.kafka.login import SaslLogin, illegal_authenticate
 from yakt.kafka.messages import connections as wire
 from yakt.kafka.plan import Plan, attempt, error_of, error_response
+from yakt.kafka.repeated_fetch import RepeatedFetch
 from yakt.kafka.request_context import Caller, FindAddress, RequestContext
 from yakt.metadata.answers import Result
 from yakt.node.interface import ControllerService, Observer, SharedResult
-from yakt.raft.messages import Error, FetchResponse
+from yakt.raft.messages import Error, FetchRequest, FetchResponse
 
 OPERATIONS_AT_ONCE = 1000
 """How many operations of one request are submitted together. Other clients are served in between."""
@@ -77,6 +78,7 @@ class Dispatcher:
         """Whether the client has hung up, if the connection can tell."""
         self._observer: Observer | None = None
         self._last_high_watermark: Offset | None = None
+        self._last_fetch: tuple[Header, FetchRequest] | None = None
 
     @property
     def principal(self) -> str:
@@ -97,7 +99,7 @@ class Dispatcher:
         Raises RefusedError where the API has no way to report an error, or if this node cannot tell what the caller may
         do. The connection is then closed, and the client asks again.
         """
-        denied = self._denial(header)
+        denied, self._last_fetch = self._denial(header), None
         if denied is not None and self.principal:
             # The ACLs of this node may be out of date, and a broker whose Fetch is refused exits.
             await self._service.read_barrier()
@@ -273,6 +275,28 @@ class Dispatcher:
                 client_cluster=request.cluster_id,
                 cluster=self._settings.cluster_id,
             )
+        self._last_fetch = (header, request) if observer.is_following else None
+        return self._encode_fetch(header, shared)
+
+    def expect_repetition(self, frame: bytes) -> RepeatedFetch | None:
+        """What the client will send next, if `frame`, which was answered last, is the Fetch of a broker that has caught
+        up. Then `wait_for_records`, read the request, and try `answer_repetition`."""
+        return None if self._last_fetch is None else RepeatedFetch(frame, *self._last_fetch)
+
+    def wait_for_records(self) -> Awaitable[None]:
+        """See `Observer.wait_for_records`."""
+        return self._open_observer().wait_for_records()
+
+    def answer_repetition(self, expected: RepeatedFetch, data: bytes) -> tuple[bytes, bytes] | None:
+        """The header and body of the response. None if `data` is anything else, or needs `answer` after all."""
+        found = expected.read(data)
+        if found is None or self._denial(expected.header) is not None:
+            return None
+        shared = self._open_observer().fetch_new(found[1])
+        return None if shared is None else (found[0], self._encode_fetch(expected.header, shared))
+
+    def _encode_fetch(self, header: Header, shared: SharedResult[FetchResponse]) -> bytes:
+        response = shared.message
         if response.high_watermark is not None:
             self._last_high_watermark = response.high_watermark
         return _encode_once(header, shared, lambda: fetch.answer_fetch(response, self._settings.find_address))

@@ -16,6 +16,7 @@ from yakt.kafka.connection_rates import ConnectionRates
 from yakt.kafka.dispatch import Dispatcher, DispatcherSettings
 from yakt.kafka.error_codes import ErrorCode
 from yakt.kafka.plan import error_response, refusal
+from yakt.kafka.repeated_fetch import RepeatedFetch
 from yakt.kafka.sockets import DirectStream
 from yakt.logger import logger
 from yakt.metadata.acls import host_of
@@ -34,6 +35,7 @@ BULK_SIZE = 16 * 1024
 """A larger request counts as bulk in the budget, whatever its API."""
 _WORK = {
     apis.BROKER_HEARTBEAT.key: budget.HEARTBEATS,
+    apis.FETCH.key: budget.REQUESTS,
     apis.SASL_HANDSHAKE.key: budget.CONNECTIONS,
     apis.SASL_AUTHENTICATE.key: budget.CONNECTIONS,
     **{api.key: budget.BULK for api in apis.APIS.values() if api.name.startswith(("Describe", "List"))},
@@ -256,6 +258,7 @@ class _Connection:
         self._traffic = traffic
         self._limits = connections.limits
         self._frames = FrameDecoder(self._limits.frame_size)
+        self._small_work = budget.CONNECTIONS
 
     async def run(self) -> None:
         """Returns when the client has gone, or sends too slowly. Raises TooSlowError if it does not read,
@@ -265,26 +268,15 @@ class _Connection:
         self._postpone_idle_end()
         if self._login is not None:
             self._login.interrupt = lambda: self._receiving.cancel()
-        while True:
-            data: bytes | bytearray = b""
-            if self._login is None and not frames.pending:
-                data = await self._stream.receive_some(RECEIVE_SIZE)  # a cancel scope would add a tenth to a Fetch
-            else:
-                with trio.CancelScope(deadline=deadline) as self._receiving:
-                    data = await self._stream.receive_some(RECEIVE_SIZE)
-            if self._login is not None and self._login.failure is not None:
-                raise RefusedError("UNAUTHENTICATED", self._login.failure)
-            if not data:
-                return
+        data = await self._receive(deadline)
+        while data:
             self._postpone_idle_end()
             had_begun = frames.pending > 0
-            requests = self._decode(bytes(data))
+            requests = self._decode(data)
             for request in requests:
                 self._connections.touch(self._scope)
                 self._use_memory(frames.pending + len(request))
-                work = (
-                    budget.BULK if len(request) > BULK_SIZE else _WORK.get(int.from_bytes(request[:2]), budget.REQUESTS)
-                )
+                work = self._work_of(request)
                 if not await self._wait_for_turn(work):
                     return
                 await self._send(encode_frame(await self._answer(request, work)))
@@ -302,6 +294,50 @@ class _Connection:
             elif requests or not had_begun:
                 # A new request has begun. More bytes of the same request do not extend the deadline.
                 deadline = trio.current_time() + limits.stall_timeout
+            expected = self._dispatcher.expect_repetition(requests[-1]) if requests and not frames.pending else None
+            if expected is not None and type(self._stream) is DirectStream:
+                data = await self._answer_repetitions(self._stream, expected)
+            else:
+                data = await self._receive(deadline)
+
+    async def _receive(self, deadline: float) -> bytes:
+        """The next bytes; none if the client has gone, or has sent nothing in time."""
+        data: bytes | bytearray = b""
+        if self._login is None and not self._frames.pending:
+            data = await self._stream.receive_some(RECEIVE_SIZE)  # a cancel scope would add a tenth to a Fetch
+        else:
+            with trio.CancelScope(deadline=deadline) as self._receiving:
+                data = await self._stream.receive_some(RECEIVE_SIZE)
+        self._check_login()
+        return bytes(data)
+
+    def _check_login(self) -> None:
+        if self._login is not None and self._login.failure is not None:
+            raise RefusedError("UNAUTHENTICATED", self._login.failure)
+
+    async def _answer_repetitions(self, stream: DirectStream, expected: RepeatedFetch) -> bytes:
+        """Send new records to a broker for as long as it just asks for the next ones. Returns what it sends then."""
+        dispatcher = self._dispatcher
+        while True:
+            await dispatcher.wait_for_records()
+            self._check_login()
+            data = stream.receive_nowait(RECEIVE_SIZE)
+            if data is None:
+                data = await self._receive(trio.current_time() + self._limits.idle_timeout)
+                await budget.wait(budget.FETCHES)
+                self._check_login()
+            response = dispatcher.answer_repetition(expected, data)
+            if response is None:
+                return data
+            self._traffic.requests[apis.FETCH.name, "OK"] += 1
+            self._connections.touch(self._scope)
+            self._postpone_idle_end()
+            await self._send(encode_frame(response))
+
+    def _work_of(self, request: bytes) -> budget.Work:
+        """A first request is part of connecting, so a crowd of new clients does not delay those that are there."""
+        small, self._small_work = self._small_work, budget.REQUESTS
+        return budget.BULK if len(request) > BULK_SIZE else _WORK.get(int.from_bytes(request[:2]), small)
 
     def _postpone_idle_end(self) -> None:
         """Let the connection's own scope end it when it has been idle for too long, to within a thousandth.
@@ -323,11 +359,13 @@ class _Connection:
     async def _send(self, pieces: Sequence[bytes]) -> None:
         """Raises TooSlowError if the client does not read."""
         sent = self._stream.send_nowait(pieces) if type(self._stream) is DirectStream else 0
-        if sent < sum(map(len, pieces)):
-            frame = b"".join(pieces)
-            self._use_memory(self._frames.pending + len(frame))
+        size = sum(map(len, pieces))
+        if sent < size:
+            end = pieces[-1] if size - sent <= len(pieces[-1]) else b"".join(pieces)  # A large body is not copied.
+            self._use_memory(self._frames.pending + size)
             with trio.fail_after(self._limits.stall_timeout):
-                await self._stream.send_all(memoryview(frame)[sent:])
+                await self._stream.send_all(memoryview(end)[sent - size :])
+            self._use_memory(self._frames.pending)
 
     def _apply_login(self) -> float:
         """Allow larger requests once the client may send them. Returns how long it may be idle."""

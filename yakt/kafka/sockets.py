@@ -56,16 +56,21 @@ class DirectStream(trio.abc.Stream):
     async def wait_send_all_might_not_block(self) -> None:
         await trio.lowlevel.wait_writable(self._socket.fileno())
 
+    def receive_nowait(self, max_bytes: int) -> bytes | None:
+        """None if nothing has come. With TLS, `max_bytes` must be at least the size of a record: nothing would report
+        the rest of one. Raises BrokenResourceError."""
+        try:
+            return self._socket.recv(max_bytes)
+        except BlockingIOError:
+            return None
+        except OSError as exc:
+            raise trio.BrokenResourceError(str(exc)) from None
+
     async def receive_some(self, max_bytes: int | None = None) -> bytes:
-        """With TLS, `max_bytes` must be at least the size of a record: nothing would report the rest of one."""
         while True:
             await trio.lowlevel.wait_readable(self._socket.fileno())
-            try:
-                return self._socket.recv(max_bytes or 65536)
-            except BlockingIOError:
-                continue
-            except OSError as exc:
-                raise trio.BrokenResourceError(str(exc)) from None
+            if (data := self.receive_nowait(max_bytes or 65536)) is not None:
+                return data
 
     async def aclose(self) -> None:
         if isinstance(self._socket, socket.socket) and self._socket.fileno() != -1:

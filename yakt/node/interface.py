@@ -186,9 +186,23 @@ class SharedResult(Generic[T]):
 class Observer(Protocol):
     """An observer that follows the log without being a peer. It sends one request at a time."""
 
+    @property
+    def is_following(self) -> bool:
+        """Whether its last fetch showed a replica that has caught up, and waits for records."""
+        ...
+
     async def fetch(self, request: FetchRequest) -> SharedResult[FetchResponse]:
         """Fetch committed record batches. While there is nothing new, the response comes after the time that the
         request allows."""
+        ...
+
+    async def wait_for_records(self) -> None:
+        """Wait until an observer that `is_following` has its turn to get new records, but not long if there are none.
+        Its request need not be read before then."""
+        ...
+
+    def fetch_new(self, request: FetchRequest) -> SharedResult[FetchResponse] | None:
+        """The response of `fetch`, if that has new records. Otherwise None, and the request is for `fetch`."""
         ...
 
     async def fetch_snapshot(self, request: FetchSnapshotRequest) -> SharedResult[FetchSnapshotResponse]:

@@ -9,6 +9,9 @@ all observers at the same offset can get the same response. Their fetches wait h
 So observers that catch up do not hold up those that have. One that is far behind, and has not had its turn in time,
 gets an empty response before it would give up, and asks again. An observer has one request at a time, and sends the
 next when it has read the response: one that is slow just gets fewer and larger responses.
+
+What a broker that has caught up will ask next is known. So it is parked before its request is read, and its task runs
+once for each response, not twice.
 """
 
 from functools import partial
@@ -26,13 +29,16 @@ from yakt.node.places import Places
 from yakt.node.replica.driver import Driver
 from yakt.node.shared_responses import Request, SharedResponses
 from yakt.raft.events import ObserverId, Received
-from yakt.raft.messages import Error, FetchRequest, FetchResponse, FetchSnapshotRequest, FetchSnapshotResponse, Message
+from yakt.raft.messages import FetchRequest, FetchResponse, FetchSnapshotRequest, FetchSnapshotResponse, Message
 
-BEHIND_RECORDS = 1000
-"""An observer that lacks more committed records than this is catching up."""
+BEHIND_RECORDS = 10_000
+"""A new observer that lacks more committed records than this is catching up. It must be more than a busy leader commits
+between two of its fetches, or it would keep its place for as long as the load lasts."""
 WAIT_MAX_MS = 500
 """The longest that a fetch is parked. Kafka's brokers ask for the same."""
-BEHIND_WAIT_S = 0.75
+UNREAD_S = 0.05
+"""The longest that an observer's next request stays unread while there are no new records."""
+BEHIND_WAIT_S = 1.0
 """The longest that a fetch waits for its turn to catch up. Kafka's brokers give up after 2 s."""
 CROWD_SIZE_MAX = 256 * 1024
 """Bytes in a response to an observer without a place, unless one batch is larger. Thousands may get one at a time."""
@@ -81,61 +87,83 @@ class Observers:
 
     async def fetch(self, observer: "LogObserver", request: FetchRequest) -> SharedResult[FetchResponse]:
         """See `Observer.fetch`."""
-        driver = self._driver
-        core, now = driver.core, driver.environment.now()
-        if driver.loader.active is not None:
-            driver.loader.active.note_observer(now)
-        if not core.admit_observer(now, request):
+        core, observer.sent_until = self._driver.core, None
+        if not self._admit(request):
             return await self._redirect(observer, request)
         committed = core.leader_high_watermark or 0
-        if committed - request.fetch_offset > BEHIND_RECORDS:
-            return await self._catch_up(observer, request)
-        if not observer.was_current:
+        if not observer.was_current:  # Otherwise it serves clients, and needs no place when a burst leaves it behind.
+            if committed - request.fetch_offset > BEHIND_RECORDS:
+                return await self._catch_up(observer, request)
             observer.was_current = True
             self.places.leave(observer)
         known = request.fetch_offset if request.high_watermark is None else request.high_watermark
         if committed > request.fetch_offset or committed > known or request.max_wait_ms == 0:
             await budget.wait(budget.FETCHES)
         else:
-            deadline = trio.current_time() + min(request.max_wait_ms, WAIT_MAX_MS) / 1000
+            await self._park(min(request.max_wait_ms, WAIT_MAX_MS) / 1000).wait()
+        return self._respond(observer, request)
+
+    async def wait_for_records(self, observer: "LogObserver") -> None:
+        """See `Observer.wait_for_records`."""
+        if self._driver.high_watermark > (observer.sent_until or 0):
             ticket = budget.Ticket(budget.FETCHES)
-            self.parked.append((deadline, ticket))
-            if deadline < self._parked_until.deadline:
-                self._parked_until.deadline = deadline
-            await ticket.wait()
-        return self.current.get(request, core, CROWD_SIZE_MAX)
+            ticket.line_up()  # even if there is time left: the observer needs a moment to send its request
+        else:
+            ticket = self._park(UNREAD_S)
+        await ticket.wait()
+
+    def fetch_new(self, observer: "LogObserver", request: FetchRequest) -> SharedResult[FetchResponse] | None:
+        """See `Observer.fetch_new`."""
+        has_news = (self._driver.core.leader_high_watermark or 0) > request.fetch_offset
+        return self._respond(observer, request) if has_news and self._admit(request) else None
+
+    def _admit(self, request: FetchRequest) -> bool:
+        driver = self._driver
+        now = driver.environment.now()
+        if driver.loader.active is not None:
+            driver.loader.active.note_observer(now)
+        return driver.core.admit_observer(now, request)
+
+    def _park(self, seconds: float) -> budget.Ticket:
+        deadline, ticket = trio.current_time() + seconds, budget.Ticket(budget.FETCHES)
+        self.parked.append((deadline, ticket))
+        if deadline < self._parked_until.deadline:
+            self._parked_until.deadline = deadline
+        return ticket
+
+    def _respond(self, observer: "LogObserver", request: FetchRequest) -> SharedResult[FetchResponse]:
+        shared = self.current.get(request, self._driver.core, CROWD_SIZE_MAX)
+        records = shared.message.records
+        is_following = records and request.replica is not None and request.max_wait_ms
+        observer.sent_until = records[-1].end_offset if is_following else None
+        return shared
 
     async def _catch_up(self, observer: "LogObserver", request: FetchRequest) -> SharedResult[FetchResponse]:
-        """Those that were current on this connection need no place: they serve clients, and a burst has left them
-        behind. Tools, which have no node id, need none either, and take an empty response for the end of the log."""
+        """Tools, which have no node id, need no place. They would take an empty response for the end of the log."""
         core = self._driver.core
-        needs_place = request.replica is not None and not observer.was_current
         with trio.move_on_after(NEVER if request.replica is None else BEHIND_WAIT_S):
-            if needs_place:
+            if request.replica is not None:
                 await self.places.wait(observer)
             await budget.wait(budget.CATCHING_UP)
-            return self.behind.get(request, core, request.max_bytes if needs_place else CROWD_SIZE_MAX)
-        await budget.wait(budget.FETCHES)
-        if not core.is_leader or core.epoch != request.epoch:
-            return SharedResult(cast(FetchResponse, self._ask_core(request)))
-        committed, start_offset = core.leader_high_watermark, core.quorum.log.start_offset
-        return SharedResult(FetchResponse(core.me.id, core.epoch, Error.NONE, committed, start_offset))
+            return self.behind.get(request, core, CROWD_SIZE_MAX if request.replica is None else request.max_bytes)
+        await budget.wait(budget.FETCHES, is_begun=True)
+        return self.current.get_empty(request, core)
 
     async def _redirect(self, observer: "LogObserver", request: FetchRequest) -> SharedResult[FetchResponse]:
         """Name the leader, the point where the logs diverge, or a snapshot. The last of these needs a place."""
-        if request.replica is not None and cast(FetchResponse, self._ask_core(request)).snapshot_id is not None:
+        await trio.lowlevel.checkpoint()
+        await budget.wait(budget.REQUESTS)
+        response = cast(FetchResponse, self._ask_core(request))
+        if request.replica is not None and response.snapshot_id is not None:
+            observer.was_current = False
             with trio.move_on_after(BEHIND_WAIT_S) as waiting:
                 await self.places.wait(observer)
-            observer.was_current = False
-            await budget.wait(budget.FETCHES)
-            response = cast(FetchResponse, self._ask_core(request))
+            await budget.wait(budget.FETCHES, is_begun=True)
+            response = cast(FetchResponse, self._ask_core(request))  # The leader or the snapshot may be another by now.
             if waiting.cancelled_caught and response.snapshot_id is not None:
                 # No high watermark: the observer would take it to cover records of its own that nobody has compared.
                 response = replace(response, snapshot_id=None, high_watermark=None)
-            return SharedResult(response)
-        await trio.lowlevel.checkpoint()
-        await budget.wait(budget.FETCHES)
-        return SharedResult(cast(FetchResponse, self._ask_core(request)))
+        return SharedResult(response)
 
     async def fetch_snapshot(
         self, observer: "LogObserver", request: FetchSnapshotRequest
@@ -186,9 +214,18 @@ class LogObserver:
     def __init__(self, observers: Observers) -> None:
         self.was_current = False
         """Whether it has been close to the end of the log."""
+        self.sent_until: int | None = None
+        """The end of the records in its last response, while it `is_following`."""
         self.fetch = partial(observers.fetch, self)
+        self.wait_for_records = partial(observers.wait_for_records, self)
+        self.fetch_new = partial(observers.fetch_new, self)
         self.fetch_snapshot = partial(observers.fetch_snapshot, self)
         self._observers = observers
+
+    @property
+    def is_following(self) -> bool:
+        """See `Observer.is_following`."""
+        return self.sent_until is not None
 
     def close(self) -> None:
         """See `Observer.close`."""

@@ -10,8 +10,8 @@ from collections.abc import Hashable
 import trio
 
 PLACES = 100
-UNUSED_S = 1.0
-"""An observer that has not fetched for this long loses its place, if another one waits."""
+UNUSED_S = 2.0
+"""An observer that has not fetched for this long loses its place, if another one waits. One fetch may take as long."""
 
 
 class Places:

@@ -1,7 +1,7 @@
 """The responses to observers' fetches. One is read from the log and encoded once, for all that ask for the same."""
 
 from collections.abc import Callable, Hashable
-from typing import Any, TypeAlias
+from typing import Any, TypeAlias, cast
 
 from msgspec.structs import replace
 
@@ -24,11 +24,16 @@ class SharedResponses:
         """The bytes that are kept."""
         self._ask_core = ask_core
         self._is_used = False
+        self._empty: SharedResult[FetchResponse] | None = None
         self._kept: dict[Hashable, tuple[SharedResult[Any], int]] = {}
         """Responses with their sizes, by what was asked. The one that was made first comes first."""
 
     def get(self, request: Request, core: RaftCore, size_max: int) -> SharedResult[Any]:
-        """The response to a request that the core has admitted, with the high watermark of this moment."""
+        """The response to a request that the core has admitted, with the high watermark of this moment.
+
+        A replica may get an earlier one, if that is beyond the records: it counts only as far as they go, and to encode
+        a megabyte again after each commit would take longer than to send it.
+        """
         self._is_used, committed = True, core.leader_high_watermark
         size_max = min(size_max, request.max_bytes)
         if isinstance(request, FetchRequest):
@@ -36,10 +41,25 @@ class SharedResponses:
         else:
             key = replace(request, replica=None)
         kept = self._kept.get(key) if committed is not None and request.epoch == core.epoch else None
-        if kept is None or (isinstance(request, FetchRequest) and kept[0].message.high_watermark != committed):
-            request = replace(request, replica=None, max_bytes=size_max)  # the core has noted this fetch already
-            return self._keep(key, self._respond(request, None if kept is None else kept[0].message, core))
+        earlier = None if kept is None else kept[0].message
+        if isinstance(earlier, FetchResponse) and earlier.high_watermark != committed:
+            if not _is_full(earlier):
+                kept = None
+            elif request.replica is None:
+                return SharedResult(replace(earlier, high_watermark=committed))
+        if kept is None:  # The core has noted this fetch already, so it is asked without the replica.
+            return self._keep(key, self._ask_core(replace(request, replica=None, max_bytes=size_max)))
         return kept[0]
+
+    def get_empty(self, request: FetchRequest, core: RaftCore) -> SharedResult[FetchResponse]:
+        """A response without records, though there are some, to a request that the core has admitted."""
+        if not core.is_leader or core.epoch != request.epoch:
+            return SharedResult(cast(FetchResponse, self._ask_core(request)))
+        committed, start_offset = core.leader_high_watermark, core.quorum.log.start_offset
+        response = FetchResponse(core.me.id, core.epoch, Error.NONE, committed, start_offset)
+        if self._empty is None or self._empty.message != response:
+            self._empty = SharedResult(response)
+        return self._empty
 
     def drop_if_unused(self) -> None:
         """Drop all, if none was asked for since the last call."""
@@ -48,13 +68,8 @@ class SharedResponses:
             self.size = 0
         self._is_used = False
 
-    def _respond(self, request: Request, outdated: FetchResponse | None, core: RaftCore) -> Any:
-        """A new response. `outdated` is one to the same request, with an earlier high watermark."""
-        if outdated is not None and _is_full(outdated):
-            return replace(outdated, high_watermark=core.leader_high_watermark)
-        return self._ask_core(request)
-
-    def _keep(self, key: Hashable, response: FetchResponse | FetchSnapshotResponse) -> SharedResult[Any]:
+    def _keep(self, key: Hashable, response: Message) -> SharedResult[Any]:
+        assert isinstance(response, FetchResponse | FetchSnapshotResponse)
         made, size = SharedResult(response), _size_of(response)
         self._drop(key)
         if response.error is Error.NONE and (isinstance(response, FetchSnapshotResponse) or not response.snapshot_id):

@@ -1,0 +1,128 @@
+"""A broker that has caught up is answered without decoding its requests, and gets what it would get otherwise."""
+
+import pytest
+import trio
+import trio.testing
+from msgspec.structs import replace
+
+from tests.kafka.probes import is_closed
+from tests.node.cluster import CLUSTER_ID, parse
+from yakt.ids import Uuid
+from yakt.image.access import AccessRules
+from yakt.kafka import apis, codec
+from yakt.kafka.authorization import Authorizer
+from yakt.kafka.error_codes import ErrorCode
+from yakt.kafka.fetch import METADATA_TOPIC_ID, read_fetch
+from yakt.kafka.messages import connections, fetch
+from yakt.kafka.repeated_fetch import RepeatedFetch
+from yakt.metadata.answers import Answer
+from yakt.wire.batch import split
+from yakt.wire.frame import encode_frame
+
+VERSIONS = range(apis.FETCH.min_version, apis.FETCH.max_version + 1)
+
+
+def fetching(version, offset, epoch=1):
+    partition = fetch.FetchPartition(0, epoch, offset, 1, 0, 0, Uuid(b"a broker's disk."), high_watermark=offset)
+    request = fetch.FetchRequest(
+        cluster_id=CLUSTER_ID,
+        replica_id=11,
+        replica_state=fetch.FetchReplicaState(11),
+        max_wait_ms=500,
+        topics=(fetch.FetchTopic(topic_id=METADATA_TOPIC_ID, partitions=(partition,)),),
+    )
+    return codec.at_version(apis.FETCH.request, request, version)
+
+
+def decoded(frame):
+    header = codec.decode_header(frame)
+    return header, read_fetch(codec.decode_body(header, frame), None)
+
+
+@pytest.mark.parametrize("version", VERSIONS)
+def test_whatever_is_recognized_is_what_the_decoder_reads(version) -> None:
+    first = codec.encode_request(apis.FETCH, version, 7, "raft-client-11", fetching(version, 5))
+    expected = RepeatedFetch(first, *decoded(first))
+    frame = codec.encode_request(apis.FETCH, version, 8, "raft-client-11", fetching(version, 1 << 40))
+    data = b"".join(encode_frame((frame,)))
+    assert expected.read(data)[1].fetch_offset == 1 << 40
+    assert expected.read(data[:-1]) is expected.read(data + data) is None
+    free = 0
+    for place in range(len(data)):
+        changed = data[:place] + bytes([data[place] ^ 0x81]) + data[place + 1 :]
+        if found := expected.read(changed):
+            header, request = decoded(changed[4:])
+            assert found[0] == codec.response_pieces(header, b"")[0]
+            assert found[1] == replace(request, high_watermark=found[1].high_watermark)
+            free += 1
+    assert free == (20 if version >= 18 else 12)
+
+
+async def write(server, line="CONFIG SET broker/ log.retention.ms={}"):
+    assert isinstance(await server.service.submit(parse(line.format(server.node.driver.high_watermark))), Answer)
+
+
+async def follow(server, client, version=17, writes=3):
+    """Fetch each of some writes. Returns the offset to go on from."""
+    offset = server.node.driver.high_watermark
+    for _ in range(writes):
+        await write(server)
+        answer = (await client.ask(apis.FETCH, version, fetching(version, offset))).responses[0].partitions[0]
+        batches = split(answer.records)
+        assert (batches[0].base_offset, batches[-1].end_offset) == (offset, answer.high_watermark)
+        offset = answer.high_watermark
+    return offset
+
+
+@pytest.mark.parametrize("version", VERSIONS)
+async def test_only_the_first_fetch_of_a_busy_log_is_decoded(server, monkeypatch, version) -> None:
+    decode_body, bodies = codec.decode_body, []
+    monkeypatch.setattr(codec, "decode_body", lambda *given: bodies.append(given) or decode_body(*given))
+    end = await follow(server, await server.connect(is_direct=True), version, writes=10)
+    assert len(bodies) == 1
+    assert [(one.id, one.end_offset) for one in server.service.statistics().observers] == [(11, end - 1)]
+
+
+async def test_the_last_fetch_is_read_though_nothing_more_is_written(server) -> None:
+    client = await server.connect(is_direct=True)
+    end = await follow(server, client)
+    await client.send(codec.encode_request(apis.FETCH, 17, 1, "11", fetching(17, end)))
+    await trio.sleep(0.1)
+    assert [one.end_offset for one in server.service.statistics().observers] == [end]
+
+
+async def test_other_requests_and_other_epochs_are_answered_as_always(server) -> None:
+    client = await server.connect(is_direct=True)
+    end = await follow(server, client)
+    await write(server)
+    answer = await client.ask(apis.FETCH, 17, fetching(17, end, epoch=2))
+    assert answer.responses[0].partitions[0].error_code == ErrorCode.UNKNOWN_LEADER_EPOCH
+    await follow(server, client)
+    assert (await client.ask(apis.API_VERSIONS, 3, connections.ApiVersionsRequest("a", "1"))).error_code == 0
+    await follow(server, client)
+    await client.stream.aclose()
+    await trio.sleep(0.1)
+    assert server.node.observers.count == 0
+
+
+async def test_a_broker_gets_no_records_once_its_permission_is_gone(server) -> None:
+    server.authorizer = Authorizer(AccessRules(frozenset()), is_required=True)
+    acl = "principal=User:b operation=CLUSTER_ACTION"
+    await write(server, f"ACL ADD cluster/kafka-cluster {acl}")
+    client = await server.connect(is_direct=True, principal="User:b")
+    end = await follow(server, client)
+    await write(server, f"ACL DELETE cluster/kafka-cluster {acl}")
+    answer = await client.ask(apis.FETCH, 17, fetching(17, end))
+    assert (answer.error_code, answer.responses) == (ErrorCode.CLUSTER_AUTHORIZATION_FAILED, ())
+
+
+async def test_a_broker_gets_no_records_once_its_login_has_ended(server) -> None:
+    server.has_sasl = True
+    await write(server, "SCRAM SET b password=secret")
+    client = await server.connect(is_direct=True)
+    await client.ask(apis.SASL_HANDSHAKE, 1, connections.SaslHandshakeRequest("PLAIN"))
+    await client.ask(apis.SASL_AUTHENTICATE, 2, connections.SaslAuthenticateRequest(b"\0b\0secret"))
+    end = await follow(server, client)
+    await client.send(codec.encode_request(apis.FETCH, 17, 1, "11", fetching(17, end)))
+    await write(server, "SCRAM DELETE b")
+    assert await is_closed(client)

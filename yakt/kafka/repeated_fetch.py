@@ -1,0 +1,45 @@
+"""Recognizes the next Fetch of a broker by its last one, which is several times as fast as decoding it.
+
+A broker that has caught up sends the same bytes again and again, but for the correlation id, the offset and, from
+version 18 on, its high watermark.
+"""
+
+import struct
+
+from msgspec.structs import replace
+
+from yakt.kafka.codec import Header
+from yakt.raft.messages import FetchRequest
+from yakt.wire.frame import LENGTH_SIZE, encode_frame
+
+_OFFSET_AT = 47
+"""The bytes of the body before the fetch offset. Below version 15, the replica's id comes before them."""
+_HIGH_WATERMARK_TAG = b"\x01\x08"
+
+
+class RepeatedFetch:
+    """`frame` is a request without its length, and `header` and `request` are what it was decoded to."""
+
+    def __init__(self, frame: bytes, header: Header, request: FetchRequest) -> None:
+        self.header = header
+        self._request = request
+        offset_at = header.body_at + _OFFSET_AT + (4 if header.version < 15 else 0)
+        rest = frame[offset_at + 8 :]
+        before, tag, _ = rest.partition(_HIGH_WATERMARK_TAG + (request.high_watermark or 0).to_bytes(8, signed=True))
+        kept, skipped = (len(before) + 2, 8) if tag and header.version >= 18 else (len(rest), 0)
+        self._layout = struct.Struct(
+            f">{LENGTH_SIZE + 4}s4s{offset_at - 8}sq{kept}s{skipped}x{len(rest) - kept - skipped}s"
+        )
+        start, _, middle, offset, *end = self._layout.unpack(b"".join(encode_frame((frame,))))
+        # A count may take more bytes than it needs. Then the offset is elsewhere, and nothing is recognized.
+        self._same = (start, middle, *end) if offset == request.fetch_offset else None
+
+    def read(self, data: bytes) -> tuple[bytes, FetchRequest] | None:
+        """The header of the response, and the request, if `data` is one such frame with its length. The request has the
+        high watermark of the first, so only answer it with new records."""
+        if len(data) != self._layout.size:
+            return None
+        start, correlation, middle, offset, before, after = self._layout.unpack(data)
+        if (start, middle, before, after) != self._same:
+            return None
+        return correlation + b"\0", replace(self._request, fetch_offset=offset)
