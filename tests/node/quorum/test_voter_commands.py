@@ -240,7 +240,7 @@ async def test_each_change_that_cannot_be_made_says_what_to_do() -> None:
         assert "add another before you remove it" in (await refused(quorum, 1, "QUORUM REMOVE id=1")).message
 
 
-async def test_two_changes_at_once_are_made_one_after_the_other_or_refused() -> None:
+async def test_two_changes_at_once_are_made_one_after_the_other() -> None:
     async with three_voters(others=[4, 5]) as quorum:
         results: list[Result] = []
 
@@ -250,8 +250,7 @@ async def test_two_changes_at_once_are_made_one_after_the_other_or_refused() -> 
         for node_id in (4, 5):
             quorum.servers[1].nursery.start_soon(submit, node_id)
         await quorum.run_until(lambda: len(results) == 2)
-        [refusal] = [one for one in results if isinstance(one, RefusedError)]
-        assert (refusal.code, refusal.retry) == ("CHANGE_IN_PROGRESS", True)
+        assert [len(one.pairs["voters"]) for one in results] == [4, 5]
 
 
 async def test_a_repeated_addition_does_not_add_a_node_that_was_removed_since() -> None:

@@ -105,6 +105,15 @@ async def test_where_two_restores_of_all_nodes_meet_health_gives_advice_that_nee
         for node in nodes:
             said = await health(node, ready=False, reason="yakt recover")
             assert "QUORUM REPLACE" not in str(said["reasons"])
+        await stop_all(cluster)
+        await recover(nodes[0])
+        for node in nodes[1:]:
+            shutil.rmtree(node.config.node.data)
+        await start_nodes(cluster, 1, 2, 3)
+        for node_id in (2, 3):
+            await ok(nodes[0], f"QUORUM ADD id={node_id} timeout=60000")
+        await health(nodes[2], tolerates=1, reasons=[])
+        assert await has(nodes[2], "saved")
 
 
 async def test_the_command_that_health_names_keeps_the_first_node_from_founding_a_second_cluster(tmp_path):

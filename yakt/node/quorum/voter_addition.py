@@ -1,4 +1,5 @@
-"""QUORUM ADD waits, within its timeout, for a node that has just started to connect and to catch up.
+"""QUORUM ADD waits, within its timeout, for a node that has just started to connect and to catch up, and for
+the change of the voters that a new leader may begin with.
 
 With TLS, a node whose certificate names only its host cannot connect before the leader knows that host. It is let in
 by the command's `address=`.
@@ -19,17 +20,18 @@ PAUSE_S = 0.1
 """How long to wait before the leader is asked again."""
 ANSWER_S = 0.2
 """So long before `timeout=` is over, the answer is why the node is not ready."""
+_PASSING = ("VOTER_NOT_READY", "CHANGE_IN_PROGRESS")
 
 
 async def add_voter(node: LocalNode, request: Request) -> Result:
-    """Ask the leader until it has added the voter, or refuses for another reason than that it is not ready."""
+    """Ask the leader until it has added the voter, or refuses for a reason that does not pass by itself."""
     deadline = trio.current_time() + request.options.timeout_ms / 1000
     while True:
         left_ms = max(1, int((deadline - trio.current_time()) * 1000))
         options = msgspec.structs.replace(request.options, timeout_ms=left_ms)
         result = await node.leadership.write(msgspec.structs.replace(request, options=options))
         result = invite(node, request, result)
-        is_early = isinstance(result, RefusedError) and result.code == "VOTER_NOT_READY" and not options.check
+        is_early = isinstance(result, RefusedError) and result.code in _PASSING and not options.check
         if not is_early or trio.current_time() + PAUSE_S + ANSWER_S >= deadline:
             return result
         await trio.sleep(PAUSE_S)
