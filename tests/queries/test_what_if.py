@@ -232,7 +232,16 @@ def test_the_registered_controllers_stand_for_the_voters() -> None:
     register_controllers(cluster, {11: 21, 12: 21, 13: 21})
     both = ask(cluster.image, WhatIfDown((11, 12)), voters=None)
     assert (*verdict(both), both.pairs["assumed_voters"]) == (False, "lost", [11, 12, 13])
-    assert verdict(ask(cluster.image, WhatIfDown((11, 14)), voters=None)) == (True, "kept")
+    assert verdict(ask(cluster.image, WhatIfDown((14, 15)), voters=None)) == (True, "kept")
+
+
+def test_a_voter_that_never_registered_does_not_make_an_outage_safe() -> None:
+    cluster = new_cluster()
+    register_controllers(cluster, {11: 21, 12: 21, 13: 21})
+    assert not ask(cluster.image, WhatIfDown((11,)), voters=(11, 12, 13, 3000, 3001), is_present=False).pairs["safe"]
+    assumed = ask(cluster.image, WhatIfDown((11,)), voters=None, is_present=False)
+    assert verdict(assumed) == (False, "unknown")
+    assert "has never started" in assumed.pairs["reasons"][-1]
 
 
 # --- partitions
@@ -342,22 +351,22 @@ def test_an_unknown_minimum_is_not_safe_where_it_matters() -> None:
     def judge(*away, **options):
         return ask(cluster.image, WhatIfDown(away, **options), knows_min_isr=False).pairs
 
-    for away in ((11,), (13, 14)):
+    for away in ((11,), (13,), (13, 14)):
         pairs = judge(*away)
         assert (pairs["safe"], pairs["at_risk"], pairs["reasons"]) == (False, 1, [what_if.UNKNOWN_MIN_ISR])
         assert judge(*away, min_isr=1)["safe"]
         assert judge(*away, except_topics=("two", "three"))["safe"]
-    assert judge(13)["safe"]
+    assert judge(16)["safe"]
+    assert judge(13, except_unavoidable=True)["safe"]
     assert judge(11, except_unavoidable=True)["safe"]
     assert not judge(13, 14, except_unavoidable=True)["safe"]
     each = ask(cluster.image, WhatIfEach("broker"), knows_min_isr=False)
-    assert [row.pairs["id"] for row in each.rows if not row.pairs["safe"]] == [11, 12]
+    assert [row.pairs["id"] for row in each.rows if not row.pairs["safe"]] == [11, 12, 13, 14, 15]
     configure(cluster, "broker/", MIN_ISR, 1)
     assert judge(11, 13, 14)["safe"]
 
 
 def test_moving_the_configs_from_the_log_to_the_files_never_makes_an_outage_safe() -> None:
-    """But for a minimum of three or more with which a partition could never spare a replica."""
     seen = Counter[str]()
     for seed in range(60):
         chance = random.Random(seed)
@@ -368,13 +377,9 @@ def test_moving_the_configs_from_the_log_to_the_files_never_makes_an_outage_safe
                 cluster.write(ConfigRecord(*resource, value.key, None))
         for away in [*((one,) for one in BROKERS), tuple(chance.sample(BROKERS, 2))]:
             question = WhatIfDown(away, except_topics=tuple(chance.sample("abcd", 3)))
-            rows = {(row.topic, row.partition): row for row in whole.partitions.rows()}
-            for harm in (row.pairs for row in ask(whole, question).rows):
-                row = rows[harm["topic"], harm["partition"]]
-                had = len(row.replicas) - max(len(row.adding), len(row.removing))
-                if harm["effect"] != "below_min_isr" or harm["min_isr"] <= max(2, had - 1):
-                    assert not ask(cluster.image, question, knows_min_isr=False).pairs["safe"], (seed, away)
-                    seen["needs the configs"] += ask(cluster.image, question).pairs["safe"]
+            if ask(whole, question).rows:
+                assert not ask(cluster.image, question, knows_min_isr=False).pairs["safe"], (seed, away)
+                seen["needs the configs"] += ask(cluster.image, question).pairs["safe"]
     assert seen["needs the configs"] >= 20, seen
 
 

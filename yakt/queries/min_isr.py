@@ -53,14 +53,6 @@ class Minimums:
         return {topic_id: rows for topic_id, rows in short.items() if self.count_below(rows.values())}
 
 
-def highest_minimum(row: PartitionRow) -> int:
-    """The highest minimum to reckon with if nobody has said what the brokers' files have.
-
-    That is the usual 2, or all replicas but one. With a higher one, no broker of the partition could ever be restarted.
-    """
-    return min(len(row.replicas), max(2, len(row.replicas) - len(row.adding) - 1))
-
-
 def count_below_min_isr(image: MetadataImage, fallback: int) -> int:
     """How many partitions are below their minimum. It looks only at those that have replicas out of sync."""
     short = image.partition_table.counts.under_replicated.values()

@@ -21,6 +21,10 @@ NO_VOTERS = (
     "nothing here names the voters, and any broker may be one: open a directory that has the log, or ask yakt follow, "
     "whose user needs Describe on the cluster"
 )
+ASSUMED_VOTERS = (
+    "nothing here names the voters, and the registered controllers lack any that has never started: open a directory "
+    "that has the log, or ask yakt follow, whose user needs Describe on the cluster"
+)
 
 
 class Outlook(msgspec.Struct, frozen=True):
@@ -40,7 +44,8 @@ class Outlook(msgspec.Struct, frozen=True):
         if len(left) < self._majority:
             return "lost"
         is_touched = any(voter in away for voter in self.voters)
-        return "unknown" if is_touched and len(left - self.unheard.keys()) < self._majority else "kept"
+        is_shown = not self.is_assumed and len(left - self.unheard.keys()) >= self._majority
+        return "unknown" if is_touched and not is_shown else "kept"
 
     def reasons(self, away: Collection[int]) -> list[str]:
         """Why the fate is not "kept"; nothing if it is."""
@@ -50,6 +55,8 @@ class Outlook(msgspec.Struct, frozen=True):
         if not self.voters:
             return [NO_VOTERS]
         found = [reason for voter, reason in self.absent.items() if voter not in away]
+        if fate == "unknown" and self.is_assumed:
+            return [*found, ASSUMED_VOTERS]
         if fate == "unknown":
             return found + [reason for voter, reason in self.unheard.items() if voter not in away]
         left = sorted(self._left(away))

@@ -29,7 +29,7 @@ from yakt.metadata.queries import WhatIfDown, WhatIfEach
 from yakt.metadata.records import NO_LEADER
 from yakt.metadata.rows import RECOVERING, PartitionRow
 from yakt.metadata.settings import ControllerSettings
-from yakt.queries.min_isr import Minimums, highest_minimum
+from yakt.queries.min_isr import Minimums
 from yakt.queries.pages import number_key, partition_key
 from yakt.queries.quorum_outlook import Outlook
 
@@ -142,7 +142,7 @@ class Forecast:
     def _is_at_risk(self, after: PartitionRow, minimums: Minimums) -> bool:
         """Whether it depends on the brokers' files that the partition takes writes, and the question lacks them."""
         is_given = self._question.min_isr is not None
-        return not is_given and len(after.isr) < highest_minimum(after) and minimums.in_log(after) is None
+        return not is_given and len(after.isr) < len(after.replicas) and minimums.in_log(after) is None
 
     def _is_left_out(self, before: PartitionRow, away: int, min_isr: int) -> bool:
         # Once a replica is missing already, waiting for it would help, however few there are.
@@ -158,7 +158,7 @@ class Forecast:
         outage.moved += after.leader not in (before.leader, NO_LEADER)
         effect = _effect(before, after, min_isr)
         if effect is None:
-            if self._is_at_risk(after, minimums) and not self._is_left_out(before, away, highest_minimum(after)):
+            if self._is_at_risk(after, minimums) and not self._is_left_out(before, away, len(after.replicas)):
                 outage.at_risk += 1
             return False
         if self._is_left_out(before, away, min_isr):
