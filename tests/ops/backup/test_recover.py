@@ -18,7 +18,14 @@ from yakt.ids import ZERO_UUID, Epoch, NodeId, Offset, ReplicaKey, Uuid
 from yakt.image.from_log import load_image, replay
 from yakt.image.image import MetadataImage
 from yakt.metadata.codec import encode
-from yakt.metadata.records import ControllerEndpoint, FeatureLevelRecord, ProducerIdsRecord, RegisterControllerRecord
+from yakt.metadata.records import (
+    BrokerFeature,
+    ControllerEndpoint,
+    FeatureLevelRecord,
+    ProducerIdsRecord,
+    RegisterBrokerRecord,
+    RegisterControllerRecord,
+)
 from yakt.ops.backup.only_voter import recovered_state
 from yakt.ops.backup.recover import OLD_LOG, install_recovery
 from yakt.ops.backup.restored_state import CLOCK_ZERO_MS, OFFSET_JUMP, PRODUCER_ID_JUMP, RestoredState
@@ -172,6 +179,19 @@ def test_it_says_what_may_be_lost_and_changes_nothing_without_a_yes(
     assert "Never start the old data directories of the other voters (2, 3) again" in said.out
     assert said.err.endswith("yakt: nothing was changed: this needs a terminal to ask, or --yes\n")
     assert contents(directory) == before
+
+
+@pytest.mark.parametrize("level", [0, 1])
+def test_it_warns_of_a_broker_that_cannot_read_the_recovered_log(
+    tmp_path: Path, capsys: pytest.CaptureFixture[str], level: int
+) -> None:
+    features = (BrokerFeature("metadata.version", 1, 21), BrokerFeature("kraft.version", 0, level))
+    crc, body = wire.seal([encode(RegisterBrokerRecord(11, ZERO_UUID, 3, (), features, None), 21)], 1_700_000_000_000)
+    store = open_store(tmp_path, "demo", ME.id, lambda: ME.directory_id, voters=OLD_VOTERS)
+    write(store, [*old_log(), RecordBatch(Offset(3), Epoch(5), 1, crc, body)])
+    store.close()
+    assert cli.main(["recover", str(tmp_path), "--only-voter", "--yes"]) == 0
+    assert ("broker 11 cannot read" in capsys.readouterr().err) == (level == 0)
 
 
 def test_the_log_is_valid_afterwards(directory: Path, capsys: pytest.CaptureFixture[str]) -> None:

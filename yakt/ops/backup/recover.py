@@ -13,8 +13,10 @@ from pathlib import Path
 from typing import NamedTuple
 
 from yakt.client.exit_status import DONE, REFUSED
+from yakt.client.output import complain
 from yakt.config.file import load_config
 from yakt.config.settings import Config
+from yakt.controller.voters import check_brokers
 from yakt.errors import CodecError, RefusedError, StorageError
 from yakt.ids import Epoch, NodeId, Offset, OffsetAndEpoch, ReplicaKey, Uuid, format_uuid
 from yakt.image.image import MetadataImage
@@ -83,6 +85,7 @@ def run(arguments: argparse.Namespace) -> int:
         if survivor.is_only_voter:
             return DONE
         _check_lost(opened, image, survivor, config, is_unchecked=arguments.unchecked)
+        _warn_of_old_brokers(image, directory)
         if not arguments.yes and not _is_confirmed(survivor):
             print("Nothing was changed.")
             return REFUSED
@@ -124,6 +127,17 @@ def _check_lost(
         )
 
     check_voters(addresses, opened.cluster_id, config, conflict, is_unchecked=is_unchecked)
+
+
+def _warn_of_old_brokers(image: MetadataImage, directory: Path) -> None:
+    """A recovery raises kraft.version to 1."""
+    try:
+        check_brokers(image, kraft_version=1)
+    except RefusedError as refusal:
+        complain(
+            f"warning: {refusal.message}. Or keep kraft.version 0: do not recover, but restore all nodes from a copy "
+            f"of {directory}, with yakt snapshot restore COPY --config CONFIGURATION"
+        )
 
 
 def _keep_old_log(directory: Path) -> None:
