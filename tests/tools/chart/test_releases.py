@@ -262,6 +262,15 @@ def test_the_life_of_a_cluster_with_tls_and_logins(plane: ControlPlane, tmp_path
         release.check_data(1)
 
 
+def test_a_release_that_has_shrunk_leaves_no_file_that_lets_a_minority_found_a_cluster(plane: ControlPlane) -> None:
+    plane.make_namespace("shrunk")
+    for replicas, named in ((2, 2), (5, 5), (3, 3), (2, 3), (0, 3), (7, 7), (3, 4)):
+        words = "upgrade", "--install", "--disable-openapi-validation", "--namespace=shrunk", "yakt"
+        helm(plane.home, *words, values={"replicas": replicas})
+        text = plane.do("GET", "/api/v1/namespaces/shrunk/configmaps/yakt")["data"]["node.toml"]
+        assert text.count("{ id = ") == named
+
+
 def test_no_change_of_replicas_loses_data(plane: ControlPlane, tmp_path: Path) -> None:
     with running_kubelet(plane, "sizes", tmp_path) as kubelet:
         release = Release(kubelet, {})

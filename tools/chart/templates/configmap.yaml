@@ -8,9 +8,13 @@
 {{- /*
 Nodes with empty volumes begin a cluster only when all that this file names are there, and empty. A node whose file names
 nobody else would do so at once, although the data may be on the volumes of pods that were scaled away. So it is told of
-a second node, and waits for it.
+a second node, and waits for it. For the same reason, the file names most nodes of the largest size that the cluster has
+had. Only helm can look that up, and `helm template` does not.
 */}}
-{{- $named := .Values.beginAlone | empty | ternary (max $replicas 2) 1 }}
+{{- $before := lookup "v1" "ConfigMap" .Release.Namespace (include "yakt.name" .) }}
+{{- $namedBefore := regexFindAll "{ id = " (dig "data" "node.toml" "" $before) -1 | len }}
+{{- $largest := dig "metadata" "annotations" "yakt/largest" $namedBefore $before | int | max $replicas }}
+{{- $named := .Values.beginAlone | empty | ternary (max $replicas 2 (add1 (div $largest 2))) 1 }}
 apiVersion: v1
 kind: ConfigMap
 metadata:
@@ -19,6 +23,7 @@ metadata:
   labels: {{- include "yakt.labels" . | nindent 4 }}
   annotations:
     yakt/chart: {{ quote .Chart.Name }} # its alias, if it has one
+    yakt/largest: {{ quote $largest }}
 data:
   node.toml: |
     [cluster]
