@@ -4,6 +4,7 @@ The restored one comes with an epoch that is a million higher, so it would take 
 is newer than the backup would be lost. `running_voters` does the same for YAKt's own nodes, and has the same answers.
 """
 
+import contextlib
 import ssl
 from collections.abc import Iterator, Sequence
 
@@ -132,7 +133,7 @@ async def _ask_all(
         except KafkaError as exc:
             # A proxy for a controller that is gone accepts the connection, and closes it at once.
             is_there = has_greeted or isinstance(exc, KafkaRefusalError) or trio.current_time() - began >= ANSWER_S
-            found[address] = Silent(str(exc)) if is_there or await _speaks_tls(address) else NotReached(str(exc))
+            found[address] = Silent(str(exc)) if is_there or await _answers(address) else NotReached(str(exc))
 
     async with trio.open_nursery() as nursery:
         for address in addresses:
@@ -157,14 +158,23 @@ async def _look(connection: Connection, cluster_id: str, restored: OffsetAndEpoc
         await trio.sleep(ASK_AGAIN_S)
 
 
+async def _answers(address: Address) -> bool:
+    """Whether something answers with TLS or without it, whatever the user's settings say. No login is sent."""
+    if await _speaks_tls(address):
+        return True
+    with contextlib.suppress(KafkaError):
+        async with connect(address, ClientSettings(client_id="yakt-restore", silence_s=ANSWER_S)):
+            return True
+    return False
+
+
 async def _speaks_tls(address: Address) -> bool:
-    """Whether a handshake succeeds, with any certificate. Nothing is sent after it."""
-    anybody = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
-    anybody.check_hostname, anybody.verify_mode = False, ssl.CERT_NONE
-    try:
-        with trio.fail_after(ANSWER_S):
-            async with await trio.open_tcp_stream(address.host, address.port) as plain:
-                await trio.SSLStream(plain, anybody).do_handshake()
-    except (OSError, trio.BrokenResourceError, trio.TooSlowError):
-        return False
-    return True
+    """Whether the first message of a handshake is answered. The rest could fail for lack of a client certificate."""
+    hello = ssl.MemoryBIO()
+    with contextlib.suppress(ssl.SSLWantReadError):
+        ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT).wrap_bio(ssl.MemoryBIO(), hello, False, address.host).do_handshake()
+    with contextlib.suppress(OSError, trio.BrokenResourceError), trio.move_on_after(ANSWER_S):
+        async with await trio.open_tcp_stream(address.host, address.port) as stream:
+            await stream.send_all(hello.read())
+            return bool(await stream.receive_some(1))
+    return False
