@@ -61,13 +61,14 @@ def test_one_deletion_swept_the_keys_of_all_brokers_and_the_leader_was_taken_for
         rows = [row for row in table.rows() if row.topic == f"t{number}"]
         table.apply([Change(0, table, row.key, None, row) for row in rows])
     assert 0 < max(lookups) < 100, "all lists together have 4,000 keys"
+    while table.sweep():
+        pass
     assert sum(map(len, table._by_broker.values())) < 1500
 
 
 @pytest.mark.parametrize("seed", range(5))
 def test_lists_are_right_while_they_are_swept(monkeypatch: pytest.MonkeyPatch, seed: int) -> None:
     monkeypatch.setattr(partition_table, "STALE_KEYS_MIN", 2)
-    monkeypatch.setattr(partition_table, "SWEPT_PER_STALE", 2)
     cluster, chance, topics = Cluster(), random.Random(seed), set()
     for broker_id in range(1, 5):
         cluster.broker(broker_id)

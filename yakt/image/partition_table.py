@@ -29,7 +29,11 @@ CONDITIONS = (LEADERLESS, NOT_PREFERRED, REASSIGNING, HAS_ELR)
 """Conditions by which decisions look for partitions. Conditions that are only displayed are in PartitionCounts."""
 STALE_KEYS_MIN = 64
 """Lists with fewer stale keys than this are not swept."""
-SWEPT_PER_STALE = 4
+SWEPT_PER_STALE = 2
+SWEPT_MAX = 4000
+"""Keys that are looked at in one piece, which takes some milliseconds. A node sweeps the rest in the background."""
+NEGLECTED = 8
+"""A list that is so many times too long shows that nobody does that. Then each change sweeps its whole share."""
 
 
 def conditions_of(row: PartitionRow) -> int:
@@ -111,7 +115,9 @@ class PartitionTable(Table[PartitionKey, PartitionRow], Partitions):
                     self._move(key, old.replicas, row.replicas)
                     stale += len(old.replicas)
         if self._to_sweep:
-            self._sweep(stale * SWEPT_PER_STALE)
+            first, most = next(iter(self._to_sweep)), stale * SWEPT_PER_STALE
+            is_neglected = len(by_broker[first]) > NEGLECTED * self.count_of(first)
+            self.sweep(most if is_neglected else min(most, SWEPT_MAX))
 
     def _index(self, key: PartitionKey, before: int, after: int) -> None:
         """List the partition by the conditions that it meets after a change."""
@@ -136,8 +142,8 @@ class PartitionTable(Table[PartitionKey, PartitionRow], Partitions):
         if stale > STALE_KEYS_MIN and stale * 2 > len(self._by_broker[broker_id]):
             self._to_sweep[broker_id] = None
 
-    def _sweep(self, most: int) -> None:
-        """Look at so many keys. A list stays as it is until it has been swept to its end."""
+    def sweep(self, most: int = SWEPT_MAX) -> bool:
+        """Look at so many keys; returns whether more are left. A list stays as it is until it is swept to its end."""
         get = self.items.get
         while self._to_sweep and most > 0:
             broker_id = next(iter(self._to_sweep))
@@ -149,6 +155,7 @@ class PartitionTable(Table[PartitionKey, PartitionRow], Partitions):
                 self._replace_keys(broker_id, list(self._kept))
                 del self._to_sweep[broker_id]
                 self._swept, self._kept = 0, {}
+        return bool(self._to_sweep)
 
     def _replace_keys(self, broker_id: int, kept: list[PartitionKey]) -> None:
         """Some of those that were kept may have got stale since."""

@@ -6,7 +6,7 @@ import sys
 import trio
 
 from yakt import budget
-from yakt.image.old_images import OldImages
+from yakt.past.history import Present
 
 THRESHOLDS = (50_000, 2, 500)
 """Of the garbage collector. Tables reach its oldest generation while they are small, and that is seldom collected."""
@@ -30,11 +30,11 @@ def begin_serving() -> None:
     gc.enable()
 
 
-async def free_old_images(old_images: OldImages) -> None:
-    """Runs until it is cancelled."""
+async def free_unused(present: Present) -> None:
+    """Free old images, and the keys of deleted partitions. Runs until it is cancelled."""
     while True:
         await trio.sleep(FREE_S)
-        while old_images.free_slice():
+        while present.old_images.free_slice() or present.image.partition_table.sweep():
             await budget.wait(budget.BACKGROUND)
 
 

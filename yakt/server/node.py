@@ -137,7 +137,7 @@ async def _serve(
     nursery.start_soon(watch_room, node.config.node.data, driver)
     nursery.start_soon(local.snapshots.run)
     nursery.start_soon(local.history.run)
-    nursery.start_soon(memory.free_old_images, driver.loader.old_images)
+    nursery.start_soon(memory.free_unused, driver.loader)
     nursery.start_soon(memory.collect_garbage)
     nursery.start_soon(local.figure_history.run)
     if driver.core.voter_ids == (local.node_id,) and not driver.core.is_leader:

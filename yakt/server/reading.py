@@ -79,7 +79,7 @@ async def serve(
         config=config, service=service, flusher=flusher, credentials=credentials, traffic=traffic, stop=stop
     )
     nursery.start_soon(view.history.run)
-    nursery.start_soon(memory.free_old_images, view.present.old_images)
+    nursery.start_soon(memory.free_unused, view.present)
     nursery.start_soon(memory.collect_garbage)
     done = start_listeners(node, client_listeners(config), listeners, nursery)
     memory.begin_serving()

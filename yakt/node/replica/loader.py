@@ -143,7 +143,8 @@ class Loader:
             batch = unapplied.popleft()
             budget -= batch.count
             if self.active is not None and not batch.control:
-                self.active.commit(batch.end_offset, batch.leader_epoch, timestamp_ms(batch.body))
+                changes = self.active.commit(batch.end_offset, batch.leader_epoch, timestamp_ms(batch.body))
+                budget -= max(len(changes) - batch.count, 0)  # One record can delete thousands of partitions.
                 self.on_applied()
             elif not batch.control and batch.base_offset == image.end_offset and _is_large(image, batch):
                 self._slices = self._replay_in_slices(batch)
