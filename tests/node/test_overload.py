@@ -152,6 +152,27 @@ def test_commands_are_decided_while_many_partitions_of_a_dead_broker_are_moved(m
     assert any(row.leader == 1 for row in partitions.rows())
 
 
+@pytest.mark.parametrize("partitions", [1200, 3000])
+def test_new_topics_gave_a_dead_broker_replicas_faster_than_it_was_fenced(partitions: int) -> None:
+    """Once it is fenced, there is no broker for the other topics. A small write is not held up meanwhile."""
+    cluster = Cluster(size=1)
+    leader = cluster.elect()
+    register(cluster, leader, 1)
+    leader.write("TOPIC CREATE old partitions=6000 replication=1")
+    cluster.settle()
+    cluster.run(1.9)
+    cluster.time += 0.2
+    leader.holds_flushes = True
+    crowd = [leader.write(f"TOPIC CREATE t{number} partitions={partitions} replication=1") for number in range(30)]
+    other = leader.write("CONFIG SET client-metrics/a metrics=1")
+    finish_flushes(cluster)
+    while not fenced(leader)[1]:
+        cluster.run(0.01)
+    created = [one for one in crowd if one.results is not None and one.text.startswith("OK")]
+    assert 0 < len(created) * partitions < 15_000
+    assert other.answer.pairs["offset"] < created[-1].answer.pairs["offset"]
+
+
 @pytest.mark.parametrize("obstacle", ["nothing", "a sync", "a large command"])
 def test_a_heartbeat_without_permission_kept_a_dead_broker_alive(monkeypatch: pytest.MonkeyPatch, obstacle) -> None:
     monkeypatch.setattr("yakt.controller.active.SLICE_RECORDS", 1)

@@ -1,14 +1,20 @@
-"""Takes groups of writes from the leader's queue to its controller, as many as a turn has room for."""
+"""Takes groups of writes from the leader's queue to its controller, as many as a turn has room for.
+
+The leader's own work gets one slice in a turn, and none while a large command is decided. That alone would not keep up
+with commands that place thousands of new replicas on a broker that is being fenced. So the leader is *owed* slices for
+each large turn, and the kinds of commands that made it large wait until it has had them, or has nothing more to do.
+"""
 
 from collections.abc import Callable
 from typing import TypeAlias
 
 from yakt.controller.active import ActiveController
+from yakt.controller.partition_jobs import SLICE
 from yakt.ids import Instant
 from yakt.node.errors import timed_out
 from yakt.node.quorum.voter_plans import VOTER_CHANGES, RollCalls
 from yakt.node.replica.request_groups import RequestGroupState, WriteGroup
-from yakt.node.replica.write_queue import WriteQueue
+from yakt.node.replica.write_queue import WriteQueue, kind_of
 from yakt.raft.core import RaftCore
 
 GIVEN_UP_S = 1.0
@@ -31,6 +37,12 @@ class Deciding:
         self._core = core
         self._queue = queue
         self._next_ticket = next_ticket
+        self._owed_slices = 0
+        self._large_kinds: set[type] = set()
+
+    def note_own_slice(self) -> None:
+        """The leader has done a slice of its own work."""
+        self._owed_slices = max(self._owed_slices - 1, 0)
 
     def decide_queue(self, active: ActiveController, now: Instant, now_ms: int, has_time: HasTime) -> list[WriteGroup]:
         """Returns the groups that are decided now. A large command takes several turns, and its group stays the first
@@ -38,12 +50,16 @@ class Deciding:
         queue, groups, epoch = self._queue, self._queue.groups, self._core.epoch
         decided: list[WriteGroup] = []
         # A turn that ends a large command begins no other one, so that the leader's own work can come between them.
-        stop_at = 0 if active.is_deciding else active.end_offset + TURN_RECORDS
+        was_deciding, began_at = active.is_deciding, active.end_offset
+        stop_at = 0 if was_deciding else began_at + TURN_RECORDS
+        self._forget_debt_if_idle(active, now)
         self.roll_calls.wait_until = Instant(0.0)
         while groups:
             group = groups[0]
             if now - group.queued_at > GIVEN_UP_S and group.state is QUEUED:
                 _drop_if_given_up(group)
+            if self._owed_slices and not active.is_deciding and kind_of(group) in self._large_kinds:
+                break
             if group.state is not ANSWERED or active.is_deciding:
                 group.epoch = epoch
                 if not self._decide_group(active, group, stop_at, now, now_ms, has_time):
@@ -52,9 +68,17 @@ class Deciding:
             queue.pop()
             if groups and not has_time():
                 break
+        if owed := was_deciding + 2 * (active.end_offset - began_at) // SLICE:
+            self._owed_slices += owed
+            self._large_kinds.add(kind_of(decided[-1] if decided else groups[0]))
+            self._forget_debt_if_idle(active, now)
         if groups and not active.is_deciding and not self.roll_calls.wait_until:
             queue.put_last(groups[0] if groups[0].state is DECIDING or not decided else decided[-1])
         return decided
+
+    def _forget_debt_if_idle(self, active: ActiveController, now: Instant) -> None:
+        if self._large_kinds and now < active.deadline:
+            self._owed_slices, self._large_kinds = 0, set()
 
     def _decide_group(
         self, active: ActiveController, group: WriteGroup, stop_at: int, now: Instant, now_ms: int, has_time: HasTime

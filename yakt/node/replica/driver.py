@@ -420,6 +420,7 @@ class Driver:
             return
         if now >= active.deadline and self.has_time_for_own_work():
             active.on_deadline(now, self.environment.wall_ms())
+            self._deciding.note_own_slice()
         if self._queue.groups and self.has_time_for_commands():
             self._decide_queue(active)
         else:

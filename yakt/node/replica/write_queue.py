@@ -45,8 +45,8 @@ class WriteQueue:
 
     def put_last(self, served: WriteGroup) -> None:
         """The kind of this group has had its turn: all other kinds now come first."""
-        kind = _kind_of(served)
-        ordered = sorted(self.groups, key=lambda group: _kind_of(group) is kind)
+        kind = kind_of(served)
+        ordered = sorted(self.groups, key=lambda group: kind_of(group) is kind)
         self.groups.clear()
         self.groups += ordered
 
@@ -56,6 +56,7 @@ class WriteQueue:
         self.groups.extendleft(reversed(groups))
 
 
-def _kind_of(group: WriteGroup) -> type:
+def kind_of(group: WriteGroup) -> type:
+    """The type of its first command."""
     command = group.requests[0].command if group.requests else None
     return type(command.commands[0] if isinstance(command, Batch) and command.commands else command)
