@@ -39,7 +39,7 @@ REQUESTS = Work("requests", slice_s=0.010)
 """Small requests are read and answered."""
 COMMANDS = Work("commands", slice_s=0.020)
 """The leader decides the commands in its queue."""
-FETCHES = Work("fetches", slice_s=0.006, rest=2.0)
+FETCHES = Work("fetches", slice_s=0.006, rest=1.5)
 """Brokers that have caught up get new records."""
 CATCHING_UP = Work("downloads", slice_s=0.010)
 """Brokers that are behind get a large piece of the log, or of a snapshot."""
