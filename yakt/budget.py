@@ -86,6 +86,11 @@ def has_time(work: Work) -> bool:
     return _line_of(work).has_time()
 
 
+def is_anybody_waiting() -> bool:
+    """Whether there is more work than time, apart from that in the background."""
+    return any(_line_of(work).count for work in KINDS if work is not BACKGROUND)
+
+
 def backlogs() -> list[Backlog]:
     """What waits now, for each kind of work."""
     now, found = trio.current_time(), []

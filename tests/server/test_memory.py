@@ -6,6 +6,7 @@ import weakref
 import pytest
 import trio
 
+from tests.support.passes import crowd_of_lists
 from yakt.server import memory
 
 
@@ -30,3 +31,16 @@ async def test_garbage_piled_up_in_a_quiet_node(small_blocks, is_old_freed, auto
         assert (old() is None) == is_old_freed
     finally:
         gc.enable()
+
+
+async def test_a_collection_in_the_middle_of_a_crowd_cost_the_leader_its_leadership(autojump_clock, monkeypatch):
+    collections = []
+    monkeypatch.setattr(gc, "collect", collections.append)
+    async with trio.open_nursery() as nursery:
+        nursery.start_soon(memory.collect_garbage)
+        async with crowd_of_lists(autojump_clock):
+            await trio.sleep(memory.COLLECT_S * 3)
+        assert not collections
+        await trio.sleep(memory.COLLECT_S * 1.5)
+        assert collections
+        nursery.cancel_scope.cancel()

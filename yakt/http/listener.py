@@ -153,7 +153,9 @@ class _Server:
                 state[CERTIFICATE_PRINCIPAL] = self._tls.principal_of(secured.socket)
             connection = _HttpConnection(self._app, self._config, self._context, state, secured, self._limits.stall)
             await connection.run()
-            if (host := connection.kafka_host) is not None:
+            host = connection.kafka_host
+            vars(connection).clear()  # Its parts refer to it, and a busy node seldom collects garbage.
+            if host is not None:
                 now = Instant(trio.current_time())
                 self._log_limiter.log(logger.warning, host, now, KAFKA_CLIENT_AT_WRONG_PORT, client=host, port="http")
         except* (trio.BrokenResourceError, trio.ClosedResourceError):

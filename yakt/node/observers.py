@@ -14,8 +14,8 @@ What a broker that has caught up will ask next is known. So it is parked before 
 once for each response, not twice.
 """
 
-from functools import partial
-from typing import cast
+from collections.abc import Coroutine
+from typing import Any, cast
 
 import trio
 from msgspec.structs import replace
@@ -216,16 +216,24 @@ class LogObserver:
         """Whether it has been close to the end of the log."""
         self.sent_until: int | None = None
         """The end of the records in its last response, while it `is_following`."""
-        self.fetch = partial(observers.fetch, self)
-        self.wait_for_records = partial(observers.wait_for_records, self)
-        self.fetch_new = partial(observers.fetch_new, self)
-        self.fetch_snapshot = partial(observers.fetch_snapshot, self)
         self._observers = observers
 
     @property
     def is_following(self) -> bool:
         """See `Observer.is_following`."""
         return self.sent_until is not None
+
+    def fetch(self, request: FetchRequest) -> Coroutine[Any, Any, SharedResult[FetchResponse]]:
+        return self._observers.fetch(self, request)
+
+    def wait_for_records(self) -> Coroutine[Any, Any, None]:
+        return self._observers.wait_for_records(self)
+
+    def fetch_new(self, request: FetchRequest) -> SharedResult[FetchResponse] | None:
+        return self._observers.fetch_new(self, request)
+
+    def fetch_snapshot(self, request: FetchSnapshotRequest) -> Coroutine[Any, Any, SharedResult[FetchSnapshotResponse]]:
+        return self._observers.fetch_snapshot(self, request)
 
     def close(self) -> None:
         """See `Observer.close`."""

@@ -118,7 +118,7 @@ class History:
                 logger.warning("the index of the past is not saved, so a restart has to rebuild it", reason=repr(exc))
                 until += RETRY_S
             await trio.sleep_until(until)
-            is_quiet = self.end_offset - before < QUIET_RECORDS and not any(one.waiting for one in budget.backlogs())
+            is_quiet = self.end_offset - before < QUIET_RECORDS and not budget.is_anybody_waiting()
 
     async def grow_index(self) -> bool:
         """Index a little. Returns whether more may be left."""

@@ -16,7 +16,7 @@ COLLECT_S = 10.0
 """How often garbage is collected besides. The thresholds count objects, which a quiet node takes hours to reach, while
 each failed attempt to connect leaves 15 KB in a reference cycle."""
 SMALL_BLOCKS = 1_000_000
-"""A process with fewer blocks of memory than this collects all generations then, which takes it some milliseconds."""
+"""A process with fewer blocks of memory than this collects all generations then. That takes up to 0.1 s."""
 
 
 def begin_serving() -> None:
@@ -39,8 +39,10 @@ async def free_unused(present: Present) -> None:
 
 
 async def collect_garbage() -> None:
-    """Runs until it is cancelled."""
+    """Runs until it is cancelled. It leaves out its turn while clients wait: a collection cannot be done in pieces, and
+    goes through the objects of each connection."""
     while True:
         await trio.sleep(COLLECT_S)
         await budget.wait(budget.BACKGROUND)
-        gc.collect(2 if sys.getallocatedblocks() < SMALL_BLOCKS else 0)
+        if not budget.is_anybody_waiting():
+            gc.collect(2 if sys.getallocatedblocks() < SMALL_BLOCKS else 0)
