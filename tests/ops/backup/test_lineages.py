@@ -194,3 +194,41 @@ async def test_an_old_majority_that_returns_to_a_recovered_node_does_not_go_on_a
         for node in (second, third):
             await stopped_serving(node)
         await write(first, "later")
+
+
+@pytest.mark.parametrize("options", [(), ("--again", "1")])
+async def test_where_both_sides_have_served_apart_the_majority_goes_on(tmp_path, options):
+    async with three_nodes(tmp_path) as cluster:
+        backup, (first, second, third) = await saved(cluster, tmp_path), cluster.nodes.values()
+        await restore(first, backup, "--only-voter")
+        for node in (second, third):
+            await restore(node, backup, *options)
+        await start_nodes(cluster, 1)
+        await write(first, "alone")
+        await cluster.kill(1)
+        await start_nodes(cluster, 2, 3)
+        await write(second, "together")
+        await start_nodes(cluster, 1)
+        await stopped_serving(first)
+        await write(second, "later")
+        assert "alone" in await yakt("log", str(first.config.node.data))
+
+
+async def test_a_node_that_has_given_way_does_not_lead_when_it_boots_first(tmp_path):
+    async with three_nodes(tmp_path) as cluster:
+        await saved(cluster, tmp_path)
+        first, second, _ = cluster.nodes.values()
+        await recover(first)
+        await start_nodes(cluster, 2, 3)
+        await write(second, "before")
+        await start_nodes(cluster, 1)
+        await stopped_serving(first)
+        await stop_all(cluster)
+        await start_nodes(cluster, 1)
+        await stopped_serving(first)
+        await start_nodes(cluster, 2, 3)
+        assert await has(second, "before")
+        await stop_all(cluster)
+        (first.config.node.data / "yakt.given-way").unlink()
+        await start_nodes(cluster, 1)
+        await write(first, "kept")

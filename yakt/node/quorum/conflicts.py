@@ -31,7 +31,7 @@ def _second_restore(me: NodeId) -> Reason:
         "this cluster was also restored on other nodes, or recovered, or goes on there without this node's repair. "
         f"There must not be two clusters, so node {me} no longer leads or votes. To join the others, stop it, move its "
         f"directory away, name all voters in its `voters`, start it, and type QUORUM ENSURE id={me}. To keep this side "
-        "instead, stop the others and restart its nodes",
+        "instead, stop all nodes, delete yakt.given-way in the data directories of this side, and start only these",
     )
 
 
