@@ -5,7 +5,7 @@ import trio
 import trio.testing
 from msgspec.structs import replace
 
-from tests.kafka.probes import is_closed
+from tests.kafka.probes import is_alive, is_closed
 from tests.node.cluster import CLUSTER_ID, parse
 from yakt.ids import Uuid
 from yakt.image.access import AccessRules
@@ -126,3 +126,25 @@ async def test_a_broker_gets_no_records_once_its_login_has_ended(server) -> None
     await client.send(codec.encode_request(apis.FETCH, 17, 1, "11", fetching(17, end)))
     await write(server, "SCRAM DELETE b")
     assert await is_closed(client)
+
+
+@pytest.mark.parametrize("is_pipelined", [False, True])
+async def test_a_request_of_an_unknown_version_after_a_fetch_ended_the_node(server, is_pipelined) -> None:
+    client = await server.connect(is_direct=True)
+    end = await follow(server, client)
+    await write(server)
+    frames = [codec.encode_request(apis.FETCH, 17, 1, "11", fetching(17, end)), b"\0\x12\0\x63\0\0\0\2\0\0\0"]
+    sent = [b"".join(encode_frame((frame,))) for frame in frames[not is_pipelined :]]
+    await client.stream.send_all(b"".join(sent))
+    answers = [await client.receive() for _ in sent]
+    assert int.from_bytes(answers[-1][4:6]) == ErrorCode.UNSUPPORTED_VERSION
+    await follow(server, client)
+
+
+async def test_a_fault_with_one_broker_ends_only_its_connection(server, monkeypatch) -> None:
+    client = await server.connect(is_direct=True)
+    end = await follow(server, client)
+    monkeypatch.setattr(RepeatedFetch, "read", None)
+    await client.send(codec.encode_request(apis.FETCH, 17, 1, "11", fetching(17, end)))
+    assert await is_closed(client)
+    assert await is_alive(server)

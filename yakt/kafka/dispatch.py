@@ -35,6 +35,7 @@ HELD_HEARTBEAT_S = 0.004
 HELD_HEARTBEAT_MAX_S = 2.0
 """A broker that is told that it has not caught up asks again after 10 ms. While many catch up, that would take most of
 the time that they need for it. So this response is held back, for each such broker and at most."""
+_FETCH_KEY = apis.FETCH.key.to_bytes(2)
 _READS_THAT_WAIT = (apis.FETCH, apis.FETCH_SNAPSHOT, apis.DESCRIBE_CLUSTER)
 
 
@@ -281,7 +282,12 @@ class Dispatcher:
     def expect_repetition(self, frame: bytes) -> RepeatedFetch | None:
         """What the client will send next, if `frame`, which was answered last, is the Fetch of a broker that has caught
         up. Then `wait_for_records`, read the request, and try `answer_repetition`."""
-        return None if self._last_fetch is None else RepeatedFetch(frame, *self._last_fetch)
+        if self._last_fetch is None:
+            return None
+        (header, request), self._last_fetch = self._last_fetch, None
+        return (
+            RepeatedFetch(frame, header, request) if frame.startswith(_FETCH_KEY + header.version.to_bytes(2)) else None
+        )
 
     def wait_for_records(self) -> Awaitable[None]:
         """See `Observer.wait_for_records`."""

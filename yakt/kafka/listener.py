@@ -230,6 +230,8 @@ async def serve_client(
         if isinstance(exc, RefusedError) and "limit" in exc.details:
             connections.limits_reached[str(exc.details["limit"])] += 1
         connections.warn(address, "Kafka client disconnected", reason=str(exc))
+    except Exception as exc:  # a fault of this program, which must not concern other clients
+        connections.warn(address, "Kafka client disconnected", reason="the node failed to serve it", exc_info=exc)
     finally:
         connections.free_memory(scope)
         dispatcher.close()
