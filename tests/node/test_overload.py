@@ -173,6 +173,27 @@ def test_new_topics_gave_a_dead_broker_replicas_faster_than_it_was_fenced(partit
     assert other.answer.pairs["offset"] < created[-1].answer.pairs["offset"]
 
 
+def test_small_writes_were_blamed_for_a_large_command_of_the_same_turn() -> None:
+    cluster = Cluster(size=1)
+    leader = cluster.elect()
+    register(cluster, leader, 1)
+    leader.write("TOPIC CREATE old partitions=9000 replication=1")
+    cluster.run(1.9)
+    cluster.time += 0.2
+    leader.holds_flushes = True
+    leader.write("CONFIG SET client-metrics/a metrics=1")
+    for number in range(2):
+        leader.write(f"TOPIC CREATE t{number} partitions=600 replication=1")
+    before = leader.write("CONFIG SET client-metrics/b metrics=1")
+    flush = leader.held.pop()
+    flush.run()
+    leader.driver.flushed(flush)
+    after = leader.write("CONFIG SET client-metrics/c metrics=1")
+    finish_flushes(cluster)
+    cluster.run(0.1)
+    assert after.answer.pairs["offset"] - before.answer.pairs["offset"] < 2000, "one slice of fencing comes between"
+
+
 @pytest.mark.parametrize("obstacle", ["nothing", "a sync", "a large command"])
 def test_a_heartbeat_without_permission_kept_a_dead_broker_alive(monkeypatch: pytest.MonkeyPatch, obstacle) -> None:
     monkeypatch.setattr("yakt.controller.active.SLICE_RECORDS", 1)

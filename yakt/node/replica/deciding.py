@@ -5,7 +5,9 @@ with commands that place thousands of new replicas on a broker that is being fen
 each large turn, and the kinds of commands that made it large wait until it has had them, or has nothing more to do.
 """
 
-from collections.abc import Callable
+from collections import Counter
+from collections.abc import Callable, Sequence
+from itertools import islice
 from typing import TypeAlias
 
 from yakt.controller.active import ActiveController
@@ -58,7 +60,7 @@ class Deciding:
             group = groups[0]
             if now - group.queued_at > GIVEN_UP_S and group.state is QUEUED:
                 _drop_if_given_up(group)
-            if self._owed_slices and not active.is_deciding and kind_of(group) in self._large_kinds:
+            if self._owed_slices and self._must_wait(active, group):
                 break
             if group.state is not ANSWERED or active.is_deciding:
                 group.epoch = epoch
@@ -69,12 +71,19 @@ class Deciding:
             if groups and not has_time():
                 break
         if owed := was_deciding + 2 * (active.end_offset - began_at) // SLICE:
+            touched = [*decided, *islice(groups, 1)]
             self._owed_slices += owed
-            self._large_kinds.add(kind_of(decided[-1] if decided else groups[0]))
+            self._large_kinds.add(kind_of(touched[0]) if was_deciding else _kind_with_most_records(touched, began_at))
             self._forget_debt_if_idle(active, now)
         if groups and not active.is_deciding and not self.roll_calls.wait_until:
-            queue.put_last(groups[0] if groups[0].state is DECIDING or not decided else decided[-1])
+            if decided or not self._must_wait(active, groups[0]):
+                queue.put_last({kind_of(groups[0] if groups[0].state is DECIDING or not decided else decided[-1])})
+            if self._owed_slices:
+                queue.put_last(self._large_kinds)
         return decided
+
+    def _must_wait(self, active: ActiveController, group: WriteGroup) -> bool:
+        return self._owed_slices > 0 and not active.is_deciding and kind_of(group) in self._large_kinds
 
     def _forget_debt_if_idle(self, active: ActiveController, now: Instant) -> None:
         if self._large_kinds and now < active.deadline:
@@ -116,6 +125,16 @@ class Deciding:
             else:
                 group.state = DECIDED
         return True
+
+
+def _kind_with_most_records(groups: Sequence[WriteGroup], offset: int) -> type:
+    """Of groups that have written one after the other, from `offset` on."""
+    records: Counter[type] = Counter()
+    for group in groups:
+        end = max((offset, *group.ends))
+        records[kind_of(group)] += end - offset
+        offset = end
+    return records.most_common(1)[0][0]
 
 
 def _drop_if_given_up(group: WriteGroup) -> None:

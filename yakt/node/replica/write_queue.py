@@ -6,7 +6,7 @@ connection has one group at a time here.
 """
 
 from collections import deque
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Container, Sequence
 
 from yakt.metadata.commands import Batch
 from yakt.node.replica.request_groups import WriteGroup
@@ -43,10 +43,9 @@ class WriteQueue:
         self.command_count -= sum(len(group.requests) for group in taken)
         return taken
 
-    def put_last(self, served: WriteGroup) -> None:
-        """The kind of this group has had its turn: all other kinds now come first."""
-        kind = kind_of(served)
-        ordered = sorted(self.groups, key=lambda group: kind_of(group) is kind)
+    def put_last(self, kinds: Container[type]) -> None:
+        """These kinds have had their turn: all others now come first."""
+        ordered = sorted(self.groups, key=lambda group: kind_of(group) in kinds)
         self.groups.clear()
         self.groups += ordered
 
