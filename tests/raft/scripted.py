@@ -83,6 +83,7 @@ from yakt.raft.effects import (
     InstallSnapshot,
     RememberVoter,
     SaveElection,
+    SaveGivenWay,
     SaveHistory,
     SaveVoters,
     Send,
@@ -157,6 +158,7 @@ class Disk:
     bootstrap: tuple[ControlRecord, ...] = ()
     voters: tuple[NodeId, ...] = ()
     history_id: Uuid = ZERO_UUID
+    given_way_by: Uuid | None = None
     committed: Offset = Offset(0)
 
     @property
@@ -184,6 +186,7 @@ class Disk:
             committed_offset=min(self.committed, self.flushed_end),
             history_id=self.history_id,
             marks=self.marks(),
+            given_way_by=self.given_way_by,
         )
 
     def marks(self) -> dict[Epoch, int]:
@@ -700,6 +703,8 @@ class ScriptedCluster:
                     disk.directories[voter.id] = voter.directory_id
                 case SaveVoters(voters=voters):
                     disk.voters = voters
+                case SaveGivenWay(history_id=history_id):
+                    disk.given_way_by = history_id
                 case SaveHistory(history_id=history_id):
                     disk.history_id = history_id
                 case Append(batches=batches):

@@ -208,3 +208,43 @@ def test_two_lineages_never_both_give_way_and_never_both_keep_their_leaders():
             is_fork = one.leadership is other.leadership is PRESENT
             assert stopped <= 1, (one, other)
             assert stopped or not (is_fork and rules.is_repair(one.history_id)), (one, other)
+
+
+def after_meeting(script):
+    """The role and own standing of each node, once all have met again and again."""
+    cluster = ScriptedCluster()
+    cluster.run(script)
+    for _ in range(3):
+        cluster.run("run 1s")
+        for one, other in combinations(cluster.nodes, 2):
+            cluster.run(f"meet {one} {other}")
+    cluster.run("run 2s")
+    leaders = {node.id for node in cluster.nodes.values() if node.core.is_leader}
+    return leaders, {node.id for node in cluster.nodes.values() if node.core.quorum.trust.own in rules.SIDELINED}
+
+
+def test_a_node_that_had_given_way_stopped_the_majority_after_a_power_cut():
+    mistake = "cluster 3 founding_wait=0.3\nstart\nrun 500ms\ncrash 3\npropose 1 20\nrun 200ms\nrecover 3\n"
+    power_cut = "crash 1\ncrash 2\ncrash 3\nrestart 3\nrun 500ms\nrestart 1\nrestart 2"
+    leaders, stopped = after_meeting(f"{mistake}restart 3\nrun 2s\npropose 1\nrun 200ms\n{power_cut}")
+    assert leaders in ({1}, {2})
+    assert stopped == {3}
+
+
+def test_a_follower_that_met_a_mistaken_node_before_its_leader_never_voted_again():
+    mistake = "cluster 5\nstart\nrun 500ms\ncrash 5\npropose 1 20\nrun 200ms\nrecover 5\nrestart 5 alone"
+    leaders, stopped = after_meeting(
+        f"{mistake}\ncrash 2\nrestart 2 alone\nmeet 2 5\nmeet 1 5\nmeet 3 5\nmeet 4 5\nmeet 1 2"
+    )
+    assert (leaders, stopped) == ({1}, {5})
+
+
+def test_a_late_node_of_a_restore_gave_way_to_one_that_had_stopped():
+    restores = "".join(f"crash {node}\n" for node in range(1, 6)) + "configure 5 5\n"
+    restores += "".join(f"restore {node}\n" for node in range(1, 6))
+    three = "restart 1 alone\nrestart 2 alone\nrestart 3 alone\nmeet 1 2\nmeet 1 3\nmeet 2 3\nrun 2s\nmeet 1 5\nrun 1s"
+    leaders, stopped = after_meeting(
+        f"cluster 5\nstart\nrun 500ms\n{restores}restart 5 alone\nrun 1s\n{three}\nrestart 4"
+    )
+    assert len(leaders) == 1
+    assert stopped == {5}

@@ -1,7 +1,5 @@
 """How a leader hands over before it stops, and what the hellos of other nodes change."""
 
-from pathlib import Path
-
 import pytest
 import trio
 import trio.testing
@@ -12,7 +10,6 @@ from tests.node.cluster import parse
 from yakt.config.settings import ControllerConfig
 from yakt.ids import ZERO_UUID, NodeId
 from yakt.peer.messages import Identity
-from yakt.server.given_way import GivenWay
 from yakt.server.node import hand_over
 from yakt.server.peer_requests import PeerEventHandler
 from yakt.server.registration import settings_hash
@@ -56,7 +53,7 @@ async def test_a_leader_stops_at_once_if_the_others_would_have_no_majority(
 
 
 async def test_different_super_users_are_reported_by_health_and_logged_once(
-    autojump_clock: trio.testing.MockClock, tmp_path: Path
+    autojump_clock: trio.testing.MockClock,
 ) -> None:
     def identity(node_id: int, *super_users: str) -> Identity:
         return Identity(
@@ -70,8 +67,7 @@ async def test_different_super_users_are_reported_by_health_and_logged_once(
 
     async with running_quorum(1) as nodes:
         service = nodes.servers[1].service
-        driver = service.node.driver
-        desk = PeerEventHandler(identity(1, "User:admin"), driver, service, GivenWay(tmp_path, driver.core))
+        desk = PeerEventHandler(identity(1, "User:admin"), service.node.driver, service)
         with capture_logs() as logs:
             for _ in range(3):
                 desk.peer_met(identity(2))

@@ -92,6 +92,20 @@ def test_a_directory_of_an_earlier_release_learns_voters_and_history_from_its_lo
     assert fmt.parse_history((tmp_path / fmt.HISTORY).read_bytes()) == DIRECTORY_ID
 
 
+def test_a_node_remembers_that_it_has_given_way(tmp_path):
+    store = start(tmp_path)
+    assert store.recovered.given_way_by is None
+    store.save_given_way(DIRECTORY_ID)
+    store.close()
+    store = start(tmp_path)
+    assert (store.recovered.given_way_by, store.recovered.notes) == (DIRECTORY_ID, ())
+    store.save_given_way(None)
+    store.close()
+    store = start(tmp_path)
+    assert store.recovered.given_way_by is None
+    store.close()
+
+
 def test_what_is_committed_is_known_after_a_crash_of_the_process(tmp_path):
     store = start(tmp_path)
     lead(store, 1, records=5)

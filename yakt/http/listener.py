@@ -35,8 +35,9 @@ NEEDS_HTTPS = (
 GRACE_S = 2.0
 """The time that requests under way still have when the node stops."""
 _HAS_HUNG_UP = "yakt.has_hung_up"
-_SMALL_WORK = "yakt.small_work"
 """In the state of a connection: a function that tells whether its client has closed it."""
+_SMALL_WORK = "yakt.small_work"
+"""There too: a function that tells which kind of work a small request is now."""
 
 
 @attrs.frozen(kw_only=True)

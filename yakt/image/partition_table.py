@@ -4,7 +4,7 @@ The index of a broker is a list of keys, at eight bytes each; a set of keys per 
 memory. Keys are only appended: a key that no longer belongs there is skipped by readers. Once half of a list is stale,
 it is swept, a few keys for each further one that gets stale: all brokers reach that point together, and sweeping their
 lists at once would stop a node for longer than an election timeout. Partitions are listed in the order in which they
-were added, which is the same on every node.
+were added. Decisions do not depend on it.
 """
 
 from abc import abstractmethod

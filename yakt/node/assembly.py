@@ -72,6 +72,7 @@ def build_driver(
             committed_offset=recovered.committed_offset,
             history_id=recovered.history_id,
             marks=recovered.marks,
+            given_way_by=recovered.given_way_by,
         ),
         directories=recovered.directories,
         random=random,

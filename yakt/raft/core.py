@@ -145,7 +145,7 @@ class RaftCore:
         for offset, record in log.control:
             voter_set.read(offset, record)
         raft_log = RaftLog(log)
-        newest, chance = raft_log.newest_snapshot, random()
+        newest, chance, named = raft_log.newest_snapshot, random(), tuple(sorted(named_in_file))
         self.quorum = Quorum(
             me=me,
             cluster_id=cluster_id,
@@ -159,7 +159,7 @@ class RaftCore:
             role=Unattached(NEVER, NEVER),
             # Snapshots hold committed records only.
             high_watermark=max(log.committed_offset, raft_log.start_offset if newest is None else newest.offset),
-            trust=Trust(me, voter_set, raft_log, config.observers_max, log.history_id, tuple(sorted(named_in_file))),
+            trust=Trust(me, voter_set, raft_log, config.observers_max, log.history_id, named, log.given_way_by),
             pace=Pace(unit=config.election_timeout, slack_max=8 * config.fetch_timeout),
             fetch_bytes=config.fetch_bytes,
             correlation=int(chance * 2**30),
@@ -246,7 +246,7 @@ class RaftCore:
                 self._on_peer_met(effects, event)
             case StrangerMet(peer=replica, standing=standing):
                 quorum.trust.on_stranger_met(effects, replica, standing)
-                quorum.trust.compare_lineages(self.standing, standing)
+                quorum.trust.compare_lineages(effects, self.standing, standing)
             case BytesArrived(source=peer):
                 if peer not in quorum.trust.distrusted:
                     fetch.on_bytes_arrived(quorum, effects, peer)
@@ -430,7 +430,7 @@ class RaftCore:
             return
         quorum.trust.on_peer_met(effects, replica, event.standing, quorum.epoch, is_leader=self.is_leader)
         if quorum.trust.is_stranger(replica.id):
-            quorum.trust.compare_lineages(self.standing, event.standing)
+            quorum.trust.compare_lineages(effects, self.standing, event.standing)
             return
         if isinstance(quorum.role, Unattached) and quorum.role.deadline == NEVER and quorum.may_stand:
             quorum.role.deadline = quorum.election_deadline(effects.now)  # This node is a voter after all.

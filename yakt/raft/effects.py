@@ -1,6 +1,6 @@
 """The effects that `RaftCore.step` returns: what the driver must do, in this order.
 
-Each effect must be complete before the next one starts. SaveElection, SaveVoters, SaveHistory, RememberVoter, Truncate
+Each effect must be complete before the next one starts. All that begin with Save, and RememberVoter, Truncate
 and InstallSnapshot are complete when their result is durable. Append is complete when the batches are written: they
 become durable later, which the driver reports with the event `Flushed`.
 """
@@ -39,6 +39,12 @@ class SaveHistory(msgspec.Struct, frozen=True):
     """Store which history the log belongs to (see `yakt.raft.trust`)."""
 
     history_id: Uuid
+
+
+class SaveGivenWay(msgspec.Struct, frozen=True):
+    """Store that this lineage has given way (see `yakt.raft.trust.rules.gives_way`). None takes that back."""
+
+    history_id: Uuid | None
 
 
 class Disconnect(msgspec.Struct, frozen=True):
@@ -134,6 +140,7 @@ RareEffect: TypeAlias = (
     | RememberVoter
     | SaveVoters
     | SaveHistory
+    | SaveGivenWay
     | Disconnect
     | WriteSnapshot
     | InstallSnapshot

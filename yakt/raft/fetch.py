@@ -246,6 +246,7 @@ def confirm_leader(quorum: Quorum, effects: Effects, role: Follower) -> None:
     role.deadline = quorum.fetch_deadline(effects.now)
     role.leader_contact = LeaderContact.CONFIRMED
     quorum.fast_election_round = 0
+    quorum.trust.on_leader_heard(effects)
 
 
 def _append(quorum: Quorum, effects: Effects, role: Follower, batches: Sequence[RecordBatch]) -> bool:

@@ -26,7 +26,8 @@ class LogState(msgspec.Struct, frozen=True):
     end offset - 1, and those of the 0-0 checkpoint, which is not among the snapshots, have offset -1. Other kinds of
     record are ignored.
     An empty log after a snapshot starts and ends at the snapshot's end offset.
-    All records below `committed_offset` are known to be committed. For `history_id`, see `yakt.raft.trust`.
+    All records below `committed_offset` are known to be committed. For `history_id` and `given_way_by`, see
+    `yakt.raft.trust`.
     """
 
     start_offset: Offset = Offset(0)
@@ -37,6 +38,7 @@ class LogState(msgspec.Struct, frozen=True):
     committed_offset: Offset = Offset(0)
     history_id: Uuid = ZERO_UUID
     marks: Mapping[Epoch, int] = {}
+    given_way_by: Uuid | None = None
 
 
 class Diverges(msgspec.Struct, frozen=True):

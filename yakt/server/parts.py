@@ -23,7 +23,6 @@ from yakt.peer.links import Links
 from yakt.peer.messages import Identity
 from yakt.server.certificates import CertificateKeeper
 from yakt.server.environment import ServerEnvironment
-from yakt.server.given_way import GivenWay
 from yakt.server.listeners import OpenListener, open_listener
 from yakt.server.peer_requests import PeerEventHandler
 from yakt.server.registration import FEATURES, endpoints_of, registration_of, security_settings, settings_hash
@@ -98,8 +97,6 @@ def assemble(
         endpoints=endpoints_of(identity),
         peer_address=identity.peer,
     )
-    given_way = GivenWay(config.node.data, driver.core)
-    given_way.recall()
     driver.register_controller(registration_of(identity))
     if driver.core.voters.is_in_log:
         logger.info("the log names the voters", voters=driver.core.voter_ids)
@@ -125,7 +122,7 @@ def assemble(
     environment.links = Links(
         identity,
         {voter: dial_text(at) for voter, at in environment.peer_addresses.items() if voter != config.node.id},
-        PeerEventHandler(identity, driver, service, given_way),
+        PeerEventHandler(identity, driver, service),
         random=chance,
         security=None if keeper is None else peer_security(config, keeper.credentials, environment.peer_addresses),
         standing=lambda: driver.core.standing,

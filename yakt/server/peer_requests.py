@@ -13,7 +13,6 @@ from yakt.peer.messages import ForwardRequest, ForwardResponse, Identity
 from yakt.raft import events
 from yakt.raft.messages import Message
 from yakt.server import forwarded
-from yakt.server.given_way import GivenWay
 from yakt.server.registration import differences, peer_met_event, registration_of
 
 
@@ -24,19 +23,16 @@ class PeerEventHandler:
     me: Identity
     driver: Driver
     service: NodeService
-    given_way: GivenWay
 
     def peer_met(self, peer: Identity) -> bool:
         self._compare(peer)
         self.driver.take(peer_met_event(peer))
-        self.given_way.store_if_new()
         self.driver.register_controller(registration_of(peer))
         return self.driver.core.recognizes_voter(peer.key)
 
     def stranger_met(self, peer: Identity) -> None:
         assert peer.standing is not None
         self.driver.take(events.StrangerMet(peer.key, peer.standing))
-        self.given_way.store_if_new()
 
     def bytes_arrived(self, source: NodeId) -> None:
         self.driver.take(events.BytesArrived(source))

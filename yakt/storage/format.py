@@ -23,13 +23,24 @@ RECOVERY_POINT = "yakt.recovery-point"
 VOTER_DIRECTORIES = "yakt.voter-directories"
 VOTERS = "yakt.voters"
 HISTORY = "yakt.history"
+GIVEN_WAY = "yakt.given-way"
 HIGH_WATERMARK = "yakt.high-watermark"
 INDEX = "yakt.index"
 CLEAN_SHUTDOWN = ".kafka_cleanshutdown"
 QUORUM_STATE = f"{LOG_DIRECTORY}/quorum-state"
 EPOCH_CHECKPOINT = f"{LOG_DIRECTORY}/leader-epoch-checkpoint"
 PARTITION_METADATA = f"{LOG_DIRECTORY}/partition.metadata"
-TOP_LEVEL_FILES = (META_PROPERTIES, LOCK, RECOVERY_POINT, VOTER_DIRECTORIES, VOTERS, HISTORY, HIGH_WATERMARK, INDEX)
+TOP_LEVEL_FILES = (
+    META_PROPERTIES,
+    LOCK,
+    RECOVERY_POINT,
+    VOTER_DIRECTORIES,
+    VOTERS,
+    HISTORY,
+    GIVEN_WAY,
+    HIGH_WATERMARK,
+    INDEX,
+)
 """YAKt's files outside of LOG_DIRECTORY."""
 BOOTSTRAP_SNAPSHOT_ID = OffsetAndEpoch(Epoch(0), Offset(0))
 """The checkpoint that `kafka-storage format` writes. It belongs to one node: it is not sent to others."""
@@ -360,6 +371,16 @@ def format_history(history_id: Uuid) -> bytes:
 def parse_history(data: bytes) -> Uuid:
     """Parse the result of `format_history`."""
     return _uuid("".join(_parse_checked(data)), "the history's id")
+
+
+def format_given_way(history_id: Uuid | None) -> bytes:
+    """A line with the id, or no line."""
+    return _format_checked([] if history_id is None else [format_uuid(history_id)])
+
+
+def parse_given_way(data: bytes) -> Uuid | None:
+    """Parse the result of `format_given_way`."""
+    return parse_history(data) if _parse_checked(data) else None
 
 
 def format_high_watermark(point: OffsetAndEpoch) -> bytes:

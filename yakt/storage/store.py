@@ -1,7 +1,7 @@
 """A node's data directory: `open_store` checks and repairs it, and `Store` reads and writes it while the node runs.
 
 All methods must be called from one thread, except `PendingFlush.run` and the `write` and `sync` of a SnapshotWriter,
-which may run in a worker thread. save_election, save_voters, save_history_id, remember_voter, truncate,
+which may run in a worker thread. save_election, save_voters, save_history_id, save_given_way, remember_voter, truncate,
 install_snapshot and SnapshotWriter.finish return when their result is durable. What `append` writes is durable up to
 the offset that a later `finish_flush` returns.
 
@@ -80,6 +80,8 @@ class Recovered(msgspec.Struct, frozen=True, kw_only=True):
     configuration only until the first election."""
     history_id: Uuid = ZERO_UUID
     """Zero if an earlier release or Kafka began the cluster."""
+    given_way_by: Uuid | None = None
+    """The lineage that this node had when it gave way to another."""
     marks: Mapping[Epoch, int] = msgspec.field(default_factory=dict)
     """The mark of each epoch of the log and of the snapshots, where it has one (see `yakt.raft.log`)."""
     committed_offset: Offset = Offset(0)
@@ -268,6 +270,7 @@ class Store:
             control=control,
             voters=dict(membership.voters),
             history_id=membership.history_id,
+            given_way_by=parsed(disk, fmt.GIVEN_WAY, fmt.parse_given_way),
             marks=snapshots.marks() | recovered_log.marks,
             committed_offset=self._committed,
             notes=(*notes, *recovered_log.notes),
@@ -395,6 +398,10 @@ class Store:
     def save_history_id(self, history_id: Uuid) -> None:
         """Store the name of the history that this log belongs to, durably."""
         self._disk.replace(fmt.HISTORY, fmt.format_history(history_id))
+
+    def save_given_way(self, history_id: Uuid | None) -> None:
+        """Store that this lineage has given way to another, durably. None takes that back."""
+        self._disk.replace(fmt.GIVEN_WAY, fmt.format_given_way(history_id))
 
     # --- snapshots ---
 

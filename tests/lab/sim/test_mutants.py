@@ -710,7 +710,7 @@ MUTANTS = (
     ),
     Mutant(
         name="M71-a-node-that-was-restored-alone-leads-beside-the-others",
-        edits=(("yakt/raft/trust/state.py", "if said is not None and rules.gives_way(mine, said):", "if False:"),),
+        edits=(("yakt/raft/trust/state.py", "if said is None or not rules.gives_way(mine, said):", "if True:"),),
         checks=frozenset({"L13"}),
         seeds=100,
         first=65,

@@ -97,6 +97,9 @@ class MemoryDisk:
     def save_history_id(self, history_id: Uuid) -> None:
         pass
 
+    def save_given_way(self, history_id: Uuid | None) -> None:
+        raise AssertionError("these nodes have one lineage")
+
     def remember_voter(self, voter: ReplicaKey) -> None:
         pass
 

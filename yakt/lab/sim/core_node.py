@@ -32,6 +32,7 @@ from yakt.raft.effects import (
     InstallSnapshot,
     RememberVoter,
     SaveElection,
+    SaveGivenWay,
     SaveHistory,
     SaveVoters,
     Send,
@@ -87,6 +88,7 @@ class CoreNode(SimulatedNode):
             ChangeVoters: lambda _: None,  # all nodes are connected from the start
             RememberVoter: lambda effect: self.storage.remember_voter(effect.voter),
             SaveVoters: lambda effect: self.storage.save_voters(effect.voters),
+            SaveGivenWay: lambda effect: self.storage.save_given_way(effect.history_id),
             SaveHistory: lambda effect: self.storage.save_history_id(effect.history_id),
             Disconnect: lambda effect: self.disconnect(effect.peer),
             WriteSnapshot: self._write_snapshot,

@@ -294,6 +294,7 @@ class SimulatedNode(ABC):
                 disk.high_watermark,
                 disk.history_id,
                 disk.marks,
+                disk.given_way_by,
             ),
             directories=dict(disk.directories),
             random=self.scheduler.random.random,

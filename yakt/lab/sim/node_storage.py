@@ -85,6 +85,11 @@ class NodeStorage:
         self.disk.voters = tuple(voters)
         self._node.sync(REPLACE_SYNCS)
 
+    def save_given_way(self, history_id: Uuid | None) -> None:
+        """Store that this lineage has given way."""
+        self.disk.given_way_by = history_id
+        self._node.sync(REPLACE_SYNCS)
+
     def save_history_id(self, history_id: Uuid) -> None:
         """Store the name of the history, as the node believes it to be."""
         self.disk.history_id = history_id

@@ -110,6 +110,7 @@ class Repairs:
             self.empty_strangers()
         for node in stopped:
             node.crash("to take part again")
+            node.disk.given_way_by = None
         return bool(stopped)
 
     def _empty(self, node: SimulatedNode) -> None:

@@ -105,7 +105,7 @@ NEXT_STANDING = {
 }
 """Any other finding changes nothing."""
 SIDELINED = frozenset({OwnStanding.SECOND_CLUSTER, OwnStanding.SECOND_RESTORE})
-"""These standings last until the node is restarted, if it has a log."""
+"""With a log, the first lasts until the node is restarted. The second is stored; see `Trust.on_leader_heard`."""
 
 
 def is_minority(named: Collection[NodeId], voters: Collection[NodeId]) -> bool:

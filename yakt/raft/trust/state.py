@@ -7,9 +7,9 @@ import msgspec
 
 from yakt.batch import LeaderChange
 from yakt.ids import ZERO_UUID, Epoch, Instant, NodeId, Offset, ReplicaKey, Uuid
-from yakt.raft.effects import Disconnect, Effects, RememberVoter, SaveHistory, SaveVoters
+from yakt.raft.effects import Disconnect, Effects, RememberVoter, SaveGivenWay, SaveHistory, SaveVoters
 from yakt.raft.log import RaftLog
-from yakt.raft.messages import Message, Standing, VoteRequest
+from yakt.raft.messages import Leadership, Message, Standing, VoteRequest
 from yakt.raft.trust import rules
 from yakt.raft.trust.rules import DROPPED, FOUNDED, Finding, OwnStanding, Says, Sender, This, are_strangers
 from yakt.raft.voters import BOOTSTRAP_OFFSET, VoterSet
@@ -51,7 +51,9 @@ class Trust:
     peers_max: int
     history_id: Uuid  # the lineage of the log; while that is empty, of the epoch
     named_in_file: tuple[NodeId, ...]  # the voters of the configuration, which are only told to the others
+    given_way_by: Uuid | None = None  # as stored: the lineage that this node had when it gave way
     own: OwnStanding = attrs.field(default=OwnStanding.SOUND, init=False)
+    own_before: OwnStanding | None = attrs.field(default=None, init=False)  # if it has given way without a leader
     peers: dict[NodeId, Peer] = attrs.Factory(dict)
     distrusted: dict[NodeId, Sender] = attrs.Factory(dict)  # OTHER_HISTORY, OTHER_DISK or LACKS_COMMITTED
     strangers: dict[NodeId, Peer] = attrs.Factory(dict)  # Their last hello was of another lineage.
@@ -59,11 +61,14 @@ class Trust:
 
     def __attrs_post_init__(self) -> None:
         self._note_stored_disk()
+        if self.log.end_offset and self.given_way_by == self.history_id:
+            self.own_before = self.own
+            self.note(Finding.RIVAL_RESTORE)
 
     # This node
 
     def note(self, finding: Finding) -> None:
-        """The only place where this node's own standing changes."""
+        """Change this node's own standing. Only `on_leader_heard` takes a change back."""
         self.own = rules.NEXT_STANDING.get((self.own, finding), self.own)
 
     def _note_stored_disk(self) -> None:
@@ -206,10 +211,22 @@ class Trust:
         if is_too_few and any(disk.id == me.id and disk != me for disk in said.disks):
             self.note(Finding.CLUSTER_WAS_THERE)
 
-    def compare_lineages(self, mine: Standing, said: Standing | None) -> None:
+    def compare_lineages(self, effects: Effects, mine: Standing, said: Standing | None) -> None:
         """See whether to give way to a stranger. Only a hello that has just come tells whether that has a leader."""
-        if said is not None and rules.gives_way(mine, said):
-            self.note(Finding.RIVAL_RESTORE)
+        if said is None or not rules.gives_way(mine, said):
+            return
+        if self.own not in rules.SIDELINED and mine.leadership is not Leadership.PRESENT:
+            self.own_before = self.own
+        self.note(Finding.RIVAL_RESTORE)
+        if self.own is OwnStanding.SECOND_RESTORE and self.given_way_by != self.history_id:
+            self.given_way_by = self.history_id  # Otherwise it would win by starting first after a power cut.
+            effects.add(SaveGivenWay(self.history_id))
+
+    def on_leader_heard(self, effects: Effects) -> None:
+        """A node that gave way for lack of a leader has one after all. The next hellos compare the two sides anew."""
+        if self.own_before is not None:
+            self.own, self.own_before, self.given_way_by = self.own_before, None, None
+            effects.add(SaveGivenWay(None))
 
     def on_not_recognized(self, effects: Effects, node: NodeId) -> None:
         """`node` does not count this replica as a voter. That matters if it knows this id by another disk."""
