@@ -39,6 +39,8 @@ REQUESTS = Work("requests", slice_s=0.010)
 """Small requests are read and answered."""
 COMMANDS = Work("commands", slice_s=0.020)
 """The leader decides the commands in its queue."""
+FETCH_REQUESTS = Work("fetch requests", slice_s=0.010)
+"""They are read, before it is known how far behind their brokers are. Hundreds come together."""
 FETCHES = Work("fetches", slice_s=0.006, rest=1.5)
 """Brokers that have caught up get new records."""
 CATCHING_UP = Work("downloads", slice_s=0.010)
@@ -51,7 +53,10 @@ WATCHES = Work("watches", slice_s=0.003)
 """Changes become events. Watches that are behind always have work, so no request may stand in their line."""
 BACKGROUND = Work("background", slice_s=0.002, rest=4.0)
 """What nobody waits for: snapshots, the index of the past, freeing memory."""
-KINDS = (OWN_WORK, HEARTBEATS, REQUESTS, COMMANDS, FETCHES, CATCHING_UP, CONNECTIONS, BULK, WATCHES, BACKGROUND)
+KINDS = (
+    OWN_WORK, HEARTBEATS, REQUESTS, COMMANDS, FETCH_REQUESTS, FETCHES, CATCHING_UP, CONNECTIONS, BULK, WATCHES,
+    BACKGROUND,
+)  # fmt: skip
 
 LATE_S, LATE_SLICES_MAX = 0.25, 6
 """Once its first task has waited for so long, a kind that would rest works instead. It gets two slices in a pass for

@@ -189,6 +189,20 @@ async def test_a_write_stood_behind_the_first_requests_of_a_crowd(server: KafkaS
         assert trio.current_time() - began < 0.25
 
 
+async def test_a_write_stood_behind_the_fetches_of_all_brokers(server, monkeypatch, autojump_clock) -> None:
+    read_fetch, request = translation.read_fetch, connections.ApiVersionsRequest("a", "1")
+    monkeypatch.setattr(translation, "read_fetch", lambda *given: autojump_clock.jump(0.001) or read_fetch(*given))
+    known, clients = await server.connect(), [await server.connect() for _ in range(1000)]
+    await known.ask(apis.API_VERSIONS, 3, request)
+    async with trio.open_nursery() as nursery:
+        for broker, client in enumerate(clients):
+            nursery.start_soon(fetch_into, [], client, broker, 0)
+        await trio.sleep(0.1)
+        began = trio.current_time()
+        await known.ask(apis.API_VERSIONS, 3, request)
+        assert trio.current_time() - began < 0.25
+
+
 async def test_a_piece_of_the_log_was_encoded_again_after_each_commit(server, work, autojump_clock) -> None:
     """Only a tool needs the high watermark of this moment."""
     await fill(server)

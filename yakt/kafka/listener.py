@@ -35,7 +35,8 @@ BULK_SIZE = 16 * 1024
 """A larger request counts as bulk in the budget, whatever its API."""
 _WORK = {
     apis.BROKER_HEARTBEAT.key: budget.HEARTBEATS,
-    apis.FETCH.key: budget.REQUESTS,
+    apis.FETCH.key: budget.FETCH_REQUESTS,
+    apis.FETCH_SNAPSHOT.key: budget.FETCH_REQUESTS,
     apis.SASL_HANDSHAKE.key: budget.CONNECTIONS,
     apis.SASL_AUTHENTICATE.key: budget.CONNECTIONS,
     **{api.key: budget.BULK for api in apis.APIS.values() if api.name.startswith(("Describe", "List"))},

@@ -152,7 +152,7 @@ class Observers:
     async def _redirect(self, observer: "LogObserver", request: FetchRequest) -> SharedResult[FetchResponse]:
         """Name the leader, the point where the logs diverge, or a snapshot. The last of these needs a place."""
         await trio.lowlevel.checkpoint()
-        await budget.wait(budget.REQUESTS)
+        await budget.wait(budget.FETCH_REQUESTS, is_begun=True)
         response = cast(FetchResponse, self._ask_core(request))
         if request.replica is not None and response.snapshot_id is not None:
             observer.was_current = False

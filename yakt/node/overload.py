@@ -14,6 +14,7 @@ _WAITING = {
     budget.HEARTBEATS.name: "heartbeats wait to be read",
     budget.REQUESTS.name: "requests wait to be read",
     budget.COMMANDS.name: "commands wait to be decided",
+    budget.FETCH_REQUESTS.name: "fetches of brokers wait to be read",
     budget.FETCHES.name: "brokers wait for new records",
     budget.CATCHING_UP.name: "brokers wait for a piece of the log",
     budget.CONNECTIONS.name: "clients wait to connect or to log in",
