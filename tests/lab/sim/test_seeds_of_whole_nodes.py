@@ -10,3 +10,7 @@ CHUNK = 5
 @pytest.mark.parametrize("first", chunks(SEEDS // 4, CHUNK))
 def test_whole_nodes_pass_all_checks(first: int) -> None:
     check(first, min(CHUNK, SEEDS // 4 - first), "full")
+
+
+def test_a_slow_flush_from_before_the_healing_was_taken_for_a_healthy_disk() -> None:
+    check(6_000_044, 1, "full")

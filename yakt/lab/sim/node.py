@@ -116,6 +116,8 @@ class SimulatedNode(ABC):
         """The event loop waits for the disk, or is busy, until this time of the scheduler."""
         self.hangs_until = 0.0
         """No sync of the disk ends before this time of the scheduler."""
+        self.slow_flush_until = 0.0
+        """When the last flush that was made slow on purpose ends. To the other nodes, that disk hangs until then."""
         self.is_shutting_down = False
         """A clean shutdown was asked for: the core will not stand for election before the next start."""
         self.steps = 0
@@ -551,6 +553,7 @@ class SimulatedNode(ABC):
         parameters, random = self.parameters, self.scheduler.random
         if parameters.slow_flush and random.random() < parameters.slow_flush:
             duration = random.random() * parameters.slow_flush_max
+            self.slow_flush_until = max(self.scheduler.now, self.blocked_until, self.hangs_until) + duration
         else:
             duration = parameters.flush * (1 + parameters.jitter * (random.random() - 0.5))
         if duration == 0.0 and not is_probe:

@@ -65,7 +65,8 @@ def _is_settled(simulation: Simulation) -> bool:
     return (
         bool(simulation.operator.leaders)
         and len(simulation.histories.main.checker.active_voter_sets()) == 1
-        and all(max(node.hangs_until, node.blocked_until) <= now and not node.changes_asked for node in nodes)
+        and all(max(node.hangs_until, node.blocked_until, node.slow_flush_until) <= now for node in nodes)
+        and not any(node.changes_asked for node in nodes)
     )
 
 
