@@ -30,8 +30,8 @@ async def test_crowds_of_every_kind_leave_each_pass_short(clock) -> None:
             for _ in range(300):
                 nursery.start_soon(work, clock, kind, 0.001, done, kind.name, 2)
     assert Counter(done) == {kind.name: 600 for kind in budget.KINDS}
-    slices = [(budget.LATE_SLICES_MAX if kind.rest else 1) * kind.slice_s for kind in budget.KINDS]
-    assert passes.seconds <= sum(slices) + 0.001 * len(slices) + 1e-6 < 0.16
+    slices = [(budget.LATE_SLICES_MAX if kind.grows else 1) * kind.slice_s for kind in budget.KINDS]
+    assert passes.seconds <= sum(slices) + 0.001 * len(slices) + 1e-6 < 0.175
 
 
 async def test_the_work_of_another_kind_used_up_the_slice_for_heartbeats(clock) -> None:

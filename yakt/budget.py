@@ -26,10 +26,10 @@ from trio.lowlevel import Abort, RaiseCancelT, Task
 
 class Work:
     """A kind of work. After a slice it rests for `rest` times as long as it has worked, so that a write, which needs
-    several passes, does not meet such a slice in each of them."""
+    several passes, does not meet such a slice in each of them. For `grows`, see LATE_S."""
 
-    def __init__(self, name: str, *, slice_s: float, rest: float = 0.0) -> None:
-        self.name, self.slice_s, self.rest = name, slice_s, rest
+    def __init__(self, name: str, *, slice_s: float, rest: float = 0.0, grows: bool = False) -> None:
+        self.name, self.slice_s, self.rest, self.grows = name, slice_s, rest, grows
 
 
 OWN_WORK = Work("own work", slice_s=0.010)
@@ -39,9 +39,9 @@ REQUESTS = Work("requests", slice_s=0.010)
 """Small requests are read and answered."""
 COMMANDS = Work("commands", slice_s=0.020)
 """The leader decides the commands in its queue."""
-FETCH_REQUESTS = Work("fetch requests", slice_s=0.010)
+FETCH_REQUESTS = Work("fetch requests", slice_s=0.006, grows=True)
 """They are read, before it is known how far behind their brokers are. Hundreds come together."""
-FETCHES = Work("fetches", slice_s=0.006, rest=1.5)
+FETCHES = Work("fetches", slice_s=0.006, rest=1.5, grows=True)
 """Brokers that have caught up get new records."""
 CATCHING_UP = Work("downloads", slice_s=0.010)
 """Brokers that are behind get a large piece of the log, or of a snapshot."""
@@ -59,7 +59,7 @@ KINDS = (
 )  # fmt: skip
 
 LATE_S, LATE_SLICES_MAX = 0.25, 6
-"""Once its first task has waited for so long, a kind that would rest works instead. It gets two slices in a pass for
+"""Once its first task has waited for so long, a kind does not rest. If it `grows`, it gets two slices in a pass for
 each such time, up to a limit: brokers that wait for 2 s give up, and come back with even more work."""
 WOKEN_MIN, WOKEN_MAX = 4, 256
 """How many tasks of a line are woken for a pass. Between these bounds, it is a quarter more than have fitted lately."""
@@ -171,7 +171,7 @@ class _Line:
             if now < self.next_slice_at:
                 return False
             self._pass, self._slice_s, self._worked_s = budget.passes, self._work.slice_s, 0.0
-            if self._work.rest and self.count and now >= self._late_at:
+            if self._work.grows and self.count and now >= self._late_at:
                 self._slice_s *= min(2 + 2 * (now - self._late_at) / LATE_S, LATE_SLICES_MAX)
         elif self._worked_s >= self._slice_s:
             return False

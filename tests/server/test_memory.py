@@ -40,7 +40,8 @@ async def test_a_collection_in_the_middle_of_a_crowd_cost_the_leader_its_leaders
         nursery.start_soon(memory.collect_garbage)
         async with crowd_of_lists(autojump_clock):
             await trio.sleep(memory.COLLECT_S * 3)
-        assert not collections
+        assert set(collections) == {1}
+        assert len(collections) > 30
         await trio.sleep(memory.COLLECT_S * 1.5)
-        assert collections
+        assert set(collections) > {1}
         nursery.cancel_scope.cancel()

@@ -8,13 +8,16 @@ import trio
 from yakt import budget
 from yakt.past.history import Present
 
-THRESHOLDS = (50_000, 2, 500)
+THRESHOLDS = (50_000, 2, 100_000)
 """Of the garbage collector. Tables reach its oldest generation while they are small, and that is seldom collected."""
 FREE_S = 1.0
 """How often a node looks for images that nobody uses any more."""
 COLLECT_S = 10.0
 """How often garbage is collected besides. The thresholds count objects, which a quiet node takes hours to reach, while
 each failed attempt to connect leaves 15 KB in a reference cycle."""
+YOUNG_S = 0.5
+"""How often the young generations are collected while clients wait. The thresholds count only the growth, so in a crowd
+they would hold the objects of thousands of connections, and one collection would take longer than the fetch timeout."""
 SMALL_BLOCKS = 1_000_000
 """A process with fewer blocks of memory than this collects all generations then. That takes up to 0.1 s."""
 
@@ -39,10 +42,13 @@ async def free_unused(present: Present) -> None:
 
 
 async def collect_garbage() -> None:
-    """Runs until it is cancelled. It leaves out its turn while clients wait: a collection cannot be done in pieces, and
-    goes through the objects of each connection."""
+    """Runs until it is cancelled. A collection cannot be done in pieces, so a busy node makes only small ones."""
+    due_at = trio.current_time() + COLLECT_S
     while True:
-        await trio.sleep(COLLECT_S)
-        await budget.wait(budget.BACKGROUND)
-        if not budget.is_anybody_waiting():
+        await trio.sleep(YOUNG_S)
+        if budget.is_anybody_waiting():
+            gc.collect(1)
+            due_at = max(due_at, trio.current_time() + 4 * YOUNG_S)
+        elif trio.current_time() >= due_at:
             gc.collect(2 if sys.getallocatedblocks() < SMALL_BLOCKS else 0)
+            due_at = trio.current_time() + COLLECT_S
