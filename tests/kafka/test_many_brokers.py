@@ -17,6 +17,7 @@ from yakt.kafka import fetch as translation
 from yakt.kafka.messages import brokers, connections, fetch
 from yakt.metadata.answers import Answer
 from yakt.node import observers, places, shared_responses
+from yakt.wire.batch import split
 from yakt.wire.frame import encode_frame
 
 SIZE = 77_777
@@ -201,6 +202,19 @@ async def test_a_write_stood_behind_the_fetches_of_all_brokers(server, monkeypat
         began = trio.current_time()
         await known.ask(apis.API_VERSIONS, 3, request)
         assert trio.current_time() - began < 0.25
+
+
+@pytest.mark.parametrize("others", [0, places.PLACES])
+async def test_a_few_brokers_fell_seconds_behind_large_commands(server, monkeypatch, others) -> None:
+    """Only a crowd gets small responses."""
+    monkeypatch.setattr(observers, "CROWD_SIZE_MAX", 1)
+    start, answers = server.node.driver.high_watermark, []
+    for broker in range(5):
+        await register(server, broker)
+    for _ in range(others):
+        server.service.open_observer()
+    await fetch_into(answers, await server.connect(), 11, start)
+    assert len(split(answers[0].records)) == (1 if others else 5)
 
 
 async def test_a_piece_of_the_log_was_encoded_again_after_each_commit(server, work, autojump_clock) -> None:

@@ -25,7 +25,7 @@ from yakt.errors import RefusedError
 from yakt.ids import NEVER
 from yakt.node.interface import SharedResult
 from yakt.node.leadership import Leadership
-from yakt.node.places import Places
+from yakt.node.places import PLACES, Places
 from yakt.node.replica.driver import Driver
 from yakt.node.shared_responses import Request, SharedResponses
 from yakt.raft.events import ObserverId, Received
@@ -41,7 +41,7 @@ UNREAD_S = 0.05
 BEHIND_WAIT_S = 1.0
 """The longest that a fetch waits for its turn to catch up. Kafka's brokers give up after 2 s."""
 CROWD_SIZE_MAX = 256 * 1024
-"""Bytes in a response to an observer without a place, unless one batch is larger. Thousands may get one at a time."""
+"""Bytes in a response to an observer without a place, unless one batch is larger, if many may get one at a time."""
 SEARCH_PAUSE_S = 0.02
 """Between two searches for parked fetches whose time is over, so that one search finds many."""
 KEPT_S = 5.0
@@ -132,7 +132,8 @@ class Observers:
         return ticket
 
     def _respond(self, observer: "LogObserver", request: FetchRequest) -> SharedResult[FetchResponse]:
-        shared = self.current.get(request, self._driver.core, CROWD_SIZE_MAX)
+        size_max = CROWD_SIZE_MAX if self.count > PLACES else request.max_bytes
+        shared = self.current.get(request, self._driver.core, size_max)
         records = shared.message.records
         is_following = records and request.replica is not None and request.max_wait_ms
         observer.sent_until = records[-1].end_offset if is_following else None
