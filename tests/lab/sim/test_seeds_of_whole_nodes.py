@@ -14,3 +14,7 @@ def test_whole_nodes_pass_all_checks(first: int) -> None:
 
 def test_a_slow_flush_from_before_the_healing_was_taken_for_a_healthy_disk() -> None:
     check(6_000_044, 1, "full")
+
+
+def test_an_empty_node_was_counted_to_the_lineage_that_had_only_refused_its_commands() -> None:
+    check(6_002_340, 1, "full")

@@ -295,7 +295,7 @@ class FullNode(SimulatedNode, Environment):
             if isinstance(message, ForwardedWrites):
                 self._run(self._decide_forwarded, source, message, correlation)
             else:
-                if origin.history is not self.history and not self.disk.end_offset:
+                if origin.history is not self.history and not self.disk.end_offset and message.epoch >= 0:
                     self.move_to(origin.history)
                 self._run(self._finish_forwarded, message, correlation)
 
