@@ -70,8 +70,9 @@ def test_a_broker_waits_for_its_place(kafka_tools, version, needs_snapshot, tmp_
             cluster.call(fill_until_trimmed, cluster)
         else:
             cluster.ask("BROKER REGISTER 99 host=127.0.0.1 port=1 alive=true")
-            cluster.ask(f"TOPIC CREATE filler partitions={BEHIND_RECORDS}")
-            cluster.ask("TOPIC DELETE filler")
+            for _ in range(2):
+                cluster.ask(f"TOPIC CREATE filler partitions={BEHIND_RECORDS // 2}")
+                cluster.ask("TOPIC DELETE filler")
             cluster.ask("BROKER UNREGISTER 99")
         cluster.call(keep_broker_waiting, cluster, cluster.leader())
         cluster.call(cluster.processes.wait_serving, 11)
