@@ -18,3 +18,7 @@ def test_a_slow_flush_from_before_the_healing_was_taken_for_a_healthy_disk() -> 
 
 def test_an_empty_node_was_counted_to_the_lineage_that_had_only_refused_its_commands() -> None:
     check(6_002_340, 1, "full")
+
+
+def test_an_empty_voter_abstained_for_good_though_the_first_leader_knew_its_disk() -> None:
+    check(6_008_202, 1, "full")

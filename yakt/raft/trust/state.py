@@ -182,6 +182,8 @@ class Trust:
             self.on_stranger_met(effects, replica, said)
         elif said is None or not self.log.end_offset:
             self.admit_voter(effects, replica, epoch)
+            if said is not None and said.history_id == _name_by(replica) and self.me in said.disks:
+                self._note_stored_disk()  # The first leader had this disk's vote, whichever others have met.
         elif said.history_id is not None:
             if self.history_id == _name_by(replica) and not voters.is_in_log and said.voters_offset < 0:
                 self._take_disks_of_founder(effects, said)
