@@ -1,4 +1,4 @@
-"""Recognizes the next Fetch of a broker by its last one, which is several times as fast as decoding it.
+"""Recognizes the next Fetch of a broker by its last one, so that it need not be decoded.
 
 A broker that has caught up sends the same bytes again and again, but for the correlation id, the offset and, from
 version 18 on, its high watermark.
