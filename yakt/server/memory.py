@@ -19,7 +19,7 @@ YOUNG_S = 0.5
 """How often the young generations are collected while clients wait. The thresholds count only the growth, so in a crowd
 they would hold the objects of thousands of connections, and one collection would take longer than the fetch timeout."""
 SMALL_BLOCKS = 1_000_000
-"""A process with fewer blocks of memory than this collects all generations then. That takes up to 0.1 s."""
+"""A process with fewer blocks of memory than this collects all generations then. That takes up to 0.2 s."""
 
 
 def begin_serving() -> None:
