@@ -182,6 +182,7 @@ def reassignment(play: Play) -> None:
     play.start_producers()
     play.start_consumers(len(A + B + C))
     play.send(A)
+    play.wait(lambda topic: play.read[topic] == A)  # kcat gives up if a broker hangs up on its first question
     stage.stop(13)
     for topic in play.topics:
         stage.ask(f"PARTITION REASSIGN {topic}:0 replicas=[13,12]")
