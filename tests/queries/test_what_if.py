@@ -232,6 +232,18 @@ def test_the_registered_controllers_stand_for_the_voters() -> None:
     register_controllers(cluster, {11: 21, 12: 21, 13: 21})
     both = ask(cluster.image, WhatIfDown((11, 12)), voters=None)
     assert (*verdict(both), both.pairs["assumed_voters"]) == (False, "lost", [11, 12, 13])
+
+
+def test_a_broker_whose_controller_has_not_registered_is_not_taken_for_no_voter() -> None:
+    cluster = new_cluster()
+    register_controllers(cluster, {11: 21})
+    assert verdict(ask(cluster.image, WhatIfDown((12, 13)), voters=(11, 12, 13))) == (False, "lost")
+    assert verdict(ask(cluster.image, WhatIfDown((12, 13)), voters=None)) == (False, "unknown")
+
+
+def test_brokers_are_no_voters_where_all_registered_controllers_are_separate() -> None:
+    cluster = new_cluster()
+    register_controllers(cluster, {3000: 21, 3001: 21, 3002: 21})
     assert verdict(ask(cluster.image, WhatIfDown((14, 15)), voters=None)) == (True, "kept")
 
 

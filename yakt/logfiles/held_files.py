@@ -21,7 +21,7 @@ from yakt.ids import Offset, OffsetAndEpoch
 from yakt.logfiles.files import LogFileError, OpenFile, UnreadableError
 from yakt.logfiles.findings import FileFinding
 from yakt.logfiles.streams import HEAD_BYTES, copy_stream, is_stream, packed
-from yakt.logfiles.traces import Trace, find_traces, what_is_missing
+from yakt.logfiles.traces import Trace, find_traces, quorum_state, what_is_missing
 from yakt.metadata.printable import printable
 from yakt.metadata.reasons import ReasonCode
 from yakt.metadata.tags import BackupTag, backup_tag_of
@@ -55,6 +55,8 @@ class HeldFiles:
     formatted: list[OpenFile] = attrs.Factory(list)
     """The snapshots that `kafka-storage format` has written. They count only while the log is empty."""
     traces: list[Trace] = attrs.Factory(list)
+    stored_voters: tuple[int, ...] = ()
+    """Those of the directory's `quorum-state`, which has them only at kraft.version 0."""
     findings: list[FileFinding] = attrs.Factory(list)
 
     def add(self, path: Path, closing: ExitStack) -> bool:
@@ -148,6 +150,8 @@ def _hold_listed(directory: Path, closing: ExitStack) -> HeldFiles:
         raise _unreadable(directory, exc) from None
     open_files.raise_limit()
     held = HeldFiles(str(directory), directory, traces=list(find_traces(directory, names)))
+    if (election := quorum_state(directory)) is not None:
+        held.stored_voters = election.voters
     for name in names:
         held.add(directory / name, closing)
     for name in (

@@ -46,11 +46,12 @@ class StateOfFiles:
         return Offset(self.image.end_offset)
 
     def voter_ids(self) -> tuple[int, ...] | None:
-        """At kraft.version 0, a snapshot does not name the voters, but a backup and each leader's first record do."""
+        """At kraft.version 0, a snapshot does not name the voters, but a backup, each leader's first record and the
+        file `quorum-state` do."""
         if self.image.voters is not None:
             return tuple(sorted(voter.id for voter in self.image.voters.voters))
         change, backup = self.store.leader_change, self.files.backup
-        return tuple(sorted(change.voters if change else backup.voters if backup else ())) or None
+        return tuple(sorted(change.voters if change else backup.voters if backup else self.files.stored_voters)) or None
 
 
 def open_state(path: Path, closing: ExitStack, report: Report = lambda _what, _share: None) -> StateOfFiles:

@@ -46,6 +46,14 @@ def find_traces(directory: Path, names: Sequence[str]) -> Iterator[Trace]:
             yield Trace(fmt.HIGH_WATERMARK, stored.offset)
 
 
+def quorum_state(directory: Path) -> fmt.QuorumState | None:
+    """What the file of this name has; None if it is missing or damaged."""
+    try:
+        return fmt.parse_quorum_state(_small_file(directory / Path(fmt.QUORUM_STATE).name))
+    except (OSError, CodecError):
+        return None
+
+
 def _last_indexed(path: Path) -> int | None:
     """The offset of the last entry of one of Kafka's indexes. While Kafka runs, zeros follow that entry."""
     if not path.is_file():

@@ -23,18 +23,20 @@ NO_VOTERS = (
 )
 ASSUMED_VOTERS = (
     "nothing here names the voters, and the registered controllers lack any that has never started: open a directory "
-    "that has the log, or ask yakt follow, whose user needs Describe on the cluster"
+    "that has the log and quorum-state, or ask yakt follow, whose user needs Describe on the cluster"
 )
 
 
 class Outlook(msgspec.Struct, frozen=True):
     """`voters` is empty if they are not known. The others have a sentence for each voter that is known not to count
-    (`absent`), or of which nothing is known (`unheard`). `is_assumed`: the voters are the registered controllers."""
+    (`absent`), or of which nothing is known (`unheard`). `is_assumed`: the voters are the registered controllers.
+    `may_be_any`: some of those are brokers too, so another broker may be a voter that has failed to register."""
 
     voters: tuple[int, ...] = ()
     absent: Mapping[int, str] = {}
     unheard: Mapping[int, str] = {}
     is_assumed: bool = False
+    may_be_any: bool = False
 
     def fate(self, away: Collection[int]) -> Fate:
         """What becomes of the majority while the servers with these ids are away."""
@@ -43,7 +45,7 @@ class Outlook(msgspec.Struct, frozen=True):
         left = self._left(away)
         if len(left) < self._majority:
             return "lost"
-        is_touched = any(voter in away for voter in self.voters)
+        is_touched = self.may_be_any or any(voter in away for voter in self.voters)
         is_shown = not self.is_assumed and len(left - self.unheard.keys()) >= self._majority
         return "unknown" if is_touched and not is_shown else "kept"
 
@@ -93,7 +95,9 @@ def survey(state: State, named: Collection[int] | None, reports: Reports | None,
             unheard[voter] = f"the leader has not said whether voter {voter} follows it: see HEALTH, and then ask again"
         elif not is_present and broker is None:
             unheard[voter] = f"the log does not tell whether voter {voter} was running: ask a running node, without at="
-    return Outlook(voters, absent, unheard, is_assumed=not known and bool(voters))
+    is_assumed = not known and bool(voters)
+    may_be_any = is_assumed and any(state.brokers.get(voter) is not None for voter in voters)
+    return Outlook(voters, absent, unheard, is_assumed, may_be_any)
 
 
 def tolerance(reports: Reports) -> tuple[int, list[Reason]]:

@@ -12,6 +12,7 @@ from tests.node.cluster import parse
 from yakt.errors import YaktError
 from yakt.logfiles.state import open_state
 from yakt.ops.open.node import build_reader
+from yakt.wire import batch as wire
 
 LOG = "__cluster_metadata-0"
 
@@ -105,3 +106,16 @@ async def test_losing_files_or_bytes_never_makes_a_broker_safe_to_stop(kafka_log
         answered[bool(found)] += 1
         assert not any(found.get(broker) for broker in unsafe), (seed, lost)
     assert answered[True] >= 5
+
+
+async def test_the_voters_are_not_guessed_where_quorum_state_names_them(kafka_logs, tmp_path):
+    path = shutil.copytree(kafka_logs / "3.9.1-rich", tmp_path / "copy")
+    batches = [batch for file in sorted((path / LOG).glob("*.log")) for batch in wire.split(file.read_bytes())]
+    for file in (path / LOG).glob("*.log"):
+        file.unlink()
+    since_the_election = b"".join(wire.encode(batch) for batch in batches if batch.base_offset >= 503)
+    (path / LOG / f"{503:020}.log").write_bytes(since_the_election)
+    assert [row.pairs["id"] for row in (await ask(path, "QUORUM SHOW")).rows] == [3000]
+    assert "assumed_voters" not in (await ask(path, "WHATIF EACH broker")).pairs
+    (path / LOG / "quorum-state").unlink()
+    assert (await ask(path, "WHATIF EACH broker")).pairs["assumed_voters"] == [3000]
