@@ -8,8 +8,12 @@ import trio
 import trio.testing
 
 from tests.node.client import Client, make_client
-from tests.node.cluster import Cluster
+from tests.node.cluster import CLUSTER_ID, Cluster
 from tests.past.pauses import pause_after_each_piece
+from yakt.ids import Uuid
+from yakt.metadata.commands import RegisterKafkaBroker
+from yakt.metadata.records import BrokerEndpoint
+from yakt.metadata.request import Request
 from yakt.queries.what_if import Forecast
 
 
@@ -57,6 +61,30 @@ async def test_the_present_and_the_past(client: Client) -> None:
     assert (await client.text("WHATIF DOWN rack=a")).startswith("OK safe=true")
     assert await client.text(f"WHATIF DOWN brokers=[11] at={offset}") == before
     assert "below_min_isr=200" in await client.text("WHATIF EACH rack min-isr=2 at=2999-01-01T00:00:00Z")
+
+
+@pytest.mark.parametrize("setting", [1, 2])
+async def test_a_node_does_not_take_its_default_for_the_minimum_of_kafkas_brokers(
+    nursery: trio.Nursery, autojump_clock: trio.testing.MockClock, setting: int
+) -> None:
+    [node] = Cluster(size=1, trio_clock=True, settings={"min_insync_replicas": setting}).up()
+    client = make_client(node, nursery)
+    await fill(client)
+    listener, disk = BrokerEndpoint("PLAINTEXT", "b", 3, 0), Uuid(bytes(range(16)))
+    features = node.driver.loader.image.brokers.get(11).features
+    await client.service.submit(
+        Request(RegisterKafkaBroker(13, CLUSTER_ID, disk, (listener,), features, None, (disk,)))
+    )
+    replies = await client.say(
+        "BROKER HEARTBEAT 13",
+        "TOPIC CREATE three assignment=[[11,12,13]]",
+        "FEATURE SET eligible.leader.replicas.version=0 downgrade=safe",
+        "CONFIG DELETE broker/ min.insync.replicas",
+    )
+    assert all(reply.startswith("OK") for reply in replies), replies
+    pairs = (await client.ask("WHATIF DOWN brokers=[13]")).pairs
+    assert (pairs["safe"], pairs.get("at_risk")) == ((False, 1) if setting == 1 else (True, None))
+    assert (await client.ask("WHATIF DOWN brokers=[13] min-isr=1")).pairs["safe"]
 
 
 @pytest.mark.parametrize(
