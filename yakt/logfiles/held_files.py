@@ -21,7 +21,7 @@ from yakt.ids import Offset, OffsetAndEpoch
 from yakt.logfiles.files import LogFileError, OpenFile, UnreadableError
 from yakt.logfiles.findings import FileFinding
 from yakt.logfiles.streams import HEAD_BYTES, copy_stream, is_stream, packed
-from yakt.logfiles.traces import Trace, find_traces, quorum_state, what_is_missing
+from yakt.logfiles.traces import Trace, find_strays, find_traces, is_snapshot_header, quorum_state, what_is_missing
 from yakt.metadata.printable import printable
 from yakt.metadata.reasons import ReasonCode
 from yakt.metadata.tags import BackupTag, backup_tag_of
@@ -160,6 +160,9 @@ def _hold_listed(directory: Path, closing: ExitStack) -> HeldFiles:
         with suppress(UnreadableError):  # a copy may have given them other names
             held.segments = sorted([*held.segments, *hold_alone(directory / name, closing).segments], key=_offset_of)
     is_named = fmt.LOG_DIRECTORY in (directory.name, directory.resolve().name)
+    if is_named or held.segments:
+        taken = {Path(file.path).name for _, file in (*held.segments, *held.snapshots)}
+        held.traces += find_strays(directory, [name for name in names if name not in taken])
     held.formatted = [file for snapshot_id, file in held.snapshots if snapshot_id.offset == 0]
     if not any(file.size for _, file in held.segments):
         with suppress(UnreadableError):
@@ -207,7 +210,7 @@ def hold_alone(path: Path, closing: ExitStack) -> HeldFiles:
         raise LogFileError(f"{path}: {packed(file.read(0, HEAD_BYTES), path) or other}") from None
     held = HeldFiles(str(path), backup=_backup_tag(file))
     held.findings += _if_part(held)
-    if not first.control or not isinstance(first.control[0], SnapshotHeader):
+    if not is_snapshot_header(first):
         held.segments.append((first.base_offset, file))
         return held
     if first.leader_epoch == 0 and held.backup is None:  # no leader has written it

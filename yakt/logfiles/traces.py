@@ -8,11 +8,19 @@ from pathlib import Path
 
 import attrs
 
+from yakt.batch import RecordBatch, SnapshotHeader
 from yakt.errors import CodecError
+from yakt.logfiles.files import OpenFile, UnreadableError
 from yakt.storage import format as fmt
+from yakt.storage.scan import Damage, walk
 
 _OF_A_SEGMENT = re.compile(r"(\d{20})\.(index|timeindex|snapshot)")
 """Kafka's two indexes have the offset of their segment. A `.snapshot` has an offset at which the log once ended."""
+_WITH_A_SUFFIX = re.compile(r"(\d{20})(\.log|-\d{10}\.checkpoint)\W.*")
+"""A segment or a snapshot that was compressed or set aside."""
+_OF_THE_SERVER = (".deleted", ".part", fmt.TEMPORARY)
+"""A server gives these endings to files that are no longer, or not yet, a part of its log."""
+_STRAYS_MAX = 500
 _INDEX_ENTRY = struct.Struct(">ii")
 """The offset of a record, counted from that of the segment, and its position."""
 _INDEX_BYTES_MAX = 16 << 20
@@ -20,11 +28,13 @@ _INDEX_BYTES_MAX = 16 << 20
 
 @attrs.frozen
 class Trace:
-    """The file `name` shows that the log has reached `offset`, and with `is_segment` that a segment began there."""
+    """The file `name` shows that the log has reached `offset`, and with `is_segment` that a segment began there.
+    `is_stray`: it has records of the log, but not a name under which they are read."""
 
     name: str
     offset: int
     is_segment: bool = False
+    is_stray: bool = False
 
 
 def find_traces(directory: Path, names: Sequence[str]) -> Iterator[Trace]:
@@ -40,10 +50,37 @@ def find_traces(directory: Path, names: Sequence[str]) -> Iterator[Trace]:
     with suppress(OSError, CodecError):
         for start in fmt.parse_epoch_checkpoint(_small_file(directory / epochs))[-1:]:
             yield Trace(epochs, start.offset)
+    if (election := quorum_state(directory)) is not None and election.leader_id is not None:
+        yield Trace(Path(fmt.QUORUM_STATE).name, 0)
     if directory.name == fmt.LOG_DIRECTORY:
         with suppress(OSError, CodecError):
             stored = fmt.parse_high_watermark(_small_file(directory.parent / fmt.HIGH_WATERMARK))
             yield Trace(fmt.HIGH_WATERMARK, stored.offset)
+
+
+def find_strays(directory: Path, names: Sequence[str]) -> Iterator[Trace]:
+    """The segments and snapshots among the files that were not opened. Somebody may have set them aside on purpose, so
+    they are not read."""
+    for name in names[:_STRAYS_MAX]:
+        if name.endswith(_OF_THE_SERVER) or _OF_A_SEGMENT.fullmatch(name):
+            continue
+        if found := _WITH_A_SUFFIX.fullmatch(name):
+            yield Trace(name, int(found[1]) + (found[2] == ".log"), is_stray=True)
+        elif (first := _first_batch(directory / name)) is not None and not is_snapshot_header(first):
+            yield Trace(name, first.end_offset, is_stray=True)
+
+
+def _first_batch(path: Path) -> RecordBatch | None:
+    with suppress(OSError, Damage, UnreadableError, StopIteration):
+        if path.is_file():
+            with path.open("rb") as file:
+                return next(walk(OpenFile(str(path), path.stat().st_size, file.fileno())))[1]
+    return None
+
+
+def is_snapshot_header(batch: RecordBatch) -> bool:
+    """Whether a file that begins with this batch is a snapshot."""
+    return bool(batch.control) and isinstance(batch.control[0], SnapshotHeader)
 
 
 def quorum_state(directory: Path) -> fmt.QuorumState | None:
@@ -72,6 +109,8 @@ def _small_file(path: Path) -> bytes:
 
 def what_is_missing(traces: Sequence[Trace], base_offsets: Sequence[int], end_offset: int) -> str | None:
     """Why the log may have gone on after `end_offset`, if it has segments at these offsets; None if nothing says so."""
+    if strays := sorted((one.offset, one.name) for one in traces if one.is_stray and one.offset > end_offset):
+        return f"{strays[0][1]} has further records, but is read only if it is unpacked and has the name that it had"
     if lost := sorted({one.offset for one in traces if one.is_segment and one.offset > max(base_offsets, default=-1)}):
         more = f" and {len(lost) - 1} more are" if len(lost) > 1 else " is"
         return f"the segment {lost[0]:020}.log{more} missing, though Kafka's indexes are there"

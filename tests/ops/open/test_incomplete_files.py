@@ -1,5 +1,6 @@
 """What people point `yakt open` and `yakt log` at: copies that lack files, have other names, or are still packed."""
 
+import gzip
 import shutil
 from pathlib import Path
 
@@ -25,6 +26,7 @@ def rich(kafka_logs: Path, tmp_path: Path) -> Path:
         (["*.log"], 503, "and 3 more are missing"),
         (["*505.log", "*index"], 505, "555.snapshot shows that it has reached offset 555"),
         (["*.log", "*index", "*.snapshot"], 503, "all .log files are missing"),
+        (["*.log", "*index", "*.snapshot", "leader-*"], 503, "all .log files are missing"),
         (["*322.*", "*505.*", "*.snapshot", "*382-*", "*503-*"], 322, "leader-epoch-checkpoint shows"),
     ],
 )
@@ -43,6 +45,27 @@ def test_missing_segments_do_not_pass_for_the_end_of_the_log(
     assert words in capsys.readouterr().out
     assert cli.main(["log", str(rich)]) == 5
     assert words in capsys.readouterr().err
+
+
+@pytest.mark.parametrize("name", ["last.log", f"{505:020}.log.bak", f"{505:020} (1).log"])
+def test_a_last_segment_under_another_name_is_not_left_out_in_silence(rich: Path, name: str) -> None:
+    for pattern in ("*index", "*.snapshot"):
+        remove(rich, f"{LOG}/{pattern}")
+    shutil.copy(rich / LAST_SEGMENT, rich / LOG / name)
+    assert opened(rich).findings == [], "a second copy does no harm"
+    (rich / LAST_SEGMENT).rename(rich / f"{LAST_SEGMENT}.deleted")
+    [finding] = opened(rich).findings
+    assert (finding.harm, f"{name} has further records" in finding.text) == ("incomplete", True)
+    assert read_backup(rich).is_part
+    (rich / LOG / name).unlink()
+    assert opened(rich).findings == [], "Kafka has truncated its log"
+
+
+def test_a_directory_whose_files_are_all_compressed_does_not_pass_for_a_new_one(rich: Path) -> None:
+    for file in list((rich / LOG).iterdir()):
+        file.rename(f"{file}.gz").write_bytes(gzip.compress(b""))
+    [finding] = opened(rich).findings
+    assert (finding.harm, f"{0:020}.log.gz has further records" in finding.text) == ("incomplete", True)
 
 
 def test_an_emptied_last_segment_is_noticed(rich: Path, tmp_path: Path) -> None:
