@@ -13,7 +13,7 @@ class FileFinding(Reason, frozen=True):
 
     - `incomplete`: the state lacks records that the cluster has written, or may lack them. Nothing that rests on it
       may be called safe or complete.
-    - `unsure`: the state has all records, but may be misread.
+    - `unsure`: the state has all records up to its end, but may be misread, or is not the latest one.
     - `none`: the state is the latest one. A part of the past may be missing.
     """
 

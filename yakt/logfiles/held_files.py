@@ -113,7 +113,15 @@ def hold_files(path: Path, closing: ExitStack) -> HeldFiles:
 def _up_to(base_offset: Offset, file: OpenFile, held: HeldFiles) -> HeldFiles:
     """The log of a directory, which ends with this segment."""
     earlier = [one for one in held.segments if one[0] < base_offset]
-    return attrs.evolve(held, segments=[*earlier, (base_offset, file)], ends_with_segment=True, traces=[])
+    findings = list(held.findings)
+    if later := [one.path for offset, one in held.segments if offset > base_offset and one.size]:
+        text = (
+            f"{file.path}: the log goes on in {Path(later[0]).name}, so this is not its latest state: name the "
+            "directory to get that"
+        )
+        findings.append(FileFinding(ReasonCode.EARLIER_SEGMENT, text, "unsure"))
+    segments = [*earlier, (base_offset, file)]
+    return attrs.evolve(held, segments=segments, ends_with_segment=True, traces=[], findings=findings)
 
 
 def hold_logs(paths: Sequence[Path], closing: ExitStack) -> list[HeldFiles]:

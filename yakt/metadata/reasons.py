@@ -68,6 +68,7 @@ class ReasonCode(StrEnum):
     LOG_DAMAGED = auto()
     PAST_DAMAGED = auto()
     SEGMENTS_MISSING = auto()
+    EARLIER_SEGMENT = auto()
     SNAPSHOT_DAMAGED = auto()
     SNAPSHOT_MISFITS = auto()
     SNAPSHOT_MISNAMED = auto()

@@ -64,6 +64,15 @@ async def test_a_segment_that_was_cut_short_is_not_safe_though_kafka_was_not_sto
     assert f"{index.name} shows that it has reached offset 153" in pairs["reasons"][0]
 
 
+async def test_the_first_segment_is_not_safe_once_the_log_has_gone_on(kafka_logs):
+    log, question = kafka_logs / "3.9.1-rich" / LOG, "WHATIF DOWN brokers=[3] min-isr=1"
+    assert (await ask(log, f"{question} at=140")).pairs["safe"]
+    pairs = (await ask(log / f"{0:020}.log", question)).pairs
+    assert (pairs["safe"], pairs["offset"]) == (False, 140)
+    assert f"goes on in {140:020}.log" in pairs["reasons"][0]
+    assert (await ask(log / f"{505:020}.log", "HEALTH")).pairs["reasons"] == []
+
+
 async def test_files_do_not_tell_the_minimum_of_the_brokers(kafka_logs):
     default = await ask(kafka_logs / "3.9.1-rich", "WHATIF EACH broker")
     given = await ask(kafka_logs / "3.9.1-rich", "WHATIF EACH broker min-isr=1")
