@@ -32,8 +32,10 @@ from yakt.storage.scan import Damage, walk
 LISTINGS_MAX = 5
 """How often a directory is listed while a running server deletes one of its files each time."""
 SEARCHED_MAX = 500
+LINKS_MAX = 8
 BOOTSTRAP = "bootstrap.checkpoint"
 WHAT_TO_NAME = f"name a directory that has {fmt.LOG_DIRECTORY}, that directory itself, a snapshot or a backup"
+_OFFSET_IN_NAME = re.compile(r"\d{20}")
 _ID_IN_NAME = re.compile(r"(\d{20})-\d{10}")
 
 
@@ -87,6 +89,7 @@ def hold_files(path: Path, closing: ExitStack) -> HeldFiles:
         mode = path.stat().st_mode
     except OSError as exc:
         raise _unreadable(path, exc) from None
+    name, path = str(path), _with_its_own_name(path)
     if stat.S_ISDIR(mode):
         inner = path / fmt.LOG_DIRECTORY
         directory = inner if os.path.lexists(inner) else path
@@ -99,7 +102,7 @@ def hold_files(path: Path, closing: ExitStack) -> HeldFiles:
         if held.segments and held.segments[0][0] and not is_stream(path):
             with suppress(UnreadableError):  # what came before this segment may lie beside it
                 held = _up_to(*held.segments[0], _hold_directory(directory, closing))
-    held.name = str(path)
+    held.name = name
     if held.backup is not None:
         held.cluster_id = held.backup.cluster
     for place in (Path(os.path.abspath(directory)), directory.resolve()):  # it may be a link to another disk
@@ -108,6 +111,24 @@ def hold_files(path: Path, closing: ExitStack) -> HeldFiles:
     if held.formatted:
         held.cluster_id = held.cluster_id or _cluster_id(directory / fmt.META_PROPERTIES)
     return held
+
+
+def _with_its_own_name(path: Path) -> Path:
+    """Of the links that lead to a file or directory, the first that is named as in a log; else `path` itself.
+
+    That name tells the offset, and the other files lie beside it. Only the shell knows by which link `.` was entered.
+    """
+    if is_stream(path):
+        return path
+    with suppress(OSError):
+        entered, place = Path(os.environ.get("PWD", "")), path
+        if path == Path() and entered.name == fmt.LOG_DIRECTORY and entered.samefile(path):
+            return path if Path.cwd() == entered else entered
+        for _ in range(LINKS_MAX):
+            if place.name == fmt.LOG_DIRECTORY or _OFFSET_IN_NAME.search(place.name):
+                return place
+            place = place.parent / place.readlink()
+    return path
 
 
 def _up_to(base_offset: Offset, file: OpenFile, held: HeldFiles) -> HeldFiles:
@@ -208,6 +229,7 @@ def _data_directory_below(top: Path) -> Path | None:
 
 def hold_alone(path: Path, closing: ExitStack) -> HeldFiles:
     """One snapshot, backup or segment, whatever its name is. Raises UnreadableError."""
+    path = _with_its_own_name(path)
     file = copy_stream(path, closing) if is_stream(path) else _open(path, closing)
     try:
         _, first = next(walk(file))

@@ -155,3 +155,19 @@ def test_the_cluster_id_is_found_beside_a_link(rich: Path, tmp_path: Path) -> No
     for path in (rich, rich / LOG, rich / LAST_SEGMENT, rich / LOG / f"{503:020}-{2:010}.checkpoint"):
         assert opened(path).files.cluster_id == expected != ""
     assert read_backup(rich).cluster == expected
+
+
+def test_links_of_other_names_lead_to_the_offset_and_the_cluster_id(
+    rich: Path, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    expected, link = opened(rich).files.cluster_id, tmp_path / "latest"
+    (rich / LOG).symlink_to((rich / LOG).rename(tmp_path / "other disk"))
+    for target, end_offset in ((LOG, 555), (LAST_SEGMENT, 555), (f"{LOG}/{503:020}-{2:010}.checkpoint", 503)):
+        link.unlink(missing_ok=True)
+        link.symlink_to(Path(rich.name, target))
+        state = opened(link)
+        assert (state.files.cluster_id, state.end_offset, state.findings) == (expected, end_offset, []), target
+    assert read_backup(link).snapshot_id.offset == 503
+    monkeypatch.chdir(rich / LOG)
+    monkeypatch.setenv("PWD", str(rich / LOG))
+    assert opened(Path()).files.cluster_id == expected
