@@ -10,12 +10,15 @@ import pytest
 from tests.support.written_log import write_log
 from yakt import cli
 from yakt.batch import RecordBatch
-from yakt.ids import Offset
+from yakt.ids import Offset, OffsetAndEpoch
+from yakt.image import snapshot
+from yakt.logfiles.state import load_image
 from yakt.metadata.codec import decode_values, encode
 from yakt.metadata.records import FeatureLevelRecord
 from yakt.metadata.tags import IMAGE_HASH, ImageHashTag, image_hash_of, image_hash_record
 from yakt.storage import format as fmt
 from yakt.wire import batch as wire
+from yakt.wire.snapshot import SnapshotEncoder
 
 KAFKA = ["3.9.1-rich", "3.9.1-trimmed", "4.3.1-level21", "3.9.1-kraft1", "4.3.1-kraft1"]
 
@@ -103,6 +106,29 @@ def test_logs_that_kafka_wrote(kafka_logs: Path, name: str, capsys: pytest.Captu
     assert [row["offset"] for row in rows] == [
         batch["baseOffset"] + delta for batch in batches for delta in range(batch["lastOffsetDelta"] + 1)
     ]
+
+
+def test_a_snapshot_of_yakts_after_one_of_kafkas_is_no_error(
+    kafka_logs: Path, tmp_path: Path, capsys: pytest.CaptureFixture[str]
+) -> None:
+    """A node that moves in goes on from Kafka's snapshot, which does not say how often a registration has changed."""
+    directory = shutil.copytree(kafka_logs / "3.9.1-rich", tmp_path / "copy")
+    image = load_image(directory)
+    encoder = SnapshotEncoder(image.epoch, image.timestamp_ms)
+    parts = (encoder.header(), *map(encoder.data, snapshot.values_of(image)), encoder.footer())
+    (directory / fmt.snapshot_name(OffsetAndEpoch(image.epoch, image.end_offset))).write_bytes(b"".join(parts))
+    status, said = verified(directory, capsys)
+    assert (status, "is equal to the image of the log below 555" in said) == (0, True), said
+
+
+def test_a_damaged_bootstrap_checkpoint_is_an_error(
+    kafka_logs: Path, tmp_path: Path, capsys: pytest.CaptureFixture[str]
+) -> None:
+    directory = shutil.copytree(kafka_logs / "formatted" / "4.3.1-no-initial", tmp_path / "copy")
+    assert verified(directory, capsys)[0] == 0
+    flip(directory / "bootstrap.checkpoint")
+    status, said = verified(directory, capsys)
+    assert (status, "bootstrap.checkpoint: byte" in said) == (5, True)
 
 
 def test_beside_a_running_node(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:

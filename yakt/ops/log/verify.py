@@ -64,7 +64,8 @@ def verify(paths: Sequence[Path]) -> Iterator[Result]:
 def _verify(files: HeldFiles) -> Iterator[Result]:
     yield from (_trouble(finding.text) for finding in files.findings)
     loaded: dict[OffsetAndEpoch, MetadataImage] = {}
-    for snapshot_id, file in files.snapshots:
+    formatted = [(fmt.BOOTSTRAP_SNAPSHOT_ID, file) for file in files.formatted]
+    for snapshot_id, file in dict.fromkeys([*formatted, *files.snapshots]):
         try:
             one, path = load_snapshot([file], snapshot_id), file.path
         except LogFileError as trouble:
@@ -114,6 +115,8 @@ class _Rebuild:
     end_offset: int = 0
     epochs: dict[Epoch, Offset] = attrs.Factory(dict)
     """The first offset of each leader epoch that was read."""
+    has_tags: bool = True
+    """False from the first snapshot of Kafka's on. A node that went on from it lacks YAKt's own fields of that time."""
 
     def run(self) -> Iterator[Result]:
         began: int | None = None
@@ -187,7 +190,8 @@ class _Rebuild:
     def _compare(self, snapshot_id: OffsetAndEpoch, batch: RecordBatch, image: MetadataImage) -> Iterator[Result]:
         stored = self.loaded.pop(snapshot_id)  # frees the memory
         name = f"{self.files.name}: snapshot {_name(snapshot_id)}"
-        differences = list(_differences(stored, image, _has_tags(dict(self.files.snapshots)[snapshot_id], snapshot_id)))
+        self.has_tags &= _has_tags(dict(self.files.snapshots)[snapshot_id], snapshot_id)
+        differences = list(_differences(stored, image, self.has_tags))
         if snapshot_id.epoch != batch.leader_epoch:
             differences.insert(0, f"its epoch, which is {batch.leader_epoch} in the log")
         if not differences:
