@@ -12,10 +12,12 @@ import trio
 
 from tests.ops.backup.snapshots import NAME, SNAPSHOT_ID, small_image, snapshot_bytes
 from tests.ops.follow.scripted_controller import ScriptedController
+from tests.ops.open.files import yakt_open
 from yakt import cli
-from yakt.batch import Endpoint, KRaftVersion, Voter, Voters
+from yakt.batch import Endpoint, KRaftVersion, LeaderChange, RecordBatch, Voter, Voters
 from yakt.errors import RefusedError
 from yakt.ids import format_uuid
+from yakt.lab.dev.configs import dev_configs, format_config
 from yakt.metadata import records as r
 from yakt.metadata.codec import decode_versioned, encode
 from yakt.metadata.directories import MIGRATING
@@ -84,6 +86,55 @@ def test_records_have_the_versions_that_the_controllers_of_their_level_know(
     ]
     found = {type(record): version for record, version in map(decode_versioned, values)}
     assert (found[r.RegisterBrokerRecord], found[r.PartitionRecord]) == versions
+
+
+def log_of_level(directory: Path, level: int, *later: bytes) -> Path:
+    """The directory of a controller whose log has a level, then these records, and then a topic."""
+    values = [encode(r.FeatureLevelRecord("metadata.version", level)), *later, encode(r.TopicRecord("a", DISK))]
+    sealed = [wire.seal_control((LeaderChange(7, (7,), (7,)),), 1), *(wire.seal([value], 1) for value in values)]
+    (directory / "__cluster_metadata-0").mkdir(parents=True)
+    batches = (RecordBatch(offset, 1, 1, crc, body) for offset, (crc, body) in enumerate(sealed))
+    (directory / "__cluster_metadata-0" / f"{0:020}.log").write_bytes(b"".join(map(wire.encode, batches)))
+    return directory
+
+
+def test_the_log_of_a_newer_kafka_is_not_restored_up_to_its_first_unknown_record(
+    tmp_path: Path, capsys: pytest.CaptureFixture[str]
+) -> None:
+    _, directory = prepare(tmp_path, 7)
+    source = log_of_level(tmp_path / "unknown", 40, bytes([1, 99, 0, 0]))
+    assert cli.main(["snapshot", "restore", str(source), "--kafka", str(directory)]) == 1
+    assert "from offset 2 on" in capsys.readouterr().err
+    assert [path.name for path in directory.iterdir()] == ["meta.properties"]
+    assert cli.main(["snapshot", "verify", str(source)]) == 5
+    assert "NOT complete" in capsys.readouterr().out
+    assert cli.main(["snapshot", "restore", str(log_of_level(tmp_path / "known", 40)), "--kafka", str(directory)]) == 0
+    assert "warning: metadata.version is at level 40" in capsys.readouterr().err
+
+
+def test_the_next_steps_say_what_the_controllers_need_to_start(
+    tmp_path: Path, capsys: pytest.CaptureFixture[str]
+) -> None:
+    _, directory = prepare(tmp_path, 7)
+    assert cli.main(["snapshot", "restore", str(log_of_level(tmp_path / "log", 30)), "--kafka", str(directory)]) == 0
+    said = capsys.readouterr().out
+    assert "need Kafka 4.3 or later" in said
+    assert "controller.quorum.voters" in said
+
+
+def test_a_healthy_log_of_an_old_kafka_is_no_fault_but_a_node_is_warned_of_it(
+    tmp_path: Path, capsys: pytest.CaptureFixture[str]
+) -> None:
+    source, backup, config = log_of_level(tmp_path / "log", 14), tmp_path / "backup", tmp_path / "node.toml"
+    assert yakt_open(source, "snapshot", "save", backup).returncode == 0
+    for path in (source, backup):
+        assert cli.main(["snapshot", "verify", str(path)]) == 0
+        assert "but YAKt needs 19" in capsys.readouterr().err
+    config.write_text(format_config(dev_configs(tmp_path / "node", nodes=1, base_port=0)[0]))
+    assert cli.main(["snapshot", "restore", str(source), "--config", str(config)]) == 1
+    capsys.readouterr()
+    assert cli.main(["snapshot", "restore", str(backup), "--config", str(config)]) == 0
+    assert "but YAKt needs 19" in capsys.readouterr().err
 
 
 async def restoring(tmp_path: Path, address: str, *more: str) -> tuple[int, bool]:

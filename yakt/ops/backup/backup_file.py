@@ -44,7 +44,9 @@ class Backup:
     is_part: bool = False
     """Whether it lacks records that its cluster has written, or may lack them. `notes` say which."""
     is_saved: bool = False
-    """Whether `yakt snapshot save` has made it, so that the cluster has moved to YAKt already."""
+    """Whether `yakt snapshot save` has made it, so that the cluster may have moved to YAKt already."""
+    is_cut_short: bool = False
+    """Whether its log goes on with records of a level that this release does not know."""
 
     @property
     def is_directory(self) -> bool:
@@ -52,10 +54,19 @@ class Backup:
         return self.size is None
 
     @property
+    def unknown_levels(self) -> list[str]:
+        """Why this release may have misread it."""
+        return list(unsupported_features(feature_levels(self.image)))
+
+    @property
+    def obstacles(self) -> list[str]:
+        """Why its cluster cannot move from Kafka's controllers to YAKt. That is no fault of the files."""
+        return obstacles_in(self.image)
+
+    @property
     def problems(self) -> list[str]:
         """Why a node of this release could not use the metadata."""
-        obstacles = [] if self.is_saved else obstacles_in(self.image)
-        return [*unsupported_features(feature_levels(self.image)), *obstacles]
+        return [*self.unknown_levels, *([] if self.is_saved else self.obstacles)]
 
 
 def read_backup(path: Path) -> Backup:
@@ -98,9 +109,20 @@ def _of_directory(path: Path, state: StateOfFiles) -> Backup:
         raise LogFileError(f"{path}: its log has no metadata yet: take the directory of another broker or node")
     if state.store.unfinished is not None:
         notes.append(f"{state.store.unfinished.reason}, {NORMAL}: it was left out")
-    is_part = any(finding.harm == "incomplete" for finding in state.findings)
+    if is_cut_short := state.end_offset < state.store.end_offset:
+        notes.append(f"{path}: the records from offset {state.end_offset} on cannot be read by this release of YAKt")
+    is_part = is_cut_short or any(finding.harm == "incomplete" for finding in state.findings)
     end = OffsetAndEpoch(Epoch(image.epoch), state.end_offset)
-    return Backup(path, end, image, state.files.cluster_id, _voters_of(image), notes=tuple(notes), is_part=is_part)
+    return Backup(
+        path,
+        end,
+        image,
+        state.files.cluster_id,
+        _voters_of(image),
+        notes=tuple(notes),
+        is_part=is_part,
+        is_cut_short=is_cut_short,
+    )
 
 
 def _voters_of(image: MetadataImage) -> tuple[int, ...]:

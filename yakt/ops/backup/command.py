@@ -137,6 +137,8 @@ def _verify(path: Path, *, as_json: bool) -> int:
             print(f"  {name:13} {shown}")
     for note in backup.notes:
         complain(f"warning: {printable(note)}")
-    for problem in backup.problems:
+    for problem in backup.unknown_levels:
         complain(f"{path}: {problem}")
-    return TROUBLE if backup.problems or backup.is_part else DONE
+    for obstacle in backup.obstacles:
+        complain(f"{path}: no error, but it is for Kafka's own controllers only (restore --kafka): {obstacle}")
+    return TROUBLE if backup.unknown_levels or backup.is_part else DONE

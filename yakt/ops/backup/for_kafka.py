@@ -6,10 +6,13 @@ from collections.abc import Iterator
 from pathlib import Path
 
 from yakt.batch import KRaftVersion
+from yakt.client.output import complain
 from yakt.config.arguments import parsed_by
 from yakt.errors import CodecError, RefusedError, StorageError
 from yakt.ids import format_uuid
 from yakt.image.image import MetadataImage
+from yakt.logfiles.findings import doubts_about
+from yakt.metadata.features import METADATA_VERSION, RELEASES, kafka_release
 from yakt.net.address import parse_controllers
 from yakt.ops.backup.backup_file import Backup
 from yakt.ops.backup.owner import keeping_owner
@@ -85,6 +88,17 @@ def check_backup(backup: Backup, directory: Path, properties: MetaProperties) ->
         )
 
 
+def check_levels(backup: Backup) -> None:
+    """Raise RefusedError if records of a newer release of Kafka's would be lost, and warn if fields of them may be."""
+    if backup.is_cut_short:
+        raise _refusal(
+            f"{backup.path} has levels of features that this release of YAKt does not know, and its records from "
+            f"offset {backup.snapshot_id.offset} on would be lost. Use a newer release"
+        )
+    for finding in doubts_about(backup.image):
+        complain(f"warning: {finding.text}. Fields that it does not know are not restored.")
+
+
 def _refusal(why: str) -> RefusedError:
     return RefusedError("CONFLICT", f"nothing was changed: {why}")
 
@@ -125,5 +139,9 @@ def next_steps(backup: Backup, properties: MetaProperties) -> Iterator[str]:
     if backup.image.voters is not None:
         voters = ", ".join(map(str, backup.voters))
         yield f"- The voters are those of the backup, at the addresses that they had: {voters}. Most of them must run."
+    else:
+        yield "- The backup is of kraft.version 0: each controller needs controller.quorum.voters in its properties."
+    if (level := backup.image.metadata_version) in range(min(RELEASES), max(RELEASES) + 1):
+        yield f"- At {METADATA_VERSION} {level}, the controllers need Kafka {kafka_release(level)} or later."
     yield "- Start the controllers. Never start one with a metadata log from before the restore."
     yield "- Brokers set aside or delete the data of topics that the backup lacks: copy it first if you need it."

@@ -197,7 +197,9 @@ def _read(path: Path, *, is_for_kafka: bool) -> Backup:
     backup = read_backup(path)
     if backup.problems and not is_for_kafka:  # they say why YAKt could not lead
         raise LogFileError("\n".join(f"{path}: {problem}" for problem in backup.problems))
-    for note in backup.notes:
+    if is_for_kafka:
+        for_kafka.check_levels(backup)
+    for note in (*backup.notes, *(() if is_for_kafka else backup.obstacles)):
         complain(f"warning: {note}")
     return backup
 
