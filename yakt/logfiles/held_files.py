@@ -34,6 +34,7 @@ LISTINGS_MAX = 5
 SEARCHED_MAX = 500
 LINKS_MAX = 8
 BOOTSTRAP = "bootstrap.checkpoint"
+LEFT_BY_KAFKA = (".lock", "recovery-point-offset-checkpoint")
 WHAT_TO_NAME = f"name a directory that has {fmt.LOG_DIRECTORY}, that directory itself, a snapshot or a backup"
 _OFFSET_IN_NAME = re.compile(r"\d{20}")
 _ID_IN_NAME = re.compile(r"(\d{20})-\d{10}")
@@ -193,17 +194,20 @@ def _hold_listed(directory: Path, closing: ExitStack) -> HeldFiles:
         taken = {Path(file.path).name for _, file in (*held.segments, *held.snapshots)}
         held.traces += find_strays(directory, [name for name in names if name not in taken])
     held.formatted = [file for snapshot_id, file in held.snapshots if snapshot_id.offset == 0]
-    if not any(file.size for _, file in held.segments):
+    # Each of a server's log.dirs has this file. Where the server has run and left no log, that is elsewhere, or lost.
+    top = Path(os.path.abspath(directory)).parent if is_named else directory
+    is_used = not held.segments and any(os.path.lexists(top / name) for name in LEFT_BY_KAFKA)
+    if not is_used and not any(file.size for _, file in held.segments):
         with suppress(UnreadableError):
-            held.formatted.append(
-                _open((Path(os.path.abspath(directory)).parent if is_named else directory) / BOOTSTRAP, closing)
-            )
+            held.formatted.append(_open(top / BOOTSTRAP, closing))
     # The partitions of topics have such segments too, and nothing tells an empty one from that of a new controller.
     if not held.snapshots and not held.formatted and not any(is_named or file.size for _, file in held.segments):
         if is_named and (missing := what_is_missing(held.traces, (), 0)):
             raise UnreadableError(f"{directory}: {missing}, and there is no snapshot: copy the whole directory")
         below = _data_directory_below(directory)
         advice = WHAT_TO_NAME if below is None else f"name a directory that has one, such as {below}"
+        if is_used and below is None:
+            advice += ". Kafka keeps it in metadata.log.dir, or else in the first of its log.dirs"
         raise UnreadableError(f"{directory}: there is no metadata log here: {advice}")
     for _, file in held.snapshots:  # a directory may be one of backups
         held.backup = _backup_tag(file) or held.backup

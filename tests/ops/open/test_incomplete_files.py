@@ -149,6 +149,17 @@ async def test_a_formatted_directory_shows_what_was_written(kafka_logs: Path, re
         assert state.image.features.get("metadata.version") is not None, path
 
 
+@pytest.mark.parametrize("left", [".lock", "recovery-point-offset-checkpoint"])
+def test_another_log_directory_of_a_broker_does_not_pass_for_an_empty_cluster(rich: Path, left: str) -> None:
+    shutil.rmtree(rich / LOG)
+    (rich / left).touch()
+    with pytest.raises(UnreadableError, match=r"no metadata log here.*metadata\.log\.dir"):
+        opened(rich)
+    (rich / LOG).mkdir()
+    with pytest.raises(UnreadableError, match="no metadata log here"):
+        opened(rich)
+
+
 def test_the_cluster_id_is_found_beside_a_link(rich: Path, tmp_path: Path) -> None:
     expected = opened(rich).files.cluster_id
     (rich / LOG).symlink_to((rich / LOG).rename(tmp_path / "other disk"))
