@@ -68,6 +68,13 @@ def test_a_range_as_json(directory: Path, capsys: pytest.CaptureFixture[str]) ->
     assert all(row["_"] == "record" and row["fields"] for row in rows)
 
 
+def test_a_time_as_the_first_offset_is_not_answered_with_silence(
+    directory: Path, capsys: pytest.CaptureFixture[str]
+) -> None:
+    assert cli.main(["log", str(directory), "--from", "1795473065762"]) == 0
+    assert "--from takes an offset" in capsys.readouterr().err
+
+
 def test_single_files(directory: Path, capsys: pytest.CaptureFixture[str]) -> None:
     [stored] = (directory / fmt.LOG_DIRECTORY).glob("*.checkpoint")
     assert cli.main(["log", str(stored)]) == 0
