@@ -140,5 +140,5 @@ def _verify(path: Path, *, as_json: bool) -> int:
     for problem in backup.unknown_levels:
         complain(f"{path}: {problem}")
     for obstacle in backup.obstacles:
-        complain(f"{path}: no error, but it is for Kafka's own controllers only (restore --kafka): {obstacle}")
+        complain(f"{path}: no error, but its cluster cannot move to YAKt: {obstacle}")
     return TROUBLE if backup.unknown_levels or backup.is_part else DONE
