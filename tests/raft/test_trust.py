@@ -248,3 +248,12 @@ def test_a_late_node_of_a_restore_gave_way_to_one_that_had_stopped():
     )
     assert len(leaders) == 1
     assert stopped == {5}
+
+
+@pytest.mark.parametrize("reached", [1, 2, 3])
+def test_empty_nodes_founded_a_cluster_though_one_of_them_had_met_a_recovered_node(reached):
+    cluster = ScriptedCluster()
+    cluster.run("cluster 3 founding_wait=5\nstart\nrun 600ms\nobserver 4\nrun 600ms")
+    cluster.run("".join(f"crash {node}\n" for node in (1, 2, 3, 4)) + "recover 4")
+    cluster.run(f"restart 1 wiped\nrestart 2 wiped\nrestart 3 wiped\nrestart 4 alone\nmeet 4 {reached}\nrun 3s")
+    assert [node.core.log_end_offset for node in cluster.nodes.values()] == [0, 0, 0, 1000]

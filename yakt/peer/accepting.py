@@ -21,6 +21,7 @@ from yakt.peer.messages import (
     Refusal,
     Welcome,
 )
+from yakt.raft.trust.rules import votes_in_repair
 
 HANDSHAKES_MAX = 64
 """Accepted connections that have not finished their hello, in all."""
@@ -110,8 +111,10 @@ async def _greet(end: LocalEnd, stream: trio.abc.Stream, closing: AsyncExitStack
     if member.accepted is not None:
         member.accepted.close("the peer opened a new connection")
     member.accepted = connection
-    if not member.is_named and not any(other.dialled for other in end.members.values()):
-        # This node reaches nobody that it knows. Whoever dials it has its name from the log.
+    is_empty = me.standing is not None and me.standing.history_id is None
+    must_join = is_empty and votes_in_repair(hello.node_id, hello.standing)
+    if not member.is_named and (must_join or not any(other.dialled for other in end.members.values())):
+        # No node that this one knows can lead it to its cluster. Whoever dials it has its name from the log or a file.
         member.told_address = hello.peer
         end.members.dial_if_named(hello.node_id, member)
     member.reached_us.set()

@@ -292,6 +292,8 @@ class Quorum:
 
     def is_elected_by(self, nodes: Iterable[NodeId]) -> bool:
         """Whether the votes of `nodes` suffice for this node to lead."""
+        if not self.log.end_offset and self.trust.repaired_voters(self.linked):
+            return False
         votes = set(nodes).intersection(self.voters.ids)
         proven = votes if self.voters.is_in_log else votes - self.trust.unproven
         return len(votes) == len(self.voters.ids) or len(proven) >= self.votes_needed

@@ -100,6 +100,8 @@ class Statistics(LogProgress, frozen=True, kw_only=True):
     is_handing_over: bool
     """This node has resigned as leader, and some voter has not acknowledged that yet."""
     are_voters_in_log: bool = False
+    repaired_voters: tuple[NodeId, ...] = ()
+    """The connected voters of a restored or recovered cluster, beside which no new cluster begins."""
     verdicts: Verdicts = msgspec.field(default_factory=Verdicts)
 
 
@@ -131,6 +133,7 @@ def take(quorum: Quorum, now: Instant) -> Statistics:
         transfer_to=None if leader is None or leader.transfer is None else leader.transfer.to,
         is_handing_over=isinstance(role, Resigned) and not role.acknowledged.issuperset(quorum.voters.others),
         are_voters_in_log=quorum.voters.is_in_log,
+        repaired_voters=quorum.trust.repaired_voters(quorum.linked),
         unsafe_files=tuple(node for node in ids if is_unsafe_file(node, verdicts.files.get(node, ()), ids)),
         verdicts=verdicts,
     )

@@ -232,3 +232,43 @@ async def test_a_node_that_has_given_way_does_not_lead_when_it_boots_first(tmp_p
         (first.config.node.data / "yakt.given-way").unlink()
         await start_nodes(cluster, 1)
         await write(first, "kept")
+
+
+async def test_the_emptied_first_voters_do_not_found_a_cluster_beside_a_recovered_node_that_was_added_later(tmp_path):
+    async with three_nodes(tmp_path, start=()) as cluster:
+        first, second, third = cluster.nodes.values()
+        for node in (first, second, third):
+            name_voters(node, 1, 2)
+        await start_nodes(cluster, 1, 2, 3)
+        await ok(first, "QUORUM ADD id=3 timeout=60000")
+        await write(third, "saved")
+        await stop_all(cluster)
+        assert "--update FILE --voters 3@" in await recover(third)
+        for node in (first, second):
+            shutil.rmtree(node.config.node.data)
+        await start_nodes(cluster, 3)
+        await write(third, "recovered")
+        await start_nodes(cluster, 1, 2)
+        for node in (first, second):
+            assert await has(node, "saved")
+            await ok(third, f"QUORUM ADD id={node.id} timeout=60000")
+
+
+async def test_empty_nodes_say_which_stopped_repair_keeps_them_from_founding_a_cluster(tmp_path):
+    async with three_nodes(tmp_path) as cluster:
+        await saved(cluster, tmp_path)
+        first, second, third = cluster.nodes.values()
+        await recover(third)
+        await start_nodes(cluster, 1, 2)
+        await write(first, "before")
+        await start_nodes(cluster, 3)
+        await stopped_serving(third)
+        for node in (first, second):
+            await cluster.kill(node.id)
+            shutil.rmtree(node.config.node.data)
+            name_voters(node, 1, 2)
+        for node in (first, second):
+            await start_nodes(cluster, node.id)
+            await health(node, ready=False, reason="begins no new cluster beside node 3")
+        await cluster.kill(3)
+        await write(first, "anew")

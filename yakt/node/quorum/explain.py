@@ -100,6 +100,8 @@ class Explainer:
             return Reason(ReasonCode.OTHER_LINEAGE, text)
         if (lost_disks := self._lost_disks(statistics, lost)) is not None:
             return Reason(lost_disks.code, f"no leader: {lost_disks.text}")
+        if (beside := _beside_repair(statistics)) is not None:
+            return Reason(ReasonCode.NEW_CLUSTER_WAITS, f"no leader: {beside}")
         if len(voters) - len(lost) >= needed:
             text = f"no leader is known; {needed} of {len(voters)} voters can elect one, and so many are connected"
             return Reason(ReasonCode.ELECTION_PENDING, text)
@@ -269,6 +271,8 @@ class Explainer:
             yield f"{needed} of {count} voters must elect a leader: see to the certificates first."
         elif (lost_disks := self._lost_disks(statistics, lost)) is not None:
             yield _sentence(lost_disks.text)
+        elif (beside := _beside_repair(statistics)) is not None:
+            yield _sentence(beside)
         elif left < needed and statistics.needs_all_votes:
             yield _sentence(explain.new_cluster_waits(" and ".join(f"node {node}" for node in lost)))
         elif left < needed:
@@ -302,6 +306,17 @@ def disk_troubles(driver: Driver, store: OwnStore, disk_bytes: tuple[int, int] |
         )
         found.append(Reason(ReasonCode.DISK_NEARLY_FULL, text))
     return found
+
+
+def _beside_repair(statistics: Statistics) -> str | None:
+    """Why a node without a log founds no cluster, if a node that is none of its voters is the reason."""
+    others = set(statistics.repaired_voters) - {voter.id for voter in statistics.voters}
+    if statistics.log_end_offset or not others:
+        return None
+    return (
+        f"this node has no log, and begins no new cluster beside node {min(others)}, which has a restored or recovered "
+        "one: its HEALTH says why that has no leader. To begin an empty cluster instead, stop it"
+    )
 
 
 def _capitalized(text: str) -> str:

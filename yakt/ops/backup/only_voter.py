@@ -57,6 +57,14 @@ def name_of_lineage(now_ms: int, chance: bytes) -> Uuid:
     return Uuid((RESTORED_ALONE.ljust(ALONE_SOURCE_SIZE, b"-") + now_ms.to_bytes(6, "big") + chance)[:16])
 
 
+def name_in_other_files(node: NodeId, address: str = "HOST:PORT") -> str:
+    """Empty nodes that have not heard of the only voter found a cluster if all that their files name are there."""
+    return (
+        f"If `voters` in their files lacks node {node}, add it first, or they may begin an empty cluster: "
+        f"yakt example-config --update FILE --voters {node}@{address}"
+    )
+
+
 def _describe(image: MetadataImage, me: ReplicaKey) -> Voter:
     """The node as the log describes it. It adds what is missing when it leads."""
     known = () if image.voters is None else image.voters.voters

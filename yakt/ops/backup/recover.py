@@ -25,7 +25,7 @@ from yakt.logfiles.files import LogFileError, UnreadableError
 from yakt.logfiles.held_files import hold_files
 from yakt.logfiles.state import load_image
 from yakt.ops.backup.arguments import add_shared_arguments
-from yakt.ops.backup.only_voter import Survivor, name_of_lineage, recovered_state
+from yakt.ops.backup.only_voter import Survivor, name_in_other_files, name_of_lineage, recovered_state
 from yakt.ops.backup.owner import keeping_owner
 from yakt.ops.backup.restore import snapshot_parts
 from yakt.ops.backup.restored_state import RestoredState
@@ -100,6 +100,7 @@ def run(arguments: argparse.Namespace) -> int:
     print(f"To read the records before them: yakt log {directory / OLD_LOG}")
     print(f"Node {node_id} is the only voter now. Start it: yakt serve CONFIGURATION")
     print("Start other nodes with empty directories, and make each a voter: yakt quorum add id=ID")
+    print(name_in_other_files(node_id))
     return DONE
 
 

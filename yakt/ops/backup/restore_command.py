@@ -25,7 +25,7 @@ from yakt.ops.backup import for_kafka
 from yakt.ops.backup.arguments import add_shared_arguments
 from yakt.ops.backup.backup_file import Backup, describe, read_backup
 from yakt.ops.backup.newer import Merged, merge
-from yakt.ops.backup.only_voter import name_of_lineage, recovered_state
+from yakt.ops.backup.only_voter import name_in_other_files, name_of_lineage, recovered_state
 from yakt.ops.backup.owner import keeping_owner
 from yakt.ops.backup.restore import check_empty, restore
 from yakt.ops.backup.restored_state import RestoredState, restore_state
@@ -313,6 +313,7 @@ def _next_steps(config: Config, config_path: Path, *, is_alone: bool) -> Iterato
     if is_alone:
         yield f"- Start this node: yakt serve {config_path}"
         yield "- Restore no other node. Start each with an empty directory, and let it vote: yakt quorum add id=ID"
+        yield f"  {name_in_other_files(config.node.id, str(config.peer.advertised))}"
     else:
         yield from _steps_on_all_nodes(config, config_path)
     yield "- Never start a data directory from before the restore again."

@@ -130,6 +130,12 @@ def is_repair(history_id: Uuid | None) -> bool:
     return history_id is not None and history_id.startswith((RESTORED, RESTORED_ALONE))
 
 
+def votes_in_repair(node: NodeId, said: Standing | None) -> bool:
+    """Whether `node` is a voter of a restored or recovered cluster. Nodes without a log must join that one, even if
+    their files do not name it: if they founded their own, with more voters, the repair would give way to it."""
+    return said is not None and is_repair(said.history_id) and node in said.voters
+
+
 def gives_way(mine: Standing, other: Standing) -> bool:
     """Whether a restore or a recovery has left two lineages that could both serve, and `mine` is the one that must not.
 

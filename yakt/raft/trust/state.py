@@ -306,6 +306,10 @@ class Trust:
             self._enter_history(effects, _name_by(self.me) if can_name else ZERO_UUID, self.voters.ids)
         self._store_unproven(effects)
 
+    def repaired_voters(self, linked: Collection[NodeId]) -> tuple[NodeId, ...]:
+        """Those of `linked` beside which no cluster must be founded."""
+        return tuple(sorted(node for node in linked if rules.votes_in_repair(node, self._said_by(node))))
+
     def must_meet_again(self, leader_id: NodeId) -> bool:
         """Whether this node has no log, and the last hello of its leader was too early to name a lineage."""
         said = self._said_by(leader_id)
