@@ -267,3 +267,21 @@ def test_it_asks_at_a_terminal(answer: str, status: int, directory: Path) -> Non
     terminal.expect(pexpect.EOF)
     terminal.close()
     assert terminal.exitstatus == status
+
+
+def test_an_only_voter_that_had_given_way_was_told_that_there_is_nothing_to_do(
+    directory: Path, capsys: pytest.CaptureFixture[str]
+) -> None:
+    found = []
+    for _ in range(2):
+        capsys.readouterr()
+        assert cli.main(["recover", str(directory), "--only-voter", "--yes"]) == 0
+        store = open_store(directory, "demo", ME.id, lambda: ME.directory_id, voters=OLD_VOTERS)
+        found.append(store.recovered)
+        store.save_given_way(store.recovered.history_id)
+        store.close()
+    said = capsys.readouterr()
+    assert "Node 1 has given way" in said.out
+    assert "could not check whether node 2" in said.err
+    assert found[1].given_way_by == found[0].history_id != found[1].history_id
+    assert found[0].start_offset < found[1].start_offset

@@ -28,11 +28,13 @@ class Survivor:
     """Everything below was committed, as far as this directory shows. The high watermark may have been higher."""
     timestamp_ms: int
     """When the last record was written."""
+    has_given_way: bool
+    """Its lineage has met one that goes on in its place, so it would not lead."""
 
     @property
     def is_only_voter(self) -> bool:
         """Whether there is nothing to do."""
-        return self.is_voter and self.voters == (self.me.id,)
+        return self.is_voter and self.voters == (self.me.id,) and not self.has_given_way
 
 
 def recovered_state(

@@ -109,6 +109,8 @@ def _check_lost(
 ) -> None:
     """Raise RefusedError if another voter runs with its data, or may do so."""
     addresses = {voter: opened.store.recovered.voters.get(voter, "") for voter in survivor.voters}
+    if survivor.has_given_way:  # The other side is not among the voters of its log.
+        addresses |= opened.store.recovered.voters
     disks = dict(opened.store.recovered.directories)
     for voter in () if image.voters is None else image.voters.voters:
         addresses[voter.id], disks[voter.id] = voter.peer_address or addresses[voter.id], voter.directory_id
@@ -230,6 +232,7 @@ def _describe(store: Store, image: MetadataImage, node_id: NodeId) -> Survivor:
         end=OffsetAndEpoch(Epoch(image.epoch), store.end_offset),
         committed_end_offset=Offset(max(image.hash_agreed_offset, store.recovered.committed_offset)),
         timestamp_ms=image.timestamp_ms,
+        has_given_way=store.recovered.given_way_by == store.recovered.history_id,
     )
 
 
@@ -247,6 +250,8 @@ def _report(directory: Path, survivor: Survivor) -> list[str]:
         return [*lines, f"Node {me} is the only voter already: there is nothing to do."]
     others = ", ".join(str(voter) for voter in survivor.voters if voter != me)
     lines.append("")
+    if survivor.has_given_way:
+        lines.append(f"- Node {me} has given way to another lineage. What that has acknowledged is not in this log.")
     if not survivor.is_voter:
         lines.append(f"- This disk of node {me} was never that of a voter: its log may end long before theirs.")
     lines.append(f"- What the lost voters acknowledged from offset {end} on is lost.")
