@@ -418,3 +418,9 @@ def test_a_damaged_log_in_the_file_system_is_refused(tmp_path: Path) -> None:
     spoil(directory, flip(-1))
     with pytest.raises(StorageError, match=f"{directory.root}/{SEGMENT_0}: byte .*the log was durable up to offset 7"):
         directory.open()
+
+
+def test_the_first_node_of_a_grown_cluster_was_told_to_restore_a_backup(directory: SimulatedDirectory) -> None:
+    directory.remove(fmt.QUORUM_STATE)
+    with pytest.raises(StorageError, match=r"If this is still the only voter.* --only-voter\. If others were added"):
+        open_store(directory.files, CLUSTER, NODE, lambda: DIRECTORY_ID, voters=(NODE,))
