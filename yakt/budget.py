@@ -163,7 +163,8 @@ class _Line:
         self._rests_until = self._late_at = -math.inf
 
     def has_time(self) -> bool:
-        budget, now = self._budget, trio.current_time()
+        budget = self._budget
+        now = budget.now()
         if budget.working is not None:
             budget.working.end_piece(now)
         self.asked_at = now
@@ -211,6 +212,8 @@ class _Budget(trio.abc.Instrument):
     """Counts the passes of one event loop, wakes tasks for each, and sees when they wait again."""
 
     def __init__(self) -> None:
+        self.now = trio.lowlevel.current_clock().current_time
+        """`trio.current_time` looks for the clock at each call."""
         self.passes = 0
         self.lines = {work: _Line(work, self) for work in KINDS}
         self.working: _Line | None = None
@@ -219,7 +222,7 @@ class _Budget(trio.abc.Instrument):
 
     def after_task_step(self, task: Task) -> None:
         if self.working is not None:
-            self.working.end_piece(trio.current_time())
+            self.working.end_piece(self.now())
 
     def before_io_wait(self, timeout: float) -> None:
         self.passes += 1

@@ -6,6 +6,7 @@ from typing import Any
 
 import attrs
 import trio
+from msgspec.structs import replace
 
 from yakt.errors import NotLeaderError, RefusedError
 from yakt.ids import NodeId, Offset
@@ -77,6 +78,7 @@ class Dispatcher:
         self.login = SaslLogin(service, address) if settings.has_sasl else None
         self.has_given_up: Callable[[], bool] | None = None
         """Whether the client has hung up, if the connection can tell."""
+        self._last_caller = Caller("", address)
         self._observer: Observer | None = None
         self._last_high_watermark: Offset | None = None
         self._last_fetch: tuple[Header, FetchRequest] | None = None
@@ -116,7 +118,10 @@ class Dispatcher:
     def _caller(self, header: Header) -> Caller:
         """Who the client is at this moment."""
         login = b"" if self.login is None else self.login.credentials
-        return Caller(header.client_id or "", self._address, self.principal, bool(self.principal), login=login)
+        client_id, principal, last = header.client_id or "", self.principal, self._last_caller
+        if (client_id, principal, login) != (last.client_id, last.principal, last.login):
+            self._last_caller = Caller(client_id, self._address, principal, bool(principal), login=login)
+        return self._last_caller
 
     def _viewer(self, caller: Caller) -> Viewer:
         authorizer = self._settings.authorizer
@@ -181,9 +186,7 @@ class Dispatcher:
     def _refuse(self, header: Header, body: Any, caller: Caller, denied: RefusedError) -> Any:
         """The response to a request that the caller may not send."""
         handler = HANDLERS.get(header.api.key)
-        response = (
-            None if handler is None else handler(body, attrs.evolve(self._context(header, caller), viewer=NOBODY))
-        )
+        response = None if handler is None else handler(body, replace(self._context(header, caller), viewer=NOBODY))
         if header.api is apis.DESCRIBE_CONFIGS:  # it has only errors for each resource
             return response
         return error_response(header.api, response if isinstance(response, Plan) else None, denied)

@@ -9,7 +9,6 @@ from collections.abc import Callable, Iterator, Mapping, Sequence
 from itertools import repeat
 from typing import Any, ParamSpec, TypeAlias, TypeVar
 
-import attrs
 import msgspec
 
 from yakt.errors import RefusedError
@@ -40,8 +39,7 @@ def batch(commands: tuple[Command, ...]) -> Command:
     return Batch(commands)
 
 
-@attrs.frozen
-class Plan:
+class Plan(msgspec.Struct, frozen=True):
     """What a request asks of the controller. `respond` gets one result for each of `items`, in their order.
 
     Without `combine`, each item is a command and an operation of its own. With it, `combine` makes a single command,
@@ -91,7 +89,7 @@ class Plan:
 
 def _throttle_ms(result: Result) -> int:
     told = result.details if isinstance(result, RefusedError) else result.pairs
-    return int(str(told.get("throttle_ms", 0)))
+    return int(str(told["throttle_ms"])) if "throttle_ms" in told else 0
 
 
 def attempt(make: Callable[P, T], *args: P.args, **kwargs: P.kwargs) -> T | RefusedError:

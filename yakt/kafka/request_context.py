@@ -1,9 +1,11 @@
 """What a handler knows besides the request itself: who sent it, and the state of this node."""
 
 from collections.abc import Callable
+from functools import cached_property
 from typing import TypeAlias
 
 import attrs
+import msgspec
 
 from yakt.ids import NodeId
 from yakt.image.access import UNRESTRICTED, Viewer
@@ -35,17 +37,16 @@ class Caller:
     login: bytes = b""
     """See `Origin.login`."""
 
-    @property
+    @cached_property
     def origin(self) -> Origin:
-        """What is stored with the records that the request writes."""
+        """What is stored with the records that the request writes. The leader encodes each such object once."""
         client = self.client_id[:CLIENT_ID_SIZE_MAX]
         if self.is_proven:
             return Origin(client=client, address=self.address, principal=self.principal, login=self.login)
         return Origin(client=client, address=self.address, by=self.principal)
 
 
-@attrs.frozen(kw_only=True)
-class RequestContext:
+class RequestContext(msgspec.Struct, frozen=True, kw_only=True):
     """The state that a request of `version` is answered from. Do not keep it over an `await`: it pins the image."""
 
     version: int

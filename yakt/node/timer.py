@@ -1,12 +1,15 @@
 """Calls `Driver.on_time` when the driver's deadline has passed, and tells the driver how much time a turn has."""
 
-import math
 from functools import partial
 
 import trio
 
 from yakt import budget
 from yakt.node.replica.driver import Driver
+
+POSTPONE_S = 0.02
+"""A deadline that has moved by more is followed. After each commit there is one for the high watermark, which the next
+write makes needless, and to wake up for nothing costs a twentieth of that write."""
 
 
 class Timer:
@@ -15,21 +18,22 @@ class Timer:
     def __init__(self, driver: Driver) -> None:
         self._driver = driver
         self._scope = trio.CancelScope()
+        self._wakes_at = self._scope.deadline
         driver.has_time_for_own_work = partial(budget.has_time, budget.OWN_WORK)
         driver.has_time_for_commands = partial(budget.has_time, budget.COMMANDS)
 
     def adjust(self) -> None:
-        """Called after each turn: wake up earlier if the deadline is earlier. If it is later, `run` notices when it
-        wakes up too early."""
+        """Called after each turn: wake up earlier if the deadline is earlier. If it is only a little later, `run`
+        notices when it wakes up too early."""
         deadline = self._driver.deadline
-        if deadline < self._scope.deadline:
-            self._scope.deadline = deadline
+        if not self._wakes_at <= deadline <= self._wakes_at + POSTPONE_S:
+            self._scope.deadline = self._wakes_at = deadline
 
     async def run(self) -> None:
         """Call `Driver.on_time` whenever it is due, until cancelled."""
         while True:
-            self._scope = trio.CancelScope(deadline=max(self._driver.deadline, -math.inf))
-            with self._scope:
+            self._wakes_at = self._driver.deadline
+            with trio.CancelScope(deadline=self._wakes_at) as self._scope:
                 await trio.sleep_forever()
             if self._driver.deadline <= trio.current_time():
                 self._driver.on_time()
