@@ -51,7 +51,7 @@ class Submissions:
         self.access = access
         self.start_slow = start_slow
         self._present = view.present
-        self._turn_reads: _TurnReads | None = None
+        self._turn_reads: tuple[_TurnReads, ReadGroup] | None = None
         """The last group of reads that submissions of one turn have in common."""
 
     def admit(self, request: Request) -> RefusedError | None:
@@ -106,13 +106,15 @@ class Submissions:
         options = first.options
         if options.read != "fresh" or options.min_offset is not None or needs_task(first, self.oldest_in_memory):
             return False
-        reads = self._turn_reads
-        if reads is not None and reads.options == options and reads.is_open:
-            reads.submissions.append(submission)
-            return True
-        self._turn_reads = reads = _TurnReads(self, options, [submission])
-        reads.group = ReadGroup(submission.requests, self.deadline_of(options), reads.serve, reads.refuse)
-        self.view.submit_reads(reads.group, options)
+        if self._turn_reads is not None:
+            reads, group = self._turn_reads
+            if reads.options == options and group.state is RequestGroupState.QUEUED and self.view.may_join(group):
+                reads.submissions.append(submission)  # The confirmation was not asked for yet.
+                return True
+        reads = _TurnReads(self, options, [submission])
+        group = ReadGroup(submission.requests, self.deadline_of(options), reads.serve, reads.refuse)
+        self._turn_reads = reads, group
+        self.view.submit_reads(group, options)
         return True
 
     # --- from other nodes ------------------------------------------------------------------------------------------
@@ -211,19 +213,13 @@ def _deliver(submission: Submission, results: Sequence[Result]) -> None:
 class _TurnReads:
     """Submissions that came in one turn, have only reads, and wait for the same confirmation.
 
-    There are no more of them than clients, as each has one submission at a time.
+    There are no more of them than clients, as each has one submission at a time. It does not know its `ReadGroup`:
+    a busy node seldom collects reference cycles.
     """
 
     owner: Submissions
     options: Options
     submissions: list[Submission]
-    group: ReadGroup = attrs.field(init=False)
-
-    @property
-    def is_open(self) -> bool:
-        """Whether further reads may still join: the confirmation was not asked for yet."""
-        group = self.group
-        return group.state is RequestGroupState.QUEUED and self.owner.view.may_join(group)
 
     def serve(self, group: ReadGroup) -> None:
         """Answer all from the image as it is now."""
