@@ -35,8 +35,13 @@ async def client(nursery, autojump_clock):
 
 def contents(image):
     table = image.partition_table
+
+    def keys_on(broker_id, as_leader):
+        found = table.numbers_on(broker_id, as_leader=as_leader)
+        return {(topic_id, number) for topic_id, numbers in found.items() for number in numbers}
+
     by_broker = [
-        (table.count_of(one), list(table.of_broker_by_name(one)), set(table.of_broker(one))) for one in range(5)
+        (table.count_of(one), keys_on(one, False), keys_on(one, True), set(table.of_broker(one))) for one in range(5)
     ]
     counts = [getattr(table.counts, name) for name in table.counts.__slots__]
     return image.hash, len(table), dict(table.items), counts, by_broker, [set(table.having(one)) for one in CONDITIONS]

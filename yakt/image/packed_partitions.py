@@ -5,7 +5,8 @@ once, and a partition is four numbers in an array of its topic. A row is made wh
 """
 
 from array import array
-from collections.abc import Callable, Iterable, Iterator, MutableMapping
+from collections.abc import Callable, Iterable, Iterator, Mapping, MutableMapping
+from itertools import compress, count
 from typing import Any, cast
 
 from yakt.ids import Uuid
@@ -129,10 +130,18 @@ class PackedPartitions(PartitionTable):
     def count_of(self, broker_id: int) -> int:
         return self._held[broker_id]
 
-    def of_broker_by_name(self, broker_id: int) -> Iterable[PartitionRow]:
+    def numbers_on(self, broker_id: int, *, as_leader: bool = False) -> Mapping[Uuid, Iterable[int]]:
         rows = self._rows
-        ids = sorted(rows.topics, key=lambda topic_id: rows.name_of(topic_id) or "") if self._held[broker_id] else ()
-        return map(rows.__getitem__, rows.keys_with(ids, lambda shape: broker_id in shape[0]))
+        shapes = {
+            number
+            for number, (replicas, _, _, _, leader, *_) in rows.shapes.items()
+            if (broker_id == leader if as_leader else broker_id in replicas)
+        }
+
+        def numbers_in(topic_id: Uuid) -> Iterator[int]:
+            yield from compress(count(), map(shapes.__contains__, rows.topics[topic_id][::_WIDTH]))
+
+        return {topic_id: numbers_in(topic_id) for topic_id in rows.topics} if shapes else {}
 
     def keys_having(self, condition: int) -> dict[PartitionKey, None]:
         if condition == HAS_ELR:

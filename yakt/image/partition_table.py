@@ -9,10 +9,11 @@ were added. Decisions do not depend on it.
 
 from abc import abstractmethod
 from collections import defaultdict
-from collections.abc import Callable, Collection, Iterable, Iterator
+from collections.abc import Callable, Collection, Iterable, Iterator, Mapping
 from itertools import chain
 from typing import Any
 
+from yakt.ids import Uuid
 from yakt.image.partition_counts import PartitionCounts
 from yakt.image.row_records import hash_partition
 from yakt.image.tables import Change, Journal, Overlay, PinnedRows, Rows, Table
@@ -34,6 +35,8 @@ SWEPT_MAX = 4000
 """Keys that are looked at in one piece, which takes some milliseconds. A node sweeps the rest in the background."""
 NEGLECTED = 8
 """A list that is so many times too long shows that nobody does that. Then each change sweeps its whole share."""
+LOOKUP_COST = 8
+"""To look a row up takes about as long as to go through so many in the order of the table."""
 
 
 def conditions_of(row: PartitionRow) -> int:
@@ -174,9 +177,17 @@ class PartitionTable(Table[PartitionKey, PartitionRow], Partitions):
         """The length of `of_broker`, without making the list."""
         return len(self._by_broker.get(broker_id, ())) - self._stale.get(broker_id, 0)
 
-    def of_broker_by_name(self, broker_id: int) -> Iterable[PartitionRow]:
-        """`of_broker`, by topic and number."""
-        return sorted(self.of_broker(broker_id), key=lambda row: (row.topic, row.partition))
+    def numbers_on(self, broker_id: int, *, as_leader: bool = False) -> Mapping[Uuid, Iterable[int]]:
+        """The numbers of a broker's partitions, or of those that it leads, by topic. Read them only once."""
+        is_small = self.count_of(broker_id) < len(self) // LOOKUP_COST
+        rows = self.of_broker(broker_id) if is_small else self.items.values()
+        if as_leader:
+            rows = [row for row in rows if row.leader == broker_id]
+        numbers: defaultdict[Uuid, list[int]] = defaultdict(list)
+        for row in rows:
+            if as_leader or broker_id in row.replicas:
+                numbers[row.topic_id].append(row.partition)
+        return numbers
 
     def keys_having(self, condition: int) -> dict[PartitionKey, None]:
         """The index itself: do not change it, or keep it while the table changes."""

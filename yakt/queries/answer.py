@@ -2,12 +2,10 @@
 
 import fnmatch
 import re
-from bisect import bisect_right
-from collections.abc import Callable, Collection, Iterable, Iterator, Mapping
+from collections.abc import Callable, Mapping
 from functools import partial
 from typing import Any
 
-from yakt.ids import Uuid
 from yakt.image import describe
 from yakt.image.access import UNRESTRICTED, Viewer
 from yakt.image.image import MetadataImage
@@ -17,12 +15,12 @@ from yakt.metadata import queries as q
 from yakt.metadata.answers import Answer, Pairs, Row
 from yakt.metadata.features import KRAFT_VERSION, SUPPORTED
 from yakt.metadata.queries import Query
-from yakt.metadata.records import NO_LEADER
-from yakt.metadata.rows import BROKER_CONFIG, TOPIC_CONFIG, BrokerRow, PartitionRow, TopicRow
+from yakt.metadata.rows import BROKER_CONFIG, TOPIC_CONFIG, BrokerRow, TopicRow
 from yakt.queries import changes, lookups, security
 from yakt.queries.min_isr import Minimums, count_below_min_isr
 from yakt.queries.newer_features import newer_levels
-from yakt.queries.pages import keys_after, number_key, one_row, page, partition_key, with_offset
+from yakt.queries.pages import keys_after, number_key, one_row, page, with_offset
+from yakt.queries.partition_list import list_partitions, names_of
 
 
 def answer(image: MetadataImage, query: Query, viewer: Viewer = UNRESTRICTED, min_isr: int = 1) -> Answer:
@@ -118,92 +116,11 @@ def _topics(image: MetadataImage, query: q.ListTopics, viewer: Viewer, min_isr: 
         rows = [row] if (row := image.topics.get(query.match)) is not None else []
         rows = [row for row in rows if (query.after is None or row.name > query.after) and is_wanted(row)]
         return page(image, "topic", rows, query.limit, describe_topic, lambda row: row.name, full=query.full)
-    known = _topics_of(image, {*counts.leaderless, *counts.under_replicated}) if query.problems else None
+    known = names_of(image, {*counts.leaderless, *counts.under_replicated}) if query.problems else None
     keys = image.topics.sorted_keys() if known is None else known
     names = (name for name in keys_after(keys, query.after) if matches(name))
     found = (row for row in map(image.topics.get, names) if row is not None and is_wanted(row))
     return page(image, "topic", found, query.limit, describe_topic, lambda row: row.name, full=query.full)
-
-
-def _topics_of(image: MetadataImage, ids: Collection[Uuid]) -> list[str] | None:
-    """The names of these topics, sorted; None if there are so many that going through all topics is less work."""
-    if len(ids) > len(image.topics) // 4:
-        return None
-    return sorted(name for name in map(image.topic_names.get, ids) if name is not None)
-
-
-def _partitions(image: MetadataImage, query: q.ListPartitions, viewer: Viewer, min_isr: int) -> Answer:
-    if query.topic is not None:
-        find_topic(image, query.topic)
-    after = partition_key(query.after)
-    minimums = Minimums(image, query.min_isr or min_isr) if query.below_min_isr else None
-
-    def is_wanted(row: PartitionRow) -> bool:
-        return (
-            not row.is_deleted
-            and (query.broker is None or query.broker in row.replicas)
-            and (query.leader is None or query.leader == row.leader)
-            and (not query.leaderless or row.leader == NO_LEADER)
-            and (not query.under_replicated or len(row.isr) < len(row.replicas))
-            and (minimums is None or len(row.isr) < minimums.of(row))
-            and viewer.sees_topic(row.topic)
-        )
-
-    wanted = filter(is_wanted, _partitions_after(image, query, after, minimums))
-    return page(
-        image,
-        "partition",
-        wanted,
-        query.limit,
-        describe.partition,
-        lambda row: row.name,
-        full=query.full,
-    )
-
-
-def _partitions_after(
-    image: MetadataImage, query: q.ListPartitions, after: tuple[str, int] | None, minimums: Minimums | None
-) -> Iterator[PartitionRow]:
-    """The partitions after a key, by topic and number.
-
-    For one broker, or for partitions with a problem, only those are looked at.
-    """
-    broker_id = query.leader if query.broker is None else query.broker
-    if broker_id is not None and query.topic is None:
-        rows = image.partition_table.of_broker_by_name(broker_id)
-        yield from (row for row in rows if after is None or (row.topic, row.partition) > after)
-        return
-    counts = image.partition_table.counts
-    with_problems = (
-        counts.leaderless if query.leaderless else counts.under_replicated if query.under_replicated else None
-    )
-    if minimums is not None:
-        with_problems = minimums.topics_below(counts.under_replicated)
-    names: list[str] | None = None
-    if query.topic is not None:
-        names = [query.topic]
-    elif with_problems is not None:
-        names = _topics_of(image, with_problems)
-    if names is None:
-        names = image.topics.sorted_keys()
-    start = 0
-    if after is not None and query.topic is None:
-        start = max(0, bisect_right(names, after[0]) - 1)
-    for position in range(start, len(names)):
-        topic = image.topics.get(names[position])
-        assert topic is not None
-        first = 0
-        if after is not None:
-            if topic.name < after[0]:
-                continue
-            first = after[1] + 1 if topic.name == after[0] else 0
-        numbers: Iterable[int] = range(first, topic.partitions)
-        if with_problems is not None:
-            numbers = sorted(number for number in with_problems.get(topic.id, ()) if number >= first)
-        for number in numbers:
-            row = image.partitions.get((topic.id, number))
-            if row is not None:
-                yield row
 
 
 def _brokers(image: MetadataImage, query: q.ListBrokers) -> Answer:
@@ -301,7 +218,7 @@ _FILTERED: Mapping[type, Callable[[MetadataImage, Any, Viewer], Answer]] = {
 _WITH_MIN_ISR: Mapping[type, Callable[[MetadataImage, Any, Viewer, int], Answer]] = {
     q.ShowSummary: _summary,
     q.ListTopics: _topics,
-    q.ListPartitions: _partitions,
+    q.ListPartitions: list_partitions,
 }
 """Queries that also need the value that the brokers' files have for min.insync.replicas."""
 assert {*_ANSWERS, *_FILTERED, *_WITH_MIN_ISR} == {*Query.__args__}
