@@ -62,7 +62,7 @@ class BackgroundWork:
         self._token_expiry = TokenExpiry(image.clock_ms, context.now)
         self._periodic_at = self._next_periodic()
         """When an election or the next look at the tokens is due."""
-        if image.partitions.having(LEADERLESS):
+        if image.partitions.keys_having(LEADERLESS):
             context.jobs.add(JobKind.LEAD_ALL)
 
     @property
@@ -147,7 +147,7 @@ class BackgroundWork:
                 return self._lead(state, job, lambda row: broker.id in row.replicas)
             case JobKind.LEAD_ALL:
                 if job.keys is None:
-                    job.keys = [row.key for row in state.partitions.having(LEADERLESS)][::-1]
+                    job.keys = [*reversed(state.partitions.keys_having(LEADERLESS))]
                 return self._lead(state, job, lambda _row: True)
         self._context.jobs.drop_first()
         return JOB_COST, None

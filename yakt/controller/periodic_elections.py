@@ -46,7 +46,7 @@ class PeriodicElection:
         if now >= self._next_round_at:
             self._next_round_at = Instant(now + self._interval_s)
             if not self._keys:
-                self._keys = [row.key for row in state.partitions.having(self._condition)][::-1]
+                self._keys = [*reversed(state.partitions.keys_having(self._condition))]
         elif now < self._next_slice_at:
             return []
         changes: list[PartitionChangeRecord] = []

@@ -65,8 +65,13 @@ class Partitions(Rows[PartitionKey, PartitionRow]):
         return [row for row in rows if row is not None and broker_id in row.replicas]
 
     @abstractmethod
-    def having(self, condition: int) -> Iterable[PartitionRow]:
+    def keys_having(self, condition: int) -> dict[PartitionKey, None]:
+        """The keys of all partitions in `having`, and possibly others. Do not change it, or keep it."""
+
+    def having(self, condition: int) -> list[PartitionRow]:
         """A new list of the partitions that meet the condition."""
+        rows = map(self.get, self.keys_having(condition))
+        return [row for row in rows if row is not None and conditions_of(row) & condition]
 
 
 class PartitionTable(Table[PartitionKey, PartitionRow], Partitions):
@@ -190,7 +195,6 @@ class PartitionTable(Table[PartitionKey, PartitionRow], Partitions):
         return numbers
 
     def keys_having(self, condition: int) -> dict[PartitionKey, None]:
-        """The index itself: do not change it, or keep it while the table changes."""
         return self._by_condition[condition]
 
     def having(self, condition: int) -> list[PartitionRow]:
@@ -202,13 +206,9 @@ def _keys_of(base: PartitionTable, differing: Collection[PartitionKey], broker_i
     return dict.fromkeys(chain(keys, differing)) if differing else keys
 
 
-def _having(
-    base: PartitionTable, get: Callable[[PartitionKey], PartitionRow | None], differing: Iterable[PartitionKey],
-    condition: int,
-) -> list[PartitionRow]:  # fmt: skip
-    keys = dict(base.keys_having(condition))
-    keys.update(dict.fromkeys(differing))
-    return [row for key in keys if (row := get(key)) is not None and conditions_of(row) & condition]
+def _keys_having(base: PartitionTable, differing: Collection[PartitionKey], condition: int) -> dict[PartitionKey, None]:
+    keys = base.keys_having(condition)
+    return keys | dict.fromkeys(differing) if differing else keys
 
 
 class PartitionOverlay(Overlay[PartitionKey, PartitionRow], Partitions):
@@ -222,8 +222,11 @@ class PartitionOverlay(Overlay[PartitionKey, PartitionRow], Partitions):
     def of_broker(self, broker_id: int) -> list[PartitionRow]:
         return super().of_broker(broker_id) if self.over else self.base.of_broker(broker_id)
 
+    def keys_having(self, condition: int) -> dict[PartitionKey, None]:
+        return _keys_having(self.base, self.over, condition)
+
     def having(self, condition: int) -> list[PartitionRow]:
-        return _having(self.base, self.get, self.over, condition) if self.over else self.base.having(condition)
+        return super().having(condition) if self.over else self.base.having(condition)
 
 
 class PinnedPartitions(PinnedRows[PartitionKey, PartitionRow], Partitions):
@@ -234,5 +237,5 @@ class PinnedPartitions(PinnedRows[PartitionKey, PartitionRow], Partitions):
     def keys_of(self, broker_id: int) -> Collection[PartitionKey]:
         return _keys_of(self.base, self.saved, broker_id)
 
-    def having(self, condition: int) -> list[PartitionRow]:
-        return _having(self.base, self.get, self.saved, condition)
+    def keys_having(self, condition: int) -> dict[PartitionKey, None]:
+        return _keys_having(self.base, self.saved, condition)
