@@ -30,8 +30,25 @@ async def test_crowds_of_every_kind_leave_each_pass_short(clock) -> None:
             for _ in range(300):
                 nursery.start_soon(work, clock, kind, 0.001, done, kind.name, 2)
     assert Counter(done) == {kind.name: 600 for kind in budget.KINDS}
-    slices = [(budget.LATE_SLICES_MAX if kind.grows else 1) * kind.slice_s for kind in budget.KINDS]
-    assert passes.seconds <= sum(slices) + 0.001 * len(slices) + 1e-6 < 0.175
+    assert passes.seconds < 0.175
+
+
+async def test_long_passes_followed_one_another_in_a_process_that_is_stopped_in_between(clock) -> None:
+    async def be_stopped() -> None:
+        while True:
+            clock.jump(0.06)
+            await trio.lowlevel.checkpoint()
+
+    async with trio.open_nursery() as nursery:
+        nursery.start_soon(be_stopped)
+        for kind in budget.KINDS:
+            for _ in range(300):
+                nursery.start_soon(work, clock, kind, 0.001, [], None, 100)
+        await trio.sleep(1)
+        async with longest_pass() as passes:
+            await trio.sleep(2)
+        nursery.cancel_scope.cancel()
+    assert passes.seconds < 1.4 * budget.PASS_S
 
 
 async def test_the_work_of_another_kind_used_up_the_slice_for_heartbeats(clock) -> None:

@@ -37,6 +37,8 @@ OWN_WORK = Work("own work", slice_s=0.010)
 HEARTBEATS = Work("heartbeats", slice_s=0.020)
 REQUESTS = Work("requests", slice_s=0.010)
 """Small requests are read and answered."""
+BROKER_REQUESTS = Work("broker requests", slice_s=0.010)
+"""Brokers register, or change their ISRs. When they start, hundreds do that together."""
 COMMANDS = Work("commands", slice_s=0.020)
 """The leader decides the commands in its queue."""
 FETCH_REQUESTS = Work("fetch requests", slice_s=0.006, grows=True)
@@ -54,13 +56,16 @@ WATCHES = Work("watches", slice_s=0.003)
 BACKGROUND = Work("background", slice_s=0.002, rest=4.0)
 """What nobody waits for: snapshots, the index of the past, freeing memory."""
 KINDS = (
-    OWN_WORK, HEARTBEATS, REQUESTS, COMMANDS, FETCH_REQUESTS, FETCHES, CATCHING_UP, CONNECTIONS, BULK, WATCHES,
-    BACKGROUND,
+    OWN_WORK, HEARTBEATS, REQUESTS, BROKER_REQUESTS, COMMANDS, FETCH_REQUESTS, FETCHES, CATCHING_UP, CONNECTIONS, BULK,
+    WATCHES, BACKGROUND,
 )  # fmt: skip
 
 LATE_S, LATE_SLICES_MAX = 0.25, 6
 """Once its first task has waited for so long, a kind does not rest. If it `grows`, it gets two slices in a pass for
 each such time, up to a limit: brokers that wait for 2 s give up, and come back with even more work."""
+PASS_S, SCALE_MIN = 0.1, 0.25
+"""After a longer pass, all slices shrink in proportion, down to this share. A write needs about eight passes, and a
+voter's fetch two. Passes get so long if the process is stopped in between, as by a container's limit."""
 WOKEN_MIN, WOKEN_MAX = 4, 256
 """How many tasks of a line are woken for a pass. Between these bounds, it is a quarter more than have fitted lately."""
 
@@ -171,7 +176,7 @@ class _Line:
         if self._pass != budget.passes:
             if now < self.next_slice_at:
                 return False
-            self._pass, self._slice_s, self._worked_s = budget.passes, self._work.slice_s, 0.0
+            self._pass, self._slice_s, self._worked_s = budget.passes, self._work.slice_s * budget.scale, 0.0
             if self._work.grows and self.count and now >= self._late_at:
                 self._slice_s *= min(2 + 2 * (now - self._late_at) / LATE_S, LATE_SLICES_MAX)
         elif self._worked_s >= self._slice_s:
@@ -215,6 +220,10 @@ class _Budget(trio.abc.Instrument):
         self.now = trio.lowlevel.current_clock().current_time
         """`trio.current_time` looks for the clock at each call."""
         self.passes = 0
+        self.scale = 1.0
+        """The share of its slice that each kind has in this pass."""
+        self._began_at = math.inf
+        """When this pass began, if it has followed the last one without a pause."""
         self.lines = {work: _Line(work, self) for work in KINDS}
         self.working: _Line | None = None
         """The kind of which a piece is being done."""
@@ -226,6 +235,12 @@ class _Budget(trio.abc.Instrument):
 
     def before_io_wait(self, timeout: float) -> None:
         self.passes += 1
+        if timeout:
+            self.scale, self._began_at = 1.0, math.inf
+        else:
+            now = self.now()
+            fitting = self.scale * PASS_S / max(now - self._began_at, PASS_S * 0.8)  # It grows by a quarter at most.
+            self.scale, self._began_at = min(max(fitting, SCALE_MIN), 1.0), now
 
     async def run(self) -> None:
         while True:

@@ -12,8 +12,10 @@ from tests.kafka.harness import Client, KafkaServer, find_address, running_serve
 from tests.kafka.probes import PRINCIPAL, VERSIONS, is_alive, is_closed
 from tests.logs import capture_logs
 from tests.node.cluster import CLUSTER_ID, parse
+from tests.support.passes import crowd_of_lists
+from yakt import budget
 from yakt.ids import NodeId
-from yakt.kafka import apis, codec
+from yakt.kafka import apis, codec, listener
 from yakt.kafka.dispatch import DispatcherSettings
 from yakt.kafka.fetch import METADATA_TOPIC_ID
 from yakt.kafka.handlers import HANDLERS
@@ -104,6 +106,30 @@ async def test_the_number_of_connections_is_limited() -> None:
         await wait_until(lambda: traffic.connections == 0)
         assert traffic.requests["ApiVersions", "OK"] == 3
         nursery.cancel_scope.cancel()
+
+
+async def test_a_connection_was_set_up_for_a_client_that_had_given_up(server, autojump_clock, monkeypatch):
+    served = []
+    monkeypatch.setattr(listener, "DirectStream", served.append)
+    listeners, traffic = await trio.open_tcp_listeners(0, host="127.0.0.1"), Traffic()
+    about = DispatcherSettings(node_id=NodeId(1), cluster_id=CLUSTER_ID, find_address=find_address)
+    async with trio.open_nursery() as nursery, crowd_of_lists(autojump_clock, budget.CONNECTIONS):
+        nursery.start_soon(serve, server.service, listeners, about, KafkaLimits(), traffic)
+        stream = await trio.testing.open_stream_to_socket_listener(listeners[0])
+        await stream.send_eof()
+        assert await stream.receive_some() == b""
+        await stream.aclose()
+        nursery.cancel_scope.cancel()
+    assert not served
+
+
+async def test_the_isr_changes_of_brokers_stood_in_one_line_with_the_writes_of_clients(server, autojump_clock):
+    client = await server.connect()
+    await client.ask(apis.API_VERSIONS, 4, VERSIONS)
+    async with crowd_of_lists(autojump_clock, budget.REQUESTS):
+        began = trio.current_time()
+        await client.ask(apis.ALTER_PARTITION, 3, apis.ALTER_PARTITION.request.cls())
+        assert trio.current_time() - began < 1
 
 
 async def test_single_bytes_do_not_extend_the_timeout_of_a_request(

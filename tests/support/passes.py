@@ -34,12 +34,12 @@ async def longest_pass():
 
 
 @asynccontextmanager
-async def crowd_of_lists(clock):
-    """During the block, whoever stands in the budget's line for bulk waits for seconds on this virtual clock."""
+async def crowd_of_lists(clock, kind=budget.BULK):
+    """During the block, whoever stands in the budget's line of this kind waits for seconds on this virtual clock."""
 
     async def make_lists() -> None:
         while True:
-            await budget.wait(budget.BULK)
+            await budget.wait(kind)
             clock.jump(0.02)
 
     async with trio.open_nursery() as nursery:

@@ -35,6 +35,9 @@ BULK_SIZE = 16 * 1024
 """A larger request counts as bulk in the budget, whatever its API."""
 _WORK = {
     apis.BROKER_HEARTBEAT.key: budget.HEARTBEATS,
+    apis.BROKER_REGISTRATION.key: budget.BROKER_REQUESTS,
+    apis.ALTER_PARTITION.key: budget.BROKER_REQUESTS,
+    apis.ASSIGN_REPLICAS_TO_DIRS.key: budget.BROKER_REQUESTS,
     apis.FETCH.key: budget.FETCH_REQUESTS,
     apis.FETCH_SNAPSHOT.key: budget.FETCH_REQUESTS,
     apis.SASL_HANDSHAKE.key: budget.CONNECTIONS,
@@ -109,6 +112,8 @@ async def serve(
                         connections.warn(address, "Kafka client refused", reason=str(exc))
                         return
                     principal = tls.principal_of(secured.socket)
+                elif not await is_still_there(budget.CONNECTIONS, stream.socket.fileno()):
+                    return
                 await serve_client(
                     DirectStream(secured),
                     service,
@@ -261,7 +266,7 @@ class _Connection:
         self._traffic = traffic
         self._limits = connections.limits
         self._frames = FrameDecoder(self._limits.frame_size)
-        self._small_work = budget.CONNECTIONS
+        self._is_new = True
 
     async def run(self) -> None:
         """Returns when the client has gone, or sends too slowly. Raises TooSlowError if it does not read,
@@ -339,7 +344,7 @@ class _Connection:
 
     def _work_of(self, request: bytes) -> budget.Work:
         """A first request is part of connecting, so a crowd of new clients does not delay those that are there."""
-        small, self._small_work = self._small_work, budget.REQUESTS
+        small = budget.CONNECTIONS if self._is_new else budget.REQUESTS
         return budget.BULK if len(request) > BULK_SIZE else _WORK.get(int.from_bytes(request[:2]), small)
 
     def _postpone_idle_end(self) -> None:
@@ -354,9 +359,10 @@ class _Connection:
 
     async def _wait_for_turn(self, work: budget.Work) -> bool:
         """False if the client has given up meanwhile."""
-        if type(self._stream) is DirectStream:
+        is_begun, self._is_new = self._is_new and work is budget.CONNECTIONS, False  # It has just stood in this line.
+        if type(self._stream) is DirectStream and not is_begun:
             return await is_still_there(work, self._stream.fileno())
-        await budget.wait(work)
+        await budget.wait(work, is_begun=is_begun)
         return True
 
     async def _send(self, pieces: Sequence[bytes]) -> None:

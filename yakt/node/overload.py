@@ -13,6 +13,7 @@ PLACES = "places"
 _WAITING = {
     budget.HEARTBEATS.name: "heartbeats wait to be read",
     budget.REQUESTS.name: "requests wait to be read",
+    budget.BROKER_REQUESTS.name: "registrations and changes of replicas wait to be read",
     budget.COMMANDS.name: "commands wait to be decided",
     budget.FETCH_REQUESTS.name: "fetches of brokers wait to be read",
     budget.FETCHES.name: "brokers wait for new records",

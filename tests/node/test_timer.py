@@ -1,0 +1,54 @@
+"""The driver's timer wakes up when something is due, and seldom otherwise."""
+
+from types import SimpleNamespace
+
+import pytest
+import trio
+import trio.testing
+
+from yakt.node.timer import Timer
+
+
+class Steps(trio.abc.Instrument):
+    count = 0
+
+    def before_task_step(self, task):
+        self.count += task.name == "timer"
+
+
+@pytest.fixture
+async def timed(autojump_clock, nursery):
+    driver = SimpleNamespace(deadline=trio.current_time() + 100, called_at=[])
+
+    def on_time():
+        driver.called_at.append(trio.current_time())
+        driver.deadline += 100
+
+    def move_to(deadline):
+        driver.deadline = deadline
+        timer.adjust()
+
+    driver.on_time, driver.move_to, timer = on_time, move_to, Timer(driver)
+    nursery.start_soon(timer.run, name="timer")
+    await trio.testing.wait_all_tasks_blocked()
+    return driver
+
+
+@pytest.mark.parametrize("later_s", [-0.5, 0.001, 5])
+async def test_it_keeps_to_a_deadline_that_has_moved(timed, later_s):
+    first = trio.current_time() + 1
+    timed.move_to(first)
+    timed.move_to(first + later_s)
+    await trio.sleep(10)
+    assert timed.called_at == [pytest.approx(first + later_s)]
+
+
+async def test_it_woke_up_after_each_write_for_a_deadline_that_the_next_one_had_made_needless(timed):
+    steps = Steps()
+    trio.lowlevel.add_instrument(steps)
+    for _ in range(10):
+        timed.move_to(trio.current_time() + 0.005)
+        await trio.sleep(0.002)
+        timed.move_to(trio.current_time() + 0.3)
+        await trio.sleep(0.004)
+    assert steps.count == 0
