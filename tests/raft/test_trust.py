@@ -13,6 +13,7 @@ from yakt.raft.core import KRAFT_VERSIONS, ElectionState, LogState
 from yakt.raft.effects import Effects
 from yakt.raft.events import PeerMet
 from yakt.raft.messages import BeginQuorumEpochRequest, Leadership, Standing, VoteRequest, VoteResponse
+from yakt.raft.roles import Prospective
 from yakt.raft.trust import rules
 
 OURS, THEIRS = b"our own lineage.", b"another lineage."
@@ -257,3 +258,15 @@ def test_empty_nodes_founded_a_cluster_though_one_of_them_had_met_a_recovered_no
     cluster.run("".join(f"crash {node}\n" for node in (1, 2, 3, 4)) + "recover 4")
     cluster.run(f"restart 1 wiped\nrestart 2 wiped\nrestart 3 wiped\nrestart 4 alone\nmeet 4 {reached}\nrun 3s")
     assert [node.core.log_end_offset for node in cluster.nodes.values()] == [0, 0, 0, 1000]
+
+
+def test_a_candidate_with_all_votes_did_not_lead_when_the_recovered_node_was_gone_again():
+    cluster = ScriptedCluster()
+    cluster.run("cluster 3 founding_wait=5\nstart\nrun 600ms\nobserver 4\nrun 600ms")
+    cluster.run("".join(f"crash {node}\n" for node in (1, 2, 3, 4)) + "recover 4")
+    cluster.run("restart 1 wiped\nrestart 2 wiped\nrestart 3 wiped\nrestart 4 alone\nrandom 2 0.9\nrandom 3 0.9")
+    while not isinstance(cluster.nodes[1].core.quorum.role, Prospective):
+        cluster.run("tick 10ms")
+    votes = "deliver 1 -> 2\ndeliver 1 -> 3\ndeliver 2 -> 1\ndeliver 3 -> 1\n"
+    cluster.run(f"{votes}expect 1 role=candidate")
+    cluster.run(f"meet 4 1\n{votes}expect 1 role=candidate\ncrash 4\nexpect 1 role=leader")

@@ -479,6 +479,8 @@ class RaftCore:
             return
         quorum.unreachable.add(source)
         quorum.linked.discard(source)
+        if isinstance(role, Prospective | Candidate) and quorum.is_elected_by(role.granted):
+            vote.count_votes(quorum, effects)  # Its votes did not count beside that node, which had a repaired log.
         if not isinstance(role, Follower | Unattached):
             return  # These roles repeat their requests by timer, and when the peer is connected again.
         retry_at = Instant(effects.now + quorum.config.retry_backoff)
