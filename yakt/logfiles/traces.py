@@ -64,7 +64,8 @@ def find_strays(directory: Path, names: Sequence[str]) -> Iterator[Trace]:
     for name in names[:_STRAYS_MAX]:
         if name.endswith(_OF_THE_SERVER) or _OF_A_SEGMENT.fullmatch(name):
             continue
-        if found := _WITH_A_SUFFIX.fullmatch(name):
+        found = _WITH_A_SUFFIX.fullmatch(name)
+        if found and not (directory / (found[1] + found[2])).exists():  # Beside its file, it may be a checksum.
             yield Trace(name, int(found[1]) + (found[2] == ".log"), is_stray=True)
         elif (first := _first_batch(directory / name)) is not None and not is_snapshot_header(first):
             yield Trace(name, first.end_offset, is_stray=True)
