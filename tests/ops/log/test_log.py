@@ -72,7 +72,7 @@ def test_a_time_as_the_first_offset_is_not_answered_with_silence(
     directory: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
     assert cli.main(["log", str(directory), "--from", "1795473065762"]) == 0
-    assert "--from takes an offset" in capsys.readouterr().err
+    assert "before the offset 1795473065762 of --from" in capsys.readouterr().err
 
 
 def test_single_files(directory: Path, capsys: pytest.CaptureFixture[str]) -> None:

@@ -23,7 +23,7 @@ _OPTIONS = (
 )
 _NOTES = (
     "reasons= says why it is not safe, apart from partitions: the quorum, or something that is not known.",
-    "at_risk= counts partitions for which yakt open and yakt follow need min-isr=; it is not safe without that.",
+    "at_risk= counts partitions whose minimum is not known; it is not safe without min-isr=.",
     "left_out= counts the partitions that would suffer but do not count, and left_out_topics= their topics.",
     "With safe=false, `yakt whatif` exits with status 5. Without timeout=, it may work for two minutes.",
 )

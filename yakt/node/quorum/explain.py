@@ -315,7 +315,7 @@ def _beside_repair(statistics: Statistics) -> str | None:
         return None
     return (
         f"this node has no log, and begins no new cluster beside node {min(others)}, which has a restored or recovered "
-        "one: its HEALTH says why that has no leader. To begin an empty cluster instead, stop it"
+        f"one: HEALTH of node {min(others)} says why it has no leader. To begin an empty cluster, stop that node"
     )
 
 

@@ -119,7 +119,7 @@ def _batches(log: HeldFiles, start: int) -> Iterator[tuple[str, RecordBatch]]:
     if missing := log.missing_after(end_offset):
         raise LogFileError(missing)
     if segments and start > end_offset:
-        print(f"yakt log: the log ends at offset {end_offset}: --from takes an offset, and no time", file=sys.stderr)
+        print(f"yakt log: the log ends at offset {end_offset}, before the offset {start} of --from", file=sys.stderr)
 
 
 def format_record(row: Row) -> str:
