@@ -141,6 +141,7 @@ VARIABLES = {
     "JAVA_HOME": "The Java for `yakt dev --brokers`, instead of the one on `PATH`.",
     "XDG_STATE_HOME": "The shell keeps its history in `yakt/history` below it. The default is `~/.local/state`.",
     "XDG_RUNTIME_DIR": "Swarms keep their sockets in `yakt` below it, or else in the temporary directory.",
+    "PWD": "Set by the shell. `yakt open .` learns from it by which link the directory was entered.",
     "NOTIFY_SOCKET": "Set by systemd. A node reports there that it is ready, and what it does.",
     "PYTHON": "The Python with which the scripts in `tools/` create `.venv`. The default is `python3`.",
 }
