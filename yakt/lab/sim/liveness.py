@@ -82,8 +82,7 @@ def _can_go_on(simulation: Simulation, members: Collection[NodeId]) -> bool:
 def _time_of_old_delays(simulation: Simulation, before: Parameters) -> float:
     """A message, a sync, a timer or a client's request that began before the repair may still take so long."""
     ends = [max(node.hangs_until, node.blocked_until) for node in simulation.nodes.values()]
-    ends += [end for link in simulation.network.links.values() for end in link.busy_until.values()]
-    left = max(0.0, max(ends) - simulation.scheduler.now)
+    left = max(_time_of_slow_messages(simulation), max(ends) - simulation.scheduler.now)
     paces = [node.core.quorum.pace for node in simulation.nodes.values() if node.core is not None]
     if left or any(pace.slack for pace in paces):  # Timers stay longer until the next commit.
         left += 2 * max((pace.slack_max for pace in paces), default=0.0) / (1 - before.clock_skew)
@@ -94,6 +93,19 @@ def _time_of_old_delays(simulation: Simulation, before: Parameters) -> float:
         before.request_timeout,
         RETRY_TIMEOUTS * before.fetch_timeout / (1 - before.clock_skew) if before.rot else 0.0,
     )
+
+
+def _time_of_slow_messages(simulation: Simulation) -> float:
+    """What was sent over a slow link does not arrive sooner when the link is repaired."""
+    ends = [end for link in simulation.network.links.values() for end in link.busy_until.values()]
+    return max(0.0, max(ends, default=0.0) - simulation.scheduler.now)
+
+
+def _time_of_download(simulation: Simulation, nodes: list[SimulatedNode]) -> float:
+    """A download takes a round trip for each chunk, and some seeds have chunks of a few bytes."""
+    parameters = simulation.parameters
+    size = max((size for node in nodes if node.core for size in node.core.quorum.log.snapshots.values()), default=0)
+    return size / parameters.chunk * 2 * parameters.delay * (1 + parameters.jitter / 2)
 
 
 def _check_progress_of_main(simulation: Simulation, members: Collection[NodeId], late: float, unit: float) -> None:
@@ -115,7 +127,8 @@ def _check_progress(simulation: Simulation, members: Collection[NodeId], late: f
     for client in simulation.clients:
         client.resume()
     wait(simulation, late + 2 * LEADER_WITHIN * unit, lambda: _has_leader(simulation, connected), check, "no leader")
-    wait_for_commits(simulation, COMMITS, late + COMMITS_WITHIN * unit, check)
+    download = _time_of_download(simulation, connected)  # The majority may need a node that lacks the snapshot.
+    wait_for_commits(simulation, COMMITS, late + COMMITS_WITHIN * unit + download, check)
     if is_whole:
         _check_one_restore_serves(simulation, late + COMMITS_WITHIN * unit)
         run_trials(simulation, late, unit)
@@ -152,10 +165,7 @@ def _check_idle(simulation: Simulation, nodes: list[SimulatedNode], late: float,
         wait(
             simulation, limit, simulation.operator.finish_changes, "L4 ReconfigNotStuck", "a change of the voters waits"
         )
-    # A download takes a round trip for each chunk, and some seeds have chunks of a few bytes.
-    parameters = simulation.parameters
-    size = max((size for node in nodes if node.core for size in node.core.quorum.log.snapshots.values()), default=0)
-    download = size / parameters.chunk * 2 * parameters.delay * (1 + parameters.jitter / 2)
+    download = _time_of_download(simulation, nodes) + _time_of_slow_messages(simulation)
     wait(simulation, limit + download, lambda: _are_logs_equal(simulation), "L6 LaggardCatchesUp", "logs that differ")
     if simulation.parameters.kraft_version:
         wait(simulation, limit, lambda: _are_voters_current(simulation), "L8 VotersCurrent", "an old voter set")
