@@ -15,9 +15,12 @@ ARGUMENTS = [
 ]  # fmt: skip
 
 
-@pytest.fixture(scope="session")
+@pytest.fixture(scope="package")
 def browser() -> "Iterator[api.Browser]":
-    """Debian's chromium, without a window and with a profile of its own."""
+    """Debian's chromium, without a window and with a profile of its own.
+
+    Playwright keeps an asyncio loop running in this thread. It must end before other tests call `asyncio.run`.
+    """
     if CHROMIUM is None:
         pytest.skip("no chromium on this machine: apt-get install chromium")
     with api.sync_playwright() as playwright:
