@@ -73,16 +73,16 @@ class _PackedRows(MutableMapping[PartitionKey, PartitionRow]):
             del self.topics[key[0]]
 
     def __iter__(self) -> Iterator[PartitionKey]:
-        return self.keys_with(self.topics, lambda _shape: True)
+        return self.keys_with(lambda _shape: True)
 
     def __len__(self) -> int:
         return self._count
 
-    def keys_with(self, ids: Iterable[Uuid], is_wanted: Callable[[tuple[Any, ...]], bool]) -> Iterator[PartitionKey]:
-        """The keys of those partitions of these topics whose shape is wanted."""
+    def keys_with(self, is_wanted: Callable[[tuple[Any, ...]], bool]) -> Iterator[PartitionKey]:
+        """The keys of those partitions whose shape is wanted."""
         shapes = self.shapes
-        for topic_id in ids:
-            for partition, shape in enumerate(self.topics[topic_id][::_WIDTH]):
+        for topic_id, numbers in self.topics.items():
+            for partition, shape in enumerate(numbers[::_WIDTH]):
                 if shape and is_wanted(shapes[shape]):
                     yield topic_id, partition
 
@@ -125,7 +125,7 @@ class PackedPartitions(PartitionTable):
                 self._by_condition[HAS_ELR].pop(change.key, None)
 
     def keys_of(self, broker_id: int) -> list[PartitionKey]:
-        return list(self._rows.keys_with(self._rows.topics, lambda shape: broker_id in shape[0]))
+        return list(self._rows.keys_with(lambda shape: broker_id in shape[0]))
 
     def count_of(self, broker_id: int) -> int:
         return self._held[broker_id]
