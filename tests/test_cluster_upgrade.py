@@ -203,6 +203,7 @@ async def test_the_upgrade_can_be_taken_back(tmp_path: Path, tmp_path_factory: p
     async with cluster_of_releases(configs, tmp_path, sources) as cluster:
         first, second, _ = nodes = list(cluster.nodes.values())
         await start(cluster, 1, 2, 3)
+        last_version = (await ok(first, "STATUS")).pairs["version"]
         await check_node(first, 100, lambda _: second)
         load = CheckedLoad(lambda: [node.line_address for node in nodes if node.state == "serving"])
 
@@ -239,7 +240,7 @@ async def test_the_upgrade_can_be_taken_back(tmp_path: Path, tmp_path_factory: p
                 await load.wait_progress()
             clients.cancel_scope.cancel()
         for node in nodes:
-            assert (await ok(node, "STATUS")).pairs["version"] != __version__
+            assert (await ok(node, "STATUS")).pairs["version"] == last_version
             assert await read_all(node) == before
         await check_round(nodes, load)
     for node in nodes:
