@@ -122,6 +122,17 @@ def test_each_jump_by_the_clock_goes_above_all_earlier_ones_whatever_its_source_
         now_ms += MINUTE_MS
 
 
+@pytest.mark.parametrize("again", [0, 1])
+def test_jumps_by_the_clock_soon_after_a_fixed_jump_repeat_no_offset(again: int) -> None:
+    """The fixed jump has put the offsets 1,000 seconds ahead of the clock, and the lost cluster went on."""
+    recovered = counters(Jump(SAVED_MS, now_ms=SAVED_MS), (4, 1230))
+    last = source = Jump(SAVED_MS, again).offset(recovered[1])
+    for minutes in range(1, 60):
+        start = Jump(SAVED_MS, now_ms=SAVED_MS + minutes * MINUTE_MS).offset(source)
+        assert start > last + 10_000_000
+        last = start
+
+
 def test_a_restore_on_all_nodes_with_again_goes_above_a_recovery() -> None:
     recovered = counters(Jump(SAVED_MS, now_ms=SAVED_MS + 300 * DAY_MS), (4, 1230))
     restored = counters(Jump(SAVED_MS, again=1), (4, 1230))

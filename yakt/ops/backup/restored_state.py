@@ -100,7 +100,16 @@ class Jump:
         if self.now_ms is None:
             return value + fixed
         by_clock = self._by_clock(value, OFFSETS_A_SECOND, self.now_ms)
-        return by_clock if self.now_ms >= self.source_ms - SKEW_MS else max(by_clock, value + fixed)
+        return max(by_clock, value + fixed) if self.is_clock_behind(value) else by_clock
+
+    def is_clock_behind(self, offset: int) -> bool:
+        """Whether the clock is too early to take this offset of the source above those of earlier repairs.
+
+        The jump is then at least the fixed one, and a second repair from the same source can end at the same offset.
+        """
+        assert self.now_ms is not None
+        is_stuck = self._by_clock(offset, OFFSETS_A_SECOND, self.now_ms) == offset + 1
+        return is_stuck or self.now_ms < self.source_ms - SKEW_MS
 
     def epoch(self, value: int) -> int:
         """An epoch of 32 bits. Raises RefusedError if they are used up."""
@@ -117,10 +126,16 @@ class Jump:
         return by_clock if self.now_ms >= self.source_ms - SKEW_MS else max(by_clock, jumped_epoch(value))
 
     def _by_clock(self, value: int, rate: int, at_ms: int) -> int:
-        """What a counter that advances by `rate` a second shows at this time, in the era of the source's `value`."""
+        """What a counter that advances by `rate` a second shows at this time, in the era of the source's `value`.
+
+        The source's value can be up to BURST_S ahead of the clock in its own era, as an offset is for 1,000 seconds
+        after a fixed jump. Until the clock has caught up, the counter advances from that value at half the rate. So
+        it is still above what the lost cluster has counted since, and higher for each later repair.
+        """
         ahead = value - _clock(self.source_ms + 1000 * BURST_S, rate)
         eras = max(0, -(-ahead // (ERA_S * rate)))
-        return max(eras * ERA_S * rate + _clock(at_ms, rate), value + 1)
+        passed = _clock(at_ms, rate) - _clock(self.source_ms, rate)
+        return max(eras * ERA_S * rate + _clock(at_ms, rate), value + max(1, passed // 2))
 
 
 def _clock(at_ms: int, rate: int) -> int:
