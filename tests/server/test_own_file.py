@@ -47,8 +47,9 @@ async def test_a_node_keeps_running_while_the_directory_of_its_file_is_unreadabl
 
         monkeypatch.setattr(driver, "take", watch_events)
         with capture_logs() as logs, trio.fail_after(20):
-            nursery.start_soon(own_file.watch_file, file, {NodeId(1)}, driver)
+            nursery.start_soon(own_file.OwnFile(file, {NodeId(1)}, driver).watch)
             await changed.wait()  # The file is read again as soon as that is possible.
         nursery.cancel_scope.cancel()
     assert len(refusals) == 3
-    assert [log["reason"] for log in logs if "cannot be read" in log["event"]] == ["Permission denied"]
+    [reason] = [log["reason"] for log in logs if "cannot be read" in log["event"]]
+    assert "Permission denied" in reason

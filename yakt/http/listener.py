@@ -25,6 +25,7 @@ from yakt.net.credentials import Credentials
 from yakt.net.log_limiter import KAFKA_CLIENT_AT_WRONG_PORT, LogLimiter
 from yakt.net.tls_socket import TlsStream, accept_tls
 from yakt.node.interface import MetadataService, Traffic
+from yakt.tasks import ContainFailure
 
 RECEIVE_SIZE = 64 * 1024
 HEADERS_SIZE_MAX = 32 * 1024
@@ -127,13 +128,20 @@ class _Server:
             async with trio.open_nursery() as accepting:
                 accepting.start_soon(
                     partial(
-                        trio.serve_listeners, self._serve, [*map(EagerListener, listeners)], handler_nursery=connections
+                        trio.serve_listeners,
+                        self._serve_contained,
+                        [*map(EagerListener, listeners)],
+                        handler_nursery=connections,
                     )
                 )
                 await self._stopping.wait()
                 accepting.cancel_scope.cancel()
             await self._context.terminated.set()  # closes idle connections, and the others after their response
             connections.cancel_scope.deadline = trio.current_time() + GRACE_S
+
+    async def _serve_contained(self, stream: trio.SocketStream) -> None:
+        with ContainFailure("HTTP connection"):
+            await self._serve(stream)
 
     async def _serve(self, stream: trio.SocketStream) -> None:
         if self._traffic.connections >= self._limits.connections:

@@ -26,6 +26,7 @@ from yakt.net.credentials import Credentials
 from yakt.net.log_limiter import LogLimiter
 from yakt.net.tls_socket import TlsStream, accept_tls
 from yakt.node.interface import ControllerService, Traffic
+from yakt.tasks import ContainFailure
 from yakt.wire.frame import FrameDecoder, encode_frame
 
 RECEIVE_SIZE = 64 * 1024
@@ -93,7 +94,7 @@ async def serve(
             return
         traffic.connections += 1
         try:
-            with trio.CancelScope() as scope:
+            with ContainFailure("Kafka connection"), trio.CancelScope() as scope:
                 connections.touch(scope)
                 held_s = rates.count(service.image, host_of(address), Instant(trio.current_time()))
                 if held_s:

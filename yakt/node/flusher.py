@@ -11,6 +11,7 @@ before a write depends on it.
 import time
 from collections import deque
 from collections.abc import Callable
+from functools import partial
 
 import trio
 
@@ -73,11 +74,11 @@ class Flusher:
                     await self._wanted.wait()
                 self._wanted = trio.Event()
                 if self._next is not None:
-                    await trio.to_thread.run_sync(self._timed, self._next)
+                    await _run_in_thread(partial(self._timed, self._next))
                     self._finish()
                 elif not self._has_synced and (probe := self._begin_probe()) is not None:
                     self._next = probe
-                    await trio.to_thread.run_sync(probe.run)
+                    await _run_in_thread(probe.run)
                     self._finish()
         except trio.Cancelled:
             self._stopping = True
@@ -104,3 +105,23 @@ class Flusher:
         slow = took >= SLOW_S
         self._slow += slow - self._recent[0]
         self._recent.append(slow)
+
+
+async def _run_in_thread(sync: Callable[[], None]) -> None:
+    """Run a sync in a worker thread, or on the event loop if the process may not start another thread.
+
+    A sync that has begun is never repeated: a second one may report success although the data was lost.
+    """
+    has_begun = False
+
+    def begin() -> None:
+        nonlocal has_begun
+        has_begun = True
+        sync()
+
+    try:
+        await trio.to_thread.run_sync(begin)
+    except (RuntimeError, OSError):
+        if has_begun:
+            raise
+        sync()

@@ -30,6 +30,7 @@ from yakt.node.replica.driver import Driver
 from yakt.node.shared_responses import Request, SharedResponses
 from yakt.raft.events import ObserverId, Received
 from yakt.raft.messages import FetchRequest, FetchResponse, FetchSnapshotRequest, FetchSnapshotResponse, Message
+from yakt.tasks import start_supervised
 
 BEHIND_RECORDS = 10_000
 """A new observer that lacks more committed records than this is catching up. It must be more than a busy leader commits
@@ -78,12 +79,15 @@ class Observers:
         """Release parked fetches until cancelled."""
         driver.on_commit = self._release_all
         async with trio.open_nursery() as nursery:
-            nursery.start_soon(self._release_in_time)
-            nursery.start_soon(self._drop_unused)
-            while True:
-                await leadership.wait_change()
-                self.places.clear()  # Brokers go to the next leader, and may leave their connections open.
-                self._release_all()
+            start_supervised(nursery, "fetch timeouts", self._release_in_time)
+            start_supervised(nursery, "shared responses", self._drop_unused)
+            start_supervised(nursery, "fetches at a leader change", self._release_at_leader_change, leadership)
+
+    async def _release_at_leader_change(self, leadership: Leadership) -> None:
+        while True:
+            await leadership.wait_change()
+            self.places.clear()  # Brokers go to the next leader, and may leave their connections open.
+            self._release_all()
 
     async def fetch(self, observer: "LogObserver", request: FetchRequest) -> SharedResult[FetchResponse]:
         """See `Observer.fetch`."""

@@ -32,6 +32,7 @@ from yakt.past import log_queries
 from yakt.queries.answer import answer
 from yakt.queries.quorum_outlook import Reports
 from yakt.raft.statistics import LogProgress
+from yakt.tasks import ContainFailure
 
 SLOW_MAX = 1000
 """How many requests may have a task of their own: those that wait, transfer the leadership, or read the past."""
@@ -180,7 +181,8 @@ class ReadService:
                 results = [late] * len(requests)
         finally:
             self._slow_count -= 1
-        deliver(results)
+        with ContainFailure("long request"):
+            deliver(results)
         self.end_turn()
 
     async def _slow_results(self, requests: Sequence[Request]) -> Sequence[Result]:

@@ -85,7 +85,7 @@ class CertificateKeeper:
     async def _reload(self, *, is_new: bool) -> None:
         try:
             new = await trio.to_thread.run_sync(self.credentials.files.read)  # it takes a tenth of a second
-        except CredentialsError as exc:
+        except (CredentialsError, OSError) as exc:
             why: str | None = str(exc)
         else:
             if (why := self._why_worse(new)) is None:

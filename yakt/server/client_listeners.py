@@ -12,8 +12,9 @@ from yakt.config.settings import Config
 from yakt.logger import logger
 from yakt.net import open_files
 from yakt.server import line_listener
-from yakt.server.listeners import OpenListener
+from yakt.server.listeners import OpenListener, borrow_sockets
 from yakt.server.running_node import RunningNode
+from yakt.tasks import start_supervised
 
 
 class ClientListener(Protocol):
@@ -44,11 +45,21 @@ def start_listeners(
     done = {name: trio.Event() for name in clients}
 
     async def serve_clients(name: str, connections: int) -> None:
-        await clients[name].serve(node, opened[name], connections)
+        if not node.stop.is_set():
+            with borrow_sockets(opened[name]) as borrowed:
+                await clients[name].serve(node, borrowed, connections)
         done[name].set()
 
+    async def close_at_stop() -> None:
+        try:
+            await node.stop.wait()
+        finally:
+            for listener in opened.values():
+                listener.close()
+
     for name, connections in _share_connections(clients, node.config).items():
-        nursery.start_soon(serve_clients, name, connections)
+        start_supervised(nursery, f"{name} listener", serve_clients, name, connections)
+    nursery.start_soon(close_at_stop)
     return done
 
 

@@ -2,6 +2,8 @@
 
 import errno
 import socket
+from collections.abc import Iterator
+from contextlib import closing, contextmanager
 
 import msgspec
 import trio
@@ -33,6 +35,23 @@ class OpenListener(msgspec.Struct, frozen=True):
     address: Address
     is_private: bool = False
     """Whether only this process itself may connect. Only the listener for lines can be private."""
+
+    def close(self) -> None:
+        """Close the sockets. The port is free once those of `borrow_sockets` are closed too."""
+        for one in self.sockets:
+            one.socket.close()
+
+
+@contextmanager
+def borrow_sockets(listener: OpenListener) -> Iterator[OpenListener]:
+    """Duplicates of a listener's sockets, for a task that closes its sockets when it fails.
+
+    The port stays bound meanwhile, so that no other process can take it, and clients wait until the task runs again.
+    """
+    with closing(msgspec.structs.replace(listener, sockets=[])) as borrowed:
+        for one in listener.sockets:
+            borrowed.sockets.append(trio.SocketListener(one.socket.dup()))
+        yield borrowed
 
 
 async def open_listener(listener: Listener, table: str) -> OpenListener:

@@ -26,13 +26,15 @@ from yakt.server.first_password import set_first_password
 from yakt.server.http_packages import install_command
 from yakt.server.listeners import OpenListener
 from yakt.server.moving_in import check_movable
-from yakt.server.own_file import watch_file
+from yakt.server.own_file import OwnFile
 from yakt.server.parts import Listeners, assemble, identity_of, new_uuid, open_listeners
+from yakt.server.peer_links import start_links
 from yakt.server.room import watch_room
 from yakt.server.running_node import RunningNode
 from yakt.server.settings import FOUNDING_WAIT_S, log_limits
 from yakt.server.signals import handle_signals, until
 from yakt.storage.store import Store, open_store
+from yakt.tasks import start_supervised
 
 STOP_S = 3.0
 """The limit for each part of an orderly stop: handing over the leadership, and ending HTTP responses."""
@@ -93,7 +95,7 @@ async def _run(config: Config, store: Store, stop: trio.Event, file: Path | None
             await nursery.start(handle_signals, stop)
         else:
             await nursery.start(handle_signals, stop, keeper.read_again)
-            nursery.start_soon(keeper.run)
+            start_supervised(nursery, "certificates", keeper.run)
         listeners = await _open_unless_stopped(config, stop)
         if listeners is None:
             logger.info("stopping")
@@ -111,8 +113,13 @@ async def _run(config: Config, store: Store, stop: trio.Event, file: Path | None
         )
         if file is not None:
             service.node.explainer = attrs.evolve(service.node.explainer, file=str(file))
-            nursery.start_soon(watch_file, file, {voter.id for voter in config.cluster.voters}, service.node.driver)
-        await _serve(node, service, environment, listeners, nursery)
+            own_file = OwnFile(file, {voter.id for voter in config.cluster.voters}, service.node.driver)
+            start_supervised(nursery, "configuration file", own_file.watch)
+        try:
+            await _serve(node, service, environment, listeners, nursery)
+        finally:
+            for listener in (listeners.peer, *listeners.clients.values()):
+                listener.close()
         nursery.cancel_scope.cancel()
 
 
@@ -133,22 +140,22 @@ async def _serve(
     clients = client_listeners(node.config)
     nursery.start_soon(environment.flusher.run)
     driver.start()
-    nursery.start_soon(environment.links.run, listeners.peer.sockets)
-    nursery.start_soon(watch_room, node.config.node.data, driver)
-    nursery.start_soon(local.snapshots.run)
-    nursery.start_soon(local.history.run)
-    nursery.start_soon(memory.free_unused, driver.loader)
-    nursery.start_soon(memory.collect_garbage)
-    nursery.start_soon(local.figure_history.run)
+    start_links(nursery, environment.links, listeners.peer, local)
+    start_supervised(nursery, "free space", watch_room, node.config.node.data, driver)
+    start_supervised(nursery, "snapshots", local.snapshots.run)
+    start_supervised(nursery, "history", local.history.run)
+    start_supervised(nursery, "old images", memory.free_unused, driver.loader)
+    start_supervised(nursery, "garbage collection", memory.collect_garbage)
+    start_supervised(nursery, "figures", local.figure_history.run)
     if driver.core.voter_ids == (local.node_id,) and not driver.core.is_leader:
         with trio.move_on_after(2 * FOUNDING_WAIT_S):  # A single voter leads when its first client is served.
             await local.leadership.wait_change()
-    nursery.start_soon(LeaderLog(driver, local.explainer).run)
-    nursery.start_soon(set_first_password, node.config, service)
+    start_supervised(nursery, "leader log", LeaderLog(driver, local.explainer).run)
+    start_supervised(nursery, "first password", set_first_password, node.config, service)
     done = start_listeners(node, clients, listeners.clients, nursery)
     memory.begin_serving()
     _announce(node.config, listeners.clients)
-    nursery.start_soon(service_manager.report, driver, node.stop)
+    start_supervised(nursery, "service manager", service_manager.report, driver, node.stop)
     await node.stop.wait()
     logger.info("stopping")
     await hand_over(driver, local.leadership)

@@ -2,6 +2,7 @@
 
 from pathlib import Path
 
+import attrs
 import trio
 
 from yakt.config.file import parse_config, read_text
@@ -14,31 +15,48 @@ from yakt.raft.events import FileChanged
 CHECK_S = 1.0
 
 
-async def watch_file(path: Path, named: set[NodeId], driver: Driver) -> None:
-    """Look once a second, until cancelled. `named` are the voters that the file named at the start."""
-    seen, untold, is_readable = "", list[NodeId](), True
-    while True:
-        await trio.sleep(CHECK_S)
+@attrs.define(eq=False)
+class OwnFile:
+    """The configuration file of a running node, which does not depend on it any more."""
+
+    _path: Path
+    _named: set[NodeId]
+    """The voters that the file named when it was last valid."""
+    _driver: Driver
+    _text: str = ""
+    _is_readable: bool = True
+    _untold: list[NodeId] = attrs.Factory(list)
+    """The peers that have not heard of the last change yet."""
+
+    async def watch(self) -> None:
+        """Look once a second, until cancelled."""
+        while True:
+            await trio.sleep(CHECK_S)
+            try:
+                text = await trio.to_thread.run_sync(_read, self._path, abandon_on_cancel=True)
+            except (ConfigError, OSError) as exc:
+                if self._is_readable:
+                    logger.warning("the configuration file cannot be read", path=str(self._path), reason=str(exc))
+                self._is_readable = False
+            else:
+                self._is_readable = True
+                if text != self._text:
+                    self._take(text)
+            if self._untold:  # A new hello tells them. One at a time, so that a leader keeps its majority.
+                self._driver.environment.disconnect(self._untold.pop())
+
+    def _take(self, text: str) -> None:
+        driver, self._text = self._driver, text
         try:
-            text = await trio.to_thread.run_sync(_read, path, abandon_on_cancel=True)
-            is_readable = True
-            if text != seen:
-                seen = text
-                voters = {voter.id for voter in parse_config(text, str(path), driver.core.me.id).cluster.voters}
-                if voters != named:
-                    named = voters
-                    driver.take(FileChanged(tuple(voters)))
-                    driver.end_turn()
-                    untold = list(driver.core.statistics(driver.environment.now()).verdicts.files)
-                    untold.remove(driver.core.me.id)
+            voters = {voter.id for voter in parse_config(text, str(self._path), driver.core.me.id).cluster.voters}
         except ConfigError:
-            pass  # Somebody may be editing it. A start would say what is wrong.
-        except OSError as exc:
-            if is_readable:
-                logger.warning("the configuration file cannot be read", path=str(path), reason=exc.strerror)
-            is_readable = False
-        if untold:  # A new hello tells them. One at a time, so that a leader keeps its majority.
-            driver.environment.disconnect(untold.pop())
+            return  # Somebody may be editing it. A start would say what is wrong.
+        if voters != self._named:
+            self._named = voters
+            driver.take(FileChanged(tuple(voters)))
+            driver.end_turn()
+            files = driver.core.statistics(driver.environment.now()).verdicts.files
+            self._untold = [node for node in files if node != driver.core.me.id]
 
 
 def _read(path: Path) -> str:

@@ -22,6 +22,7 @@ from yakt.server import memory
 from yakt.server.client_listeners import client_listeners, start_listeners
 from yakt.server.listeners import ListenError, OpenListener, open_listener
 from yakt.server.running_node import RunningNode
+from yakt.tasks import start_supervised
 
 STOP_S = 3.0
 """How long HTTP responses may take to end."""
@@ -78,13 +79,13 @@ async def serve(
     node = RunningNode(
         config=config, service=service, flusher=flusher, credentials=credentials, traffic=traffic, stop=stop
     )
-    nursery.start_soon(view.history.run)
-    nursery.start_soon(memory.free_unused, view.present)
-    nursery.start_soon(memory.collect_garbage)
+    start_supervised(nursery, "history", view.history.run)
+    start_supervised(nursery, "old images", memory.free_unused, view.present)
+    start_supervised(nursery, "garbage collection", memory.collect_garbage)
     done = start_listeners(node, client_listeners(config), listeners, nursery)
     memory.begin_serving()
     if announce:
-        nursery.start_soon(_warn_of_doubts, service)
+        start_supervised(nursery, "warnings about the log", _warn_of_doubts, service)
         _warn_if_exposed(config)
         where = " ".join(f"{name} {one.address}" for name, one in listeners.items())
         with suppress(OSError):  # as for log lines, see `yakt.server.log_lines`

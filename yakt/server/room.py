@@ -14,7 +14,7 @@ CHECK_S = 1.0
 
 async def watch_room(directory: Path, driver: Driver) -> None:
     """Look once a second, until cancelled."""
-    had_room = True
+    had_room = not driver.core.statistics(driver.environment.now()).verdicts.lacks_room
     while True:
         reason = await trio.to_thread.run_sync(why_no_room, directory, abandon_on_cancel=True)
         if (reason is None) != had_room:

@@ -7,6 +7,7 @@ from contextlib import asynccontextmanager
 import trio
 
 from yakt.logger import logger
+from yakt.tasks import ContainFailure
 
 STOP = frozenset({signal.SIGTERM, signal.SIGINT})
 IGNORED = frozenset({signal.SIGHUP, signal.SIGUSR1, signal.SIGUSR2})
@@ -21,13 +22,14 @@ async def handle_signals(
     with trio.open_signal_receiver(*STOP, *IGNORED) as signals:
         task_status.started()
         async for number in signals:
-            if number in STOP:
-                stop.set()
-            elif number == signal.SIGHUP and hang_up is not None:
-                hang_up()
-            else:
-                name = signal.Signals(number).name
-                logger.warning("signal ignored; restart the node to apply a changed configuration", signal=name)
+            with ContainFailure("signals"):  # Without this task, a signal would end the process at once.
+                if number in STOP:
+                    stop.set()
+                elif number == signal.SIGHUP and hang_up is not None:
+                    hang_up()
+                else:
+                    name = signal.Signals(number).name
+                    logger.warning("signal ignored; restart the node to apply a changed configuration", signal=name)
 
 
 @asynccontextmanager

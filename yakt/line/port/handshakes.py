@@ -13,6 +13,7 @@ from yakt.logger import logger
 from yakt.net.credentials import Credentials
 from yakt.net.log_limiter import LogLimiter
 from yakt.net.tls_socket import TlsSocket, TlsStream, accept_tls
+from yakt.tasks import ContainFailure
 
 _NEEDS_TLS = RefusedError("TLS_REQUIRED", "this port speaks TLS only", hint="yakt --ca FILE, or yakt-shell --ca FILE")
 
@@ -37,7 +38,14 @@ class Handshakes:
 
     def begin(self, sock: socket.socket, host: str, address: str) -> None:
         """Take a client that was accepted."""
-        self._nursery.start_soon(self._run, sock, host, address)
+        self._nursery.start_soon(self._run_contained, sock, host, address)
+
+    async def _run_contained(self, sock: socket.socket, host: str, address: str) -> None:
+        with ContainFailure("TLS handshake"):
+            await self._run(sock, host, address)
+            return
+        sock.close()
+        self._left(host)
 
     async def _run(self, sock: socket.socket, host: str, address: str) -> None:
         try:

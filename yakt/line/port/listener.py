@@ -144,10 +144,10 @@ class _Listener:
         connection = LineConnection(sock, host, address)
         if principal:
             connection.reader.log_in(principal)
+        connection.mask = READ
+        self._poller.add(connection.fd, READ, partial(self._take_turn, connection))  # It may fail, so it comes first.
         self._connections.add(connection)
         self._traffic.connections = len(self._connections)
-        connection.mask = READ
-        self._poller.add(connection.fd, READ, partial(self._take_turn, connection))
 
     # --- from the client ----------------------------------------------------------------------------------------------
 

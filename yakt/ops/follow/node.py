@@ -33,6 +33,7 @@ from yakt.server.parts import new_uuid
 from yakt.server.settings import access_rules, controller_settings, log_limits, log_settings
 from yakt.server.signals import handle_signals, until
 from yakt.storage.store import Store, open_store
+from yakt.tasks import start_supervised
 
 RAFT = RaftConfig(fetch_timeout=5.0, retry_backoff=0.1)
 """After `fetch_timeout` without an answer, STATUS names no leader."""
@@ -48,7 +49,7 @@ async def run(config: Config, search: LeaderSearch, min_isr: int | None = None) 
         async with trio.open_nursery() as nursery:
             await nursery.start(handle_signals, stop, None if keeper is None else keeper.read_again)
             if keeper is not None:
-                nursery.start_soon(keeper.run)
+                start_supervised(nursery, "certificates", keeper.run)
             cluster_id = await _cluster_id(config.node.data, search, stop)
             if cluster_id is not None:
                 search.cluster_id = cluster_id
@@ -131,9 +132,9 @@ async def _follow_one_history(
 
             nursery.start_soon(link.flusher.run)
             driver.start()
-            nursery.start_soon(follow)
-            nursery.start_soon(view.snapshots.run)
-            nursery.start_soon(_trim_histories, config, store)
+            start_supervised(nursery, "link to Kafka", follow)
+            start_supervised(nursery, "snapshots", view.snapshots.run)
+            start_supervised(nursery, "earlier histories", _trim_histories, config, store)
             credentials = None if keeper is None else keeper.credentials
             await reading.serve(
                 config, service, listeners, nursery, stop, flusher=link.flusher, credentials=credentials
@@ -152,8 +153,7 @@ async def _follow_one_history(
         raise
     finally:
         for listener in listeners.values():
-            for one in listener.sockets:
-                one.socket.close()
+            listener.close()
     store.close()
     if contradiction is not None:
         directory.forget_log(data)
