@@ -8,7 +8,7 @@ from yakt.batch import KRaftVersion, LeaderChange, RecordBatch, Voter, Voters
 from yakt.ids import Epoch, NodeId, Offset, OffsetAndEpoch
 from yakt.raft.core import ElectionState, LogState
 from yakt.raft.effects import Append, Commit, Send, Truncate
-from yakt.raft.events import Flushed, ObserverId, Proposed, ReadRequested
+from yakt.raft.events import BytesArrived, Flushed, ObserverId, Proposed, ReadRequested
 from yakt.raft.messages import (
     BeginQuorumEpochRequest,
     Error,
@@ -337,6 +337,7 @@ def test_error_responses_have_the_start_of_a_trimmed_log() -> None:
         Offset(3), Offset(5), (OffsetAndEpoch(Epoch(3), Offset(3)),), ((OffsetAndEpoch(Epoch(3), Offset(3)), 10),)
     )
     replica = Replica.make(log=log, election=ElectionState(Epoch(4), LEADER, None))
+    replica.step(BytesArrived(LEADER))  # Otherwise it would not tell a broker its epoch.
     for epoch, error in ((3, Error.FENCED_LEADER_EPOCH), (4, Error.NOT_LEADER_OR_FOLLOWER)):
         request = FetchRequest(
             replica=None, epoch=Epoch(epoch), fetch_offset=Offset(5), last_fetched_epoch=Epoch(3), max_wait_ms=0,

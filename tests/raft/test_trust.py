@@ -10,9 +10,17 @@ from tests.raft.replica import Replica, key
 from tests.raft.scripted import ScriptedCluster
 from yakt.ids import ZERO_UUID, OffsetAndEpoch
 from yakt.raft.core import KRAFT_VERSIONS, ElectionState, LogState
-from yakt.raft.effects import Effects
-from yakt.raft.events import PeerMet
-from yakt.raft.messages import BeginQuorumEpochRequest, Leadership, Standing, VoteRequest, VoteResponse
+from yakt.raft.effects import Effects, SaveGivenWay
+from yakt.raft.events import ObserverId, PeerMet, Received, StrangerMet
+from yakt.raft.messages import (
+    BeginQuorumEpochRequest,
+    Error,
+    FetchRequest,
+    FetchSnapshotRequest,
+    Standing,
+    VoteRequest,
+    VoteResponse,
+)
 from yakt.raft.roles import Prospective
 from yakt.raft.trust import rules
 
@@ -105,7 +113,6 @@ def check_fates(fates, order):
     had = {}
     for node in order:
         fate = fates[node]
-        had_leader = any(one.core and one.core.is_leader for one in cluster.nodes.values())
         cluster.run({"restored": f"restore {node}", "recovered": f"recover {node}"}.get(fate, ""))
         if not fate.startswith("wiped"):
             had[node] = cluster.nodes[node].disk.recover()
@@ -127,88 +134,72 @@ def check_fates(fates, order):
     majority = max(having["kept"], having["restored"], key=len)
     able = having["recovered"] | (majority if len(majority) >= 2 else set())
     assert len(able & leaders.keys()) == bool(able), f"not exactly one side serves: {case}"
-    if len(majority) >= 2 and order[-1] not in majority and had_leader:
-        assert majority & leaders.keys(), f"a majority that served was stopped: {case}"
+    if len(majority) >= 2:
+        assert majority & leaders.keys(), f"a majority does not serve: {case}"
     if len(having["kept"]) < 2:
         assert not having["kept"] & leaders.keys(), f"a minority of the old disks serves: {case}"
     if having["kept"]:
         assert not (having["wiped"] | having["wiped, and alone in its file"]) & leaders.keys(), case
 
 
-@pytest.mark.parametrize(
-    ("mine", "other", "gives_way"),
-    [
-        ((b"from-monday-0001", (1,)), (b"from-monday-0003", (1, 2, 3)), True),
-        ((b"from-monday-0003", (1, 2, 3)), (b"from-monday-0001", (1,)), False),
-        ((b"from-monday-0002", (1, 2)), (b"from-monday-0003", (1, 2, 3)), False),
-        ((b"from-monday-0001", (1,)), (b"from-friday-0003", (1, 2, 3)), False),
-        ((b"only-mon-10:00:0", (3,)), (b"only-mon-10:01:0", (1,)), True),
-        ((b"only-mon-10:01:0", (1,)), (b"only-mon-10:00:0", (3,)), False),
-        ((b"only-mon-10:01:0", (1,)), (b"only-mon-10:00:0", (1, 2, 3)), False),
-        ((b"only-mon-10:00:0", (1, 2, 3)), (b"only-mon-10:01:0", (1,)), False),
-        ((b"only-mon-10:00:0", (3,)), (b"only-fri-10:01:0", (1,)), False),
-    ],
-)
-def test_of_two_restores_of_one_source_that_could_both_serve_one_gives_way(mine, other, gives_way):
-    assert rules.gives_way(Standing(*mine, -1), Standing(*other, -1)) == gives_way
+OLD, ALL_NODES, ALONE, LATER = b"new-first leader", b"from-monday-0003", b"only----10:00:00", b"only----11:00:00"
+NAMES = (OLD, ZERO_UUID, ALL_NODES, b"from-friday-0001", ALONE, LATER)
 
 
-OLD, ALL_NODES, ALONE = b"new-first leader", b"from-monday-0003", b"only----10:00:00"
-NOT_SAID, NOT_YET, ABSENT, PRESENT = Leadership
+def standing(name, voters, has_leader, epoch):
+    return Standing(name, tuple(range(1, voters + 1)), -1, has_leader=has_leader, epoch=epoch)
 
 
-def standing(name, voters, leadership, epoch):
-    return Standing(name, tuple(range(1, voters + 1)), -1, leadership=leadership, epoch=epoch)
+EVERY_STANDING = [standing(*one) for one in product(NAMES, (1, 2, 3, 5), (False, True), (1, 2))]
 
 
 @pytest.mark.parametrize(
     ("stops", "goes_on"),
     [
-        ((ALONE, 1, NOT_YET, 900), (ALL_NODES, 3, PRESENT, 100)),
-        ((ALONE, 1, PRESENT, 900), (ALL_NODES, 3, PRESENT, 100)),
-        ((ALONE, 1, PRESENT, 900), (OLD, 3, PRESENT, 5)),
-        ((ALL_NODES, 3, NOT_YET, 100), (ALONE, 1, PRESENT, 900)),
-        ((OLD, 3, ABSENT, 5), (ALONE, 1, PRESENT, 900)),
-        ((OLD, 1, PRESENT, 5), (ALONE, 1, PRESENT, 900)),
-        ((ALONE, 2, PRESENT, 900), (b"only----11:00:00", 2, PRESENT, 950)),
-        ((b"only----11:00:00", 1, PRESENT, 950), (ALONE, 3, PRESENT, 900)),
-        ((b"from-friday-0001", 1, PRESENT, 200), (ALL_NODES, 3, PRESENT, 100)),
-        ((ALL_NODES, 3, NOT_YET, 100), (b"from-monday-0001", 1, ABSENT, 100)),
-        ((b"from-monday-0001", 1, PRESENT, 100), (ALL_NODES, 3, ABSENT, 100)),
+        ((ALONE, 1, False, 900), (ALL_NODES, 3, True, 100)),
+        ((ALONE, 1, True, 900), (OLD, 3, True, 5)),
+        ((ALONE, 1, True, 900), (ZERO_UUID, 2, True, 5)),
+        ((LATER, 1, True, 950), (ALONE, 3, True, 900)),
+        ((b"from-friday-0001", 1, True, 200), (ALL_NODES, 3, True, 100)),
+        ((ALONE, 1, True, 900), (LATER, 1, False, 800)),
+        ((b"from-friday-0001", 1, True, 200), (ALONE, 1, True, 900)),
+        ((ALONE, 1, True, 900), (b"from-friday-0001", 1, True, 950)),
     ],
 )
-def test_of_two_lineages_that_could_both_serve_one_gives_way(stops, goes_on):
-    assert rules.gives_way(standing(*stops), standing(*goes_on))
-    assert not rules.gives_way(standing(*goes_on), standing(*stops))
+def test_a_repaired_only_voter_gives_way_to_more_voters_with_a_leader_and_to_a_later_repair(stops, goes_on):
+    assert rules.gives_way(1, standing(*stops), standing(*goes_on))
+    assert not rules.gives_way(1, standing(*goes_on), standing(*stops))
 
 
-@pytest.mark.parametrize("leadership", [NOT_YET, ABSENT, PRESENT])
+@pytest.mark.parametrize("has_leader", [False, True])
 @pytest.mark.parametrize(
     "old",
     [
-        (OLD, 3, ABSENT, 5),
-        (OLD, 3, NOT_SAID, 0),
-        (OLD, 1, PRESENT, 5),
-        (b"from-friday-0003", 3, ABSENT, 100),
-        (b"from-friday-0001", 1, PRESENT, 100),
-        (b"only----09:00:00", 1, PRESENT, 800),
-        (b"only----09:00:00", 3, ABSENT, 800),
+        (OLD, 3, False, 5),
+        (OLD, 1, True, 5),
+        (OLD, 1, True, 5000),
+        (b"from-friday-0003", 3, False, 100),
+        (b"from-friday-0001", 1, True, 100),
+        (b"from-friday-0001", 1, False, 901),
+        (b"only----09:00:00", 1, True, 950),
+        (LATER, 3, False, 950),
     ],
 )
-def test_one_old_machine_that_returns_does_not_stop_a_repair(old, leadership):
-    for repair in ((ALONE, 1), (ALONE, 3), (ALL_NODES, 3)):
-        assert not rules.gives_way(standing(*repair, leadership, 900), standing(*old))
+def test_one_old_machine_that_returns_does_not_stop_a_repair(old, has_leader):
+    assert not rules.gives_way(1, standing(ALONE, 1, has_leader, 900), standing(*old))
 
 
-def test_two_lineages_never_both_give_way_and_never_both_keep_their_leaders():
-    names = (OLD, ZERO_UUID, ALL_NODES, b"from-monday-0001", b"from-friday-0003", ALONE, b"only----11:00:00")
-    every = [standing(*one) for one in product(names, (1, 2, 3, 5), (NOT_YET, ABSENT, PRESENT), (1, 2))]
-    for one, other in combinations(every, 2):
+def test_no_node_gives_way_unless_it_is_the_only_voter_of_a_repair():
+    for mine, other in permutations(EVERY_STANDING, 2):
+        assert not rules.gives_way(2, mine, other), "node 2 is an observer, or one of several voters"
+        if mine.history_id in (OLD, ZERO_UUID) or len(mine.voters) > 1:
+            assert not rules.gives_way(1, mine, other), (mine, other)
+
+
+def test_two_lineages_never_both_give_way():
+    for one, other in combinations(EVERY_STANDING, 2):
         if rules.are_strangers(one.history_id, other):
-            stopped = rules.gives_way(one, other) + rules.gives_way(other, one)
-            is_fork = one.leadership is other.leadership is PRESENT
-            assert stopped <= 1, (one, other)
-            assert stopped or not (is_fork and rules.is_repair(one.history_id)), (one, other)
+            assert not (rules.gives_way(1, one, other) and rules.gives_way(1, other, one)), (one, other)
 
 
 def after_meeting(script):
@@ -230,6 +221,115 @@ def test_a_node_that_had_given_way_stopped_the_majority_after_a_power_cut():
     leaders, stopped = after_meeting(f"{mistake}restart 3\nrun 2s\npropose 1\nrun 200ms\n{power_cut}")
     assert leaders in ({1}, {2})
     assert stopped == {3}
+
+
+HASTY = "cluster 3 founding_wait=0.3\nstart\nrun 500ms\ncrash 1\ncrash 2\ncrash 3\n"
+HASTY += "recover 3\nrestart 3\nrun 2s\ncrash 3\n"
+"""While all nodes are down, node 3 is recovered, leads for a while, and is stopped again."""
+
+
+@pytest.mark.parametrize("order", list(permutations((1, 2, 3))), ids=str)
+def test_the_majority_serves_after_a_hasty_recovery_whatever_the_boot_order(order):
+    """The recovered node has never met the two others since they took writes."""
+    boots = "".join(f"restart {node}\nrun 500ms\n" for node in order)
+    leaders, stopped = after_meeting(f"{HASTY}restart 1\nrestart 2\nrun 2s\ncrash 1\ncrash 2\n{boots}")
+    assert leaders in ({1}, {2})
+    assert stopped == {3}
+
+
+HASTY = (
+    "cluster 3 founding_wait=0.3\nstart\nrun 500ms\ncrash 1\ncrash 2\ncrash 3\nrecover 3\nrestart 3\nrun 2s\ncrash 3\n"
+)
+
+
+def test_a_node_that_was_recovered_in_haste_never_leads_if_it_boots_together_with_the_majority():
+    cluster = ScriptedCluster()
+    cluster.run(f"{HASTY}restart 3\nrestart 1\nrestart 2")
+    log_end = cluster.nodes[3].core.log_end_offset
+    cluster.run("run 2500ms\nmeet 2 3\nrun 5s\nexpect 3 observer=True leader=None")
+    assert cluster.nodes[3].core.log_end_offset == log_end
+
+
+def test_an_old_machine_that_returns_alone_delays_a_recovered_node_only_by_seconds():
+    cluster = ScriptedCluster()
+    cluster.run(f"{HASTY}restart 3\nrestart 1\n" + "run 1s\nmeet 1 3\n" * 4 + "expect 3 role=leader")
+
+
+def test_a_restored_cluster_of_one_node_leads_at_once_after_a_restart():
+    restored = "cluster 1 founding_wait=0.3\nrestore 1\nrestart 1\nrun 2s\ncrash 1\n"
+    ScriptedCluster().run(f"{restored}restart 1\nexpect 1 role=leader")
+
+
+def test_two_voters_that_have_bootstrapped_a_cluster_keep_serving_when_a_larger_one_knows_their_ids():
+    replica = Replica.make(2, log=LogState(end_offset=3, epochs=(OffsetAndEpoch(1, 0),), history_id=OLD))
+    theirs = Standing(ALL_NODES, (1, 2, 3, 4, 5), -1, disks=(key(1, "b"), key(2, "b")), has_leader=True, epoch=900)
+    assert replica.step(StrangerMet(key(3, "b"), theirs)) == []
+    assert replica.core.is_voter
+    assert replica.core.statistics(replica.now).verdicts.strangers == {3: ALL_NODES}
+
+
+def repaired(size, name=ALONE, given_way_by=None):
+    start = OffsetAndEpoch(100, 1000)
+    log = LogState(1000, 1000, snapshots=((start, 10),), history_id=name, given_way_by=given_way_by)
+    return Replica.make(size, election=ElectionState(100), log=log)
+
+
+def test_an_only_voter_stores_once_that_it_has_given_way():
+    replica, hello = repaired(1), StrangerMet(key(2), standing(OLD, 3, True, 5))
+    assert SaveGivenWay(ALONE) in replica.step(hello)
+    assert replica.core.role_name == "resigned"
+    assert SaveGivenWay(ALONE) not in replica.step(hello)
+
+
+def test_an_only_voter_that_has_given_way_stays_stopped_after_a_restart():
+    replica = repaired(1, given_way_by=ALONE)
+    assert SaveGivenWay(None) not in replica.effects + replica.wait(10)
+    assert not replica.core.is_leader
+
+
+def test_an_only_voter_leads_if_only_an_earlier_lineage_of_its_directory_has_given_way():
+    assert repaired(1, LATER, given_way_by=ALONE).core.is_leader
+
+
+@pytest.mark.parametrize(("size", "name"), [(3, ALONE), (2, ALL_NODES), (3, OLD), (1, OLD), (1, ZERO_UUID)])
+def test_any_other_node_that_an_earlier_release_has_stopped_votes_again_and_clears_the_file(size, name):
+    replica = repaired(size, name, given_way_by=name)
+    assert SaveGivenWay(None) in replica.effects
+    assert replica.core.is_voter
+
+
+def test_a_node_that_has_given_way_does_not_tell_its_epoch_to_an_emptied_node():
+    replica = repaired(1, given_way_by=ALONE)
+    replica.step(PeerMet(key(2), (), KRAFT_VERSIONS, standing=Standing(None, (1, 2, 3), -1)))
+    assert replica.receive(2, FetchRequest(key(2), 0, 0, 0, 0, 1000)) == []
+
+
+@pytest.mark.parametrize("kind", ["log", "snapshot"])
+@pytest.mark.parametrize("state", ["given way", "no leader", "silent leader"])
+def test_a_node_without_a_leader_does_not_tell_a_broker_a_higher_epoch(state, kind):
+    replica = {
+        "given way": lambda: repaired(1, given_way_by=ALONE),
+        "no leader": lambda: repaired(3),
+        "silent leader": lambda: Replica.make(election=ElectionState(100, leader_id=2)),
+    }[state]()
+    requests = {
+        "log": FetchRequest(key(11), 5, 3, 5, 0, 1000),
+        "snapshot": FetchSnapshotRequest(
+            replica=key(11), epoch=5, snapshot_id=OffsetAndEpoch(5, 3), position=0, max_bytes=9
+        ),
+    }
+    [sent] = replica.receive(ObserverId(0), requests[kind])
+    assert (sent.message.error, sent.message.leader_id, sent.message.epoch) == (Error.NOT_LEADER_OR_FOLLOWER, None, 5)
+
+
+@pytest.mark.parametrize("asked", [1, 2])
+def test_the_leader_and_its_followers_tell_a_broker_the_new_epoch_and_who_leads_it(asked):
+    cluster = ScriptedCluster()
+    cluster.run("cluster 3\nstart\nrun 500ms")
+    [sent] = cluster.nodes[asked].core.step(
+        cluster.now, Received(ObserverId(0), FetchRequest(key(11), 0, 0, 0, 0, 9), 0)
+    )
+    assert (sent.message.error, sent.message.leader_id, sent.message.epoch) == (Error.FENCED_LEADER_EPOCH, 1, 1)
 
 
 def test_a_follower_that_met_a_mistaken_node_before_its_leader_never_voted_again():

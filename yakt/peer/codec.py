@@ -40,7 +40,6 @@ from yakt.raft.messages import (
     FetchResponse,
     FetchSnapshotRequest,
     FetchSnapshotResponse,
-    Leadership,
     LogRange,
     QuorumEpochResponse,
     ReadIndexRequest,
@@ -115,6 +114,7 @@ _REPLICA = struct_of(ReplicaKey, id=INT32, directory_id=UUID)
 _PEER_ADDRESS = struct_of(PeerAddress, node_id=INT32, address=STRING)
 _FEATURE = struct_of(Feature, name=STRING, min_level=INT16, max_level=INT16)
 _NO_HISTORY = Uuid(b"\xff" * 16)
+_HAS_LEADER = 3  # Release 0.3.0 also sends 1 and 2, for two kinds of node without a leader.
 _STANDING = struct_of(
     Standing,
     history_id=MAPPED(UUID, lambda said: said or _NO_HISTORY, lambda sent: None if sent == _NO_HISTORY else sent),
@@ -122,7 +122,7 @@ _STANDING = struct_of(
     voters_offset=INT64,
     named_in_file=ARRAY(INT32),
     disks=ARRAY(_REPLICA),
-    leadership=field(MAPPED(INT16, int, Leadership), tag=0),
+    has_leader=field(MAPPED(INT16, lambda has: _HAS_LEADER if has else 0, lambda sent: sent == _HAS_LEADER), tag=0),
     epoch=field(INT32, tag=1),
 )
 

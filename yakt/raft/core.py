@@ -82,7 +82,6 @@ from yakt.raft.messages import (
     FetchResponse,
     FetchSnapshotRequest,
     FetchSnapshotResponse,
-    Leadership,
     Message,
     QuorumEpochResponse,
     ReadIndexRequest,
@@ -103,12 +102,14 @@ from yakt.raft.roles import (
     Role,
     Unattached,
 )
-from yakt.raft.trust.rules import SIDELINED, is_repair
+from yakt.raft.trust.rules import SIDELINED, is_repair, may_give_way
 from yakt.raft.trust.state import Trust
 from yakt.raft.voters import VoterSet
 
 KRAFT_VERSIONS = (0, 1)
 """The range of kraft.version that this release supports, both ends inclusive."""
+RIVAL_WAITS = 10
+"""How many times `founding_wait` a repaired only voter gives a larger lineage to elect a leader, after a start."""
 
 __all__ = ["KRAFT_VERSIONS", "ElectionState", "LogState", "RaftConfig", "RaftCore"]
 
@@ -141,6 +142,8 @@ class RaftCore:
         named_in_file: tuple[NodeId, ...] = (),
     ) -> None:
         self.config = config
+        self._given_way_by = log.given_way_by
+        self._waits_for_rival_until = Instant(-NEVER)
         voter_set = VoterSet(me, voters, directories)
         for offset, record in log.control:
             voter_set.read(offset, record)
@@ -159,7 +162,7 @@ class RaftCore:
             role=Unattached(NEVER, NEVER),
             # Snapshots hold committed records only.
             high_watermark=max(log.committed_offset, raft_log.start_offset if newest is None else newest.offset),
-            trust=Trust(me, voter_set, raft_log, config.observers_max, log.history_id, named, log.given_way_by),
+            trust=Trust(me, voter_set, raft_log, config.observers_max, log.history_id, named),
             pace=Pace(unit=config.election_timeout, slack_max=8 * config.fetch_timeout),
             fetch_bytes=config.fetch_bytes,
             correlation=int(chance * 2**30),
@@ -172,15 +175,21 @@ class RaftCore:
         quorum = self.quorum
         effects = Effects(now)
         before = quorum.role
+        quorum.trust.on_started(effects, self._given_way_by)
         transitions.take_initial_role(quorum, effects)
         if quorum.high_watermark > 0:
             effects.add(Commit(quorum.high_watermark))
         if quorum.is_voter and not quorum.voters.others:
             log = quorum.log
             is_new = not log.end_offset or (log.end_offset == log.start_offset and not quorum.voters.is_in_log)
-            may_have_rival = is_new or is_repair(quorum.trust.history_id)
-            if may_have_rival and quorum.config.founding_wait and isinstance(quorum.role, Unattached):
-                quorum.role.deadline = Instant(now + quorum.config.founding_wait)
+            role, wait, is_repaired = quorum.role, quorum.config.founding_wait, is_repair(quorum.trust.history_id)
+            # A repaired node that has led before waits only if it knows of other nodes that could answer.
+            if wait and (
+                (isinstance(role, Unattached) and (is_new or is_repaired))
+                or (isinstance(role, Resigned) and is_repaired and quorum.reachable)
+            ):
+                role.deadline = Instant(now + wait)
+                self._waits_for_rival_until = Instant(now + RIVAL_WAITS * wait)
             else:
                 vote.start_election(quorum, effects)
         self._enter_role(effects, before)
@@ -246,7 +255,7 @@ class RaftCore:
                 self._on_peer_met(effects, event)
             case StrangerMet(peer=replica, standing=standing):
                 quorum.trust.on_stranger_met(effects, replica, standing)
-                quorum.trust.compare_lineages(effects, self.standing, standing)
+                self._compare_lineages(effects, standing)
             case BytesArrived(source=peer):
                 if peer not in quorum.trust.distrusted:
                     fetch.on_bytes_arrived(quorum, effects, peer)
@@ -430,7 +439,7 @@ class RaftCore:
             return
         quorum.trust.on_peer_met(effects, replica, event.standing, quorum.epoch, is_leader=self.is_leader)
         if quorum.trust.is_stranger(replica.id):
-            quorum.trust.compare_lineages(effects, self.standing, event.standing)
+            self._compare_lineages(effects, event.standing)
             return
         if isinstance(quorum.role, Unattached) and quorum.role.deadline == NEVER and quorum.may_stand:
             quorum.role.deadline = quorum.election_deadline(effects.now)  # This node is a voter after all.
@@ -441,6 +450,19 @@ class RaftCore:
             voter_changes.forget_other_disks(quorum.role, replica)
         elif isinstance(quorum.role, Prospective | Candidate) and quorum.is_elected_by(quorum.role.granted):
             vote.count_votes(quorum, effects)  # A vote that it has got was that of an unproven disk.
+
+    def _compare_lineages(self, effects: Effects, said: Standing | None) -> None:
+        """A node of another lineage has just said hello. Give way to it, or wait a little to see whether to do so.
+
+        After a power cut, a node that was recovered by mistake boots together with the real cluster, and would lead
+        first, since it needs no votes. Brokers that found it in that moment would keep its epoch for good. The wait is
+        bounded and happens only at a start, so an old machine that returns alone delays a wanted repair by seconds.
+        """
+        quorum, mine = self.quorum, self.standing
+        quorum.trust.compare_lineages(effects, mine, said)
+        is_larger = said is not None and len(said.voters) > 1
+        if is_larger and may_give_way(quorum.me.id, mine) and isinstance(quorum.role, Unattached | Resigned):
+            quorum.role.deadline = max(quorum.role.deadline, self._waits_for_rival_until)
 
     def _on_connected(self, effects: Effects, peer: NodeId, *, recognized_as_voter: bool) -> None:
         """Requests can be sent to `peer`: send now what could not be sent before."""
@@ -531,11 +553,7 @@ class RaftCore:
     def standing(self) -> Standing:
         """What this node says in its hello."""
         quorum = self.quorum
-        if self.is_leader or quorum.hears_leader:
-            leadership = Leadership.PRESENT
-        else:
-            leadership = Leadership.NOT_YET if quorum.log.is_as_restored else Leadership.ABSENT
-        return replace(quorum.trust.standing, leadership=leadership, epoch=quorum.epoch)
+        return replace(quorum.trust.standing, has_leader=quorum.has_leader, epoch=quorum.epoch)
 
     @property
     def me(self) -> ReplicaKey:

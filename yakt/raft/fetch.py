@@ -10,6 +10,9 @@ arrive show the follower that the leader is alive, and it sends requests that on
 """
 
 from collections.abc import Sequence
+from typing import TypeVar
+
+from msgspec.structs import replace
 
 from yakt.batch import LeaderChange, RecordBatch, Voters
 from yakt.ids import NEVER, Instant, NodeId, Offset, OffsetAndEpoch, ReplicaKey
@@ -17,7 +20,15 @@ from yakt.raft import parked_fetches, reads, transitions
 from yakt.raft.effects import Append, Disconnect, Effects, Send, Truncate
 from yakt.raft.events import ObserverId, Source
 from yakt.raft.log import Diverges, Mismatch, NeedsSnapshot
-from yakt.raft.messages import Error, FetcherState, FetchRequest, FetchResponse, FetchSnapshotRequest, LogRange
+from yakt.raft.messages import (
+    Error,
+    FetcherState,
+    FetchRequest,
+    FetchResponse,
+    FetchSnapshotRequest,
+    FetchSnapshotResponse,
+    LogRange,
+)
 from yakt.raft.quorum import Quorum
 from yakt.raft.roles import (
     Follower,
@@ -32,6 +43,7 @@ from yakt.raft.trust.rules import Sender
 
 READY = FetcherState.READY  # An Enum's members are slow to look up.
 _OUTSIDE = ObserverId(0)
+_Refusal = TypeVar("_Refusal", FetchResponse, FetchSnapshotResponse)
 
 # As follower
 
@@ -246,7 +258,6 @@ def confirm_leader(quorum: Quorum, effects: Effects, role: Follower) -> None:
     role.deadline = quorum.fetch_deadline(effects.now)
     role.leader_contact = LeaderContact.CONFIRMED
     quorum.fast_election_round = 0
-    quorum.trust.on_leader_heard(effects)
 
 
 def _append(quorum: Quorum, effects: Effects, role: Follower, batches: Sequence[RecordBatch]) -> bool:
@@ -305,6 +316,22 @@ def check_request(
     if not isinstance(quorum.role, Leader):
         return Error.BROKER_NOT_AVAILABLE if quorum.is_shutting_down else Error.NOT_LEADER_OR_FOLLOWER
     return Error.NONE
+
+
+def for_asker(
+    quorum: Quorum, source: Source, request: FetchRequest | FetchSnapshotRequest, refusal: _Refusal
+) -> _Refusal:
+    """The refusal as it is sent: a node that has no leader never tells a broker an epoch above the broker's own.
+
+    A Kafka broker stores every higher epoch that any node tells it, and never again follows a leader of a lower one.
+    A node without a leader may belong to a lineage that will never serve, such as one that was recovered by mistake,
+    and whose epoch has jumped by millions. Such a node only says that it is not the leader in the broker's epoch, and
+    the broker asks another. Other nodes get the real epoch, because their hellos keep the lineages apart.
+    """
+    if isinstance(source, int) or request.epoch >= quorum.epoch or quorum.has_leader:
+        return refusal
+    error = Error.NOT_LEADER_OR_FOLLOWER if refusal.error is Error.FENCED_LEADER_EPOCH else refusal.error
+    return replace(refusal, error=error, leader_id=None, epoch=request.epoch)
 
 
 def find_voter(
@@ -388,7 +415,8 @@ def on_request(quorum: Quorum, effects: Effects, source: Source, request: FetchR
     error = check_request(quorum, request, source, is_valid=_is_valid(request))
     leader = quorum.role
     if error is not Error.NONE or not isinstance(leader, Leader):
-        effects.add(Send(source, parked_fetches.error_response(quorum, error), correlation))
+        refusal = parked_fetches.error_response(quorum, error)
+        effects.add(Send(source, for_asker(quorum, source, request, refusal), correlation))
         return
     voter = find_voter(quorum, effects, leader, request, source)
     progress = leader.observers.get(request.replica) if voter is None and request.replica is not None else voter

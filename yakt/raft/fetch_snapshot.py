@@ -115,7 +115,7 @@ def on_request(
             size = known_size
     if error is not Error.NONE:
         refusal = FetchSnapshotResponse(error=error, leader_id=quorum.leader_id, epoch=quorum.epoch)
-        effects.add(Send(source, refusal, correlation))
+        effects.add(Send(source, fetch.for_asker(quorum, source, request, refusal), correlation))
         return
     limit = quorum.config.response_bytes_max
     max_bytes = min(request.max_bytes, limit) if request.max_bytes > 0 else limit

@@ -81,11 +81,6 @@ class RaftLog:
         return OffsetAndEpoch(self.last_epoch, self.end_offset)
 
     @property
-    def is_as_restored(self) -> bool:
-        """Whether the log is only a snapshot without a mark, which no leader has had a part in."""
-        return self.start_offset == self.end_offset and not any(self.marks.values())
-
-    @property
     def durable_end(self) -> OffsetAndEpoch:
         """Where the log would end after a crash now. Only this may be told to other nodes."""
         if self.flushed_end == self.end_offset:

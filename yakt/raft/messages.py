@@ -30,25 +30,13 @@ class Error(IntEnum):
     INVALID_VOTER_KEY = 125
 
 
-class Leadership(IntEnum):
-    """Whether a lineage has a leader, as far as one of its nodes knows."""
-
-    NOT_SAID = 0
-    """The node runs an earlier release."""
-    NOT_YET = 1
-    """The node has only what a restore or a recovery gave it."""
-    ABSENT = 2
-    PRESENT = 3
-    """The node leads, or its leader answers its fetches."""
-
-
 class Standing(msgspec.Struct, frozen=True):
     """Where a node stands, as it says in its hello (see `yakt.raft.trust`).
 
     `history_id` is None while its log is empty, and zero if an earlier release or Kafka began the cluster.
     `voters_offset` is that of the Voters record that names `voters`, or -1. `named_in_file` are the voters of its
-    configuration. `disks` are those of the voters, as far as it knows them. `leadership` and `epoch` decide which of
-    two lineages goes on.
+    configuration. `disks` are those of the voters, as far as it knows them. `has_leader` says that the node leads, or
+    that its leader answers its fetches. Releases before 0.3.0 send neither that nor `epoch`.
     """
 
     history_id: Uuid | None
@@ -56,7 +44,7 @@ class Standing(msgspec.Struct, frozen=True):
     voters_offset: Offset
     named_in_file: tuple[NodeId, ...] = ()
     disks: tuple[ReplicaKey, ...] = ()
-    leadership: Leadership = Leadership.NOT_SAID
+    has_leader: bool = False
     epoch: Epoch = Epoch(0)
 
 

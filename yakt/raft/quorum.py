@@ -54,8 +54,8 @@ class RaftConfig:
     kraft_version: int = 0
     """A leader raises kraft.version to this level as soon as all voters support it. It never lowers it."""
     founding_wait: float = 0.0
-    """An only voter waits this long before it first leads a new, a restored or a recovered log, and again after it has
-    given way. If that was a mistake, the other nodes of its cluster can tell it so meanwhile."""
+    """An only voter waits this long after a start before it leads a new, a restored or a recovered log. If that log
+    is a mistake, the other nodes of its cluster can tell it so meanwhile."""
 
     fetch_max_wait_ms: int = attrs.field(init=False)
     request_timeout: float = attrs.field(init=False)
@@ -173,6 +173,11 @@ class Quorum:
     def hears_leader(self) -> bool:
         """Whether this node follows a leader that answers its fetches."""
         return isinstance(self.role, Follower) and self.role.leader_contact is LeaderContact.CONFIRMED
+
+    @property
+    def has_leader(self) -> bool:
+        """Whether this node leads, or follows a leader that answers its fetches."""
+        return isinstance(self.role, Leader) or self.hears_leader
 
     @property
     def is_voter(self) -> bool:

@@ -53,6 +53,7 @@ class Verdicts(msgspec.Struct, frozen=True, kw_only=True):
     own: OwnStanding = OwnStanding.SOUND
     history_id: Uuid = ZERO_UUID
     strangers: dict[NodeId, Uuid | None] = {}  # the nodes of other lineages that run now, each with its lineage
+    serving_strangers: tuple[NodeId, ...] = ()  # those of them whose lineage has a leader
     refused: tuple[Peer, ...] = ()  # leaders that lack committed records
     other_disks: tuple[Peer, ...] = ()  # nodes with the id of a voter, but not with its disk
     files: dict[NodeId, tuple[NodeId, ...]] = {}  # the voters in the configuration of each node, if it has said
@@ -143,10 +144,12 @@ def _verdicts(quorum: Quorum, now: Instant) -> Verdicts:
     trust, damaged = quorum.trust, quorum.damaged_download
     peers = dict(sorted(trust.peers.items()))
     files = {node: peer.said.named_in_file for node, peer in peers.items() if peer.said is not None}
+    strangers = {node: one for node, one in trust.strangers.items() if now - one.met_at <= STRANGER_S}
     return Verdicts(
         own=trust.own,
         history_id=trust.history_id,
-        strangers={node: one.history_id for node, one in trust.strangers.items() if now - one.met_at <= STRANGER_S},
+        strangers={node: one.history_id for node, one in strangers.items()},
+        serving_strangers=tuple(node for node, one in strangers.items() if one.said and one.said.has_leader),
         refused=tuple(peer for peer in peers.values() if peer.refusal is not None),
         other_disks=tuple(peer for node, peer in peers.items() if trust.distrusted.get(node) is Sender.OTHER_DISK),
         files={quorum.me.id: trust.named_in_file} | files,

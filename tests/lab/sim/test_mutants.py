@@ -132,6 +132,15 @@ TRUNCATES_ANYTHING: Edit = (
     "    if False:\n",
 )
 NO_ROLL_CALL: Edit = ("yakt/raft/voter_changes.py", "    answered = {\n", "    return True\n    answered = {\n")
+
+
+def also_gives_way(condition: str) -> Edit:
+    """Add one of the rules of release 0.3.0, by which a node stopped for a repair that had a leader."""
+    rule = "    if not may_give_way(node, mine):"
+    added = f"    if other.has_leader and is_repair(other.history_id) and {condition}:\n        return True\n"
+    return "yakt/raft/trust/rules.py", rule, added + rule
+
+
 KNOWS_NO_HISTORIES: Edit = (
     "yakt/raft/trust/rules.py",
     "    return lower != higher and",
@@ -710,7 +719,7 @@ MUTANTS = (
     ),
     Mutant(
         name="M71-a-node-that-was-restored-alone-leads-beside-the-others",
-        edits=(("yakt/raft/trust/state.py", "if said is None or not rules.gives_way(mine, said):", "if True:"),),
+        edits=(("yakt/raft/trust/rules.py", "    if not may_give_way(node, mine):", "    if True:"),),
         checks=frozenset({"L13"}),
         seeds=100,
         first=65,
@@ -735,6 +744,19 @@ MUTANTS = (
         name="M74-a-recovery-makes-a-fixed-jump",
         edits=(("yakt/ops/backup/only_voter.py", "again, now_ms)", "again)"),),
         checks=frozenset({"S25"}),
+        shape=RESTORES,
+    ),
+    Mutant(
+        name="M75-a-cluster-with-a-leader-gives-way-to-a-later-restore-of-the-same-size",
+        edits=(also_gives_way("mine.has_leader and mine.voters == other.voters and mine.epoch < other.epoch"),),
+        checks=frozenset({"L14"}),
+        seeds=100,
+        shape=RESTORES,
+    ),
+    Mutant(
+        name="M76-a-majority-that-has-just-booted-gives-way-to-a-recovered-node",
+        edits=(also_gives_way("not mine.has_leader and len(other.voters) == 1 and mine.epoch < other.epoch"),),
+        checks=frozenset({"L14"}),
         shape=RESTORES,
     ),
     Mutant(

@@ -1,4 +1,4 @@
-"""Real nodes: no growth, restore or recovery leaves two clusters that both serve."""
+"""Real nodes of two lineages: a repaired only voter stops itself, and every other node keeps serving."""
 
 import re
 import shlex
@@ -10,6 +10,8 @@ import pytest
 from tests.ops.backup.commands import recover, restore, stop_all, yakt
 from tests.support.bad_days import has, health, name_voters, start_nodes, three_nodes, write
 from tests.support.cluster import ask, ok
+from yakt.lab.dev.cluster import open_cluster
+from yakt.lab.dev.configs import dev_configs
 
 pytestmark = [pytest.mark.processes, pytest.mark.slow]
 
@@ -159,41 +161,89 @@ async def test_an_only_voter_acknowledges_nothing_beside_a_restored_majority_tha
         await write(second, "later")
 
 
-@pytest.mark.parametrize("way", ["only voter", "short file"])
-async def test_nodes_that_are_restored_beside_one_that_serves_do_not_cost_its_acknowledged_writes(tmp_path, way):
-    async with three_nodes(tmp_path) as cluster:
-        backup, (first, second, third) = await saved(cluster, tmp_path), cluster.nodes.values()
-        if way == "short file":
-            name_voters(first, 1)
-            alone = attrs.evolve(first.config.cluster, voters=first.config.cluster.voters[:1])
-            first.config = attrs.evolve(first.config, cluster=alone)
-        await restore(first, backup, *(["--only-voter"] if way == "only voter" else []))
-        for node in (second, third):
+def five_nodes(directory):
+    configs = [attrs.evolve(one, http=None, kafka=None) for one in dev_configs(directory, nodes=5, base_port=0)]
+    return open_cluster(configs, directory, lambda line: None)
+
+
+async def test_a_restore_on_spare_machines_does_not_stop_the_cluster_that_still_dials_one_of_them(tmp_path):
+    """Node 3 is removed from the cluster, and its machine then takes part in the test of a backup."""
+    async with five_nodes(tmp_path) as cluster:
+        first, second, third, fourth, fifth = cluster.nodes.values()
+        for node in (first, second, third):
+            name_voters(node, 1, 2, 3)
+        await start_nodes(cluster, 1, 2, 3)
+        await health(first, tolerates=1)
+        await ok(first, "QUORUM REMOVE id=3 timeout=60000")
+        backup = await saved(cluster, tmp_path)
+        spare = attrs.evolve(first.config.cluster, voters=first.config.cluster.voters[2:])
+        for node in (third, fourth, fifth):
+            node.config = attrs.evolve(node.config, cluster=spare)
+            name_voters(node, 3, 4, 5)
             await restore(node, backup)
-        await start_nodes(cluster, 1)
-        await write(first, "acknowledged")
-        await start_nodes(cluster, 2, 3)
-        for node in (second, third):
-            await stopped_serving(node)
-        assert await has(first, "acknowledged")
-        await cluster.kill(2)
-        shutil.rmtree(second.config.node.data)
-        await start_nodes(cluster, 2)
-        await ok(first, "QUORUM ENSURE id=2 timeout=60000")
-        assert await has(second, "acknowledged")
+        await start_nodes(cluster, 3, 4, 5)
+        await write(third, "trial")
+        for attempt in ("first", "after-a-restart"):
+            await start_nodes(cluster, 1, 2)
+            for node in (first, second, third):
+                await health(node, ready=True, reason="This is split brain")
+            await write(second, attempt)
+            assert not await has(first, "trial")
+            for node_id in (1, 2):
+                await cluster.kill(node_id)
 
 
-async def test_an_old_majority_that_returns_to_a_recovered_node_does_not_go_on_as_the_old_cluster(tmp_path):
+@pytest.mark.parametrize("first_to_boot", [(1,), (1, 2, 3)], ids=str)
+async def test_the_majority_serves_after_a_hasty_recovery_and_a_power_cut(tmp_path, first_to_boot):
     async with three_nodes(tmp_path) as cluster:
         await saved(cluster, tmp_path)
         first, second, third = cluster.nodes.values()
         await recover(first)
         await start_nodes(cluster, 1)
-        await write(first, "acknowledged")
+        await write(first, "hasty")
+        await cluster.kill(1)
         await start_nodes(cluster, 2, 3)
-        for node in (second, third):
-            await stopped_serving(node)
-        await write(first, "later")
+        await write(second, "acknowledged")
+        await stop_all(cluster)
+        await start_nodes(cluster, *first_to_boot)
+        await health(cluster.node(first_to_boot[-1]), ready=True)
+        await start_nodes(cluster, *{1, 2, 3}.difference(first_to_boot))
+        await stopped_serving(first)
+        assert await has(third, "acknowledged")
+        await write(third, "later")
+
+        # The advice of HEALTH makes the cluster whole again.
+        await cluster.kill(1)
+        shutil.rmtree(first.config.node.data)
+        await start_nodes(cluster, 1)
+        await ok(second, "QUORUM ENSURE id=1 timeout=60000")
+        await health(first, tolerates=1, reasons=[])
+        assert await has(first, "acknowledged")
+
+
+async def test_an_old_majority_that_returns_to_a_recovered_cluster_serves_too_and_both_report_it(tmp_path):
+    async with five_nodes(tmp_path) as cluster:
+        first, second, third, *_ = cluster.nodes.values()
+        await start_nodes(cluster, *cluster.nodes)
+        await health(first, tolerates=2)
+        await saved(cluster, tmp_path)
+        await recover(first)
+        shutil.rmtree(second.config.node.data)
+        await start_nodes(cluster, 1, 2)
+        await ok(first, "QUORUM ADD id=2 timeout=60000")
+        await write(first, "acknowledged")
+        await start_nodes(cluster, 3, 4, 5)
+        for node in (first, third):
+            await health(node, ready=True, reason="This is split brain")
+        assert (await has(first, "acknowledged"), await has(third, "acknowledged")) == (True, False)
+
+        # The advice of HEALTH ends it.
+        for node_id in (3, 4, 5):
+            await cluster.kill(node_id)
+        shutil.rmtree(third.config.node.data)
+        await start_nodes(cluster, 3)
+        await ok(first, "QUORUM ENSURE id=3 timeout=60000")
+        assert await has(third, "acknowledged")
 
 
 @pytest.mark.parametrize("options", [(), ("--again", "1")])

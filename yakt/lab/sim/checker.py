@@ -27,7 +27,8 @@
 - S26 NoMinorityFounds: where the files were kept as the manual says, no minority with empty disks founds a cluster.
 
 S16 and S17 are in `yakt.lab.sim.client_history`, S23 and S26 in `yakt.lab.sim.node`, S25 in `yakt.lab.sim.repairs`, and
-the liveness properties in `yakt.lab.sim.liveness` and `yakt.lab.sim.trials`.
+the liveness properties in `yakt.lab.sim.liveness` and `yakt.lab.sim.trials`. `yakt.lab.sim.node` checks one of these
+whenever two lineages meet: L14 MajorityKeepsServing, another lineage never stops one of two or more voters.
 
 A checker sees all nodes of one history at once. It remembers which records belong to each offset and epoch, what is
 committed, and who led and got votes in each epoch. The cost of a check depends only on what has changed.

@@ -109,13 +109,13 @@ def _time_of_download(simulation: Simulation, nodes: list[SimulatedNode]) -> flo
 
 
 def _check_progress_of_main(simulation: Simulation, members: Collection[NodeId], late: float, unit: float) -> None:
-    """Of two lineages that could both serve, the nodes may have stopped the one that the operator wants to keep."""
+    """If the lineage that the operator wants is a repair with only one voter, that may have given way to another."""
     try:
         _check_progress(simulation, members, late, unit)
     except ViolationError as violation:
         if not violation.check.startswith("L") or not simulation.repairs.keep_main():
             raise
-        simulation.histories.excuse("the nodes of a lineage were emptied, to which the wanted one had given way")
+        simulation.histories.excuse("the nodes of a lineage were emptied, to which the wanted only voter had given way")
         _restart_nodes(simulation, members)
         _check_progress(simulation, members, late, unit)
 
@@ -130,7 +130,7 @@ def _check_progress(simulation: Simulation, members: Collection[NodeId], late: f
     download = _time_of_download(simulation, connected)  # The majority may need a node that lacks the snapshot.
     wait_for_commits(simulation, COMMITS, late + COMMITS_WITHIN * unit + download, check)
     if is_whole:
-        _check_one_restore_serves(simulation, late + COMMITS_WITHIN * unit)
+        _check_only_voters_give_way(simulation, late + COMMITS_WITHIN * unit)
         run_trials(simulation, late, unit)
         simulation.repairs.empty_strangers()
         for node in connected:
@@ -139,21 +139,23 @@ def _check_progress(simulation: Simulation, members: Collection[NodeId], late: f
         _check_idle(simulation, connected, late, unit)
 
 
-def _check_one_restore_serves(simulation: Simulation, limit: float) -> None:
-    """After a restore or a recovery, no other lineage may have a leader that meets the nodes of the main one."""
+def _check_only_voters_give_way(simulation: Simulation, limit: float) -> None:
+    """A restored or recovered only voter must not go on leading while it meets a main lineage that has more voters."""
     main = simulation.histories.main
 
     def leads_beside_main(node: SimulatedNode) -> bool:
-        if node.history is main or node.core is None or not node.core.is_leader:
+        if node.history is main or node.core is None or not node.core.is_leader or node.core.voter_ids != (node.id,):
             return False
         verdicts = node.core.statistics(node.now()).verdicts
-        met = [name for other, name in verdicts.strangers.items() if simulation.nodes[other].history is main]
-        return any(is_repair(name) or is_repair(verdicts.history_id) for name in met)
+        met = [simulation.nodes[other] for other in verdicts.strangers]
+        return is_repair(verdicts.history_id) and any(
+            other.history is main and other.core is not None and len(other.core.voter_ids) > 1 for other in met
+        )
 
     def is_done() -> bool:
         return not any(map(leads_beside_main, simulation.nodes.values()))
 
-    wait(simulation, limit, is_done, "L13 OneRestoreServes", "leaders of two lineages")
+    wait(simulation, limit, is_done, "L13 OnlyVoterGivesWay", "leaders of two lineages")
 
 
 def _check_idle(simulation: Simulation, nodes: list[SimulatedNode], late: float, unit: float) -> None:

@@ -79,6 +79,8 @@ class NetworkNode(Protocol):
 
     def receive_hello(self, hello: PeerMet) -> bool: ...
 
+    def meet_stranger(self, hello: StrangerMet) -> None: ...
+
     def link_opened(self, peer: NodeId, recognized_as_voter: bool) -> None: ...
 
     def link_lost(self, peer: NodeId) -> None: ...
@@ -317,8 +319,8 @@ class Network:
             return
         hello, welcome = dialler.hello, acceptor.hello
         if hello.standing and welcome.standing and are_strangers(hello.standing.history_id, welcome.standing):
-            acceptor.handle(StrangerMet(hello.peer, hello.standing))
-            dialler.handle(StrangerMet(welcome.peer, welcome.standing))
+            acceptor.meet_stranger(StrangerMet(hello.peer, hello.standing))
+            dialler.meet_stranger(StrangerMet(welcome.peer, welcome.standing))
             self._dial_later(link, STRANGER_TIMEOUTS * self.parameters.election_timeout)
             return
         link.is_open = True

@@ -42,6 +42,7 @@ from yakt.raft.events import (
     RemoveVoterRequested,
     ShutdownRequested,
     Source,
+    StrangerMet,
     TransferRequested,
 )
 from yakt.raft.log import LogState
@@ -428,6 +429,21 @@ class SimulatedNode(ABC):
         """A peer says who it is. Returns whether it is recognized as a voter."""
         self.handle(hello)
         return self.core is not None and self.core.recognizes_voter(hello.peer)
+
+    def meet_stranger(self, hello: StrangerMet) -> None:
+        """A node of another lineage says who it is. That must not stop a voter of a cluster with two or more voters.
+
+        The check also holds for a voter that has no leader at the moment, since it may be needed to elect one.
+        """
+        core = self.core
+        assert core is not None
+        voters, was_voter, was_leader = core.voter_ids, core.is_voter, core.is_leader
+        had_leader = core.quorum.has_leader
+        self.handle(hello)
+        if self.core is core and len(voters) > 1 and (was_voter, was_leader) != (core.is_voter, core.is_leader):
+            state = "which has a leader" if had_leader else "which is about to elect a leader"
+            problem = f"node {hello.peer.id} of another lineage stops node {self.id} of {list(voters)}, {state}"
+            raise ViolationError("L14 MajorityKeepsServing", problem)
 
     def disconnect(self, peer: NodeId) -> None:
         """Close both connections with a peer."""

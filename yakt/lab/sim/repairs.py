@@ -103,15 +103,15 @@ class Repairs:
                 self._empty(node)
 
     def keep_main(self) -> bool:
-        """If nodes of the main history have given way to another, do what HEALTH advises to keep their side."""
-        members = self.operator.members
-        stopped = [one for one in members if one.core and one.core.quorum.trust.own is OwnStanding.SECOND_RESTORE]
-        if stopped:
-            self.empty_strangers()
-        for node in stopped:
-            node.crash("to take part again")
-            node.disk.given_way_by = None
-        return bool(stopped)
+        """If the main history has only one voter, and that has given way, do what HEALTH advises to keep it."""
+        for node in self.operator.members:
+            core = node.core
+            if core and core.voter_ids == (node.id,) and core.quorum.trust.own is OwnStanding.SECOND_RESTORE:
+                self.empty_strangers()
+                node.crash("to take part again")
+                node.disk.given_way_by = None
+                return True
+        return False
 
     def _empty(self, node: SimulatedNode) -> None:
         """Its configuration gets the voters of the main history, or all nodes if that has named them in its log."""

@@ -28,10 +28,10 @@ def describe(node: Statistics, address_of: PeerAddress = lambda _: None, file: s
 def _second_restore(me: NodeId) -> Reason:
     return Reason(
         ReasonCode.SECOND_RESTORE,
-        "this cluster was also restored on other nodes, or recovered, or goes on there without this node's repair. "
-        f"There must not be two clusters, so node {me} no longer leads or votes. To join the others, stop it, move its "
-        f"directory away, name all voters in its `voters`, start it, and type QUORUM ENSURE id={me}. To keep this side "
-        "instead, stop all nodes, delete yakt.given-way in the data directories of this side, and start only these",
+        f"node {me} was restored or recovered as the only voter, but this cluster was also restored on other nodes, or "
+        f"goes on there with more voters. To prevent split brain, node {me} no longer leads. To join the others, stop "
+        f"it, move its directory away, name all voters in its `voters`, start it, and type QUORUM ENSURE id={me}. To "
+        "keep this node's data instead, stop all nodes, delete yakt.given-way in its data directory, and start only it",
     )
 
 
@@ -45,14 +45,19 @@ def _second_cluster(me: NodeId) -> Reason:
 
 
 def _of_histories(node: Statistics) -> Iterator[Reason]:
+    """Neither side can know which lineage the operator wants, so the advice names none and first says how to choose."""
+    has_leader = node.hears_leader or node.leader_id == node.me.id
     for other, history_id in sorted(node.verdicts.strangers.items()):
+        state = "The two take nothing from one another"
+        if has_leader and other in node.verdicts.serving_strangers:
+            state = "This is split brain: both have a leader, and a write to one never reaches the other"
         yield Reason(
             ReasonCode.OTHER_LINEAGE,
             f"node {other} has another lineage ({_name(history_id)}) than node {node.me.id} "
-            f"({_name(node.verdicts.history_id)}), as after a restore, a recovery or a new start, so they take nothing "
-            "from one another. "
-            "Stop the nodes of the lineage that you do not want, move their directories away, start them, and let each "
-            "vote with QUORUM ENSURE id=ID",
+            f"({_name(node.verdicts.history_id)}), as after a restore, a recovery or a new start. {state}. "
+            "Stop the nodes of the lineage that you do not want; `yakt open DIRECTORY` shows what a node has. If they "
+            "are meant to be voters of this cluster, move their directories away, start them, and let each vote with "
+            "QUORUM ENSURE id=ID",
         )
 
 

@@ -15,7 +15,7 @@ from collections.abc import Collection
 from enum import Enum, Flag, auto
 
 from yakt.ids import ZERO_UUID, NodeId, Uuid
-from yakt.raft.messages import Leadership, Standing
+from yakt.raft.messages import Standing
 
 FOUNDED = b"new-"
 """The name that a first leader gives to its lineage begins with these bytes."""
@@ -80,8 +80,8 @@ class OwnStanding(Enum):
 
     SOUND = auto()
     OTHER_DISK = auto()  # It cannot know what its earlier disk promised, so it votes only if the log names this one.
-    SECOND_CLUSTER = auto()  # It has begun a cluster beside its own, or was about to. It neither votes nor leads.
-    SECOND_RESTORE = auto()  # Another lineage serves in place of its own: see `gives_way`. It neither votes nor leads.
+    SECOND_CLUSTER = auto()  # Its disk was emptied, and it has bootstrapped a cluster alone, or was about to.
+    SECOND_RESTORE = auto()  # Another lineage serves in place of its own: see `gives_way`.
 
 
 class Finding(Enum):
@@ -89,7 +89,7 @@ class Finding(Enum):
 
     KNOWN_BY_OTHER_DISK = auto()  # from a node of its lineage: replaced_disk_makes_an_observer
     KNOWN_BY_THIS_DISK = auto()  # from a leader: voter_is_known_by_a_disk_from_before_the_first_election
-    CLUSTER_WAS_THERE = auto()  # before the one that a minority began: first_node_returns_with_an_empty_disk
+    CLUSTER_WAS_THERE = auto()  # before the one that it started alone: first_node_returns_with_an_empty_disk
     RIVAL_RESTORE = auto()  # or recovery, of which only one may serve: one_file_of_a_restore_names_only_its_node
     JOINED = auto()  # It had no log, and takes a leader's: first_node_is_told_before_it_begins_a_cluster
 
@@ -105,7 +105,8 @@ NEXT_STANDING = {
 }
 """Any other finding changes nothing."""
 SIDELINED = frozenset({OwnStanding.SECOND_CLUSTER, OwnStanding.SECOND_RESTORE})
-"""With a log, the first lasts until the node is restarted. The second is stored; see `Trust.on_leader_heard`."""
+"""A node in one of these states neither votes nor leads. Only a node that is the only voter of its lineage gets here.
+SECOND_CLUSTER lasts until the node is restarted, if it has a log. SECOND_RESTORE is stored, and survives a restart."""
 
 
 def is_minority(named: Collection[NodeId], voters: Collection[NodeId]) -> bool:
@@ -136,35 +137,41 @@ def votes_in_repair(node: NodeId, said: Standing | None) -> bool:
     return said is not None and is_repair(said.history_id) and node in said.voters
 
 
-def gives_way(mine: Standing, other: Standing) -> bool:
-    """Whether a restore or a recovery has left two lineages that could both serve, and `mine` is the one that must not.
+def may_give_way(node: NodeId, mine: Standing) -> bool:
+    """Whether `node` was restored or recovered, and is still the only voter. No other node gives way."""
+    return is_repair(mine.history_id) and mine.voters == (node,)
 
-    It is never true for both. The first of these rules that fits decides:
 
-    1. Of two nodes that were each made the only voter and still are, the earlier one gives way.
-    2. One source was restored on all nodes, with voters that can have majorities without a common node. A side that has
-       had no leader yet gives way to one that has, since it has acknowledged nothing. Else that with fewer voters does.
-    3. Nobody gives way to a lineage without a leader, such as that of an old machine that returns alone.
-    4. A node without a leader gives way to a repair with a higher epoch. Epochs jump, so that repair came later.
-    5. The side with fewer voters gives way, or else that with the lower epoch. So a mistake does not stop a majority.
+def gives_way(node: NodeId, mine: Standing, other: Standing) -> bool:
+    """Whether `node` must stop serving, because it has met a node of another lineage that says `other`.
+
+    This is the one rule against split brain. A restored or recovered node that is still the only voter stops for a
+    lineage that has more voters and a leader, or for a later repair. Every other node keeps serving, and only reports
+    the other lineage.
+
+    The rule is this narrow because two lineages cannot tell which of them the operator wants. A backup that is tested
+    on spare machines looks exactly like a restore after a disaster, so any rule that can stop a majority will one day
+    stop production. An only voter is the exception: one hasty command creates it, no other node has to agree, and it
+    would otherwise serve stale data next to a healthy cluster.
     """
-    name, other_name, ours, theirs = mine.history_id, other.history_id, mine.voters, other.voters
-    if name is None or other_name is None or not (is_repair(name) or is_repair(other_name)):
+    if not may_give_way(node, mine):
         return False
-    are_both_alone = name.startswith(RESTORED_ALONE) and other_name.startswith(name[:ALONE_SOURCE_SIZE])
-    if are_both_alone and len(ours) == len(theirs) == 1:
-        return name < other_name
-    is_same_source = name.startswith(RESTORED) and other_name.startswith(name[:SOURCE_SIZE])
-    if is_same_source and len(ours) // 2 + len(theirs) // 2 + 2 <= len({*ours, *theirs}):
-        is_unused, is_other_unused = (one.leadership is Leadership.NOT_YET for one in (mine, other))
-        if is_unused != is_other_unused and other.leadership is not Leadership.NOT_SAID:
-            return is_unused
-        return (len(ours), ours) < (len(theirs), theirs)
-    if other.leadership is not Leadership.PRESENT:
+    return other.has_leader if len(other.voters) > 1 else _is_later_repair(other, mine)
+
+
+def _is_later_repair(one: Standing, other: Standing) -> bool:
+    """Whether the lineage of `one` was restored or recovered after that of `other`. Never true in both directions.
+
+    The names of two lineages that were created with `--only-voter` contain the time. Otherwise the epochs decide,
+    because every repair makes them jump. Only the epoch of a lineage that has a leader counts: a node that gives way
+    resigns and enters the next epoch, with which it must not in turn stop the node that it gave way to.
+    """
+    name, other_name = one.history_id, other.history_id
+    if name is None or other_name is None or not is_repair(name):
         return False
-    if mine.leadership is not Leadership.PRESENT and is_repair(other_name) and mine.epoch < other.epoch:
-        return True
-    return (len(ours), mine.epoch, name) < (len(theirs), other.epoch, other_name)
+    if name.startswith(RESTORED_ALONE) and other_name.startswith(name[:ALONE_SOURCE_SIZE]):
+        return name > other_name
+    return one.has_leader and (one.epoch, name) > (other.epoch, other_name)
 
 
 def are_strangers(one: Uuid | None, other: Standing | None) -> bool:

@@ -9,7 +9,7 @@ from yakt.batch import LeaderChange
 from yakt.ids import ZERO_UUID, Epoch, Instant, NodeId, Offset, ReplicaKey, Uuid
 from yakt.raft.effects import Disconnect, Effects, RememberVoter, SaveGivenWay, SaveHistory, SaveVoters
 from yakt.raft.log import RaftLog
-from yakt.raft.messages import Leadership, Message, Standing, VoteRequest
+from yakt.raft.messages import Message, Standing, VoteRequest
 from yakt.raft.trust import rules
 from yakt.raft.trust.rules import DROPPED, FOUNDED, Finding, OwnStanding, Says, Sender, This, are_strangers
 from yakt.raft.voters import BOOTSTRAP_OFFSET, VoterSet
@@ -51,9 +51,7 @@ class Trust:
     peers_max: int
     history_id: Uuid  # the lineage of the log; while that is empty, of the epoch
     named_in_file: tuple[NodeId, ...]  # the voters of the configuration, which are only told to the others
-    given_way_by: Uuid | None = None  # as stored: the lineage that this node had when it gave way
     own: OwnStanding = attrs.field(default=OwnStanding.SOUND, init=False)
-    own_before: OwnStanding | None = attrs.field(default=None, init=False)  # if it has given way without a leader
     peers: dict[NodeId, Peer] = attrs.Factory(dict)
     distrusted: dict[NodeId, Sender] = attrs.Factory(dict)  # OTHER_HISTORY, OTHER_DISK or LACKS_COMMITTED
     strangers: dict[NodeId, Peer] = attrs.Factory(dict)  # Their last hello was of another lineage.
@@ -61,14 +59,24 @@ class Trust:
 
     def __attrs_post_init__(self) -> None:
         self._note_stored_disk()
-        if self.log.end_offset and self.given_way_by == self.history_id:
-            self.own_before = self.own
-            self.note(Finding.RIVAL_RESTORE)
 
     # This node
 
+    def on_started(self, effects: Effects, given_way_by: Uuid | None) -> None:
+        """Stay stopped if this lineage has given way. `given_way_by` is the lineage that `yakt.given-way` names.
+
+        Release 0.3.0 also wrote that file on nodes of larger clusters. Such a file is cleared, and not just ignored:
+        otherwise it would stop this node if the cluster were ever reduced to one voter.
+        """
+        if given_way_by != self.history_id:
+            return
+        if rules.may_give_way(self.me.id, self.standing):
+            self.note(Finding.RIVAL_RESTORE)
+        else:
+            effects.add(SaveGivenWay(None))
+
     def note(self, finding: Finding) -> None:
-        """Change this node's own standing. Only `on_leader_heard` takes a change back."""
+        """Change this node's own standing, by the table `NEXT_STANDING`."""
         self.own = rules.NEXT_STANDING.get((self.own, finding), self.own)
 
     def _note_stored_disk(self) -> None:
@@ -81,7 +89,7 @@ class Trust:
 
     @property
     def standing(self) -> Standing:
-        """What this node says in its hello, but for its leadership and epoch."""
+        """What this node says in its hello, except for `has_leader` and `epoch`."""
         history_id = self.history_id if self.log.end_offset else None
         return Standing(history_id, self.voters.ids, self.voters.record_offset, self.named_in_file, self._known_disks())
 
@@ -198,37 +206,26 @@ class Trust:
         self.judge_peers()
 
     def on_stranger_met(self, effects: Effects, replica: ReplicaKey, said: Standing | None) -> None:
-        """Remember a node of another lineage for the operator, and see whether to give way to its cluster."""
+        """Remember a node of another lineage for the operator.
+
+        If this node has bootstrapped a cluster all by itself, and the stranger knows its id as that of a voter with
+        another disk, then this node has lost its disk, and its new cluster is a mistake.
+        """
         self.strangers.pop(replica.id, None)
         self.strangers[replica.id] = Peer(replica, said, effects.now)
         if len(self.strangers) > STRANGERS_MAX:
             del self.strangers[next(iter(self.strangers))]
-        if said is None:
-            return
-        me, voters = self.me, self.voters.ids
-        if voters == (me.id,):
-            is_too_few = self.history_id in (_name_by(me), me.directory_id)
-        else:
-            is_too_few = self.history_id.startswith(FOUNDED) and rules.is_minority(voters, said.voters)
-        if is_too_few and any(disk.id == me.id and disk != me for disk in said.disks):
+        me = self.me
+        has_founded_alone = self.voters.ids == (me.id,) and self.history_id in (_name_by(me), me.directory_id)
+        if has_founded_alone and said is not None and any(disk.id == me.id and disk != me for disk in said.disks):
             self.note(Finding.CLUSTER_WAS_THERE)
 
     def compare_lineages(self, effects: Effects, mine: Standing, said: Standing | None) -> None:
-        """See whether to give way to a stranger. Only a hello that has just come tells whether that has a leader."""
-        if said is None or not rules.gives_way(mine, said):
-            return
-        if self.own not in rules.SIDELINED and mine.leadership is not Leadership.PRESENT:
-            self.own_before = self.own
-        self.note(Finding.RIVAL_RESTORE)
-        if self.own is OwnStanding.SECOND_RESTORE and self.given_way_by != self.history_id:
-            self.given_way_by = self.history_id  # Otherwise it would win by starting first after a power cut.
-            effects.add(SaveGivenWay(self.history_id))
-
-    def on_leader_heard(self, effects: Effects) -> None:
-        """A node that gave way for lack of a leader has one after all. The next hellos compare the two sides anew."""
-        if self.own_before is not None:
-            self.own, self.own_before, self.given_way_by = self.own_before, None, None
-            effects.add(SaveGivenWay(None))
+        """Give way to a stranger if the rule says so. `said` must be from a hello that has just arrived, because an
+        older one does not tell whether the stranger has a leader now."""
+        if said is not None and self.own not in rules.SIDELINED and rules.gives_way(self.me.id, mine, said):
+            self.note(Finding.RIVAL_RESTORE)
+            effects.add(SaveGivenWay(self.history_id))  # Otherwise it would serve by starting first after a power cut.
 
     def on_not_recognized(self, effects: Effects, node: NodeId) -> None:
         """`node` does not count this replica as a voter. That matters if it knows this id by another disk."""
