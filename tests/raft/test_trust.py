@@ -237,11 +237,6 @@ def test_the_majority_serves_after_a_hasty_recovery_whatever_the_boot_order(orde
     assert stopped == {3}
 
 
-HASTY = (
-    "cluster 3 founding_wait=0.3\nstart\nrun 500ms\ncrash 1\ncrash 2\ncrash 3\nrecover 3\nrestart 3\nrun 2s\ncrash 3\n"
-)
-
-
 def test_a_node_that_was_recovered_in_haste_never_leads_if_it_boots_together_with_the_majority():
     cluster = ScriptedCluster()
     cluster.run(f"{HASTY}restart 3\nrestart 1\nrestart 2")
@@ -330,6 +325,13 @@ def test_the_leader_and_its_followers_tell_a_broker_the_new_epoch_and_who_leads_
         cluster.now, Received(ObserverId(0), FetchRequest(key(11), 0, 0, 0, 0, 9), 0)
     )
     assert (sent.message.error, sent.message.leader_id, sent.message.epoch) == (Error.FENCED_LEADER_EPOCH, 1, 1)
+
+
+def test_a_follower_names_a_new_leader_to_a_broker_before_its_own_first_fetch_is_answered():
+    replica = Replica.make(election=ElectionState(5))
+    replica.receive(2, BeginQuorumEpochRequest(epoch=6, leader_id=2))
+    [sent] = replica.receive(ObserverId(0), FetchRequest(key(11), 5, 0, 0, 0, 1000))
+    assert (sent.message.leader_id, sent.message.epoch) == (2, 6)
 
 
 def test_a_follower_that_met_a_mistaken_node_before_its_leader_never_voted_again():

@@ -328,7 +328,12 @@ def for_asker(
     and whose epoch has jumped by millions. Such a node only says that it is not the leader in the broker's epoch, and
     the broker asks another. Other nodes get the real epoch, because their hellos keep the lineages apart.
     """
-    if isinstance(source, int) or request.epoch >= quorum.epoch or quorum.has_leader:
+    role = quorum.role
+    # After an election, brokers must hear of the new leader at once, and not only after this node's first fetch.
+    has_new_leader = (
+        isinstance(role, Follower) and role.was_announced and role.leader_contact is LeaderContact.UNCONFIRMED
+    )
+    if isinstance(source, int) or request.epoch >= quorum.epoch or quorum.has_leader or has_new_leader:
         return refusal
     error = Error.NOT_LEADER_OR_FOLLOWER if refusal.error is Error.FENCED_LEADER_EPOCH else refusal.error
     return replace(refusal, error=error, leader_id=None, epoch=request.epoch)

@@ -119,6 +119,8 @@ class Follower:
     inflight: InflightFetch | None = None
     download: SnapshotDownload | None = None
     leader_contact: LeaderContact = LeaderContact.UNCONFIRMED
+    was_announced: bool = False
+    """Another node has just named this leader. Otherwise it may be known only from before a restart or an election."""
     has_leader_resigned: bool = False
     """It has said so. A response that it sent before may still arrive, over the other connection."""
     is_receiving: bool = False

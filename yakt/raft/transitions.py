@@ -177,6 +177,8 @@ def become_follower(quorum: Quorum, effects: Effects, epoch: Epoch, leader_id: N
     voted = quorum.election.voted if epoch == quorum.epoch else None
     quorum.fast_election_round = 0
     role = _follower_or_unattached(quorum, effects, leader_id)
+    if isinstance(role, Follower):
+        role.was_announced = True
     _enter(quorum, effects, role, ElectionState(epoch, leader_id, voted))
     quorum.trust.on_leader_named(leader_id, epoch)
 

@@ -727,7 +727,7 @@ MUTANTS = (
     ),
     Mutant(
         name="M72-the-file-of-the-first-node-stays-as-it-is-when-the-cluster-grows",
-        edits=(("yakt/raft/trust/rules.py", "everybody if len(named) < 3 or is_minority(named, everybody) else ", ""),),
+        edits=(("yakt/lab/sim/operator.py", "known.union(node.voters)", "node.voters"),),
         checks=frozenset({"S26"}),
         first=12,
         shape={**GROWS, "keeps_files": True},

@@ -11,7 +11,6 @@ from yakt.lab.sim.histories import Histories
 from yakt.lab.sim.node import SimulatedNode, VoterChange
 from yakt.lab.sim.scheduler import Scheduler
 from yakt.raft.events import AddVoterRequested, RemoveVoterRequested
-from yakt.raft.trust.rules import voters_to_name
 
 
 class Operator:
@@ -104,7 +103,7 @@ class Operator:
         if isinstance(change, AddVoterRequested) and leader.parameters.keeps_files:
             known = {change.voter.id, *(voter.id for voter in _voters_of(leader))}
             for node in self.nodes.values():
-                node.voters = voters_to_name(node.voters, known)
+                node.voters = tuple(sorted(known.union(node.voters)))  # as `example-config --join` does
         leader.change_voters(change)
 
     def _lost(self, leader: SimulatedNode) -> list[ReplicaKey]:

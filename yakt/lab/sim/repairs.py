@@ -15,6 +15,7 @@ from yakt.lab.sim.disk import SavedElection, SimulatedDisk, StoredSnapshot
 from yakt.lab.sim.histories import SimulatedHistory
 from yakt.lab.sim.node import START_MS, SimulatedNode
 from yakt.lab.sim.operator import Operator
+from yakt.ops.backup.one_node import one_node_state
 from yakt.ops.backup.only_voter import name_of_lineage, recovered_state
 from yakt.ops.backup.restored_state import RestoredState, restore_state
 from yakt.raft.trust.rules import OwnStanding
@@ -69,6 +70,8 @@ class Repairs:
             history = self._recover(node, is_mistake=is_mistake)
         elif way < 0.6:
             history = self._restore_one(node, is_mistake=is_mistake)
+        elif way < 0.75 and node.id in self.voters:
+            history = self._restore_first(node, is_mistake=is_mistake)
         else:
             count = random.randint(len(self.voters) // 2 + 1, len(self.voters))
             chosen = [self.nodes[voter] for voter in random.sample(self.voters, count)]
@@ -153,6 +156,30 @@ class Repairs:
         state, snapshot = node.rewrite(saved, end_offset, _at(saved_ms, repair))
         history = self._begin([source, *since], [node.id], state, snapshot, self._again(since))
         self._put(node, history, state, snapshot, node.voters)
+        return history
+
+    def _restore_first(self, node: SimulatedNode, *, is_mistake: bool) -> SimulatedHistory | None:
+        """Restore one node with the voters of the configuration. After a disaster, the others get empty disks."""
+        assert self._backup is not None
+        source, saved, end_offset, saved_ms = self._backup
+        if end_offset <= source.checker.start.offset:
+            return None
+        since = [] if is_mistake else self._made_since(source)
+        again, now_ms = self._again(since), self._now_ms + REPAIR_MS // 2
+        chance = self.scheduler.random.randbytes(16)
+
+        def repair(image: MetadataImage) -> RestoredState:
+            end = OffsetAndEpoch(Epoch(image.epoch), Offset(image.end_offset))
+            image.kraft_version, image.voters = 0, None
+            return one_node_state(image, end, self.voters, chance, now_ms, again)
+
+        state, snapshot = node.rewrite(saved, end_offset, _at(saved_ms, repair))
+        history = self._begin([source, *since], self.voters, state, snapshot, again)
+        self._put(node, history, state, snapshot, self.voters)
+        for other in () if is_mistake else (self.nodes[voter] for voter in self.voters if voter != node.id):
+            other.crash("to be emptied")
+            other.voters = self.voters
+            other.replace_disk()
         return history
 
     def _restore(self, nodes: Sequence[SimulatedNode], *, is_mistake: bool) -> SimulatedHistory | None:
