@@ -17,6 +17,7 @@ from yakt.batch import Endpoint, KRaftVersion, LeaderChange, RecordBatch, Voter,
 from yakt.ids import ZERO_UUID, Epoch, NodeId, Offset, ReplicaKey, Uuid
 from yakt.image.from_log import load_image, replay
 from yakt.image.image import MetadataImage
+from yakt.lab.dev.configs import dev_configs, format_config
 from yakt.metadata.codec import encode
 from yakt.metadata.records import (
     BrokerFeature,
@@ -26,6 +27,7 @@ from yakt.metadata.records import (
     RegisterBrokerRecord,
     RegisterControllerRecord,
 )
+from yakt.ops.backup.backup_file import read_backup
 from yakt.ops.backup.only_voter import recovered_state
 from yakt.ops.backup.recover import OLD_LOG, install_recovery
 from yakt.ops.backup.restored_state import CLOCK_ZERO_MS, OFFSET_JUMP, PRODUCER_ID_JUMP, RestoredState
@@ -194,6 +196,25 @@ def test_it_warns_of_a_broker_that_cannot_read_the_recovered_log(
     assert ("broker 11 cannot read" in capsys.readouterr().err) == (level == 0)
 
 
+@pytest.mark.parametrize("way", ["recover", "restore"])
+def test_the_advice_for_an_old_broker_keeps_kraft_version_0(
+    tmp_path: Path, capsys: pytest.CaptureFixture[str], way: str
+) -> None:
+    config, path, moved = dev_configs(tmp_path, nodes=3, base_port=0)[0], tmp_path / "node1.toml", tmp_path / "moved"
+    path.write_text(format_config(config))
+    features = (BrokerFeature("metadata.version", 1, 21),)
+    crc, body = wire.seal([encode(RegisterBrokerRecord(11, ZERO_UUID, 3, (), features, None), 21)], 1_700_000_000_000)
+    store = open_store(moved, config.cluster.id, ME.id, lambda: ME.directory_id, voters=OLD_VOTERS)
+    write(store, [*old_log(), RecordBatch(Offset(3), Epoch(5), 1, crc, body)])
+    store.close()
+    restore = ["snapshot", "restore", str(moved), "--config", str(path)]
+    assert cli.main([*(["recover", str(moved)] if way == "recover" else restore), "--only-voter"]) == 1
+    assert "--one-node" in capsys.readouterr().err
+    assert cli.main([*restore, "--one-node"]) == 0
+    image = read_backup(config.node.data).image
+    assert (image.kraft_version, image.voters, image.brokers.get(11).id) == (0, None, 11)
+
+
 def test_the_log_is_valid_afterwards(directory: Path, capsys: pytest.CaptureFixture[str]) -> None:
     assert cli.main(["recover", str(directory), "--only-voter", "--yes"]) == 0
     assert "Node 1 is the only voter now." in capsys.readouterr().out
@@ -285,3 +306,15 @@ def test_an_only_voter_that_had_given_way_was_told_that_there_is_nothing_to_do(
     assert "could not check whether node 2" in said.err
     assert found[1].given_way_by == found[0].history_id != found[1].history_id
     assert found[0].start_offset < found[1].start_offset
+
+
+def test_a_given_way_file_on_one_of_several_voters_is_not_reported(
+    directory: Path, capsys: pytest.CaptureFixture[str]
+) -> None:
+    """Release 0.3.0 has written it, and it no longer stops such a node."""
+    store = open_store(directory, "demo", ME.id, lambda: ME.directory_id, voters=OLD_VOTERS)
+    store.save_history_id(HISTORY)
+    store.save_given_way(HISTORY)
+    store.close()
+    assert cli.main(["recover", str(directory), "--only-voter", "--yes"]) == 0
+    assert "given way" not in capsys.readouterr().out

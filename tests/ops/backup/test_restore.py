@@ -143,7 +143,7 @@ def test_brokers_that_only_a_command_has_registered_need_no_warning(
     first, *others = wire.split(snapshot_bytes(cluster.image))
     marked = mark(first, BackupTag(SNAPSHOT_ID.offset, cluster.settings.cluster_id))
     backup.write_bytes(marked + b"".join(map(wire.encode, others)))
-    assert cli.main(["snapshot", "restore", str(backup), "--config", str(config)]) == 0
+    assert cli.main(["snapshot", "restore", str(backup), "--config", str(config), "--one-node"]) == 0
     assert capsys.readouterr().err == ""
 
 

@@ -6,15 +6,15 @@ AGAIN_MAX = 100
 
 
 def add_shared_arguments(parser: argparse.ArgumentParser) -> None:
-    """Declare --again and --unchecked."""
+    """Declare --again, which is None unless it is given, and --unchecked."""
     parser.add_argument(
         "--again",
         type=_count,
-        default=0,
         metavar="N",
         help="how often the cluster was restored or recovered since this metadata was written: offsets and epochs then "
-        "go on above those of these times too. One that had --again K itself counts K + 1 times. With --only-voter, "
-        "this is needed only if one of them was a restore on all nodes, or had --again",
+        "go on above those of these times too. One that had --again K itself counts K + 1 times. With --one-node or "
+        "--only-voter, this is needed only if one of them was a restore on all nodes or had --again, or if a clock is "
+        "wrong",
     )
     parser.add_argument(
         "--unchecked",

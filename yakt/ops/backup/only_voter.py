@@ -60,7 +60,7 @@ def name_of_lineage(now_ms: int, chance: bytes) -> Uuid:
 
 
 def name_in_other_files(node: NodeId, address: str = "HOST:PORT") -> str:
-    """Empty nodes that have not heard of the only voter found a cluster once all nodes in their files are there."""
+    """Empty nodes that have not heard of the repaired node found a cluster once all nodes in their files are there."""
     return (
         f"If `voters` in their files lacks node {node}, add it first, or they may begin an empty cluster: "
         f"yakt example-config --update FILE --voters {node}@{address}"

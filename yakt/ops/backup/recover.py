@@ -25,11 +25,13 @@ from yakt.logfiles.files import LogFileError, UnreadableError
 from yakt.logfiles.held_files import hold_files
 from yakt.logfiles.state import load_image
 from yakt.ops.backup.arguments import add_shared_arguments
+from yakt.ops.backup.clock import check_clock, describe_clock
 from yakt.ops.backup.only_voter import Survivor, name_in_other_files, name_of_lineage, recovered_state
 from yakt.ops.backup.owner import keeping_owner
 from yakt.ops.backup.restore import snapshot_parts
 from yakt.ops.backup.restored_state import RestoredState
 from yakt.ops.backup.running_voters import Running, check_voters
+from yakt.raft.trust.rules import is_repair
 from yakt.server.moving_in import check_movable
 from yakt.storage import format as fmt
 from yakt.storage.store import Store, open_store
@@ -85,18 +87,21 @@ def run(arguments: argparse.Namespace) -> int:
         if survivor.is_only_voter:
             return DONE
         _check_lost(opened, image, survivor, config, is_unchecked=arguments.unchecked)
+        check_clock(image.end_offset, image.timestamp_ms, int(time.time() * 1000), arguments.again)
         _warn_of_old_brokers(image, directory)
         if not arguments.yes and not _is_confirmed(survivor):
             print("Nothing was changed.")
             return REFUSED
         now_ms = int(time.time() * 1000)
         name = name_of_lineage(now_ms, uuid.uuid4().bytes)
-        state = recovered_state(image, survivor.me, store.recovered.epoch, name, now_ms, arguments.again)
+        state = recovered_state(image, survivor.me, store.recovered.epoch, name, now_ms, arguments.again or 0)
         _keep_old_log(directory)
         install_recovery(store, image, state)
     print(
         f"This begins lineage {format_uuid(state.history_id)}. New records begin at offset {state.snapshot_id.offset}."
     )
+    if arguments.again is None:
+        print(describe_clock(now_ms))
     print(f"To read the records before them: yakt log {directory / OLD_LOG}")
     print(f"Node {node_id} is the only voter now. Start it: yakt serve CONFIGURATION")
     print("Start other nodes with empty directories, and make each a voter: yakt quorum add id=ID")
@@ -138,8 +143,8 @@ def _warn_of_old_brokers(image: MetadataImage, directory: Path) -> None:
         check_brokers(image, kraft_version=1)
     except RefusedError as refusal:
         complain(
-            f"warning: {refusal.message}. Or keep kraft.version 0: do not recover, but restore all nodes from a copy "
-            f"of {directory}, with yakt snapshot restore COPY --config CONFIGURATION"
+            f"warning: {refusal.message}. Or keep kraft.version 0: do not recover, but move {directory} away, and "
+            "restore this node from it: yakt snapshot restore MOVED --config CONFIGURATION --one-node"
         )
 
 
@@ -219,7 +224,7 @@ def _image(directory: Path) -> MetadataImage:
 
 
 def _describe(store: Store, image: MetadataImage, node_id: NodeId) -> Survivor:
-    me = ReplicaKey(node_id, store.recovered.directory_id)
+    me, history_id = ReplicaKey(node_id, store.recovered.directory_id), store.recovered.history_id
     if image.voters is None:
         voters, is_voter = tuple(store.recovered.voters), node_id in store.recovered.voters
     else:
@@ -232,7 +237,8 @@ def _describe(store: Store, image: MetadataImage, node_id: NodeId) -> Survivor:
         end=OffsetAndEpoch(Epoch(image.epoch), store.end_offset),
         committed_end_offset=Offset(max(image.hash_agreed_offset, store.recovered.committed_offset)),
         timestamp_ms=image.timestamp_ms,
-        has_given_way=store.recovered.given_way_by == store.recovered.history_id,
+        # Release 0.3.0 wrote the file on other nodes too, where it no longer has any effect.
+        has_given_way=store.recovered.given_way_by == history_id and is_repair(history_id) and voters == (node_id,),
     )
 
 
@@ -266,7 +272,7 @@ def _report(directory: Path, survivor: Survivor) -> list[str]:
         "to two clusters with the same name.",
         f"- If the log of a Kafka broker ends after offset {end}, the brokers can lose acknowledged records: they "
         "are told leaders and replicas that are out of date. yakt snapshot verify DIRECTORY shows where a log ends. If "
-        "one ends later, restore from it instead: yakt snapshot restore DIRECTORY --config CONFIGURATION --only-voter",
+        "one ends later, restore from it instead: yakt snapshot restore DIRECTORY --config CONFIGURATION --one-node",
         "",
     ]
     return lines

@@ -3,7 +3,7 @@
 import argparse
 import time
 import uuid
-from collections.abc import Iterator, Sequence
+from collections.abc import Collection
 from pathlib import Path
 
 import attrs
@@ -15,24 +15,28 @@ from yakt.config.file import load_config
 from yakt.config.settings import Config
 from yakt.controller.voters import check_brokers
 from yakt.errors import ConfigError, RefusedError
-from yakt.ids import ReplicaKey, Uuid, format_uuid
+from yakt.ids import NodeId, OffsetAndEpoch, ReplicaKey, Uuid, format_uuid
 from yakt.image.image import MetadataImage
 from yakt.image.listener_names import DEFAULT_NAME, listener_names
 from yakt.logfiles.files import LogFileError
 from yakt.logfiles.streams import input_path
 from yakt.metadata.directories import is_directory_of_broker
 from yakt.ops.backup import for_kafka
+from yakt.ops.backup import restore_report as report
 from yakt.ops.backup.arguments import add_shared_arguments
-from yakt.ops.backup.backup_file import Backup, describe, read_backup
+from yakt.ops.backup.backup_file import Backup, read_backup
+from yakt.ops.backup.clock import check_clock, describe_clock
 from yakt.ops.backup.newer import Merged, merge
-from yakt.ops.backup.only_voter import name_in_other_files, name_of_lineage, recovered_state
+from yakt.ops.backup.one_node import one_node_state
+from yakt.ops.backup.only_voter import name_of_lineage, recovered_state
 from yakt.ops.backup.owner import keeping_owner
 from yakt.ops.backup.restore import check_empty, restore
+from yakt.ops.backup.restore_report import Target, Way
 from yakt.ops.backup.restored_state import RestoredState, restore_state
 from yakt.ops.backup.running_voters import Running, check_voters
 from yakt.queries.in_words import numbers
 
-NAMES_SHOWN = 100
+_TO_TEST = "To test a backup while its cluster runs, restore it with another `id` in [cluster]"
 
 
 def add_arguments(parser: argparse.ArgumentParser) -> None:
@@ -65,11 +69,19 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
         help="go back to the backup, but take brokers, replicas, ISRs and leaders from this directory of a broker or "
         "node, so that the brokers lose no records",
     )
-    parser.add_argument(
+    way = parser.add_mutually_exclusive_group()
+    way.add_argument(
+        "--one-node",
+        action="store_true",
+        help="restore only this node. The other voters of its configuration start with empty directories, and fetch "
+        "the metadata from it. This is the way for every cluster. Without it or --only-voter, each voter must be "
+        "restored from the same source, and earlier restores must be counted with --again",
+    )
+    way.add_argument(
         "--only-voter",
         action="store_true",
-        help="restore this node alone, as the only voter. The others then start with empty directories, and are added. "
-        "This is the safer way: it needs neither equal files nor a count of earlier restores",
+        help="restore this node as the only voter, so that it serves without the others, which are added later. "
+        "Brokers need Kafka 3.9 or later for that",
     )
     for_kafka.add_arguments(parser)
     add_shared_arguments(parser)
@@ -78,39 +90,38 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
 def run(arguments: argparse.Namespace) -> int:
     """Make the data directory of one node; the exit status. Raises YaktError."""
     if arguments.kafka is not None:
-        if arguments.only_voter:
-            raise ConfigError(["--only-voter is for a node of YAKt: give it with --config, and not with --kafka"])
+        if arguments.only_voter or arguments.one_node:
+            flag = "--only-voter" if arguments.only_voter else "--one-node"
+            raise ConfigError([f"{flag} is for a node of YAKt: give it with --config, and not with --kafka"])
         return _restore_kafka(arguments)
     if arguments.controllers or arguments.command_config:
         raise RefusedError("BAD_ARGUMENT", "--controllers and --command-config are for --kafka: leave them out")
+    return _restore_node(arguments)
+
+
+def _restore_node(arguments: argparse.Namespace) -> int:
     config_path: Path = arguments.config
     config = load_config(config_path)
-    voters = [config.node.id] if arguments.only_voter else [voter.id for voter in config.cluster.voters]
-    if config.node.id not in voters:
+    way = Way.ONE_NODE if arguments.one_node else Way.ONLY_VOTER if arguments.only_voter else Way.ALL_NODES
+    if way is not Way.ONLY_VOTER and all(voter.id != config.node.id for voter in config.cluster.voters):
         raise ConfigError(
             [
                 f"{config_path}: node {config.node.id} is not a voter, so it needs no backup: "
                 "start it with an empty directory, and it fetches everything from the voters. If they are all lost, "
-                "add --only-voter @ $.node.id"
+                "name it in `voters`, or restore it with --only-voter @ $.node.id"
             ]
         )
     check_empty(config.node.data)
     backup, latest, merged = _read_sources(arguments)
-    held, now_ms = _held(backup, config.node.data, config.node.id), int(time.time() * 1000)
-    if arguments.only_voter or arguments.again:  # The counters are as old as the source that ends last.
+    target = Target(config, config_path, way, None if backup.cluster in ("", config.cluster.id) else backup.cluster)
+    lines, now_ms = [report.describe_source(backup, config.node.data, config.node.id)], int(time.time() * 1000)
+    others = _nodes_to_ask(backup, target)
+    only_voter = _only_voter(backup.image, config) if way is Way.ONLY_VOTER else None
+    if way is not Way.ALL_NODES or arguments.again:  # The counters are as old as the source that ends last.
         backup.image.timestamp_ms = latest.image.timestamp_ms
-    others = {voter.id: str(voter.address) for voter in config.cluster.voters}
-    if arguments.only_voter and backup.image.voters is not None:  # The file of a first node may name no other.
-        others = {one.id: one.peer_address for one in backup.image.voters.voters if one.peer_address} | others
-    others.pop(config.node.id, None)
-    only_voter = None
-    if arguments.only_voter:
-        only_voter = _only_voter(backup.image, config)
-        name = name_of_lineage(now_ms, uuid.uuid4().bytes)
-        me = ReplicaKey(only_voter.id, only_voter.directory_id)
-        state = recovered_state(backup.image, me, latest.snapshot_id.epoch, name, now_ms, arguments.again)
-    else:
-        state = restore_state(backup.image, latest.snapshot_id, now_ms, arguments.again, voters)
+    if way is not Way.ALL_NODES:
+        check_clock(latest.snapshot_id.offset, latest.image.timestamp_ms, now_ms, arguments.again)
+    state = _jump(backup.image, latest.snapshot_id, target, only_voter, now_ms, arguments.again or 0)
     check_voters(
         others,
         config.cluster.id,
@@ -118,27 +129,64 @@ def run(arguments: argparse.Namespace) -> int:
         lambda running, address: _conflict(running, address, config, state),
         is_unchecked=arguments.unchecked,
     )
-    if _has_kafka_brokers(latest, backup.cluster or config.cluster.id):
-        complain(_warning(latest))
-    known = backup.voters or [row.record.controller_id for row in backup.image.controllers.rows()]
-    if only_voter is None and (lacking := sorted(set(known) - set(voters))):
-        complain(
-            f"warning: {config_path} does not name {numbers(lacking)}, which the cluster of this metadata had. "
-            "Nodes that are restored with different `voters` do not form one cluster: make them the same in all files, "
-            "or restore one node alone with --only-voter."
-        )
-    if only_voter is not None and (unasked := sorted(set(known) - {config.node.id, *others})):
-        complain(
-            f"warning: could not check whether the other voters of this metadata ({numbers(unasked)}) still run, "
-            f"because {config_path} does not name them. Make sure that they are stopped, and stay so."
-        )
+    _warn(backup, latest, target, others)
+    if way is Way.ALL_NODES:
+        complain(report.warning_of_counting(arguments.again))
     with keeping_owner(config.node.data):
         restore(backup.image, state, config, _directory_id, only_voter)
-    lines = [held, *_report(backup, config, config_path, state, is_alone=arguments.only_voter)]
+    lines += report.describe_cluster(backup, target, state)
+    if way is not Way.ALL_NODES and arguments.again is None and target.old_cluster is None:
+        lines.append(describe_clock(now_ms))
     if merged is not None:
-        lines += _report_merge(merged, latest)
-    print("\n".join([*lines, "", *_next_steps(config, config_path, is_alone=arguments.only_voter)]))
+        lines += report.describe_merge(merged, latest)
+    print("\n".join([*lines, "", *report.next_steps(target)]))
     return DONE
+
+
+def _jump(
+    image: MetadataImage, end: OffsetAndEpoch, target: Target, only_voter: Voter | None, now_ms: int, again: int
+) -> RestoredState:
+    """Make the counters of the image jump, and say where the restored log begins. Raises RefusedError."""
+    chance = uuid.uuid4().bytes
+    if only_voter is not None:
+        me = ReplicaKey(only_voter.id, only_voter.directory_id)
+        return recovered_state(image, me, end.epoch, name_of_lineage(now_ms, chance), now_ms, again)
+    if target.way is Way.ONE_NODE:
+        return one_node_state(image, end, target.voters, chance, now_ms, again)
+    return restore_state(image, end, now_ms, again, target.voters)
+
+
+def _nodes_to_ask(backup: Backup, target: Target) -> dict[NodeId, str]:
+    """The peer addresses of the other nodes that must not run with data of this cluster.
+
+    The file of a first node may name no other, so the voters of the source count too. They do not if the source is of
+    another cluster id, as in the test of a backup: those nodes are production, which is meant to keep running.
+    """
+    config, in_source = target.config, backup.image.voters
+    others = {voter.id: str(voter.address) for voter in config.cluster.voters}
+    if target.way is not Way.ALL_NODES and target.old_cluster is None and in_source is not None:
+        others = {one.id: one.peer_address for one in in_source.voters if one.peer_address} | others
+    others.pop(config.node.id, None)
+    return others
+
+
+def _warn(backup: Backup, latest: Backup, target: Target, asked: Collection[NodeId]) -> None:
+    """Warn of records that brokers can lose, and of voters of the source that the configuration does not name."""
+    config = target.config
+    may_have_brokers = target.old_cluster is None or config.kafka is not None
+    if may_have_brokers and _has_kafka_brokers(latest, backup.cluster or config.cluster.id):
+        complain(report.warning_of_lost_records(latest))
+    if target.old_cluster is not None and target.way is not Way.ALL_NODES:
+        return
+    known = set(backup.voters or [row.record.controller_id for row in backup.image.controllers.rows()])
+    if target.way is not Way.ONLY_VOTER and (lacking := sorted(known - set(target.voters))):
+        complain(report.warning_of_missing_voters(target, lacking))
+    if target.way is not Way.ALL_NODES and (unasked := sorted(known - {config.node.id, *asked})):
+        complain(
+            f"warning: could not check whether the other voters of this metadata ({numbers(unasked)}) still run, "
+            f"because {target.config_path} does not name them. Make sure that they are stopped, and stay so. "
+            f"{_TO_TEST}."
+        )
 
 
 def _directory_id() -> Uuid:
@@ -153,7 +201,7 @@ def _only_voter(image: MetadataImage, config: Config) -> Voter:
     try:
         check_brokers(image, kraft_version=1)
     except RefusedError as refusal:
-        advice = "or restore all nodes, without --only-voter"
+        advice = "or keep kraft.version 0: restore with --one-node instead of --only-voter"
         raise RefusedError(refusal.code, f"nothing was changed: {refusal.message}; {advice}") from None
     endpoints: tuple[Endpoint, ...] = ()
     if (kafka := config.kafka) is not None:
@@ -167,16 +215,17 @@ def _restore_kafka(arguments: argparse.Namespace) -> int:
     properties = for_kafka.check_directory(directory)
     backup, latest, merged = _read_sources(arguments)
     for_kafka.check_backup(backup, directory, properties)
-    state = restore_state(backup.image, latest.snapshot_id, int(time.time() * 1000), arguments.again)
+    state = restore_state(backup.image, latest.snapshot_id, int(time.time() * 1000), arguments.again or 0)
     for_kafka.check_stopped(arguments, backup, properties.cluster_id, state)
     if _has_kafka_brokers(latest, properties.cluster_id):
-        complain(_warning(latest))
+        complain(report.warning_of_lost_records(latest))
     for_kafka.restore_for_kafka(backup.image, state, directory)
-    lines = [_held(backup, directory, properties.node_id), f"New records begin at offset {state.snapshot_id.offset}."]
+    held = report.describe_source(backup, directory, properties.node_id)
+    lines = [held, f"New records begin at offset {state.snapshot_id.offset}."]
     if merged is None:
         lines.append("Leaders and ISRs are those of the backup.")
     else:
-        lines += _report_merge(merged, latest)
+        lines += report.describe_merge(merged, latest)
     print("\n".join([*lines, "", *for_kafka.next_steps(backup, properties)]))
     return DONE
 
@@ -230,107 +279,11 @@ def _conflict(running: Running, address: str, config: Config, state: RestoredSta
     has = "its metadata is not from this restore" if running.has_data else "it does not say whether it has metadata"
     return (
         f"node {running.identity.node_id} runs at {address}, and {has}. If node {me} has lost its disk, start it with "
-        f"an empty directory, and type: yakt quorum replace id={me}. To go back to the backup, stop all nodes first"
+        f"an empty directory, and type: yakt quorum replace id={me}. To go back to the backup, stop all nodes first. "
+        f"{_TO_TEST}"
     )
 
 
 def _has_kafka_brokers(backup: Backup, cluster_id: str) -> bool:
     """Whether one of its brokers is a process with records, and not only the result of BROKER REGISTER."""
     return any(not is_directory_of_broker(cluster_id, row.id, row.directories) for row in backup.image.brokers.rows())
-
-
-def _warning(latest: Backup) -> str:
-    """How Kafka's brokers can lose records, when what they are told about partitions ends where `latest` does."""
-    end = f"offset {latest.snapshot_id.offset} in epoch {latest.snapshot_id.epoch}"
-    if latest.is_directory:
-        return (
-            f"warning: the log in {latest.path} ends at {end}, and all of it counts as committed. If the log of a "
-            "broker ends later, restore from that one, or acknowledged records can be lost. yakt snapshot verify "
-            "DIRECTORY shows where a log ends."
-        )
-    return (
-        f"warning: Kafka's brokers can lose acknowledged records by this restore. {latest.path} ends at {end}, and "
-        "does not know where their records are now:\n"
-        "- A replica that has fallen out of sync since then can become leader, and the others delete what it lacks.\n"
-        "- A partition that was moved since then comes back empty on its old brokers.\n"
-        "- The brokers delete topics and partitions that were created since then.\n"
-        "--newer PATH prevents this, where PATH is the data directory of the broker whose log ends last. Nothing is "
-        "lost before the nodes start: until then you can empty their directories, and restore again.\n"
-        "Without it, also restart each broker that was started since the backup: until then it stays fenced."
-    )
-
-
-def _held(backup: Backup, directory: Path, node_id: int) -> str:
-    held = describe(backup)
-    return (
-        f"{directory}: node {node_id} has the metadata of {held['time'] or 'an unknown time'}: "
-        f"{held['brokers']} brokers, {held['topics']} topics, {held['partitions']} partitions"
-    )
-
-
-def _report(
-    backup: Backup, config: Config, config_path: Path, state: RestoredState, *, is_alone: bool
-) -> Iterator[str]:
-    """What was restored."""
-    voters = [voter.id for voter in config.cluster.voters]
-    who = f"The voters are those of {config_path}: {', '.join(map(str, voters))}"
-    if is_alone:
-        who = f"Node {config.node.id} is the only voter"
-    yield f"{who}. New records begin at offset {state.snapshot_id.offset}."
-    if not is_alone and backup.voters and set(backup.voters) != set(voters):
-        yield f"(When the backup was made, they were {', '.join(map(str, backup.voters))}.)"
-    yield f"This begins lineage {format_uuid(state.history_id)}."
-    if backup.cluster and backup.cluster != config.cluster.id:
-        yield (
-            f"The backup is of cluster {backup.cluster}, this will be cluster {config.cluster.id}: "
-            f"brokers of {backup.cluster} will not connect to it."
-        )
-    if not is_alone and backup.image.kraft_version > config.quorum.kraft_version:
-        yield (
-            f"kraft.version was {backup.image.kraft_version} and begins at 0 again. When all nodes serve, type: "
-            f"yakt feature set kraft.version={backup.image.kraft_version}"
-        )
-
-
-def _report_merge(merged: Merged, newer: Backup) -> Iterator[str]:
-    yield f"Brokers, replicas, ISRs and leaders are those of {newer.path}, at offset {newer.snapshot_id.offset}."
-    for what, names in (
-        ("Topics that the backup lacks, and that are kept with their configs", merged.kept_topics),
-        ("Partitions that the backup lacks, and that are kept", merged.kept_partitions),
-        ("Topics that were deleted since the backup, and that come back empty", merged.revived_topics),
-    ):
-        if names:
-            yield f"{what}: {_listed(names)}"
-
-
-def _listed(names: Sequence[str]) -> str:
-    more = f", and {len(names) - NAMES_SHOWN} more" if len(names) > NAMES_SHOWN else ""
-    return ", ".join(names[:NAMES_SHOWN]) + more
-
-
-def _next_steps(config: Config, config_path: Path, *, is_alone: bool) -> Iterator[str]:
-    yield "What to do next:"
-    if is_alone:
-        yield f"- Start this node: yakt serve {config_path}"
-        yield "- Restore no other node. Start each with an empty directory, and let it vote: yakt quorum add id=ID"
-        yield f"  {name_in_other_files(config.node.id, str(config.peer.advertised))}"
-    else:
-        yield from _steps_on_all_nodes(config, config_path)
-    yield "- Never start a data directory from before the restore again."
-    yield (
-        "- Brokers that are still running load the restored metadata by themselves. They delete the data of topics "
-        "that it does not have: stop them first if you need it."
-    )
-
-
-def _steps_on_all_nodes(config: Config, config_path: Path) -> Iterator[str]:
-    if they := " and ".join(f"node {voter.id}" for voter in config.cluster.voters if voter.id != config.node.id):
-        yield (
-            f"- Restore the same file on {they} too, each with its own configuration, before you start any. Each must "
-            "print the same lineage."
-        )
-    yield (
-        "- If the cluster was restored or recovered since this metadata was saved, and you did not say so with "
-        "--again, empty the directory and restore with it: brokers and clients know these offsets and epochs already."
-    )
-    yield f"- Start each node: yakt serve {config_path}"

@@ -13,6 +13,7 @@ all counters jump far above what the lost cluster can have reached:
 
 A recovery and the restore of one node take the counters **from the clock**: an epoch for each second, and a million
 offsets. No cluster counts that fast for long, so each of them begins above all earlier ones, whatever its source is.
+That needs a clock that is not behind the source: the commands check it (`clock.py`).
 
 All nodes that are restored from one source must have the same log, as far as Raft compares it: any majority of them can
 then begin, and the others follow later. So that log cannot depend on the time. Its counters make a **fixed jump** from

@@ -1,0 +1,52 @@
+"""Checks the clock before a restore or a recovery takes its counters from it, and says what they then depend on."""
+
+from datetime import UTC, datetime
+
+from yakt.client.output import complain
+from yakt.errors import RefusedError
+from yakt.ops.backup.restore_report import REUSE
+from yakt.ops.backup.restored_state import Jump
+
+_LAST_SHOWN_MS = 253_402_300_799_000
+"""The end of the year 9999. The time of a record can be any 64-bit number, but `datetime` ends there."""
+
+
+def check_clock(end_offset: int, source_ms: int, now_ms: int, again: int | None) -> None:
+    """Raise RefusedError if the clock cannot take the counters of a source above those of earlier repairs.
+
+    The source ends at `end_offset`, and its newest record is of `source_ms`. `again` is None unless the operator has
+    counted the earlier repairs. With a count the repair does not need the clock, so this function only warns.
+    """
+    if Jump(source_ms, now_ms=now_ms).is_clock_behind(end_offset):
+        behind = (
+            f"this machine's clock shows {_shown(now_ms)}, which is too early for metadata that was written at "
+            f"{_shown(source_ms)}"
+        )
+        if again is None:
+            raise RefusedError(
+                "CONFLICT",
+                f"nothing was changed: {behind}. New offsets are taken from the clock, so they could repeat those of "
+                "an earlier restore or recovery. Set the clock. If it is right, say with --again N how often the "
+                "cluster was restored or recovered since this metadata was written: --again 0 if never",
+            )
+        complain(f"warning: {behind}. If --again {again} is too low, as it is when you repeat this command, {REUSE}.")
+    elif again:
+        complain(
+            "warning: --again puts the counters ahead of the clock, so every later restore from older metadata needs "
+            "--again too. It is safer to leave it out, unless the cluster was restored on all nodes, or repaired with "
+            "--again, since this metadata was written."
+        )
+
+
+def describe_clock(now_ms: int) -> str:
+    """What only the operator can know: whether an earlier repair has taken the counters above this clock."""
+    return (
+        f"Offsets and epochs were taken from this machine's clock, {_shown(now_ms)}. They can repeat only if, since "
+        "this metadata was written, the cluster was restored on all nodes, or repaired with --again or by a clock that "
+        "showed a later time. In that case, restore with --again N."
+    )
+
+
+def _shown(at_ms: int) -> str:
+    at = datetime.fromtimestamp(min(max(0, at_ms), _LAST_SHOWN_MS) / 1000, UTC)
+    return at.isoformat(timespec="seconds").replace("+00:00", "Z")

@@ -1,0 +1,172 @@
+"""What `yakt snapshot restore` tells the operator: its warnings, what it has restored, and what to do next. Pure."""
+
+from collections.abc import Iterator, Sequence
+from enum import Enum, auto
+from pathlib import Path
+
+import attrs
+
+from yakt.config.settings import Config
+from yakt.ids import NodeId, format_uuid
+from yakt.ops.backup.backup_file import Backup, describe
+from yakt.ops.backup.newer import Merged
+from yakt.ops.backup.only_voter import name_in_other_files
+from yakt.ops.backup.restored_state import RestoredState
+from yakt.queries.in_words import numbers
+
+NAMES_SHOWN = 100
+REUSE = "offsets are used twice, and if-offset= can overwrite a change that it has not seen"
+
+
+class Way(Enum):
+    """How the voters of the restored cluster get its metadata."""
+
+    ONE_NODE = auto()  # The other voters of the configuration fetch it from this node.
+    ONLY_VOTER = auto()  # This node is the only voter, and the operator adds the others.
+    ALL_NODES = auto()  # The operator restores the same source on each voter of the configuration.
+
+
+@attrs.frozen
+class Target:
+    """The node that is restored. `old_cluster` is the id of the source's cluster if the configuration has another."""
+
+    config: Config
+    config_path: Path
+    way: Way
+    old_cluster: str | None
+
+    @property
+    def voters(self) -> list[NodeId]:
+        """The voters of the restored cluster."""
+        if self.way is Way.ONLY_VOTER:
+            return [self.config.node.id]
+        return [voter.id for voter in self.config.cluster.voters]
+
+    @property
+    def other_voters(self) -> list[NodeId]:
+        """The voters of the restored cluster, without this node."""
+        return [voter for voter in self.voters if voter != self.config.node.id]
+
+
+def warning_of_counting(again: int | None) -> str:
+    """Why a restore on all nodes is the less safe way."""
+    count = f"more often than --again {again} says" if again else "and --again does not say so"
+    return (
+        "warning: without --one-node, offsets jump by a fixed amount. If the cluster was restored or recovered since "
+        f"this metadata was written, {count}, {REUSE}. The safer way needs no count: restore only one node, with "
+        "--one-node, and start the others with empty directories."
+    )
+
+
+def warning_of_missing_voters(target: Target, lacking: Sequence[int]) -> str:
+    """The configuration lacks voters that the source had."""
+    start = f"warning: {target.config_path} does not name {numbers(lacking)}, which the cluster of this metadata had."
+    if target.way is Way.ONE_NODE:
+        return (
+            f"{start} Only the nodes in `voters` of this file will vote. If others should, add them there, empty the "
+            "directory, and restore again."
+        )
+    return (
+        f"{start} Nodes that are restored with different `voters` do not form one cluster, and can each elect a "
+        "leader: make them the same in all files, or restore only one node, with --one-node."
+    )
+
+
+def warning_of_lost_records(latest: Backup) -> str:
+    """How Kafka's brokers can lose records, when what they are told about partitions ends where `latest` does."""
+    end = f"offset {latest.snapshot_id.offset} in epoch {latest.snapshot_id.epoch}"
+    if latest.is_directory:
+        return (
+            f"warning: the log in {latest.path} ends at {end}, and all of it counts as committed. If the log of a "
+            "broker ends later, restore from that one, or acknowledged records can be lost. yakt snapshot verify "
+            "DIRECTORY shows where a log ends."
+        )
+    return (
+        f"warning: Kafka's brokers can lose acknowledged records by this restore. {latest.path} ends at {end}, and "
+        "does not know where their records are now:\n"
+        "- A replica that has fallen out of sync since then can become leader, and the others delete what it lacks.\n"
+        "- A partition that was moved since then comes back empty on its old brokers.\n"
+        "- The brokers delete topics and partitions that were created since then.\n"
+        "--newer PATH prevents this, where PATH is the data directory of the broker whose log ends last. Nothing is "
+        "lost before the nodes start: until then you can empty their directories, and restore again.\n"
+        "Without it, also restart each broker that was started since the backup: until then it stays fenced."
+    )
+
+
+def describe_source(backup: Backup, directory: Path, node_id: int) -> str:
+    """The time and the size of the metadata that the node gets."""
+    held = describe(backup)
+    return (
+        f"{directory}: node {node_id} has the metadata of {held['time'] or 'an unknown time'}: "
+        f"{held['brokers']} brokers, {held['topics']} topics, {held['partitions']} partitions"
+    )
+
+
+def describe_cluster(backup: Backup, target: Target, state: RestoredState) -> Iterator[str]:
+    """The voters, the lineage and the levels of the restored cluster."""
+    config, is_alone = target.config, target.way is Way.ONLY_VOTER
+    who = f"The voters are those of {target.config_path}: {', '.join(map(str, target.voters))}"
+    if is_alone:
+        who = f"Node {config.node.id} is the only voter"
+    yield f"{who}. New records begin at offset {state.snapshot_id.offset}."
+    if not is_alone and backup.voters and set(backup.voters) != set(target.voters):
+        yield f"(When the backup was made, they were {', '.join(map(str, backup.voters))}.)"
+    yield f"This begins lineage {format_uuid(state.history_id)}."
+    if target.old_cluster:
+        yield (
+            f"The backup is of cluster {target.old_cluster}, this will be cluster {config.cluster.id}: "
+            f"brokers of {target.old_cluster} will not connect to it. Neither will its nodes, which can keep running."
+        )
+    if not is_alone and backup.image.kraft_version > config.quorum.kraft_version:
+        yield (
+            f"kraft.version was {backup.image.kraft_version} and begins at 0 again. When all nodes serve, type: "
+            f"yakt feature set kraft.version={backup.image.kraft_version}"
+        )
+
+
+def describe_merge(merged: Merged, newer: Backup) -> Iterator[str]:
+    """What --newer has changed."""
+    yield f"Brokers, replicas, ISRs and leaders are those of {newer.path}, at offset {newer.snapshot_id.offset}."
+    for what, names in (
+        ("Topics that the backup lacks, and that are kept with their configs", merged.kept_topics),
+        ("Partitions that the backup lacks, and that are kept", merged.kept_partitions),
+        ("Topics that were deleted since the backup, and that come back empty", merged.revived_topics),
+    ):
+        if names:
+            yield f"{what}: {_listed(names)}"
+
+
+def _listed(names: Sequence[str]) -> str:
+    more = f", and {len(names) - NAMES_SHOWN} more" if len(names) > NAMES_SHOWN else ""
+    return ", ".join(names[:NAMES_SHOWN]) + more
+
+
+def next_steps(target: Target) -> Iterator[str]:
+    """What the operator does after the restore of a node."""
+    config, others = target.config, target.other_voters
+    they = " and ".join(f"node {voter}" for voter in others)
+    yield "What to do next:"
+    if target.way is Way.ALL_NODES and others:
+        yield (
+            f"- Restore the same file on {they} too, each with its own configuration, before you start any. Each must "
+            "print the same lineage."
+        )
+        yield f"- Start each node: yakt serve {target.config_path}"
+    else:
+        yield f"- Start this node: yakt serve {target.config_path}"
+    if target.way is Way.ONLY_VOTER:
+        yield "- Restore no other node. Start each with an empty directory, and let it vote: yakt quorum add id=ID"
+    elif target.way is Way.ONE_NODE and others:
+        yield (
+            f"- Restore no other node. Start {they} with nothing in the data directory. The cluster has no leader "
+            "until all voters run: if one cannot, take it out of `voters`, empty all directories, and restore again."
+        )
+        yield "  If all run and there is no leader, stop them, empty the directories of the others, and start them."
+    if target.way is Way.ONLY_VOTER or (target.way is Way.ONE_NODE and others):
+        yield f"  {name_in_other_files(config.node.id, str(config.peer.advertised))}"
+    if target.old_cluster is None:
+        yield "- Never start a data directory from before the restore again."
+        yield (
+            "- Brokers that are still running load the restored metadata by themselves. They delete the data of topics "
+            "that it does not have: stop them first if you need it."
+        )
