@@ -1,8 +1,10 @@
 """A node watches its configuration file, and does not depend on it once it has started."""
 
 import errno
+import itertools
 from pathlib import Path
 
+import pytest
 import trio
 
 from tests.kafka.harness import running_quorum
@@ -53,3 +55,16 @@ async def test_a_node_keeps_running_while_the_directory_of_its_file_is_unreadabl
     assert len(refusals) == 3
     [reason] = [log["reason"] for log in logs if "cannot be read" in log["event"]]
     assert "Permission denied" in reason
+
+
+@pytest.mark.parametrize("size", [2, 3, 5])
+def test_nodes_whose_files_change_together_interrupt_one_link_of_the_leader_at_a_time(size):
+    voters, observer = list(range(1, size + 1)), 9
+    links = set(itertools.permutations([*voters, observer], 2))
+    for leader in voters:
+        turns = [
+            {link for link in links if own_file.may_reconnect(*link, leader, voters, second)} for second in range(size)
+        ]
+        assert set().union(*turns) == links
+        for turn in turns:
+            assert len({node for link in turn if leader in link for node in link} - {leader, observer}) <= 1
