@@ -10,15 +10,20 @@ from yakt.errors import ConfigError
 from yakt.net.address import Address
 
 LISTENERS = ("peer", "line", "http", "kafka")
+FIRST_VOTERS = 3
+"""The ids of so many voters at the start of the list are refused. `--join` itself may have added a later one, and the
+command can be repeated for that node, for instance to correct its host."""
 
 
 def further_node(text: str, source: str, node_id: int, host: str | None) -> str:
     """The text `source` for another node: on the machine `host`, or on the same machine with other ports.
 
-    Raises ConfigError if the text has a fault, has no place for the changes, or has that node among its voters.
+    Raises ConfigError if the text has a fault, has no place for the changes, or has that node among its first
+    voters.
     """
     config = parse_config(text, source)
-    if node_id in [voter.id for voter in config.cluster.voters]:
+    named: dict[int, Address] = {voter.id: voter.address for voter in config.cluster.voters}
+    if node_id in list(named)[:FIRST_VOTERS] or (node_id == config.node.id and node_id in named):
         raise ConfigError([f"{source}: node {node_id} is one of its voters: choose an id that no node has"])
     editor = _Editor(text, source)
     editor.set(("node", "id"), str(node_id))
@@ -30,7 +35,9 @@ def further_node(text: str, source: str, node_id: int, host: str | None) -> str:
         if listener is not None:
             _move(editor, table, listener, node_id - config.node.id, host)
     made = editor.text
-    parse_config(made, f"{source}, changed for node {node_id}")
+    address = parse_config(made, f"{source}, changed for node {node_id}").peer.advertised
+    if node_id in named:
+        made = made.replace(_quoted(named[node_id]), _quoted(address))
     return made
 
 
@@ -44,7 +51,7 @@ def _move(editor: "_Editor", table: str, listener: Listener, distance: int, host
 
     listen = listener.listen
     editor.set((table, "listen"), _quoted(listen if host is not None and listen.is_wildcard else moved(listen)))
-    if listener.advertised != listen:
+    if listener.advertised != listen or editor.has((table, "advertised")):
         editor.set((table, "advertised"), _quoted(moved(listener.advertised)))
 
 
@@ -58,6 +65,11 @@ class _Editor:
     def __init__(self, text: str, source: str) -> None:
         self.text = text
         self._source = source
+
+    def has(self, path: TomlPath) -> bool:
+        """Whether a key is written in the text."""
+        known = KeyLines(self.text)
+        return known.find(path) not in (0, known.find(path[:1]))
 
     def set(self, path: TomlPath, value: str) -> None:
         """Write the value of a key; a key that is missing comes below the header of its table."""

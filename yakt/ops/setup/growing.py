@@ -17,7 +17,6 @@ from yakt.config.settings import Config
 from yakt.errors import ConfigError
 from yakt.ids import NodeId
 from yakt.net.address import Address
-from yakt.raft.trust.rules import voters_to_name
 from yakt.storage.format import LOG_DIRECTORY
 
 _THIS_MACHINE = ("127.", "::1", "localhost")
@@ -49,29 +48,51 @@ def update(file: Path, voters: Mapping[NodeId, Address]) -> int:
 
 
 def join(arguments: argparse.Namespace) -> int:
-    """Write the file of another node, and let the cluster's files beside it name enough voters. Raises ConfigError."""
+    """Write the file of another node, and let all files of the cluster name all its nodes. Raises ConfigError."""
     source: Path = arguments.join
     new, steps = example.write_joining(arguments)
     configs = dict(_files_of_cluster(source, new))
+    joining = configs[new]
     nodes = {config.node.id: config.peer.advertised for config in configs.values()}
     nodes |= {voter.id: voter.address for config in configs.values() for voter in config.cluster.voters}
-    first = configs[source]
-    named = [voter.id for voter in first.cluster.voters]
-    lacking = {node: nodes[node] for node in voters_to_name(named, nodes) if node not in named}
-    command = f"yakt example-config --update FILE --voters {','.join(f'{node}@{at}' for node, at in lacking.items())}"
-    why = f"with empty disks, the voters that {source} names could begin a second cluster"
+    nodes[joining.node.id] = joining.peer.advertised
+    named_by_all = set.intersection(*({voter.id for voter in config.cluster.voters} for config in configs.values()))
+    lacking = {node: nodes[node] for node in sorted(nodes.keys() - named_by_all)}
+    why = "with empty disks, the voters that a shorter list names could start a second cluster"
     if lacking and all(address.port for address in lacking.values()):
-        if not _may_have_begun(first):  # It would wait for the new nodes, and they would be voters from the start.
-            steps += [f"Once the cluster runs, type this for each of its files, since {why}:", f"  {command}"]
-        else:
-            steps = [*_add_to_all(configs, new, lacking, why, command), *steps]
-    print("\n".join(steps))
+        if any(map(_may_have_begun, configs.values())):
+            steps = [*_add_to_all(configs, new, nodes, lacking, why), *steps]
+        else:  # The first nodes would wait for the new ones, and those would be voters from the start.
+            steps += [f"Once the cluster runs, type this for each of its files, since {why}:", f"  {_command(lacking)}"]
+    print("\n".join([*_named_already(configs[source], source, joining), *steps]))
     return 0
 
 
+def _named_already(first: Config, source: Path, joining: Config) -> Iterator[str]:
+    """A warning if the id of the new node is not new: the command was repeated, or the id is a mistake."""
+    for voter in first.cluster.voters:
+        if voter.id == joining.node.id:
+            yield (
+                f"warning: {source} names node {voter.id} already, at {voter.address}. If that node still runs, "
+                "delete the new file and choose another id."
+            )
+            if voter.address != joining.peer.advertised:
+                yield f"Otherwise change its address to {joining.peer.advertised} in `voters` of the other files."
+
+
+def _command(voters: Mapping[NodeId, Address], file: str = "FILE") -> str:
+    listed = ",".join(f"{node}@{voters[node]}" for node in sorted(voters))
+    return f"yakt example-config --update {shlex.quote(file)} --voters {shlex.quote(listed)}"
+
+
 def _add_to_all(
-    configs: Mapping[Path, Config], new: Path, lacking: Mapping[NodeId, Address], why: str, command: str
+    configs: Mapping[Path, Config],
+    new: Path,
+    nodes: Mapping[NodeId, Address],
+    lacking: Mapping[NodeId, Address],
+    why: str,
 ) -> Iterator[str]:
+    """Change the files that are here. Yields what was done, and what is left for the operator."""
     yield f"`voters` must name {' and '.join(f'node {node}' for node in lacking)} too, since {why}."
     for file, config in configs.items():
         try:
@@ -80,31 +101,39 @@ def _add_to_all(
                 copy = "" if host.startswith(_THIS_MACHINE) else f" If it is a copy, install it on {host}."
                 yield f"  {file}: changed; its node needs no restart.{copy}"
         except ConfigError as exc:
-            yield f"  {exc.problems[0]}. Type: {command.replace('FILE', shlex.quote(str(file)), 1)}"
+            yield f"  {exc.problems[0]}. Type: {_command(lacking, str(file))}"
+    for node in sorted(nodes.keys() - {config.node.id for config in configs.values()}):
+        yield f"  The file of node {node} is not here. On {nodes[node].host}, type: {_command(nodes)}"
+    yield "If the cluster has never run, it now starts only when all these nodes run."
 
 
 def _files_of_cluster(source: Path, new: Path) -> Iterator[tuple[Path, Config]]:
-    """These two, and the other files of their cluster in the same directories."""
+    """These two, and the other files of their cluster in the same directories, even if they name other voters too."""
     first = parse_config(read_text(source), str(source))
     yield source, first
-    seen = {source.resolve()}
-    for file in (new, *sorted({*source.parent.glob("node*.toml"), *new.parent.glob("node*.toml")})):
+    yield new, parse_config(read_text(new), str(new))
+    seen = {source.resolve(), new.resolve()}
+    for file in sorted({*source.parent.glob("node*.toml"), *new.parent.glob("node*.toml")}):
         if file.resolve() not in seen:
             seen.add(file.resolve())
             with contextlib.suppress(ConfigError):
-                if (config := parse_config(read_text(file), str(file))).cluster == first.cluster:
+                config = parse_config(read_text(file), str(file))
+                if config.cluster.id == first.cluster.id and set(config.cluster.voters) & set(first.cluster.voters):
                     yield file, config
 
 
 def _may_have_begun(config: Config) -> bool:
-    """False only for a node of this machine whose directory has no log."""
+    """False only for a node of this machine whose directory is known to have no log.
+
+    A relative path tells nothing, because the node may have been started in another working directory.
+    """
     try:
         has_log = any(
             path.stat().st_size for path in (config.node.data / LOG_DIRECTORY).iterdir() if path.name[0] == "0"
         )
     except OSError as exc:
         has_log = not isinstance(exc, FileNotFoundError)
-    return has_log or not config.peer.advertised.host.startswith(_THIS_MACHINE)
+    return has_log or not config.node.data.is_absolute() or not config.peer.advertised.host.startswith(_THIS_MACHINE)
 
 
 def _add(file: Path, voters: Mapping[NodeId, Address]) -> bool:
