@@ -10,7 +10,7 @@ import trio
 
 from yakt.config.exposure import port_warnings
 from yakt.config.settings import Config
-from yakt.errors import ConfigError, YaktError
+from yakt.errors import ConfigError, DamagedDirectoryError, YaktError
 from yakt.logger import logger
 from yakt.node.interface import Traffic
 from yakt.node.leadership import Leadership
@@ -21,6 +21,7 @@ from yakt.raft import events
 from yakt.server import memory, service_manager
 from yakt.server.certificates import CertificateKeeper, load_credentials
 from yakt.server.client_listeners import client_listeners, start_listeners
+from yakt.server.damaged_directory import with_advice
 from yakt.server.environment import ServerEnvironment
 from yakt.server.first_password import set_first_password
 from yakt.server.http_packages import install_command
@@ -49,14 +50,17 @@ async def run(config: Config, *, stop: trio.Event | None = None, file: Path | No
     if config.http is not None and (install := install_command()):
         raise ConfigError([f"HTTP needs more packages: {install}; or remove the table [http] @ $.http"])
     check_movable(config.node.data)
-    store = open_store(
-        config.node.data,
-        config.cluster.id,
-        config.node.id,
-        new_uuid,
-        voters={voter.id: str(voter.address) for voter in config.cluster.voters},
-        limits=log_limits(config),
-    )
+    try:
+        store = open_store(
+            config.node.data,
+            config.cluster.id,
+            config.node.id,
+            new_uuid,
+            voters={voter.id: str(voter.address) for voter in config.cluster.voters},
+            limits=log_limits(config),
+        )
+    except DamagedDirectoryError as exc:
+        raise with_advice(exc, config, file) from None
     try:
         await _run(config, store, trio.Event() if stop is None else stop, file)
     except BaseExceptionGroup as group:

@@ -1,0 +1,43 @@
+"""What `yakt serve` advises when its data directory is damaged."""
+
+import itertools
+import os
+import shlex
+from pathlib import Path
+
+from yakt.config.settings import Config
+from yakt.errors import DamagedDirectoryError
+
+
+def with_advice(error: DamagedDirectoryError, config: Config, file: Path | None) -> DamagedDirectoryError:
+    """The same error with the commands that help. Those depend on the other voters, which this node cannot see.
+
+    What is intact in the node's own directory is usually much newer than any backup, so that source comes first.
+    """
+    aside = shlex.quote(str(_unused_name(config.node.data.absolute())))
+    configuration = "CONFIGURATION" if file is None else shlex.quote(str(file))
+    restore = (
+        f"move the directory to {aside}, and type `yakt snapshot restore {aside} --config {configuration} "
+        "--only-voter`. That keeps the intact records, but writes that were answered with OK may be lost. If the "
+        "command refuses, or if a broker's directory or a backup ends later (yakt snapshot verify PATH), restore that "
+        "instead"
+    )
+    if [voter.id for voter in config.cluster.voters] == [config.node.id]:
+        advice = (
+            f"If this is still the only voter, {restore}. If others were added since, restore nothing: name them in "
+            "`voters`, and start this node again to be told what helps"
+        )
+    else:
+        advice = (
+            "If most of the voters work, move the directory away, start this node with an empty one, and type: yakt "
+            f"quorum replace id={config.node.id}. If most of them are lost, use yakt recover on one that is not "
+            f"damaged. If there is none, stop all nodes; then, at the one whose log ends last, {restore}"
+        )
+    escaped = advice.replace("{", "{{").replace("}", "}}")  # The advice of a StorageError is a format string.
+    return DamagedDirectoryError(error.fault, f". Nothing was changed. {escaped}")
+
+
+def _unused_name(directory: Path) -> Path:
+    """If the name were taken, `mv` would put the directory inside an older one, and that one would be restored."""
+    suffixes = itertools.chain([""], (f"-{number}" for number in itertools.count(2)))
+    return next(path for suffix in suffixes if not os.path.lexists(path := Path(f"{directory}.damaged{suffix}")))
