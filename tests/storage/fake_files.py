@@ -13,6 +13,8 @@ from collections.abc import Callable, Sequence
 
 import attrs
 
+from yakt.storage.disk import Space
+
 
 class PowerCut(Exception):  # noqa: N818 - an event
     """The power has failed before this operation."""
@@ -64,6 +66,7 @@ class FakeFiles:
         self.cut_after: int | None = None
         self.fail: Callable[[str, str], OSError | None] = lambda operation, name: None
         self.room: int | None = None
+        self.reported_space = Space(0, 0)
 
     # --- for the tests ---
 
@@ -211,6 +214,9 @@ class FakeFiles:
 
     def restrict(self, name: str, mode: int) -> str | None:
         return None
+
+    def space(self) -> Space:
+        return self.reported_space
 
     def _at(self, name: str) -> tuple[_Directory, str]:
         directory, _, last = name.rpartition("/")

@@ -25,6 +25,7 @@ from yakt.past.history import Present
 from yakt.past.service_store import ServiceStore
 from yakt.raft import events
 from yakt.storage.format import parse_snapshot_name
+from yakt.storage.room import FREE_BYTES_MIN
 from yakt.storage.snapshots import SnapshotFile
 from yakt.wire.snapshot import SnapshotEncoder
 
@@ -218,6 +219,9 @@ class Snapshots(SnapshotsOnRequest):
     ) -> None:
         super().__init__(store, driver.loader, in_thread)
         self.driver, self.settings, self.chance = driver, settings, chance
+        self.disk_bytes: Callable[[], tuple[int, int] | None] = lambda: None
+        """Returns the size of the file system and what is free, if that is known."""
+        self._is_postponed = False
         self._trim_at = 0.0
         environment, newest = self.driver.environment, self.store.newest_snapshot
         age_ms = 0 if newest is None else environment.wall_ms() - newest.timestamp_ms
@@ -239,7 +243,7 @@ class Snapshots(SnapshotsOnRequest):
             self.store.save_recovery_point()
             if self._promised:
                 await self._write_promised()
-            elif self._is_due():
+            elif self._is_due() and self._has_room():
                 await self.take()
             if trio.current_time() >= self._trim_at:
                 self._trim_at = trio.current_time() + CLEAN_S
@@ -259,6 +263,16 @@ class Snapshots(SnapshotsOnRequest):
         if self.store.bytes_since_snapshot >= least * self._stagger:
             return True
         return (self.driver.environment.now() - self._last_at) * 1000 >= self.settings.snapshot_interval_ms
+
+    def _has_room(self) -> bool:
+        """Whether another snapshot as large as the last one fits on the disk. One that does not would end the node,
+        although the log alone could go on for a long time."""
+        newest, (total, free) = self.store.newest_snapshot, self.disk_bytes() or (0, 0)
+        needed = FREE_BYTES_MIN + (0 if newest is None else newest.size)
+        was_postponed, self._is_postponed = self._is_postponed, bool(total) and free < needed
+        if self._is_postponed and not was_postponed:
+            logger.warning("snapshot postponed: the disk has no room for it", free=free, needed=needed)
+        return not self._is_postponed
 
     async def _write(self, snapshot_id: OffsetAndEpoch, pinned: PinnedImage) -> None:
         try:

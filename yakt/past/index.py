@@ -146,7 +146,10 @@ class PastIndex:
         self._frames, self._is_loaded = frames if is_true else None, True
 
     async def save(self) -> None:
-        """Bring the file up to date. Raises OSError; then there is no file, so that it takes no room from the log."""
+        """Bring the file up to date. Raises OSError, also if the disk is nearly full.
+
+        After an error there is no file, so that it takes no room from the log.
+        """
         frames, entries, self._frames, self._unsaved = self._frames, self._unsaved, None, []
         if self._own is None:
             return
@@ -154,9 +157,10 @@ class PastIndex:
             self._own.index_file.remove()
             frames = Frames(lenient=self._is_lenient)
             entries = [*self._log, *(one for some in self._snapshots.values() for one in some)]
+        two_snapshots = sum(2 * size for _, size in self._store.snapshots[-1:])
         try:
             for entry in entries:
-                self._own.index_file.write(frames.size, frames.encode(entry))
+                self._own.index_file.write(frames.size, frames.encode(entry), keep_free=two_snapshots)
                 await self._pause()
         except OSError:
             self._own.index_file.remove()

@@ -17,6 +17,7 @@ from yakt.node.assembly import build_driver, build_service
 from yakt.node.figures import disk_bytes
 from yakt.node.flusher import Flusher
 from yakt.node.service import NodeService
+from yakt.node.snapshots import Snapshots
 from yakt.peer.codec import PROTOCOL_MAX, PROTOCOL_MIN
 from yakt.peer.dial import dial_text
 from yakt.peer.links import Links
@@ -119,6 +120,8 @@ def assemble(
         access=access_rules(config) if config.access.required else None,
         disk_bytes=lambda: disk_bytes(config.node.data),
     )
+    assert isinstance(service.node.snapshots, Snapshots)
+    service.node.snapshots.disk_bytes = lambda: disk_bytes(config.node.data)
     environment.links = Links(
         identity,
         {voter: dial_text(at) for voter, at in environment.peer_addresses.items() if voter != config.node.id},

@@ -6,6 +6,7 @@ from contextlib import contextmanager, suppress
 import attrs
 
 from yakt.storage.disk import FailStopDisk
+from yakt.storage.room import can_spare
 
 
 @attrs.frozen
@@ -32,8 +33,13 @@ class DerivedFile:
             return self._disk.files.size(handle)
         return 0
 
-    def write(self, position: int, data: bytes) -> None:
-        """Write at its end, which is at `position`. At 0, the file begins anew."""
+    def write(self, position: int, data: bytes, *, keep_free: int = 0) -> None:
+        """Write at its end, which is at `position`. At 0, the file begins anew.
+
+        Nothing is written if that would leave less than the log's reserve and `keep_free` more bytes.
+        """
+        if not can_spare(self._disk.files.space(), len(data) + keep_free):
+            raise OSError("the disk is nearly full, and the rest is left to the log")
         with self._opened(create=position == 0) as handle:
             if self._disk.files.write(handle, position, (data,)) != len(data):
                 raise OSError("there is no room for all of it")

@@ -11,7 +11,7 @@ operation and the reason.
 import contextlib
 import errno as errno_codes
 from collections.abc import Callable, Sequence
-from typing import Protocol, TypeVar, TypeVarTuple
+from typing import NamedTuple, Protocol, TypeVar, TypeVarTuple
 
 import attrs
 
@@ -20,6 +20,15 @@ from yakt.storage import format as fmt
 
 T = TypeVar("T")
 Ts = TypeVarTuple("Ts")
+
+
+class Space(NamedTuple):
+    """The size of a file system, and what is free for this user."""
+
+    total_bytes: int
+    free_bytes: int
+    total_inodes: int = 0
+    free_inodes: int = 0
 
 
 class FileSystem(Protocol):
@@ -64,6 +73,8 @@ class FileSystem(Protocol):
 
     def restrict(self, name: str, mode: int) -> str | None:
         """Set the permissions of a file or directory. Returns a message if that is impossible, but not necessary."""
+
+    def space(self) -> Space: ...
 
 
 _NO_SPACE = "free some space on its file system, then start the node again"

@@ -4,10 +4,13 @@ import contextlib
 import errno
 import fcntl
 import os
+import shutil
 import stat
 import sys
 from collections.abc import Sequence
 from pathlib import Path
+
+from yakt.storage.disk import Space
 
 _NOT_CHANGEABLE = (errno.EPERM, errno.ENOTSUP, errno.EOPNOTSUPP, errno.ENOSYS)
 """A chmod fails so if the file belongs to another user, or if the file system has no permissions."""
@@ -119,6 +122,10 @@ class OsFiles:
                 raise
             return f"{path}: its mode is {before:04o} and cannot be changed to {mode:04o}" if before & ~mode else None
         return None
+
+    def space(self) -> Space:
+        usage, inodes = shutil.disk_usage(self.root), os.statvfs(self.root)
+        return Space(usage.total, usage.free, inodes.f_files, inodes.f_favail)
 
 
 def sync_file(handle: int, *, data_only: bool = False) -> None:

@@ -8,9 +8,23 @@ import tempfile
 from pathlib import Path
 
 from yakt.storage import format as fmt
+from yakt.storage.disk import Space
 
 FREE_BYTES_MIN = 128 << 10
+RESERVE_BYTES = 64 << 20
+RESERVE_INODES = 64
+"""What is left to the log, or a fifth of the file system if that is less. HEALTH warns below the same size."""
 _BLOCK = b"\xff" * 4096
+
+
+def can_spare(space: Space, size: int) -> bool:
+    """Whether a file that the node can do without may take so many more bytes, and an inode.
+
+    A total of 0 means that the file system has no such limit, or does not tell it.
+    """
+    if space.total_inodes and space.free_inodes < min(space.total_inodes // 5, RESERVE_INODES):
+        return False
+    return not space.total_bytes or space.free_bytes - size >= min(space.total_bytes // 5, RESERVE_BYTES)
 
 
 def why_no_room(directory: Path) -> str | None:

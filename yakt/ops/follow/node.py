@@ -102,6 +102,8 @@ async def _follow_one_history(
                 voters=(), raft=RAFT, new_uuid=new_uuid, random=random.random, lenient=True,
             )  # fmt: skip
             link.attach(driver)
+            snapshots = Snapshots(store, driver, log_settings(config), chance=random.random)
+            snapshots.disk_bytes = lambda: disk_bytes(data)
             view = FollowerView(
                 name=link.name,
                 role="observer",
@@ -110,7 +112,7 @@ async def _follow_one_history(
                 store=store,
                 present=driver.loader,
                 history=History(store, driver.loader),
-                snapshots=Snapshots(store, driver, log_settings(config), chance=random.random),
+                snapshots=snapshots,
                 knows_min_isr=min_isr is not None,
                 driver=driver,
                 link=link,
