@@ -748,10 +748,11 @@ MUTANTS = (
     ),
     Mutant(
         name="M75-a-cluster-with-a-leader-gives-way-to-a-later-restore-of-the-same-size",
-        edits=(also_gives_way("mine.has_leader and mine.voters == other.voters and mine.epoch < other.epoch"),),
+        edits=(
+            also_gives_way("mine.has_leader and len(mine.voters) == len(other.voters) and mine.epoch < other.epoch"),
+        ),
         checks=frozenset({"L14"}),
-        seeds=100,
-        shape=RESTORES,
+        shape={**RESTORES, "spares": 3},
     ),
     Mutant(
         name="M76-a-majority-that-has-just-booted-gives-way-to-a-recovered-node",

@@ -66,7 +66,11 @@ class Repairs:
             for other in self.operator.members:
                 other.crash("in a disaster")
         history: SimulatedHistory | None
-        if (way := random.random()) < 0.4:
+        spares = [one for one in self.nodes.values() if one.id not in self.voters]
+        way = random.random()
+        if is_mistake and way < 0.3 and len(spares) > 1 and self.operator.can_go_on(without=spares):
+            history = self._restore(spares, tuple(one.id for one in spares), is_mistake=True)  # to test the backup
+        elif way < 0.4:
             history = self._recover(node, is_mistake=is_mistake)
         elif way < 0.6:
             history = self._restore_one(node, is_mistake=is_mistake)
@@ -75,7 +79,7 @@ class Repairs:
         else:
             count = random.randint(len(self.voters) // 2 + 1, len(self.voters))
             chosen = [self.nodes[voter] for voter in random.sample(self.voters, count)]
-            history = self._restore([node] if is_mistake else chosen, is_mistake=is_mistake)
+            history = self._restore([node] if is_mistake else chosen, self.voters, is_mistake=is_mistake)
         self._backup = newer
         if history is not None and not is_mistake:
             self._make_main(history)
@@ -182,7 +186,9 @@ class Repairs:
             other.replace_disk()
         return history
 
-    def _restore(self, nodes: Sequence[SimulatedNode], *, is_mistake: bool) -> SimulatedHistory | None:
+    def _restore(
+        self, nodes: Sequence[SimulatedNode], voters: tuple[NodeId, ...], *, is_mistake: bool
+    ) -> SimulatedHistory | None:
         """None if the backup is of a cluster that had not begun, or if an equal one was restored."""
         assert self._backup is not None
         source, saved, end_offset, saved_ms = self._backup
@@ -190,16 +196,16 @@ class Repairs:
             return None
         since = [] if is_mistake else self._made_since(source, is_fixed=True)
         repair = partial(_restored, now_ms=self._now_ms, again=self._jumps(since))
-        state, snapshot = nodes[0].rewrite(saved, end_offset, _at(saved_ms, partial(repair, voters=self.voters)))
+        state, snapshot = nodes[0].rewrite(saved, end_offset, _at(saved_ms, partial(repair, voters=voters)))
         if state.history_id in self._restored:
             self.histories.excuse("a restore on all nodes was left out, since it would have repeated an earlier one")
             return None
         self._restored.add(state.history_id)
-        history = self._begin([source, *since], self.voters, state, snapshot, self._jumps(since))
+        history = self._begin([source, *since], voters, state, snapshot, self._jumps(since))
         self._fixed.add(history)
         for node in nodes:
-            self._put(node, history, state, snapshot, self.voters)
-        others = [self.nodes[voter] for voter in self.voters if self.nodes[voter] not in nodes]
+            self._put(node, history, state, snapshot, voters)
+        others = [self.nodes[voter] for voter in voters if self.nodes[voter] not in nodes]
         parameters = nodes[0].parameters
         if others and not is_mistake and not parameters.keeps_files and parameters.change_voters_every is None:
             node = others[0]  # Its file names only itself, as in a cluster that grew from this node.
