@@ -34,11 +34,12 @@ WAIT_S = 0.5
 SESSION_S = 9.0
 
 HELD = "without a leader, a Fetch waits up to 300 ms for one"
+EPOCH_HELD = "a node tells a higher epoch only together with its leader; Kafka's tells it during the election"
 STOPPING = "a leader that shuts down answers BROKER_NOT_AVAILABLE; Kafka's names itself as the leader"
 RESIGNED = "Kafka's controller still accepts heartbeats for a while after it has resigned"
 DIFFERENCES: dict[str, dict[str, int]] = {
-    "failover-kill-3.9.1": {HELD: 1},
-    "failover-kill-4.3.1": {},
+    "failover-kill-3.9.1": {EPOCH_HELD: 1, HELD: 1},
+    "failover-kill-4.3.1": {EPOCH_HELD: 1},
     "failover-graceful-3.9.1": {STOPPING: 10, RESIGNED: 1},
     "failover-graceful-4.3.1": {STOPPING: 17, RESIGNED: 1},
 }
@@ -209,10 +210,10 @@ class TranscriptPlayer:
             await self._resign(leader_id, epoch)
             self.differences[STOPPING] += 1
             error, leader_id = 8, -1
-        elif error == 6 and leader_id < 0:
+        elif error in (6, 74) and leader_id < 0:
             await trio.testing.wait_all_tasks_blocked()
             assert not connection.answers, where
-            self.differences[HELD] += 1
+            self.differences[HELD if error == 6 else EPOCH_HELD] += 1
             leader_id = NEXT
         expected = _with(theirs, error_code=error, leader_id=leader_id, epoch=epoch)
         before, asked = self.broker.raft_client.high_watermark, connection.asked

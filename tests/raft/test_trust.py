@@ -11,7 +11,7 @@ from tests.raft.scripted import ScriptedCluster
 from yakt.ids import ZERO_UUID, OffsetAndEpoch
 from yakt.raft.core import KRAFT_VERSIONS, ElectionState, LogState
 from yakt.raft.effects import Effects, SaveGivenWay
-from yakt.raft.events import ObserverId, PeerMet, Received, StrangerMet
+from yakt.raft.events import ObserverId, PeerMet, Received, ShutdownRequested, StrangerMet
 from yakt.raft.messages import (
     BeginQuorumEpochRequest,
     Error,
@@ -300,13 +300,16 @@ def test_a_node_that_has_given_way_does_not_tell_its_epoch_to_an_emptied_node():
 
 
 @pytest.mark.parametrize("kind", ["log", "snapshot"])
-@pytest.mark.parametrize("state", ["given way", "no leader", "silent leader"])
+@pytest.mark.parametrize("state", ["given way", "shutting down", "no leader", "silent leader"])
 def test_a_node_without_a_leader_does_not_tell_a_broker_a_higher_epoch(state, kind):
     replica = {
         "given way": lambda: repaired(1, given_way_by=ALONE),
+        "shutting down": lambda: repaired(1, given_way_by=ALONE),
         "no leader": lambda: repaired(3),
         "silent leader": lambda: Replica.make(election=ElectionState(100, leader_id=2)),
     }[state]()
+    if state == "shutting down":
+        replica.step(ShutdownRequested())
     requests = {
         "log": FetchRequest(key(11), 5, 3, 5, 0, 1000),
         "snapshot": FetchSnapshotRequest(

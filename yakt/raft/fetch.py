@@ -15,7 +15,7 @@ from typing import TypeVar
 from msgspec.structs import replace
 
 from yakt.batch import LeaderChange, RecordBatch, Voters
-from yakt.ids import NEVER, Instant, NodeId, Offset, OffsetAndEpoch, ReplicaKey
+from yakt.ids import NEVER, Epoch, Instant, NodeId, Offset, OffsetAndEpoch, ReplicaKey
 from yakt.raft import parked_fetches, reads, transitions
 from yakt.raft.effects import Append, Disconnect, Effects, Send, Truncate
 from yakt.raft.events import ObserverId, Source
@@ -328,15 +328,21 @@ def for_asker(
     and whose epoch has jumped by millions. Such a node only says that it is not the leader in the broker's epoch, and
     the broker asks another. Other nodes get the real epoch, because their hellos keep the lineages apart.
     """
-    role = quorum.role
-    # After an election, brokers must hear of the new leader at once, and not only after this node's first fetch.
-    has_new_leader = (
-        isinstance(role, Follower) and role.was_announced and role.leader_contact is LeaderContact.UNCONFIRMED
-    )
-    if isinstance(source, int) or request.epoch >= quorum.epoch or quorum.has_leader or has_new_leader:
+    if isinstance(source, int) or request.epoch >= quorum.epoch or _may_tell_epoch(quorum, request.epoch):
         return refusal
     error = Error.NOT_LEADER_OR_FOLLOWER if refusal.error is Error.FENCED_LEADER_EPOCH else refusal.error
     return replace(refusal, error=error, leader_id=None, epoch=request.epoch)
+
+
+def _may_tell_epoch(quorum: Quorum, brokers_epoch: Epoch) -> bool:
+    role = quorum.role
+    if isinstance(role, Follower) and role.was_announced and role.leader_contact is LeaderContact.UNCONFIRMED:
+        return True  # Brokers must hear of a new leader at once, and not only after this node's first fetch.
+    if quorum.is_shutting_down and brokers_epoch == quorum.log.last_epoch:
+        # The broker follows this lineage. The next epoch makes it look for the successor; without that, it would go on
+        # calling the leader that has left until its own fetch timeout.
+        return True
+    return quorum.has_leader
 
 
 def find_voter(
