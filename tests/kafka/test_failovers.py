@@ -210,7 +210,9 @@ class TranscriptPlayer:
             await self._resign(leader_id, epoch)
             self.differences[STOPPING] += 1
             error, leader_id = 8, -1
-        elif error in (6, 74) and leader_id < 0:
+        elif (
+            error in (6, 74) and leader_id < 0 and not self.nodes.node(entry["to"]).driver.core.quorum.is_shutting_down
+        ):
             await trio.testing.wait_all_tasks_blocked()
             assert not connection.answers, where
             self.differences[HELD if error == 6 else EPOCH_HELD] += 1

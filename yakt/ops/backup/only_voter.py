@@ -12,7 +12,7 @@ from yakt.batch import Endpoint, KRaftVersion, Voter, Voters
 from yakt.ids import Epoch, NodeId, Offset, OffsetAndEpoch, ReplicaKey, Uuid
 from yakt.image.image import MetadataImage
 from yakt.ops.backup.restored_state import RestoredState, jump_counters
-from yakt.raft.trust.rules import ALONE_SOURCE_SIZE, RESTORED_ALONE
+from yakt.raft.trust.rules import RESTORED_ALONE
 
 
 @attrs.frozen
@@ -56,7 +56,7 @@ def name_of_lineage(now_ms: int, chance: bytes) -> Uuid:
 
     All sources count as one, since the directories and backups of a cluster differ, and only one node may serve it.
     """
-    return Uuid((RESTORED_ALONE.ljust(ALONE_SOURCE_SIZE, b"-") + now_ms.to_bytes(6, "big") + chance)[:16])
+    return Uuid((RESTORED_ALONE + b"----" + now_ms.to_bytes(6, "big") + chance)[:16])
 
 
 def name_in_other_files(node: NodeId, address: str = "HOST:PORT") -> str:

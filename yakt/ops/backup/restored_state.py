@@ -32,7 +32,7 @@ from yakt.errors import RefusedError
 from yakt.ids import Epoch, NodeId, Offset, OffsetAndEpoch, Uuid
 from yakt.image.image import MetadataImage
 from yakt.metadata.rows import NextProducerIdRow
-from yakt.raft.trust.rules import RESTORED, SOURCE_SIZE
+from yakt.raft.trust.rules import RESTORED
 
 OFFSET_JUMP = 1_000_000_000
 """More records than a cluster writes between two backups."""
@@ -53,6 +53,8 @@ ERA_S = 2**25
 """About a year. A counter that is ahead of the clock, as after a fixed jump, stays ahead by whole eras."""
 BURST_S = 3600
 """A counter may be so far ahead of the clock just because it has counted fast for a moment."""
+SOURCE_SIZE = 12
+"""So many bytes of the name of a restore on all nodes stand for its source, and the rest for its voters."""
 SKEW_MS = 60_000
 """A clock that is further behind the last record of the source is wrong. The jump is then at least the fixed one."""
 

@@ -19,11 +19,11 @@ from yakt.raft.messages import Standing
 
 FOUNDED = b"new-"
 """The name that a first leader gives to its lineage begins with these bytes."""
-RESTORED, SOURCE_SIZE = b"from", 12
-"""The name of a restore on all nodes begins with these bytes. So many of them stand for its source, and the rest for
-its voters."""
-RESTORED_ALONE, ALONE_SOURCE_SIZE = b"only", 8
-"""The same for the restore of one node. The rest of its name begins with the time."""
+RESTORED = b"from"
+"""The name of a lineage that was restored with the voters of its configuration begins with these bytes."""
+RESTORED_ALONE = b"only"
+"""The name of a lineage that was restored or recovered as an only voter begins with these bytes. The time follows, so
+the greater of two such names is that of the later repair."""
 
 
 class This(Enum):
@@ -109,21 +109,10 @@ SIDELINED = frozenset({OwnStanding.SECOND_CLUSTER, OwnStanding.SECOND_RESTORE})
 SECOND_CLUSTER lasts until the node is restarted, if it has a log. SECOND_RESTORE is stored, and survives a restart."""
 
 
-def is_minority(named: Collection[NodeId], voters: Collection[NodeId]) -> bool:
-    """Whether nodes whose files name only `named` could found a cluster with empty disks, though they are too few to
-    speak for `voters`."""
-    return 2 * len(named) <= len(voters)
-
-
 def is_unsafe_file(node: NodeId, named: Collection[NodeId], voters: Collection[NodeId]) -> bool:
-    """Whether the file of `node` would let it found a cluster together with a minority of `voters`."""
-    return node in named and is_minority(named, voters)
-
-
-def voters_to_name(named: Collection[NodeId], nodes: Collection[NodeId]) -> tuple[NodeId, ...]:
-    """Which voters a file must name when its cluster grows to `nodes`: all, if it names too few to be left as it is."""
-    everybody = {*named, *nodes}
-    return tuple(sorted(everybody if len(named) < 3 or is_minority(named, everybody) else named))
+    """Whether the file of `node`, which names only `named`, would let it bootstrap a new cluster together with a
+    minority of `voters`, if those lost their disks."""
+    return node in named and 2 * len(named) <= len(voters)
 
 
 def is_repair(history_id: Uuid | None) -> bool:
@@ -162,14 +151,14 @@ def gives_way(node: NodeId, mine: Standing, other: Standing) -> bool:
 def _is_later_repair(one: Standing, other: Standing) -> bool:
     """Whether the lineage of `one` was restored or recovered after that of `other`. Never true in both directions.
 
-    The names of two lineages that were created with `--only-voter` contain the time. Otherwise the epochs decide,
+    The names of two lineages that were created as only voters contain the time. Otherwise the epochs decide,
     because every repair makes them jump. Only the epoch of a lineage that has a leader counts: a node that gives way
     resigns and enters the next epoch, with which it must not in turn stop the node that it gave way to.
     """
     name, other_name = one.history_id, other.history_id
     if name is None or other_name is None or not is_repair(name):
         return False
-    if name.startswith(RESTORED_ALONE) and other_name.startswith(name[:ALONE_SOURCE_SIZE]):
+    if name.startswith(RESTORED_ALONE) and other_name.startswith(RESTORED_ALONE):
         return name > other_name
     return one.has_leader and (one.epoch, name) > (other.epoch, other_name)
 
