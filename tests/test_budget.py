@@ -157,3 +157,60 @@ async def test_a_loop_that_has_time_can_be_cancelled(clock) -> None:
         scope.cancel()
         await budget.wait(budget.BULK)
     assert scope.cancelled_caught
+
+
+async def test_background_work_that_waits_is_no_sign_of_load(clock) -> None:
+    async with trio.open_nursery() as nursery:
+        for kind, is_load in ((budget.BACKGROUND, False), (budget.BULK, True)):
+            for _ in range(100):
+                nursery.start_soon(work, clock, kind, 0.01, [])
+            await trio.sleep(0.1)
+            assert kind.name in {one.work for one in budget.backlogs() if one.waiting}
+            assert budget.is_anybody_waiting() == is_load
+        nursery.cancel_scope.cancel()
+
+
+async def test_work_that_is_begun_waits_at_the_front_of_its_line(clock) -> None:
+    done = []
+    async with trio.open_nursery() as nursery:
+        for _ in range(200):
+            nursery.start_soon(work, clock, budget.BULK, 0.01, done)
+        await trio.sleep(0.5)
+        await budget.wait(budget.BULK, is_begun=True)
+        clock.jump(0.01)
+        before = len(done)
+        await budget.wait(budget.BULK, is_begun=True)
+        assert len(done) < before + 50 < 150
+        nursery.cancel_scope.cancel()
+
+
+def use_slice(clock, kind) -> float:
+    """Work for as long as this pass allows; returns the share of the kind's slice that was."""
+    pieces = 0
+    while budget.has_time(kind):
+        clock.jump(kind.slice_s / 100)
+        pieces += 1
+    return pieces / 100
+
+
+async def test_slices_shrink_to_a_limit_after_long_passes_and_are_whole_again_after_a_pause(clock) -> None:
+    assert use_slice(clock, budget.COMMANDS) == pytest.approx(1, abs=0.02)
+    for _ in range(5):
+        clock.jump(100 * budget.PASS_S)
+        await trio.lowlevel.checkpoint()
+    assert use_slice(clock, budget.COMMANDS) == pytest.approx(budget.SCALE_MIN, abs=0.02)
+    clock.autojump_threshold = 0.001  # With 0, the loop never waits for its sockets, so there is no pause.
+    await trio.sleep(1)
+    assert use_slice(clock, budget.COMMANDS) == pytest.approx(1, abs=0.02)
+
+
+async def test_a_newcomer_does_not_pass_those_that_wait_although_the_slice_is_unused(clock, nursery) -> None:
+    async def wait_for_event(task_status):
+        task_status.started(ticket := budget.Ticket(budget.BULK))
+        await ticket.wait()
+
+    ticket = await nursery.start(wait_for_event)
+    await trio.testing.wait_all_tasks_blocked()
+    ticket.line_up()
+    with trio.testing.assert_checkpoints():
+        await budget.wait(budget.BULK)

@@ -1,0 +1,88 @@
+"""Only so many observers catch up at a time, in the order in which they came, and an idle one loses its slot."""
+
+import pytest
+import trio
+import trio.testing
+
+from yakt.node import places as module
+from yakt.node.places import UNUSED_S, Places
+
+
+@pytest.fixture
+async def places(autojump_clock, monkeypatch):
+    """Three slots, which a, b and c have taken in this order."""
+    monkeypatch.setattr(module, "PLACES", 3)
+    full = Places()
+    assert [await gets_slot(full, observer) for observer in "abc"] == [True] * 3
+    return full
+
+
+async def gets_slot(places, observer):
+    """Ask as a fetch does that times out soon."""
+    with trio.move_on_after(0.01) as timeout:
+        await places.wait(observer)
+    return not timeout.cancelled_caught
+
+
+async def test_an_observer_waits_while_all_slots_are_in_use(places):
+    for _ in range(5):
+        await trio.sleep(UNUSED_S * 0.9)
+        assert [await gets_slot(places, observer) for observer in "abcd"] == [True, True, True, False]
+
+
+@pytest.mark.parametrize("idle", "abc")
+async def test_an_idle_slot_is_given_away_whichever_slots_are_in_use(places, idle):
+    busy = [observer for observer in "abc" if observer != idle]
+    await trio.sleep(UNUSED_S * 0.6)
+    assert [await gets_slot(places, observer) for observer in [*busy, "d"]] == [True, True, False]
+    await trio.sleep(UNUSED_S * 0.6)
+    assert [await gets_slot(places, observer) for observer in ["d", *busy, idle]] == [True, True, True, False]
+
+
+async def test_observers_keep_their_order_from_one_request_to_the_next(places):
+    assert [await gets_slot(places, observer) for observer in "dede"] == [False] * 4
+    assert places.waiting == (2, pytest.approx(0.04))
+    places.leave("b")
+    assert [await gets_slot(places, observer) for observer in "ed"] == [False, True]
+    assert places.waiting == (1, pytest.approx(0.04))
+
+
+async def test_a_waiting_request_goes_on_as_soon_as_a_slot_is_free(places):
+    with trio.fail_after(UNUSED_S / 2):
+        async with trio.open_nursery() as nursery:
+            nursery.start_soon(places.wait, "d")
+            await trio.testing.wait_all_tasks_blocked()
+            places.leave("a")
+
+
+async def test_a_slot_that_was_just_given_to_a_waiting_observer_is_not_idle(places):
+    assert not await gets_slot(places, "d")
+    await trio.sleep(2 * UNUSED_S)
+    for _ in range(2):  # The first request of e gives the idle slot of c to d.
+        assert [await gets_slot(places, observer) for observer in "abe"] == [True, True, False]
+    assert await gets_slot(places, "d")
+
+
+async def test_an_observer_that_leaves_the_line_is_given_no_slot(places):
+    assert [await gets_slot(places, observer) for observer in "de"] == [False, False]
+    places.leave("d")
+    places.leave("a")
+    assert await gets_slot(places, "e")
+    assert places.waiting == (0, 0)
+
+
+async def test_an_observer_that_goes_on_with_a_download_no_longer_waits(places):
+    assert not await gets_slot(places, "d")
+    places.use("d")
+    assert places.waiting == (0, 0)
+    assert await gets_slot(places, "d")
+
+
+async def test_clearing_frees_all_slots_and_ends_all_waits(places):
+    with trio.fail_after(UNUSED_S / 2):
+        async with trio.open_nursery() as nursery:
+            nursery.start_soon(places.wait, "d")
+            await trio.testing.wait_all_tasks_blocked()
+            places.clear()
+            assert places.waiting == (0, 0)
+    assert [await gets_slot(places, observer) for observer in "efg"] == [True, True, False]
