@@ -10,6 +10,8 @@ import attrs
 import pytest
 
 from tests.ops.backup.commands import restore, start
+from tests.support import record_given_way
+from tests.support.bad_days import has, health, until, write
 from tests.support.cluster import ask, ok, steady
 from tests.support.record_release import ARCHIVES, read
 from tests.support.releases import RELEASES
@@ -20,11 +22,15 @@ from yakt.ops.backup.restored_state import EPOCH_JUMP
 from yakt.ops.log.verify import verify
 
 
+def unpack(path: Path, directory: Path) -> None:
+    with tarfile.open(path) as archive:
+        archive.extractall(directory, **({"filter": "data"} if hasattr(tarfile, "data_filter") else {}))
+
+
 @pytest.fixture(params=RELEASES)
 def expected(request: pytest.FixtureRequest, tmp_path: Path) -> dict[str, Any]:
     """What a release made of its own files, which are now in `tmp_path`."""
-    with tarfile.open(ARCHIVES / f"{request.param}.tar.xz") as archive:
-        archive.extractall(tmp_path, **({"filter": "data"} if hasattr(tarfile, "data_filter") else {}))
+    unpack(ARCHIVES / f"{request.param}.tar.xz", tmp_path)
     return dict(json.loads((tmp_path / "expected.json").read_text()))
 
 
@@ -74,3 +80,45 @@ async def test_a_node_is_restored_from_the_backup(expected: dict[str, Any], tmp_
         await start(cluster, 1)
         await check_answers(cluster.node(1), expected["backup"])
         await ok(cluster.node(1), "TOPIC CREATE after timeout=60000")
+
+
+def given_way(case: str, directory: Path) -> Path:
+    """The directories of a case of `record_given_way`, in some of which 02bb32f6 has written yakt.given-way."""
+    unpack(record_given_way.ARCHIVE, directory)
+    _, _, stopped = record_given_way.CASES[case]
+    assert all((directory / case / f"node{node_id}" / "yakt.given-way").read_bytes() for node_id in stopped)
+    return directory / case
+
+
+@pytest.mark.processes
+@pytest.mark.slow
+@pytest.mark.parametrize("case", ["recovered-only-voter", "restored-only-voter"])
+async def test_an_only_voter_that_an_earlier_release_has_stopped_stays_stopped(case: str, tmp_path: Path) -> None:
+    directory = given_way(case, tmp_path)
+    async with open_cluster(configs_in(directory, 3), directory, lambda line: None) as cluster:
+        first, second, _ = cluster.nodes.values()
+        await start(cluster, 1)
+        assert "second_restore" in (await health(first, ready=False))["codes"]
+        assert (await ask(first, "CONFIG SET client-metrics/lost metrics=1 timeout=500"))[1].kind == "err"
+        await start(cluster, 2, 3)
+        await write(second, "later")
+        assert await has(second, "acknowledged")
+        assert "second_restore" in (await health(first, ready=False))["codes"]
+
+
+@pytest.mark.processes
+@pytest.mark.slow
+@pytest.mark.parametrize("case", ["old-majority", "restored-majority"])
+async def test_a_majority_that_an_earlier_release_has_stopped_serves_again(case: str, tmp_path: Path) -> None:
+    directory = given_way(case, tmp_path)
+    async with open_cluster(configs_in(directory, 3), directory, lambda line: None) as cluster:
+        first, second, third = cluster.nodes.values()
+        await start(cluster, 2, 3)
+        await write(second, "later")
+        assert await has(third, "saved")
+        await start(cluster, 1)
+        await until(first, "HEALTH", lambda said: not said["ready"] and "second_restore" in said["codes"])
+        for node in (second, third):
+            said = await until(node, "HEALTH", lambda said: said["ready"] and "other_lineage" in said.get("codes", ()))
+            assert "second_restore" not in said["codes"]
+        await write(third, "beside")
