@@ -41,9 +41,11 @@ from yakt.ops.follow.search import LeaderSearch
 from yakt.ops.setup.certs import make_authority, make_certificates
 from yakt.past.history import History
 from yakt.peer import links
+from yakt.raft.events import RoomChanged
 from yakt.server import memory, node, reading, service_manager
 from yakt.server.certificates import CertificateKeeper
 from yakt.server.own_file import OwnFile
+from yakt.storage.format import LOG_DIRECTORY
 
 SUPERVISED = {
     "certificates": [(CertificateKeeper, "run")],
@@ -301,3 +303,12 @@ async def test_a_sync_that_has_failed_in_its_thread_is_not_repeated():
     with pytest.raises(OSError, match="injected"):
         await flusher.run()
     assert runs == [1]
+
+
+async def test_the_watcher_of_free_space_reports_new_room_after_it_was_started_again(nursery, tmp_path):
+    driver = Cluster(size=1, trio_clock=True).up()[0].driver
+    driver.take(RoomChanged(False))  # by the run that has failed
+    (tmp_path / LOG_DIRECTORY).mkdir()
+    nursery.start_soon(node.watch_room, tmp_path, driver)
+    with trio.fail_after(HANGS_S):
+        await until(lambda: not driver.core.statistics(driver.environment.now()).verdicts.lacks_room)

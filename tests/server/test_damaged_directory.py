@@ -39,21 +39,24 @@ def lose_quorum_state(directory):
 @pytest.mark.slow
 @pytest.mark.processes
 @pytest.mark.parametrize(
-    ("damage", "kept"), [(lose_last_write, 9), (flip_a_bit_of_last_write, 9), (lose_quorum_state, 10)]
+    ("nodes", "damage", "kept"),
+    [(1, lose_last_write, 9), (1, flip_a_bit_of_last_write, 9), (3, lose_quorum_state, 10)],
 )
-async def test_a_single_node_gets_its_intact_writes_back_from_its_own_directory(tmp_path, damage, kept):
-    async with real_cluster(tmp_path, 1) as cluster:
-        node = cluster.node(1)
+async def test_a_node_gets_its_intact_writes_back_from_its_own_directory(tmp_path, nodes, damage, kept):
+    async with real_cluster(tmp_path, nodes) as cluster:
+        node, *others = cluster.nodes.values()
         for number in range(10):
             await ok(node, f"CONFIG SET client-metrics/write-{number} metrics=1 timeout=60000")
         await cluster.stop()
         damage(node.config.node.data)
         said = await yakt("serve", config_of(node, tmp_path), status=1)
-        advice = re.search(r"only voter, move the directory to (\S+), and type `yakt ([^`]+)`", said)
+        advice = re.search(r"move the directory to (\S+), and type `yakt ([^`]+)`", said)
         assert advice, said
+        for other in others:
+            other.config.node.data.rename(tmp_path / f"away{other.id}")
         node.config.node.data.rename(advice[1])
         await yakt(*shlex.split(advice[2]))
-        await start(cluster, 1)
+        await start(cluster, *cluster.nodes)
         await ok(node, "CONFIG SET client-metrics/after metrics=1 timeout=60000")
         found = [bool((await ask(node, f"CONFIG GET client-metrics/write-{number}"))[0]) for number in range(10)]
         assert found == [True] * kept + [False] * (10 - kept)

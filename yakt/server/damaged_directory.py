@@ -18,7 +18,7 @@ def with_advice(error: DamagedDirectoryError, config: Config, file: Path | None)
     configuration = "CONFIGURATION" if file is None else shlex.quote(str(file))
     restore = (
         f"move the directory to {aside}, and type `yakt snapshot restore {aside} --config {configuration} "
-        "--only-voter`. That keeps the intact records, but writes that were answered with OK may be lost. If the "
+        "--one-node`. That keeps the intact records, but writes that were answered with OK may be lost. If the "
         "command refuses, or if a broker's directory or a backup ends later (yakt snapshot verify PATH), restore that "
         "instead"
     )
@@ -31,7 +31,8 @@ def with_advice(error: DamagedDirectoryError, config: Config, file: Path | None)
         advice = (
             "If most of the voters work, move the directory away, start this node with an empty one, and type: yakt "
             f"quorum replace id={config.node.id}. If most of them are lost, use yakt recover on one that is not "
-            f"damaged. If there is none, stop all nodes; then, at the one whose log ends last, {restore}"
+            "damaged. If there is none, stop all nodes, and choose the one whose log ends last. Move the directories "
+            f"of the others away, so that they start empty. At the chosen node, {restore}"
         )
     escaped = advice.replace("{", "{{").replace("}", "}}")  # The advice of a StorageError is a format string.
     return DamagedDirectoryError(error.fault, f". Nothing was changed. {escaped}")
