@@ -71,13 +71,15 @@ def save(cluster: KafkaCluster, path: Path) -> Path:
     return path
 
 
-def restore(cluster: KafkaCluster, words: list[str], directory: Path) -> None:
-    """Empty the directories of all nodes, which are down, restore them, and start them."""
-    for node_id, node in cluster.processes.nodes.items():
+def restore(
+    cluster: KafkaCluster, words: list[str], directory: Path, node_id: int = 1, way: str = "--one-node"
+) -> None:
+    """Empty the directories of all nodes, which are down, restore one of them, and start all."""
+    for node in cluster.processes.nodes.values():
         shutil.rmtree(node.config.node.data)
-        config = directory / f"node{node_id}.toml"
-        config.write_text(format_config(node.config))
-        assert cli.main(["snapshot", "restore", *words, "--config", str(config)]) == 0
+    config = directory / f"node{node_id}.toml"
+    config.write_text(format_config(cluster.processes.node(node_id).config))
+    assert cli.main(["snapshot", "restore", *words, "--config", str(config), way]) == 0
     cluster.start(*NODES)
 
 
@@ -175,22 +177,20 @@ def test_one_node_is_restored_twice_from_one_source_and_every_acknowledged_recor
     two_brokers: KafkaCluster, tmp_path: Path
 ) -> None:
     """Nobody counts the restores. Between them the partition changes its leader, so that the brokers know offsets and
-    epochs that the source does not have."""
+    epochs that the source does not have. The second restore also takes the brokers back to kraft.version 0."""
     cluster, records = two_brokers, Records(two_brokers)
     cluster.restore()
     cluster.ask("TOPIC CREATE twice assignment=[[11,12]] config.min.insync.replicas=2")
     records.produce("twice")
     source = save(cluster, tmp_path / "backup")
-    for restored in (1, 3):
-        for node_id, node in cluster.processes.nodes.items():
-            cluster.kill(node_id)
-            shutil.rmtree(node.config.node.data)
-        config = tmp_path / f"node{restored}.toml"
-        config.write_text(format_config(cluster.processes.node(restored).config))
-        assert cli.main(["snapshot", "restore", str(source), "--config", str(config), "--only-voter"]) == 0
-        cluster.start(*NODES)
+    for restored, way in ((1, "--only-voter"), (3, "--one-node")):
         for node_id in NODES:
-            cluster.ask(f"QUORUM ENSURE id={node_id}")
+            cluster.kill(node_id)
+        restore(cluster, [str(source)], tmp_path, restored, way)
+        if way == "--only-voter":
+            for node_id in NODES:
+                cluster.ask(f"QUORUM ENSURE id={node_id}")
+        assert cluster.ask("QUORUM SHOW").pairs["kraft_version"] == (way == "--only-voter")
         for leader in (12, 11, 12):
             cluster.ask(f"PARTITION LEADER twice:0 to={leader}")
             records.wait_for_leader("twice", leader)

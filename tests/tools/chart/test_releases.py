@@ -316,12 +316,10 @@ def test_a_backup_is_restored_in_pods_that_run_no_node(plane: ControlPlane, tmp_
         release.wait(running=2, ready=[0, 1])
         for pod in kubelet.pods.values():
             pod.exec("mv /var/lib/yakt/data /var/lib/yakt/data.old")
-        restore = "yakt snapshot restore - --config /etc/yakt/config/node.toml --only-voter"
+        restore = "yakt snapshot restore - --config /etc/yakt/config/node.toml --one-node"
         release.pod(0).exec(f"sh -c '{restore} < /var/lib/yakt/monday.backup'")
 
         release.upgrade(maintenance=False)
         plane.do("DELETE", f"{kubelet.api}/pods")
-        release.wait(running=2, ready=[0])
-        release.yakt(0, f"quorum ensure id=1 address={release.address(1)} {WAIT}")
         release.wait(running=2, ready=[0, 1])
         release.check_data(1)
