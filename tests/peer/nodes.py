@@ -6,6 +6,7 @@ from typing import Any
 import attrs
 
 from yakt.ids import Epoch, NodeId, Offset, Uuid
+from yakt.metadata.reasons import Reason
 from yakt.peer.dial import Dial
 from yakt.peer.links import Links
 from yakt.peer.messages import (
@@ -50,6 +51,9 @@ class Node:
 
     def stranger_met(self, peer: Identity) -> None:
         self.events.append(("stranger met", peer.node_id))
+
+    def duplicate_changed(self, node: NodeId, reason: Reason | None) -> None:
+        self.events.append(("duplicate", node, reason))
 
     def bytes_arrived(self, source: NodeId) -> None:
         pass

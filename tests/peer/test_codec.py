@@ -87,6 +87,7 @@ WELCOMES = {
     "welcome, refusing": Welcome(
         refusal=Refusal.CLUSTER, message="not mine", identity=attrs.evolve(HELLO, line=None, features=())
     ),
+    "welcome, naming duplicates": Welcome(protocol=1, identity=HELLO, duplicates=("10.0.0.2", "10.0.0.9")),
     "welcome, naming another voter": Welcome(
         protocol=1,
         recognized_as_voter=True,

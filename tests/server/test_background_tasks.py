@@ -82,7 +82,7 @@ OTHERS = {
     "server/client_listeners.py": {"close_at_stop"},
     # These run inside a supervised task.
     "past/history.py": {"self._index_while_quiet"},
-    "peer/links.py": {"keep_dialling", "_prepare_codecs"},
+    "peer/links.py": {"keep_dialling", "_prepare_codecs", "watch_duplicates"},
     "peer/connection.py": {"self._run_part"},
     "ops/follow/link.py": {"self._fetch", "self._confirm_reads", "self.describe"},
     "ops/follow/search.py": {"ask"},

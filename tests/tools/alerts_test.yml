@@ -121,3 +121,18 @@ tests:
         exp_samples:
           - { labels: '{alertname="YaktOverloaded", work="connections"}', value: 1 }
           - { labels: '{alertname="YaktDecisionsFail"}', value: 1 }
+
+  - name: a clone runs beside a follower for five minutes, and another cluster has another problem
+    interval: 30s
+    input_series:
+      - { series: 'yakt_health_codes{job="yakt", instance="a", code="duplicate_directory"}', values: '1x10 stale' }
+      - { series: 'yakt_health_codes{job="yakt", instance="b", code="duplicate_directory"}', values: '1x10 stale' }
+      - { series: 'yakt_health_codes{job="yakt-2", instance="c", code="releases_differ"}', values: '1x20' }
+    promql_expr_test:
+      - expr: count by (alertname, job) (ALERTS{alertstate="firing", alertname="YaktNodeRunsTwice"})
+        eval_time: 3m
+        exp_samples:
+          - { labels: '{alertname="YaktNodeRunsTwice", job="yakt"}', value: 1 }
+      - expr: ALERTS{alertname="YaktNodeRunsTwice"}
+        eval_time: 7m
+        exp_samples: []

@@ -46,6 +46,16 @@ groups:
             A voter's disk hangs, a node has another lineage, or a configuration is unsafe, for instance.
             `yakt health --server HOST:PORT`, with the address of this node, says what it is and what to do.
 
+      - alert: YaktNodeRunsTwice
+        expr: max by (job) (yakt_health_codes{code="duplicate_directory"}) > 0
+        for: 1m
+        labels: { severity: critical }
+        annotations:
+          summary: "{{ $labels.job }}: two processes run as one node, with one directory id."
+          description: >-
+            A machine or a data directory was copied, and an election can lose acknowledged writes. `yakt health` gives the
+            address of each process. Stop the copy, and move its data directory away.
+
       - alert: YaktVoterFileUnsafe
         expr: max by (job, voter) (yakt_quorum_voter_file_unsafe) > 0
         for: 15m

@@ -45,6 +45,7 @@ class ReasonCode(StrEnum):
     SECOND_RESTORE = auto()
     FALSE_LEADER = auto()
     LEADER_LACKS_RECORDS = auto()
+    DUPLICATE_DIRECTORY = auto()
     # Configurations and certificates
     VOTERS_DIFFER = auto()
     VOTERS_UNSAFE = auto()

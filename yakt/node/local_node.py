@@ -31,7 +31,7 @@ class LocalNode(ReplicaView):
     explainer: Explainer
     figure_history: FigureHistory
     differences: dict[NodeId, tuple[Reason, ...]] = attrs.field(factory=dict)
-    """By node id, how another node differs from this one where it should not, for HEALTH."""
+    """By node id, for HEALTH: how that node differs from this one where it should not, and whether it runs twice."""
     certificate_troubles: Callable[[], list[Reason]] = list
     """Returns what is wrong with the certificate of this node, for HEALTH."""
     expect_peer: Callable[[NodeId, str], None] = lambda _node, _address: None

@@ -63,6 +63,7 @@ async def serve_accepted(end: LocalEnd, hellos: AwaitedHellos, stream: trio.abc.
         except (trio.BrokenResourceError, RemoteProtocolError) as exc:
             _refuse(end, host, address, describe(exc))
         else:
+            end.look_for_duplicate(connection, host)
             why = await connection.run()
             member = end.members.get(connection.node)
             if member is not None and member.accepted is connection:
@@ -101,6 +102,7 @@ async def _greet(end: LocalEnd, stream: trio.abc.Stream, closing: AsyncExitStack
                 recognized_as_voter=recognizes,
                 identity=me,
                 others=() if verdict.refusal is not Refusal.NONE else end.members.addresses_for(hello.node_id),
+                duplicates=end.duplicates.addresses_for(hello, trio.current_time()),
             ),
         )
     if member is None or verdict.refusal is not Refusal.NONE:

@@ -153,6 +153,7 @@ WELCOME = struct_of(
     recognized_as_voter=BOOL,
     identity=IDENTITY,
     others=field(ARRAY(_PEER_ADDRESS), tag=0),
+    duplicates=field(ARRAY(STRING), tag=1),
 )
 FETCH_REQUEST = struct_of(
     FetchRequest,

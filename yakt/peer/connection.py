@@ -22,6 +22,8 @@ T = TypeVar("T")
 
 UNANSWERED_MAX = 65536
 """How many requests of one peer may wait for their responses; beyond that the oldest gets none."""
+PROBE_CORRELATION = 1
+"""The correlation id of the Ping that `probe` sends. A Ping after a silence has the id 0."""
 
 
 @attrs.frozen(kw_only=True)
@@ -81,6 +83,7 @@ class PeerConnection:
         self._unanswered: dict[int, codec.PeerApi] = {}
         """Requests that came over this connection, by correlation id. A peer that was restarted may use ids again that
         it used on an earlier connection, so a response is sent only where its request came from."""
+        self._on_probe_answered: Callable[[], None] | None = None
 
     @property
     def node(self) -> NodeId:
@@ -100,6 +103,11 @@ class PeerConnection:
         """Send a response without waiting. False: it was dropped, or no request on this connection waits for it."""
         api = self._unanswered.pop(correlation, None)
         return api is not None and self._put(api, response, correlation)
+
+    def probe(self, on_answer: Callable[[], None]) -> None:
+        """Send a Ping, and call `on_answer` when the peer answers it. Does nothing while an earlier probe waits."""
+        if self._on_probe_answered is None and self.send_request(PingRequest(), PROBE_CORRELATION):
+            self._on_probe_answered = on_answer
 
     def _put(self, api: codec.PeerApi, message: PeerMessage, correlation: int) -> bool:
         if self.reason is not None:
@@ -168,6 +176,9 @@ class PeerConnection:
         if frame.api is codec.PeerApi.PING:
             if isinstance(message, PingRequest):
                 self._put(codec.PeerApi.PING, PingResponse(), frame.correlation)
+            elif frame.correlation == PROBE_CORRELATION and self._on_probe_answered is not None:
+                on_answer, self._on_probe_answered = self._on_probe_answered, None
+                on_answer()
             return  # the time at which a response came is noted already
         if codec.is_request(message) is self.dialled:
             raise RemoteProtocolError(f"{type(message).__name__} was sent in the wrong direction")

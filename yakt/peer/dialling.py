@@ -131,6 +131,8 @@ async def _serve_dialled(
     member.trouble = None
     member.logged_troubles.clear()
     end.members.take_addresses(welcome.others)
+    end.duplicates.note_welcome(peer.node_id, welcome.duplicates, trio.current_time())
+    end.look_for_duplicate(connection)
     end.log(logger.info, f"dialled {peer.node_id}", "peer reached", peer=peer.node_id, protocol=protocol)
     end.events.link_opened(peer.node_id, welcome.recognized_as_voter)
     end.events.turn_ended()

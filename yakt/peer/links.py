@@ -13,7 +13,7 @@ configuration of a new node was written.
 Which data directory belongs to a voter's id is known to the core; `PeerEvents.peer_met` asks it.
 
 `addresses.py` knows where the nodes are, `dialling.py` and `accepting.py` make the connections, and `local_end.py` has
-what those two share.
+what those two share. `duplicates.py` notices when two processes take turns as one node.
 """
 
 from collections.abc import Callable, Mapping, Sequence
@@ -23,6 +23,7 @@ import attrs
 import trio
 
 from yakt.ids import NodeId
+from yakt.metadata.reasons import Reason
 from yakt.peer import codec
 from yakt.peer.accepting import AwaitedHellos, serve_accepted
 from yakt.peer.addresses import KnownNode, KnownNodes
@@ -32,6 +33,7 @@ from yakt.peer.connection import (
 )
 from yakt.peer.dial import Dial
 from yakt.peer.dialling import keep_dialling
+from yakt.peer.duplicate_watch import watch_duplicates
 from yakt.peer.local_end import LocalEnd, PeerEvents
 from yakt.peer.messages import (
     Addresses,
@@ -78,6 +80,7 @@ class Links:
         """
         self.members = KnownNodes(me.node_id, members)
         self._end = LocalEnd(me, self.members, events, random, limits, security, standing)
+        self._reported_duplicates: dict[NodeId, tuple[Reason, float]] = {}
 
     def send(self, to: NodeId, message: Message, correlation: int) -> bool:
         """Send a message of the core, with its log bytes filled in; False if it was dropped.
@@ -152,6 +155,7 @@ class Links:
             for node, member in self.members.items():
                 self.members.dial_if_named(node, member)
             nursery.start_soon(_prepare_codecs)
+            nursery.start_soon(watch_duplicates, self._end, self._reported_duplicates)
             serve = partial(serve_accepted, self._end, AwaitedHellos())
             await trio.serve_listeners(serve, list(listeners), handler_nursery=nursery)
 

@@ -1,6 +1,7 @@
 """This node's end of every link, whoever dialled: its hello, and where the messages that arrive go."""
 
 from collections.abc import Callable
+from functools import partial
 from typing import Protocol
 
 import attrs
@@ -8,6 +9,7 @@ import trio
 
 from yakt.errors import RemoteProtocolError
 from yakt.ids import ZERO_UUID, Instant, NodeId
+from yakt.metadata.reasons import Reason
 from yakt.net.certificates import CertificateTrouble
 from yakt.net.log_limiter import LogLimiter
 from yakt.peer.addresses import KnownNode, KnownNodes
@@ -15,6 +17,7 @@ from yakt.peer.connection import (
     ConnectionLimits,
     PeerConnection,
 )
+from yakt.peer.duplicates import DuplicateDetector
 from yakt.peer.messages import (
     ForwardRequest,
     ForwardResponse,
@@ -35,6 +38,9 @@ class PeerEvents(Protocol):
 
     def stranger_met(self, peer: Identity) -> None:
         """A hello of a node of another history came in. The connection is closed."""
+
+    def duplicate_changed(self, node: NodeId, reason: Reason | None) -> None:
+        """Several processes run as `node`, which may be this node; None if that has ended. No `turn_ended` follows."""
 
     def bytes_arrived(self, source: NodeId) -> None:
         """A part of a response of `source` has arrived, and the rest has not."""
@@ -70,6 +76,7 @@ class LocalEnd:
     security: PeerSecurity | None
     _standing: Callable[[], Standing | None]
     _log_limiter: LogLimiter = attrs.Factory(LogLimiter)
+    duplicates: DuplicateDetector = attrs.Factory(lambda self: DuplicateDetector(self.me.key), takes_self=True)
 
     def hello(self) -> Identity:
         return attrs.evolve(self.me, standing=self._standing())
@@ -90,6 +97,12 @@ class LocalEnd:
     def meet_stranger(self, peer: Identity) -> None:
         self.events.stranger_met(peer)
         self.events.turn_ended()
+
+    def look_for_duplicate(self, connection: PeerConnection, source_host: str = "") -> None:
+        """Note an open connection, and ping its process if another one has the same directory id."""
+        now = trio.current_time()
+        if self.duplicates.note_connected(connection.peer, now, source_host):
+            connection.probe(partial(self.duplicates.note_answer, connection.peer, now))
 
     def connection(
         self, stream: trio.abc.Stream, peer: Identity, protocol: int, *, dialled: bool, recognizes_peer: bool

@@ -107,7 +107,8 @@ class Welcome(msgspec.Struct, frozen=True, kw_only=True):
     If `refusal` is NONE, both sides speak version `protocol` from here on, and `recognized_as_voter` says whether the
     accepting node counts the other as a voter (it does not if it knows another data directory for that id). Otherwise
     `message` says why the connection is refused. `others` are voters, with the addresses at which the accepting node
-    reaches them: a new node may know the leader from nowhere else.
+    reaches them: a new node may know the leader from nowhere else. `duplicates` is empty unless the dialling
+    process runs beside another with its directory id; then it has the address of each (see `yakt.peer.duplicates`).
     """
 
     refusal: Refusal = Refusal.NONE
@@ -116,6 +117,7 @@ class Welcome(msgspec.Struct, frozen=True, kw_only=True):
     recognized_as_voter: bool = False
     identity: Identity
     others: tuple[PeerAddress, ...] = ()
+    duplicates: tuple[str, ...] = ()
 
 
 class PingRequest(msgspec.Struct, frozen=True):

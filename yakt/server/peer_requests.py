@@ -7,6 +7,7 @@ import attrs
 
 from yakt.ids import NodeId
 from yakt.logger import logger
+from yakt.metadata.reasons import Reason, ReasonCode
 from yakt.node.replica.driver import Driver
 from yakt.node.service import NodeService
 from yakt.peer.messages import ForwardRequest, ForwardResponse, Identity
@@ -42,9 +43,19 @@ class PeerEventHandler:
         for reason in found:
             if reason not in known.get(peer.node_id, ()):
                 logger.warning(reason.text, code=reason.code.value)
-        known.pop(peer.node_id, None)
-        if found:
-            known[peer.node_id] = found
+        duplicates = [one for one in known.get(peer.node_id, ()) if one.code is ReasonCode.DUPLICATE_DIRECTORY]
+        self._set_reasons(peer.node_id, (*found, *duplicates))
+
+    def duplicate_changed(self, node: NodeId, reason: Reason | None) -> None:
+        known = self.service.node.differences.get(node, ())
+        others = tuple(one for one in known if one.code is not ReasonCode.DUPLICATE_DIRECTORY)
+        self._set_reasons(node, others if reason is None else (*others, reason))
+
+    def _set_reasons(self, node: NodeId, reasons: tuple[Reason, ...]) -> None:
+        if reasons:
+            self.service.node.differences[node] = reasons
+        else:
+            self.service.node.differences.pop(node, None)
 
     def link_opened(self, peer: NodeId, recognized_as_voter: bool) -> None:
         self.driver.take(events.LinkOpened(peer, recognized_as_voter))
