@@ -4,8 +4,8 @@ from types import SimpleNamespace
 
 import pytest
 
+from tests.node.brokers import fenced, finish_flushes, hold_flushes, register
 from tests.node.cluster import Cluster
-from tests.node.test_overload import fenced, finish_flushes, hold_flushes, register
 from yakt import budget
 from yakt.node.timer import Timer
 

@@ -8,8 +8,8 @@ import pytest
 import trio
 
 from tests.logs import capture_logs
+from tests.peer.network import Network
 from tests.peer.nodes import ASK, Node, identity
-from tests.peer.test_links import Network
 from yakt.ids import ZERO_UUID, NodeId
 from yakt.peer import accepting, addresses, codec, duplicates
 from yakt.peer.connection import receive_welcome, send_hello

@@ -1,6 +1,5 @@
 """The links between nodes: which peers are reached or refused, what is logged, and what happens when a link is lost."""
 
-import math
 from collections.abc import Iterator
 from contextlib import contextmanager
 from typing import Any
@@ -11,6 +10,7 @@ import trio
 import trio.testing
 
 from tests.logs import capture_logs
+from tests.peer.network import Network
 from tests.peer.nodes import ANSWER, ASK, Node, identity
 from yakt.errors import StorageError
 from yakt.ids import Epoch, NodeId, Offset, Uuid
@@ -18,7 +18,7 @@ from yakt.peer import addresses, codec, dialling
 from yakt.peer.accepting import HANDSHAKES_MAX, HANDSHAKES_PER_HOST_MAX
 from yakt.peer.codec import PeerApi
 from yakt.peer.connection import receive_hello, receive_welcome, send_hello
-from yakt.peer.dial import Dial, dial_tcp, dial_text
+from yakt.peer.dial import dial_tcp, dial_text
 from yakt.peer.dialling import BACK_OFF_MAX_S, BACK_OFF_MIN_S, back_off
 from yakt.peer.links import Links
 from yakt.peer.messages import (
@@ -31,53 +31,6 @@ from yakt.peer.messages import (
     Refusal,
     Welcome,
 )
-
-
-class Listener(trio.abc.Listener[trio.abc.Stream]):
-    """Accepts connections over memory streams."""
-
-    def __init__(self) -> None:
-        self.dialled, self._accepted = trio.open_memory_channel[trio.abc.Stream](math.inf)
-
-    async def accept(self) -> trio.abc.Stream:
-        return await self._accepted.receive()
-
-    async def aclose(self) -> None:
-        self._accepted.close()
-        await trio.lowlevel.checkpoint()
-
-
-class Network:
-    """Connects nodes to those that listen. `dials` has the time of each attempt."""
-
-    def __init__(self) -> None:
-        self.listeners: dict[int, Listener] = {}
-        self.dials: list[tuple[int, float]] = []
-        self.streams: list[trio.abc.Stream] = []
-
-    def listen(self, node: int) -> Listener:
-        self.listeners[node] = Listener()
-        return self.listeners[node]
-
-    async def connect(self, node: int) -> trio.abc.Stream:
-        await trio.lowlevel.checkpoint()
-        self.dials.append((node, trio.current_time()))
-        if node not in self.listeners:
-            raise OSError(f"node {node}: connection refused")
-        here, there = trio.testing.memory_stream_pair()
-        self.streams += (here, there)
-        self.listeners[node].dialled.send_nowait(there)
-        return here
-
-    def dial(self, node: int) -> Dial:
-        return lambda: self.connect(node)
-
-    def cut(self) -> None:
-        """Break every stream there is."""
-        for stream in self.streams:
-            assert isinstance(stream, trio.StapledStream)
-            stream.send_stream.close()
-        self.streams.clear()
 
 
 @contextmanager
