@@ -1,7 +1,7 @@
 """A node watches its configuration file, and does not depend on it once it has started."""
 
 import errno
-import itertools
+import re
 from pathlib import Path
 
 import pytest
@@ -9,7 +9,10 @@ import trio
 
 from tests.kafka.harness import running_quorum
 from tests.logs import capture_logs
+from tests.support.cluster import HANGS_S, ask, leader_of, ok, real_cluster
 from yakt.ids import NodeId
+from yakt.net.address import Address
+from yakt.ops.setup.growing import update
 from yakt.server import own_file
 
 CONFIG = """
@@ -49,7 +52,7 @@ async def test_a_node_keeps_running_while_the_directory_of_its_file_is_unreadabl
 
         monkeypatch.setattr(driver, "take", watch_events)
         with capture_logs() as logs, trio.fail_after(20):
-            nursery.start_soon(own_file.OwnFile(file, {NodeId(1)}, driver).watch)
+            nursery.start_soon(own_file.OwnFile(file, {NodeId(1)}, driver, lambda _peer: None).watch)
             await changed.wait()  # The file is read again as soon as that is possible.
         nursery.cancel_scope.cancel()
     assert len(refusals) == 3
@@ -57,14 +60,26 @@ async def test_a_node_keeps_running_while_the_directory_of_its_file_is_unreadabl
     assert "Permission denied" in reason
 
 
-@pytest.mark.parametrize("size", [2, 3, 5])
-def test_nodes_whose_files_change_together_interrupt_one_link_of_the_leader_at_a_time(size):
-    voters, observer = list(range(1, size + 1)), 9
-    links = set(itertools.permutations([*voters, observer], 2))
-    for leader in voters:
-        turns = [
-            {link for link in links if own_file.may_reconnect(*link, leader, voters, second)} for second in range(size)
-        ]
-        assert set().union(*turns) == links
-        for turn in turns:
-            assert len({node for link in turn if leader in link for node in link} - {leader, observer}) <= 1
+@pytest.mark.slow
+@pytest.mark.processes
+async def test_all_files_can_change_at_once_without_an_election_or_a_failed_write(tmp_path):
+    async with real_cluster(tmp_path, 3) as cluster:
+        leader = await leader_of(cluster, cluster.node(1))
+        followers = [node for node in cluster.nodes.values() if node is not leader]
+        for node in followers:
+            await ok(node, "BROKER LIST timeout=60000")
+        epoch = (await ok(leader, "STATUS")).pairs["epoch"]
+        logged = {node.id: len(node.log_path.read_text()) for node in cluster.nodes.values()}
+        for node_id in cluster.nodes:
+            update(tmp_path / f"node{node_id}.toml", {NodeId(4): Address("127.0.0.1", 1)})
+
+        async def has_heard_of_all_files(node):
+            return str((await ask(node, "HEALTH"))[1].pairs).count("names the voters [1, 2, 3, 4]") == 3
+
+        with trio.fail_after(HANGS_S):
+            while not all([await has_heard_of_all_files(node) for node in cluster.nodes.values()]):
+                for node in followers:
+                    await ok(node, "CONFIG SET client-metrics/m metrics=1 timeout=60000")
+        assert (await ok(leader, "STATUS")).pairs["epoch"] == epoch
+        for node in followers:
+            assert not re.search(rf"peer lost +peer={leader.id} ", node.log_path.read_text()[logged[node.id] :])

@@ -3,6 +3,7 @@
 import sys
 from collections.abc import Mapping
 from contextlib import suppress
+from functools import partial
 from pathlib import Path
 
 import attrs
@@ -29,7 +30,7 @@ from yakt.server.listeners import OpenListener
 from yakt.server.moving_in import check_movable
 from yakt.server.own_file import OwnFile
 from yakt.server.parts import Listeners, assemble, identity_of, new_uuid, open_listeners
-from yakt.server.peer_links import start_links
+from yakt.server.peer_links import renew_hello, start_links
 from yakt.server.room import watch_room
 from yakt.server.running_node import RunningNode
 from yakt.server.settings import FOUNDING_WAIT_S, log_limits
@@ -117,7 +118,8 @@ async def _run(config: Config, store: Store, stop: trio.Event, file: Path | None
         )
         if file is not None:
             service.node.explainer = attrs.evolve(service.node.explainer, file=str(file))
-            own_file = OwnFile(file, {voter.id for voter in config.cluster.voters}, service.node.driver)
+            driver, named = service.node.driver, {voter.id for voter in config.cluster.voters}
+            own_file = OwnFile(file, named, driver, partial(renew_hello, environment.links, driver))
             start_supervised(nursery, "configuration file", own_file.watch)
         try:
             await _serve(node, service, environment, listeners, nursery)

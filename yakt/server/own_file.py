@@ -1,6 +1,6 @@
 """Tells the core when `voters` in the node's file has changed, so that HEALTH judges the file as it is now."""
 
-from collections.abc import Sequence
+from collections.abc import Callable
 from pathlib import Path
 
 import attrs
@@ -24,6 +24,8 @@ class OwnFile:
     _named: set[NodeId]
     """The voters that the file named when it was last valid."""
     _driver: Driver
+    _renew_hello: Callable[[NodeId], None]
+    """Exchanges new hellos with a peer, which tell it what the file names."""
     _text: str = ""
     _is_readable: bool = True
     _untold: list[NodeId] = attrs.Factory(list)
@@ -31,9 +33,8 @@ class OwnFile:
 
     async def watch(self) -> None:
         """Look once a second, until cancelled."""
-        wall_ms = self._driver.environment.wall_ms
         while True:
-            await trio.sleep(CHECK_S - wall_ms() / 1000 % CHECK_S)  # until the next full second; see `may_reconnect`
+            await trio.sleep(CHECK_S)
             try:
                 text = await trio.to_thread.run_sync(_read, self._path, abandon_on_cancel=True)
             except (ConfigError, OSError) as exc:
@@ -44,16 +45,8 @@ class OwnFile:
                 self._is_readable = True
                 if text != self._text:
                     self._take(text)
-            self._tell_one_peer(round(wall_ms() / 1000 / CHECK_S))
-
-    def _tell_one_peer(self, second: int) -> None:
-        """Only a hello tells a peer what the file names, so the connections with it are closed and made anew."""
-        driver = self._driver
-        for peer in self._untold:
-            if may_reconnect(driver.core.me.id, peer, driver.leader_id, driver.core.voter_ids, second):
-                self._untold.remove(peer)
-                driver.environment.disconnect(peer)
-                return
+            if self._untold:
+                self._renew_hello(self._untold.pop())
 
     def _take(self, text: str) -> None:
         driver, self._text = self._driver, text
@@ -67,19 +60,6 @@ class OwnFile:
             driver.end_turn()
             files = driver.core.statistics(driver.environment.now()).verdicts.files
             self._untold = [node for node in files if node != driver.core.me.id]
-
-
-def may_reconnect(me: NodeId, peer: NodeId, leader: NodeId | None, voters: Sequence[NodeId], second: int) -> bool:
-    """Whether the link between two nodes may be interrupted in this second of the wall clock.
-
-    The files of all nodes usually change at the same moment. A follower that loses its link takes the leader for dead,
-    so a majority that did so together would elect another one. The followers therefore take turns, and both ends of a
-    link compute the same turn. If their clocks are far apart, the worst result is such an election.
-    """
-    if leader not in (me, peer):
-        return True
-    follower = peer if me == leader else me
-    return follower not in voters or sorted(voters)[second % len(voters)] == follower
 
 
 def _read(path: Path) -> str:

@@ -2,7 +2,9 @@
 
 import trio
 
+from yakt.ids import NodeId
 from yakt.node.local_node import LocalNode
+from yakt.node.replica.driver import Driver
 from yakt.peer.links import Links
 from yakt.server.listeners import OpenListener, borrow_sockets
 from yakt.tasks import start_supervised
@@ -20,6 +22,22 @@ def start_links(nursery: trio.Nursery, links: Links, listener: OpenListener, loc
             raise
 
     start_supervised(nursery, "peer links", run)
+
+
+def renew_hello(links: Links, driver: Driver, peer: NodeId) -> None:
+    """Close one of the two connections with a peer. When it is made again, both nodes send a new hello over it.
+
+    The connection that a voter has dialled to its leader is spared. It carries the voter's fetches and forwarded
+    commands: without it the voter would start an election, and could not tell its clients what became of their writes.
+    An observer may have no other connection.
+    """
+    member = links.members.get(peer)
+    if member is None:
+        return
+    is_own_leader = peer == driver.leader_id and driver.core.me.id in driver.core.voter_ids
+    connection = member.accepted if is_own_leader or not member.is_named else member.dialled
+    if connection is not None:  # Otherwise it is being made, and will have the new hello.
+        connection.close("the two nodes have to exchange new hellos")
 
 
 def _forget_connections(links: Links, local: LocalNode) -> None:
