@@ -202,6 +202,21 @@ def test_two_lineages_never_both_give_way():
             assert not (rules.gives_way(1, one, other) and rules.gives_way(1, other, one)), (one, other)
 
 
+@pytest.mark.parametrize(
+    ("named", "voters", "is_unsafe"),
+    [
+        ((1,), (1, 2, 3), True),
+        ((1, 2, 3), (1, 2, 3, 4, 5), True),
+        ((1, 2, 3), (1, 2, 3), False),
+        ((1, 2, 3), (1, 2, 4), False),
+        ((1, 2, 3), (1,), False),
+        ((2, 3), (1, 2, 3), False),
+    ],
+)
+def test_a_file_is_unsafe_if_the_nodes_that_it_names_could_bootstrap_without_the_other_voters(named, voters, is_unsafe):
+    assert rules.is_unsafe_file(1, named, voters) == is_unsafe
+
+
 def after_meeting(script):
     """The role and own standing of each node, once all have met again and again."""
     cluster = ScriptedCluster()

@@ -62,7 +62,8 @@ SUPERVISED = {
     "fetch timeouts": [(Observers, "_release_in_time")],
     "shared responses": [(Observers, "_drop_unused")],
     "fetches at a leader change": [(Observers, "_release_at_leader_change")],
-    "peer links": [(links, "keep_dialling"), (links, "serve_accepted"), (links.Links, "run")],
+    "peer links": [(links, "keep_dialling"), (links.Links, "run")],
+    "peer connection": [(links, "serve_accepted")],  # One accepted connection is given up, and the peer dials again.
     "line listener": [(line._Listener, "run")],
     "http listener": [(http._Server, "run")],
     "kafka listener": [(kafka, "serve")],
@@ -109,7 +110,7 @@ def test_each_task_of_a_node_has_a_row():
                 started = ast.unparse(call.args[0]).partition("(")[0]
                 others.setdefault(str(file.relative_to(root)), set()).add(started)
     listeners = {f"{name} listener" for name in ("line", "http", "kafka")}
-    assert supervised ^ {"{name} listener"} | listeners == SUPERVISED.keys()
+    assert supervised ^ {"{name} listener"} | listeners == SUPERVISED.keys() - {"peer connection"}
     assert others == OTHERS
 
 

@@ -128,7 +128,12 @@ tests:
       - { series: 'yakt_health_codes{job="yakt", instance="a", code="duplicate_directory"}', values: '1x10 stale' }
       - { series: 'yakt_health_codes{job="yakt", instance="b", code="duplicate_directory"}', values: '1x10 stale' }
       - { series: 'yakt_health_codes{job="yakt-2", instance="c", code="releases_differ"}', values: '1x20' }
+      - { series: 'yakt_health_codes{job="yakt-3", instance="d", code="other_lineage"}', values: '1x20' }
     promql_expr_test:
+      - expr: count by (alertname, job) (ALERTS{alertstate="firing", alertname="YaktOtherLineage"})
+        eval_time: 3m
+        exp_samples:
+          - { labels: '{alertname="YaktOtherLineage", job="yakt-3"}', value: 1 }
       - expr: count by (alertname, job) (ALERTS{alertstate="firing", alertname="YaktNodeRunsTwice"})
         eval_time: 3m
         exp_samples:

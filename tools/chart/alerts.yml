@@ -43,7 +43,7 @@ groups:
         annotations:
           summary: "{{ $labels.job }}: node {{ $labels.instance }} serves, but has found something wrong."
           description: >-
-            A voter's disk hangs, a node has another lineage, or a configuration is unsafe, for instance.
+            A voter's disk hangs, or a configuration is unsafe, for instance.
             `yakt health --server HOST:PORT`, with the address of this node, says what it is and what to do.
 
       - alert: YaktNodeRunsTwice
@@ -55,6 +55,16 @@ groups:
           description: >-
             A machine or a data directory was copied, and an election can lose acknowledged writes. `yakt health` gives the
             address of each process. Stop the copy, and move its data directory away.
+
+      - alert: YaktOtherLineage
+        expr: max by (job) (yakt_health_codes{code="other_lineage"}) > 0
+        for: 1m
+        labels: { severity: critical }
+        annotations:
+          summary: "{{ $labels.job }}: nodes of two lineages run, which can be split brain."
+          description: >-
+            An old node has returned after a restore or a recovery, or a restored one reaches this cluster. Clients of the
+            wrong side see stale data. `yakt health` names the nodes. Stop those of the lineage that you do not want.
 
       - alert: YaktVoterFileUnsafe
         expr: max by (job, voter) (yakt_quorum_voter_file_unsafe) > 0

@@ -170,7 +170,7 @@ class MetricsPage(Collector):
         for code, count in Counter(self._codes).items():
             by_code.add_metric([code], count)
         yield by_code
-        text = "1 for each voter whose configuration would let a minority with empty disks begin a new cluster."
+        text = "1 for each voter whose configuration lacks other voters, so that an empty disk can start a new cluster."
         unsafe = GaugeMetricFamily("yakt_quorum_voter_file_unsafe", text, labels=["voter"])
         for voter in statistics.voters:
             unsafe.add_metric([str(voter.id)], int(voter.id in statistics.unsafe_files))

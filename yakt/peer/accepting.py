@@ -64,11 +64,13 @@ async def serve_accepted(end: LocalEnd, hellos: AwaitedHellos, stream: trio.abc.
             _refuse(end, host, address, describe(exc))
         else:
             end.look_for_duplicate(connection, host)
-            why = await connection.run()
-            member = end.members.get(connection.node)
-            if member is not None and member.accepted is connection:
-                member.accepted = None
-            end.members.forget_observers()
+            try:
+                why = await connection.run()
+            finally:
+                member = end.members.get(connection.node)
+                if member is not None and member.accepted is connection:
+                    member.accepted = None
+                end.members.forget_observers()
             end.log(logger.info, f"left {connection.node}", "peer disconnected", peer=connection.node, reason=why)
 
 

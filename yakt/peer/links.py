@@ -42,6 +42,7 @@ from yakt.peer.messages import (
 )
 from yakt.peer.security import PeerSecurity
 from yakt.raft.messages import Message, Request, Standing
+from yakt.tasks import ContainFailure
 
 FORWARDED_MAX = 65536
 """Requests forwarded to one member that wait for their response; beyond that the oldest is forgotten."""
@@ -156,8 +157,14 @@ class Links:
                 self.members.dial_if_named(node, member)
             nursery.start_soon(_prepare_codecs)
             nursery.start_soon(watch_duplicates, self._end, self._reported_duplicates)
-            serve = partial(serve_accepted, self._end, AwaitedHellos())
+            serve = partial(_serve_contained, self._end, AwaitedHellos())
             await trio.serve_listeners(serve, list(listeners), handler_nursery=nursery)
+
+
+async def _serve_contained(end: LocalEnd, hellos: AwaitedHellos, stream: trio.abc.Stream) -> None:
+    """Anybody can connect, so a failure of one accepted connection must not close the links to the other nodes."""
+    with ContainFailure("peer connection"):
+        await serve_accepted(end, hellos, stream)
 
 
 async def _prepare_codecs() -> None:

@@ -74,7 +74,7 @@ class LogProgress(msgspec.Struct, frozen=True, kw_only=True):
     log_end_offset: Offset
     voters: tuple[ReplicaStatistics, ...]
     unsafe_files: tuple[NodeId, ...] = ()
-    """The voters whose configurations would let a minority found a cluster."""
+    """The voters whose configurations would let some of them bootstrap a second cluster."""
 
 
 class Statistics(LogProgress, frozen=True, kw_only=True):

@@ -142,9 +142,9 @@ def what_helps(node_id: NodeId, voters: Sequence[NodeId]) -> str:
     """What to do about a damaged directory. That depends on the other voters, which this node cannot see."""
     if tuple(voters) == (node_id,):
         return (
-            "Nothing was changed. If this is still the only voter, only a backup helps: move the directory away, and "
-            "type yakt snapshot restore FILE --config CONFIGURATION --only-voter. If others were added since, restore "
-            "nothing: name them in `voters`, and start this node again to be told what helps"
+            "Nothing was changed. If this is still the only voter, move the directory away, and restore from it; the "
+            "last writes may be lost: yakt snapshot restore MOVED --config CONFIGURATION --one-node. If others were "
+            "added since, restore nothing: name them in `voters`, and start this node again to be told what helps"
         )
     return (
         "Nothing was changed. If most of the voters work, move the directory away, start this node with an empty one, "

@@ -122,7 +122,7 @@ def _of_files(node: Statistics) -> Iterator[Reason]:
 
 
 def unsafe_files(node: Statistics, voters: Sequence[NodeId], address_of: PeerAddress, file: str = "") -> list[Reason]:
-    """A reason for each of these voters whose file lets a minority found a cluster, with the command to mend it."""
+    """A reason for each of these voters whose file lacks other voters, with the command that repairs it."""
     found = []
     for voter in voters:
         named = node.verdicts.files.get(voter, ())

@@ -25,10 +25,9 @@ from yakt.queries.explain import ExplainContext, duration, type_
 from yakt.queries.in_words import numbers
 from yakt.raft.statistics import ReplicaStatistics, Statistics
 from yakt.raft.trust.rules import SIDELINED
+from yakt.storage.room import RESERVE_BYTES
 
 _ROLES = {"prospective": "asks the others for votes", "candidate": "is a candidate"}
-ROOM_BYTES = 64 << 20
-"""A node warns if less is free than this or a fifth of its file system, besides the room for two snapshots."""
 
 
 @attrs.frozen(kw_only=True)
@@ -299,7 +298,7 @@ def disk_troubles(driver: Driver, store: OwnStore, disk_bytes: tuple[int, int] |
             "it needs one: its log says why; make room, but delete nothing in the data directory"
         )
         found.append(Reason(ReasonCode.DISK_FULL, text))
-    elif total and free < min(total // 5, ROOM_BYTES) + 2 * (0 if newest is None else newest.size):
+    elif total and free < min(total // 5, RESERVE_BYTES) + 2 * (0 if newest is None else newest.size):
         text = (
             f"the disk of this node, {me}, is nearly full, and the node ends when it is: make room, or "
             "lower retention_bytes of [log]; delete nothing in the data directory"

@@ -110,9 +110,9 @@ SECOND_CLUSTER lasts until the node is restarted, if it has a log. SECOND_RESTOR
 
 
 def is_unsafe_file(node: NodeId, named: Collection[NodeId], voters: Collection[NodeId]) -> bool:
-    """Whether the file of `node`, which names only `named`, would let it bootstrap a new cluster together with a
-    minority of `voters`, if those lost their disks."""
-    return node in named and 2 * len(named) <= len(voters)
+    """Whether the file of `node`, which names only `named`, would let it bootstrap a new cluster without asking the
+    other `voters`, if the named nodes lost their disks."""
+    return node in named and (set(named) < set(voters) or 2 * len(named) <= len(voters))
 
 
 def is_repair(history_id: Uuid | None) -> bool:
