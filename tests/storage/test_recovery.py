@@ -219,7 +219,7 @@ def test_a_refusal_says_which_command_helps(directory: SimulatedDirectory) -> No
     with pytest.raises(StorageError) as refused:
         open_store(directory.files, CLUSTER, NODE, lambda: DIRECTORY_ID, voters=(NODE,))
     assert "yakt quorum" not in str(refused.value)
-    assert "yakt snapshot restore FILE" in str(refused.value)
+    assert "yakt snapshot restore MOVED" in str(refused.value)
 
 
 def test_a_log_that_ends_before_the_recovery_point_is_refused(directory: SimulatedDirectory) -> None:

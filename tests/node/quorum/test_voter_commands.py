@@ -81,9 +81,11 @@ async def test_three_voters_become_five_and_three_again(kraft_version: int) -> N
     async with three_voters(others=[4, 5], kraft_version=kraft_version) as quorum:
         raised = {} if kraft_version else {"kraft_version": 1}
         answer = await ok(quorum, 2, "QUORUM ADD id=4")  # which does not lead
+        assert "names only the voters [1, 2, 3]" in answer.pairs.pop("warning")  # Nobody has updated the files.
         assert answer.pairs == {"offset": answer.pairs["offset"], "voters": [1, 2, 3, 4], **raised}
         assert (await ok(quorum, 4, "QUORUM ADD id=5")).pairs["voters"] == [1, 2, 3, 4, 5]
-        assert (await ok(quorum, 3, "HEALTH")).pairs == {"ready": True, "reasons": [], "tolerates": 2}
+        health = (await ok(quorum, 3, "HEALTH")).pairs
+        assert (health["ready"], health["tolerates"], set(health["codes"])) == (True, 2, {"voters_unsafe"})
         assert (await ok(quorum, 1, "QUORUM REMOVE id=2")).pairs["voters"] == [1, 3, 4, 5]
         assert (await ok(quorum, 2, "QUORUM REMOVE id=3")).pairs["voters"] == [1, 4, 5]
         quorum.kill(2)

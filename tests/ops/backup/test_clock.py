@@ -6,7 +6,7 @@ import time
 import attrs
 import pytest
 
-from tests.ops.backup.test_recover import ME, OLD_VOTERS, old_log, write
+from tests.ops.backup.old_log import ME, OLD_VOTERS, old_log, write
 from yakt import cli
 from yakt.lab.dev.configs import dev_configs, format_config
 from yakt.ops.backup.backup_file import read_backup

@@ -10,22 +10,20 @@ from pathlib import Path
 import pexpect
 import pytest
 
+from tests.ops.backup.old_log import ME, OLD_VOTERS, old_log, write
 from tests.ops.backup.snapshots import small_image
 from tests.storage.fake_files import FakeFiles, PowerCut
 from yakt import cli
-from yakt.batch import Endpoint, KRaftVersion, LeaderChange, RecordBatch, Voter, Voters
-from yakt.ids import ZERO_UUID, Epoch, NodeId, Offset, ReplicaKey, Uuid
+from yakt.batch import Endpoint, KRaftVersion, RecordBatch, Voter, Voters
+from yakt.ids import ZERO_UUID, Epoch, Offset, ReplicaKey, Uuid
 from yakt.image.from_log import load_image, replay
 from yakt.image.image import MetadataImage
 from yakt.lab.dev.configs import dev_configs, format_config
 from yakt.metadata.codec import encode
 from yakt.metadata.records import (
     BrokerFeature,
-    ControllerEndpoint,
-    FeatureLevelRecord,
     ProducerIdsRecord,
     RegisterBrokerRecord,
-    RegisterControllerRecord,
 )
 from yakt.ops.backup.backup_file import read_backup
 from yakt.ops.backup.only_voter import recovered_state
@@ -34,37 +32,7 @@ from yakt.ops.backup.restored_state import CLOCK_ZERO_MS, OFFSET_JUMP, PRODUCER_
 from yakt.storage.store import Store, open_store
 from yakt.wire import batch as wire
 
-ME = ReplicaKey(NodeId(1), Uuid(bytes(range(1, 17))))
 HISTORY = Uuid(b"h" * 16)
-OLD_VOTERS = (NodeId(1), NodeId(2), NodeId(3))
-REGISTERED = RegisterControllerRecord(
-    1, Uuid(bytes(16)), False, (ControllerEndpoint("CONTROLLER", "a.local", 7401, 0),), ()
-)
-
-
-def control_batch(offset: int, epoch: int, *records: LeaderChange | KRaftVersion | Voters) -> RecordBatch:
-    crc, body = wire.seal_control(records, 1)
-    return RecordBatch(Offset(offset), Epoch(epoch), len(records), crc, body, records)
-
-
-def old_log(kraft_version: int = 0) -> list[RecordBatch]:
-    """The log of a node that was one of three voters."""
-    opening = control_batch(0, 5, LeaderChange(NodeId(2), OLD_VOTERS, OLD_VOTERS))
-    crc, body = wire.seal([encode(FeatureLevelRecord("metadata.version", 21)), encode(REGISTERED)], 1_700_000_000_000)
-    log = [opening, RecordBatch(Offset(1), Epoch(5), 2, crc, body)]
-    if kraft_version:
-        voters = Voters(tuple(Voter(node, ME.directory_id, (Endpoint("C", "h", node),)) for node in OLD_VOTERS))
-        log.append(control_batch(3, 5, KRaftVersion(1), voters))
-    return log
-
-
-def write(store: Store, log: list[RecordBatch]) -> None:
-    store.save_election(Epoch(7), None, None)
-    store.append(log)
-    flush = store.begin_flush()
-    assert flush is not None
-    flush.run()
-    store.finish_flush(flush)
 
 
 def open_fake(files: FakeFiles) -> Store:

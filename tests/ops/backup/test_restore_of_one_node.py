@@ -43,7 +43,7 @@ async def check_waiting(*nodes):
 
 
 async def follow_advice(cluster, restored):
-    """What the command and the manual say to do if all voters run, and there is no leader."""
+    """What the command, HEALTH and the manual say to do if all voters run, and there is no leader."""
     await stop_all(cluster)
     await empty(cluster, *(node_id for node_id in cluster.nodes if node_id != restored))
     await start_nodes(cluster, 1, 2, 3)
@@ -66,6 +66,7 @@ async def test_a_repeated_restore_forms_the_cluster_in_either_order_and_reuses_n
         await restore(second, backup, "--one-node")
         await start_nodes(cluster, 2, 3)
         await check_waiting(second)
+        await health(second, ready=False, reason="there is no leader until all voters run")
         await start_nodes(cluster, 1)
         await check_whole(cluster)
         assert (await ok(first, "CONFIG SET client-metrics/saved metrics=3 timeout=60000")).pairs["offset"] > seen

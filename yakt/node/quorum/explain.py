@@ -24,10 +24,15 @@ from yakt.queries import explain
 from yakt.queries.explain import ExplainContext, duration, type_
 from yakt.queries.in_words import numbers
 from yakt.raft.statistics import ReplicaStatistics, Statistics
-from yakt.raft.trust.rules import SIDELINED
+from yakt.raft.trust.rules import SIDELINED, is_repair
 from yakt.storage.room import RESERVE_BYTES
 
 _ROLES = {"prospective": "asks the others for votes", "candidate": "is a candidate"}
+_AFTER_ONE_NODE = (
+    "After `snapshot restore --one-node`, there is no leader until all voters run. If they all run and there is still "
+    "none, stop all nodes, move the directories of all but the restored one away, and start them"
+)
+"""An empty node that has met an old directory or an earlier restore remembers its disks, and cannot be counted on."""
 
 
 @attrs.frozen(kw_only=True)
@@ -82,6 +87,13 @@ class Explainer:
     def no_leader(self) -> Reason:
         """Why there is no leader: which voters cannot be reached, and what to do."""
         statistics = self.statistics()
+        reason = self._no_leader(statistics)
+        has_no_records = statistics.log_end_offset == statistics.log_start_offset
+        if has_no_records and len(statistics.voters) > 1 and is_repair(statistics.verdicts.history_id):
+            return Reason(reason.code, f"{reason.text}. {_AFTER_ONE_NODE}")
+        return reason
+
+    def _no_leader(self, statistics: Statistics) -> Reason:
         me, voters = statistics.me.id, [voter.id for voter in statistics.voters]
         lost = [node for node in voters if node != me and self.link_trouble(node) is not None]
         majority = len(voters) // 2 + 1

@@ -83,6 +83,8 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
         help="restore this node as the only voter, so that it serves without the others, which are added later. "
         "Brokers need Kafka 3.9 or later for that",
     )
+    # These abbreviations worked before there was --one-node.
+    way.add_argument("--o", "--on", dest="only_voter", action="store_true", help=argparse.SUPPRESS)
     for_kafka.add_arguments(parser)
     add_shared_arguments(parser)
 
