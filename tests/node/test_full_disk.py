@@ -99,3 +99,13 @@ async def test_a_snapshot_that_is_due_waits_until_it_fits(nursery, autojump_cloc
     free += 1
     await trio.sleep(1.5)
     assert len(store.snapshots) > 1
+
+
+@pytest.mark.parametrize("wait", ["true", "false"])
+async def test_a_snapshot_for_a_backup_is_refused_while_it_does_not_fit(nursery, autojump_clock, wait):
+    client = make_client(Cluster(size=1, trio_clock=True).up()[0], nursery)
+    await client.ask("CONFIG SET client-metrics/m metrics=1")
+    client.snapshots.disk_bytes = lambda: (GIB, 10)
+    assert "has no room" in (await client.ask(f"SNAPSHOT CREATE wait={wait}")).message
+    client.snapshots.disk_bytes = lambda: (GIB, GIB)
+    assert (await client.ask("SNAPSHOT CREATE wait=true")).pairs["records"] > 0

@@ -147,7 +147,8 @@ NAMES = (OLD, ZERO_UUID, ALL_NODES, b"from-friday-0001", ALONE, LATER)
 
 
 def standing(name, voters, has_leader, epoch):
-    return Standing(name, tuple(range(1, voters + 1)), -1, has_leader=has_leader, epoch=epoch)
+    ids = tuple(range(1, voters + 1))
+    return Standing(name, ids, -1, disks=tuple(map(key, ids)), has_leader=has_leader, epoch=epoch)
 
 
 EVERY_STANDING = [standing(*one) for one in product(NAMES, (1, 2, 3, 5), (False, True), (1, 2))]
@@ -167,8 +168,8 @@ EVERY_STANDING = [standing(*one) for one in product(NAMES, (1, 2, 3, 5), (False,
     ],
 )
 def test_a_repaired_only_voter_gives_way_to_more_voters_with_a_leader_and_to_a_later_repair(stops, goes_on):
-    assert rules.gives_way(1, standing(*stops), standing(*goes_on))
-    assert not rules.gives_way(1, standing(*goes_on), standing(*stops))
+    assert rules.gives_way(key(1), standing(*stops), standing(*goes_on))
+    assert not rules.gives_way(key(1), standing(*goes_on), standing(*stops))
 
 
 @pytest.mark.parametrize("has_leader", [False, True])
@@ -186,20 +187,21 @@ def test_a_repaired_only_voter_gives_way_to_more_voters_with_a_leader_and_to_a_l
     ],
 )
 def test_one_old_machine_that_returns_does_not_stop_a_repair(old, has_leader):
-    assert not rules.gives_way(1, standing(ALONE, 1, has_leader, 900), standing(*old))
+    assert not rules.gives_way(key(1), standing(ALONE, 1, has_leader, 900), standing(*old))
 
 
 def test_no_node_gives_way_unless_it_is_the_only_voter_of_a_repair():
     for mine, other in permutations(EVERY_STANDING, 2):
-        assert not rules.gives_way(2, mine, other), "node 2 is an observer, or one of several voters"
+        assert not rules.gives_way(key(2), mine, other), "node 2 is an observer, or one of several voters"
+        assert not rules.gives_way(key(1, "b"), mine, other), "node 1 catches up on a new disk"
         if mine.history_id in (OLD, ZERO_UUID) or len(mine.voters) > 1:
-            assert not rules.gives_way(1, mine, other), (mine, other)
+            assert not rules.gives_way(key(1), mine, other), (mine, other)
 
 
 def test_two_lineages_never_both_give_way():
     for one, other in combinations(EVERY_STANDING, 2):
-        if rules.are_strangers(one.history_id, other):
-            assert not (rules.gives_way(1, one, other) and rules.gives_way(1, other, one)), (one, other)
+        if rules.are_strangers(one.history_id, one.disks, other):
+            assert not (rules.gives_way(key(1), one, other) and rules.gives_way(key(1), other, one)), (one, other)
 
 
 @pytest.mark.parametrize(
@@ -276,6 +278,34 @@ def test_two_voters_that_have_bootstrapped_a_cluster_keep_serving_when_a_larger_
     assert replica.step(StrangerMet(key(3, "b"), theirs)) == []
     assert replica.core.is_voter
     assert replica.core.statistics(replica.now).verdicts.strangers == {3: ALL_NODES}
+
+
+def test_a_cluster_without_a_name_keeps_its_leader_when_two_emptied_nodes_have_bootstrapped_another():
+    """A cluster that has moved in from Kafka has no name. The other cluster has had more elections."""
+    cluster = ScriptedCluster()
+    cluster.run("cluster 5 kraft_version=1\nstart\n" + "".join(f"meet {a} {b}\n" for a, b in combinations("12345", 2)))
+    cluster.run("run 1s\n" + "".join(f"unname {node}\n" for node in "12345") + "crash 1\ncrash 2\nrun 4s")
+    across = list(product("12", "345"))
+    cluster.run("forget_commits\nconfigure 1 1 2\nconfigure 2 1 2\n" + "".join(f"cut {a} - {b}\n" for a, b in across))
+    cluster.run("restart 1 wiped_alone\nrestart 2 wiped_alone\nmeet 1 2\nrun 3s")
+    cluster.run("".join(f"crash {node}\nrestart {node} alone\nmeet 1 2\nrun 3s\n" for node in "1212"))
+    core, epoch = cluster.nodes[3].core, cluster.nodes[3].core.epoch
+    assert cluster.nodes[1].core.epoch > epoch
+    cluster.run("heal\n" + "".join(f"meet {a} {b}\n" for a, b in across) + "run 3s")
+    assert (core.epoch, core.standing.has_leader) == (epoch, True)
+    assert core.statistics(cluster.now).verdicts.strangers.keys() == {1, 2}
+
+
+@pytest.mark.parametrize("known", [(), (key(1),), (key(1), key(2, "b"), key(3, "b"))])
+def test_a_node_that_joined_with_an_earlier_release_is_no_stranger_in_its_own_cluster(known):
+    assert not rules.are_strangers(ZERO_UUID, known, standing(OLD, 3, True, 5))
+
+
+def test_an_empty_node_that_shuts_down_does_not_tell_a_new_broker_the_epoch_that_it_has_heard():
+    replica = Replica.make(election=ElectionState(100))
+    replica.step(ShutdownRequested())
+    [sent] = replica.receive(ObserverId(0), FetchRequest(key(11), 0, 0, 0, 0, 1000))
+    assert sent.message.epoch == 0
 
 
 def repaired(size, name=ALONE, given_way_by=None):

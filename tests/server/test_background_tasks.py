@@ -40,7 +40,7 @@ from yakt.ops.follow.link import KafkaLink
 from yakt.ops.follow.search import LeaderSearch
 from yakt.ops.setup.certs import make_authority, make_certificates
 from yakt.past.history import History
-from yakt.peer import links
+from yakt.peer import dialling, links
 from yakt.raft.events import RoomChanged
 from yakt.server import memory, node, reading, service_manager
 from yakt.server.certificates import CertificateKeeper
@@ -63,7 +63,7 @@ SUPERVISED = {
     "shared responses": [(Observers, "_drop_unused")],
     "fetches at a leader change": [(Observers, "_release_at_leader_change")],
     "peer links": [(links, "keep_dialling"), (links.Links, "run")],
-    "peer connection": [(links, "serve_accepted")],  # One accepted connection is given up, and the peer dials again.
+    "peer connection": [(links, "serve_accepted"), (dialling, "_dial_once")],  # One connection is given up.
     "line listener": [(line._Listener, "run")],
     "http listener": [(http._Server, "run")],
     "kafka listener": [(kafka, "serve")],

@@ -264,6 +264,14 @@ class Snapshots(SnapshotsOnRequest):
             return True
         return (self.driver.environment.now() - self._last_at) * 1000 >= self.settings.snapshot_interval_ms
 
+    def _next_id(self) -> OffsetAndEpoch:
+        """A snapshot that somebody asks for, as every backup does, must not end the node either."""
+        snapshot_id = super()._next_id()
+        if snapshot_id not in dict(self.store.snapshots) and not self._has_room():
+            message = "the disk of this node has no room for another snapshot: make room, or ask another node"
+            raise RefusedError("CONFLICT", message, hint="HEALTH")
+        return snapshot_id
+
     def _has_room(self) -> bool:
         """Whether another snapshot as large as the last one fits on the disk. One that does not would end the node,
         although the log alone could go on for a long time."""

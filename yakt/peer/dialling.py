@@ -19,6 +19,7 @@ from yakt.peer.messages import (
     Welcome,
 )
 from yakt.peer.security import PeerSecurity
+from yakt.tasks import ContainFailure
 
 TROUBLES_MAX = 10
 """Reasons that are logged before a node is reached again."""
@@ -38,7 +39,8 @@ async def keep_dialling(end: LocalEnd, node: NodeId, member: KnownNode) -> None:
     while member.is_named:
         member.reached_us = trio.Event()
         started = trio.current_time()
-        await _dial_once(end, node, member, member.next_dial(failures))
+        with ContainFailure("peer connection"):  # A failure to reach one node must not close the links to the others.
+            await _dial_once(end, node, member, member.next_dial(failures))
         lived = trio.current_time() - started
         # A link that broke soon after it was opened counts as a failure, too: otherwise there would be no pause.
         failures = 0 if member.known is not None and lived >= BACK_OFF_MAX_S else failures + 1
@@ -137,7 +139,8 @@ async def _serve_dialled(
     end.events.link_opened(peer.node_id, welcome.recognized_as_voter)
     end.events.turn_ended()
     try:
-        member.trouble = await connection.run()
+        with ContainFailure("peer connection"):  # The core must hear that this link is lost, whatever has ended it.
+            member.trouble = await connection.run()
     finally:
         member.dialled = None
         member.forwarded.clear()

@@ -33,8 +33,9 @@ def negotiate(ours: Identity, theirs: Identity) -> int | None:
 
 def is_stranger(me: Identity, other: Identity) -> bool:
     """Whether the other node has this cluster's id, but another history."""
-    mine = None if me.standing is None else me.standing.history_id
-    return other.cluster_id == me.cluster_id and are_strangers(mine, other.standing)
+    if me.standing is None or other.cluster_id != me.cluster_id:
+        return False
+    return are_strangers(me.standing.history_id, me.standing.disks, other.standing)
 
 
 def check_hello(me: Identity, hello: Identity, connected: ReplicaKey | None, *, has_place: bool) -> Verdict:

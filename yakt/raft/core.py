@@ -461,7 +461,7 @@ class RaftCore:
         quorum, mine = self.quorum, self.standing
         quorum.trust.compare_lineages(effects, mine, said)
         is_larger = said is not None and len(said.voters) > 1
-        if is_larger and may_give_way(quorum.me.id, mine) and isinstance(quorum.role, Unattached | Resigned):
+        if is_larger and may_give_way(quorum.me, mine) and isinstance(quorum.role, Unattached | Resigned):
             quorum.role.deadline = max(quorum.role.deadline, self._waits_for_rival_until)
 
     def _on_connected(self, effects: Effects, peer: NodeId, *, recognized_as_voter: bool) -> None:

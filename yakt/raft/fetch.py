@@ -338,7 +338,7 @@ def _may_tell_epoch(quorum: Quorum, brokers_epoch: Epoch) -> bool:
     role = quorum.role
     if isinstance(role, Follower) and role.was_announced and role.leader_contact is LeaderContact.UNCONFIRMED:
         return True  # Brokers must hear of a new leader at once, and not only after this node's first fetch.
-    if quorum.is_shutting_down and brokers_epoch == quorum.log.last_epoch:
+    if quorum.is_shutting_down and quorum.log.end_offset and brokers_epoch == quorum.log.last_epoch:
         # The broker follows this lineage. The next epoch makes it look for the successor; without that, it would go on
         # calling the leader that has left until its own fetch timeout.
         return True

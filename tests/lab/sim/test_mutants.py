@@ -143,8 +143,8 @@ def also_gives_way(condition: str) -> Edit:
 
 KNOWS_NO_HISTORIES: Edit = (
     "yakt/raft/trust/rules.py",
-    "    return lower != higher and",
-    "    return False and",
+    "    return lower != higher",
+    "    return False",
 )
 
 MUTANTS = (

@@ -95,3 +95,21 @@ def test_a_restore_on_all_nodes_needs_no_clock_and_names_the_safer_way(machine, 
 @pytest.mark.parametrize("way", WAYS)
 def test_again_says_that_later_restores_need_it_too(machine, way):
     assert "needs --again too" in machine.repair(way, "--again", "1", after_s=10)
+
+
+@pytest.mark.parametrize("way", ["--one-node", "--only-voter"])
+def test_a_restore_whose_counters_are_ahead_of_the_clock_says_so_and_its_advice_goes_above_them(machine, way):
+    def keep_as(name):
+        return shutil.copytree(machine.data, machine.source.with_name(name))
+
+    assert "ahead of the clock" not in machine.repair(way, after_s=100)
+    on_the_clock = machine.source = keep_as("on-the-clock")
+    machine.repair("", after_s=200)  # on all nodes
+    machine.source = keep_as("after-a-fixed-jump")
+    assert "add --again 1" in machine.repair(way, after_s=300)
+    ahead = read_backup(machine.data).snapshot_id
+    machine.source = on_the_clock
+    machine.repair(way, "--again", "1", after_s=400)
+    later = read_backup(machine.data).snapshot_id
+    assert later.offset > ahead.offset
+    assert later.epoch > ahead.epoch

@@ -318,7 +318,9 @@ class Network:
         if not self._is_up(link.dialler):
             return
         hello, welcome = dialler.hello, acceptor.hello
-        if hello.standing and welcome.standing and are_strangers(hello.standing.history_id, welcome.standing):
+        assert hello.standing is not None
+        assert welcome.standing is not None
+        if are_strangers(hello.standing.history_id, hello.standing.disks, welcome.standing):
             acceptor.meet_stranger(StrangerMet(hello.peer, hello.standing))
             dialler.meet_stranger(StrangerMet(welcome.peer, welcome.standing))
             self._dial_later(link, STRANGER_TIMEOUTS * self.parameters.election_timeout)

@@ -4,8 +4,9 @@ from datetime import UTC, datetime
 
 from yakt.client.output import complain
 from yakt.errors import RefusedError
+from yakt.ids import OffsetAndEpoch
 from yakt.ops.backup.restore_report import REUSE
-from yakt.ops.backup.restored_state import Jump
+from yakt.ops.backup.restored_state import Jump, is_ahead_of_clock
 
 _LAST_SHOWN_MS = 253_402_300_799_000
 """The end of the year 9999. The time of a record can be any 64-bit number, but `datetime` ends there."""
@@ -35,6 +36,18 @@ def check_clock(end_offset: int, source_ms: int, now_ms: int, again: int | None)
             "warning: --again puts the counters ahead of the clock, so every later restore from older metadata needs "
             "--again too. It is safer to leave it out, unless the cluster was restored on all nodes, or repaired with "
             "--again, since this metadata was written."
+        )
+
+
+def warn_if_ahead(start: OffsetAndEpoch, now_ms: int, again: int | None) -> None:
+    """Say so if the new log starts ahead of the clock, as it does for some time after a restore of all nodes.
+
+    A later repair from another source can then get lower counters. With `again`, `check_clock` has warned.
+    """
+    if not again and is_ahead_of_clock(start, now_ms):
+        complain(
+            "warning: the counters of this metadata are ahead of the clock, as after a restore of all nodes. If you "
+            f"restore this cluster again from another source that was written before now, add --again 1, or {REUSE}."
         )
 
 

@@ -25,7 +25,7 @@ from yakt.logfiles.files import LogFileError, UnreadableError
 from yakt.logfiles.held_files import hold_files
 from yakt.logfiles.state import load_image
 from yakt.ops.backup.arguments import add_shared_arguments
-from yakt.ops.backup.clock import check_clock, describe_clock
+from yakt.ops.backup.clock import check_clock, describe_clock, warn_if_ahead
 from yakt.ops.backup.only_voter import Survivor, name_in_other_files, name_of_lineage, recovered_state
 from yakt.ops.backup.owner import keeping_owner
 from yakt.ops.backup.restore import snapshot_parts
@@ -95,6 +95,7 @@ def run(arguments: argparse.Namespace) -> int:
         now_ms = int(time.time() * 1000)
         name = name_of_lineage(now_ms, uuid.uuid4().bytes)
         state = recovered_state(image, survivor.me, store.recovered.epoch, name, now_ms, arguments.again or 0)
+        warn_if_ahead(state.snapshot_id, now_ms, arguments.again)
         _keep_old_log(directory)
         install_recovery(store, image, state)
     print(

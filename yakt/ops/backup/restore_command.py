@@ -25,7 +25,7 @@ from yakt.ops.backup import for_kafka
 from yakt.ops.backup import restore_report as report
 from yakt.ops.backup.arguments import add_shared_arguments
 from yakt.ops.backup.backup_file import Backup, read_backup
-from yakt.ops.backup.clock import check_clock, describe_clock
+from yakt.ops.backup.clock import check_clock, describe_clock, warn_if_ahead
 from yakt.ops.backup.newer import Merged, merge
 from yakt.ops.backup.one_node import one_node_state
 from yakt.ops.backup.only_voter import name_of_lineage, recovered_state
@@ -121,7 +121,10 @@ def _restore_node(arguments: argparse.Namespace) -> int:
     only_voter = _only_voter(backup.image, config) if way is Way.ONLY_VOTER else None
     if way is not Way.ALL_NODES or arguments.again:  # The counters are as old as the source that ends last.
         backup.image.timestamp_ms = latest.image.timestamp_ms
-    if way is not Way.ALL_NODES:
+    depends_on_clock = (
+        way is not Way.ALL_NODES and target.old_cluster is None
+    )  # Under a new id, nobody knows a counter.
+    if depends_on_clock:
         check_clock(latest.snapshot_id.offset, latest.image.timestamp_ms, now_ms, arguments.again)
     state = _jump(backup.image, latest.snapshot_id, target, only_voter, now_ms, arguments.again or 0)
     check_voters(
@@ -132,12 +135,14 @@ def _restore_node(arguments: argparse.Namespace) -> int:
         is_unchecked=arguments.unchecked,
     )
     _warn(backup, latest, target, others)
+    if depends_on_clock:
+        warn_if_ahead(state.snapshot_id, now_ms, arguments.again)
     if way is Way.ALL_NODES:
         complain(report.warning_of_counting(arguments.again))
     with keeping_owner(config.node.data):
         restore(backup.image, state, config, _directory_id, only_voter)
     lines += report.describe_cluster(backup, target, state)
-    if way is not Way.ALL_NODES and arguments.again is None and target.old_cluster is None:
+    if depends_on_clock and arguments.again is None:
         lines.append(describe_clock(now_ms))
     if merged is not None:
         lines += report.describe_merge(merged, latest)

@@ -145,6 +145,12 @@ def _clock(at_ms: int, rate: int) -> int:
     return max(0, at_ms - CLOCK_ZERO_MS) * rate // 1000
 
 
+def is_ahead_of_clock(start: OffsetAndEpoch, now_ms: int) -> bool:
+    """Whether a log starts with a higher offset or epoch than the clock alone would have given it."""
+    later_ms = now_ms + SKEW_MS
+    return start.offset > _clock(later_ms, OFFSETS_A_SECOND) or start.epoch > _clock(later_ms, 1)
+
+
 def jump_counters(
     image: MetadataImage, end: OffsetAndEpoch, again: int = 0, now_ms: int | None = None
 ) -> OffsetAndEpoch:

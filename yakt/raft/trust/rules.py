@@ -14,7 +14,7 @@ counts only together with the votes of all others, until the voter has a log or 
 from collections.abc import Collection
 from enum import Enum, Flag, auto
 
-from yakt.ids import ZERO_UUID, NodeId, Uuid
+from yakt.ids import ZERO_UUID, NodeId, ReplicaKey, Uuid
 from yakt.raft.messages import Standing
 
 FOUNDED = b"new-"
@@ -126,12 +126,15 @@ def votes_in_repair(node: NodeId, said: Standing | None) -> bool:
     return said is not None and is_repair(said.history_id) and node in said.voters
 
 
-def may_give_way(node: NodeId, mine: Standing) -> bool:
-    """Whether `node` was restored or recovered, and is still the only voter. No other node gives way."""
-    return is_repair(mine.history_id) and mine.voters == (node,)
+def may_give_way(node: ReplicaKey, mine: Standing) -> bool:
+    """Whether `node` was restored or recovered, and is still the only voter. No other node gives way.
+
+    The disk is compared too: a node that catches up on a new disk passes through the time when its id voted alone.
+    """
+    return is_repair(mine.history_id) and mine.voters == (node.id,) and node in mine.disks
 
 
-def gives_way(node: NodeId, mine: Standing, other: Standing) -> bool:
+def gives_way(node: ReplicaKey, mine: Standing, other: Standing) -> bool:
     """Whether `node` must stop serving, because it has met a node of another lineage that says `other`.
 
     This is the one rule against split brain. A restored or recovered node that is still the only voter stops for a
@@ -163,12 +166,16 @@ def _is_later_repair(one: Standing, other: Standing) -> bool:
     return one.has_leader and (one.epoch, name) > (other.epoch, other_name)
 
 
-def are_strangers(one: Uuid | None, other: Standing | None) -> bool:
+def are_strangers(one: Uuid | None, disks: Collection[ReplicaKey], other: Standing | None) -> bool:
     """Whether the node that says `other` is known to be of another lineage than `one`, which is None without a log.
 
-    A node that has joined its cluster with an earlier release has the name zero, even if the first leader gave one.
+    `disks` are those of the voters of `one`. They decide the one case that the names cannot. A node that has joined
+    its cluster with an earlier release has the name zero, even if the first leader gave one; but so has a cluster that
+    Kafka began, next to which empty nodes may have bootstrapped another. Nodes of one cluster know a common disk.
     """
     if one is None or other is None or other.history_id is None:
         return False
     lower, higher = sorted((one, other.history_id))
-    return lower != higher and not (lower == ZERO_UUID and higher.startswith(FOUNDED))
+    if lower == ZERO_UUID and higher.startswith(FOUNDED):
+        return bool(disks and other.disks) and set(disks).isdisjoint(other.disks)
+    return lower != higher

@@ -70,7 +70,7 @@ class Trust:
         """
         if given_way_by != self.history_id:
             return
-        if rules.may_give_way(self.me.id, self.standing):
+        if rules.may_give_way(self.me, self.standing):
             self.note(Finding.RIVAL_RESTORE)
         else:
             effects.add(SaveGivenWay(None))
@@ -135,7 +135,10 @@ class Trust:
             return Sender.EARLIER_RELEASE
         if peer.history_id is None:
             return Sender.VOTER_WITHOUT_LOG if peer.key in self._known_disks() else Sender.NO_LOG
-        return Sender.OTHER_HISTORY if are_strangers(self.history_id, peer.said) else Sender.SAME_HISTORY
+        return Sender.OTHER_HISTORY if self._is_of_other_lineage(peer) else Sender.SAME_HISTORY
+
+    def _is_of_other_lineage(self, peer: Peer) -> bool:
+        return are_strangers(self.history_id, self._known_disks() if self.log.end_offset else (), peer.said)
 
     def keeps_epoch_from(self, node: NodeId) -> bool:
         """Whether this node has no log, and must not tell its epoch to `node`, which is of another lineage."""
@@ -147,7 +150,7 @@ class Trust:
         self.distrusted = {node: why for node, peer in self.peers.items() if (why := self._judge(peer)) is not None}
 
     def _judge(self, peer: Peer) -> Sender | None:
-        if self.log.end_offset and are_strangers(self.history_id, peer.said):
+        if self.log.end_offset and self._is_of_other_lineage(peer):
             return Sender.OTHER_HISTORY
         if peer.refusal is not None:
             return Sender.LACKS_COMMITTED
@@ -223,7 +226,7 @@ class Trust:
     def compare_lineages(self, effects: Effects, mine: Standing, said: Standing | None) -> None:
         """Give way to a stranger if the rule says so. `said` must be from a hello that has just arrived, because an
         older one does not tell whether the stranger has a leader now."""
-        if said is not None and self.own not in rules.SIDELINED and rules.gives_way(self.me.id, mine, said):
+        if said is not None and self.own not in rules.SIDELINED and rules.gives_way(self.me, mine, said):
             self.note(Finding.RIVAL_RESTORE)
             effects.add(SaveGivenWay(self.history_id))  # Otherwise it would serve by starting first after a power cut.
 
