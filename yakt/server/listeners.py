@@ -17,7 +17,7 @@ from yakt.net.listening import explain_listen_error, is_name, loopback_warning
 NAME_WAIT_S = 300.0
 """How long a node waits for its own name. Name servers may learn of a new machine, or its new address, that late."""
 NAME_PAUSE_S = 1.0
-_NOT_HERE = (errno.EADDRNOTAVAIL, errno.EAFNOSUPPORT)
+NOT_HERE = (errno.EADDRNOTAVAIL, errno.EAFNOSUPPORT)
 
 
 class ListenError(ConfigError):
@@ -62,7 +62,7 @@ async def open_listener(listener: Listener, table: str) -> OpenListener:
             return _opened(listener, table, await _listen(listen))
         except OSError as exc:
             problem = ListenError(table, explain_listen_error(exc, listen))
-            may_come = is_name(listen.host) and (isinstance(exc, socket.gaierror) or exc.errno in _NOT_HERE)
+            may_come = is_name(listen.host) and (isinstance(exc, socket.gaierror) or exc.errno in NOT_HERE)
             if not may_come or trio.current_time() - began >= NAME_WAIT_S:
                 raise problem from exc
         if not has_warned:
@@ -102,7 +102,7 @@ async def _listen(address: Address) -> list[trio.SocketListener]:
             failure = exc
             if sockets and address.host == "::":
                 logger.warning("serving IPv6 only", reason=explain_listen_error(exc, Address(host, port)))
-            elif exc.errno not in _NOT_HERE:
+            elif exc.errno not in NOT_HERE:
                 for one in sockets:
                     one.socket.close()
                 raise

@@ -25,7 +25,7 @@ from yakt.server.client_listeners import client_listeners, start_listeners
 from yakt.server.damaged_directory import with_advice
 from yakt.server.environment import ServerEnvironment
 from yakt.server.first_password import set_first_password
-from yakt.server.http_packages import install_command
+from yakt.server.http_packages import missing_packages_problem
 from yakt.server.listeners import OpenListener
 from yakt.server.moving_in import check_movable
 from yakt.server.own_file import OwnFile
@@ -48,8 +48,8 @@ async def run(config: Config, *, stop: trio.Event | None = None, file: Path | No
     Raises ConfigError or StorageError if it cannot start or go on.
     """
     sys.setswitchinterval(0.0005)  # so that a worker thread continues soon after it has synced the log
-    if config.http is not None and (install := install_command()):
-        raise ConfigError([f"HTTP needs more packages: {install}; or remove the table [http] @ $.http"])
+    if config.http is not None and (missing := missing_packages_problem()):
+        raise ConfigError([missing])
     check_movable(config.node.data)
     try:
         store = open_store(

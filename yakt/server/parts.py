@@ -4,6 +4,7 @@ import random
 import secrets
 import uuid
 from collections.abc import Mapping
+from contextlib import ExitStack
 
 import attrs
 import trio
@@ -52,9 +53,13 @@ class Listeners:
 
 async def open_listeners(config: Config) -> Listeners:
     """Raises ConfigError if an address cannot be used."""
-    peer = await open_listener(config.peer, "peer")
-    names = [name for name in config.listeners if name != "peer"]
-    return Listeners(peer, {name: await open_listener(config.listeners[name], name) for name in names})
+    opened: dict[str, OpenListener] = {}
+    with ExitStack() as closing:  # if a later one fails, or the node is stopped meanwhile
+        for name, listener in config.listeners.items():
+            opened[name] = await open_listener(listener, name)
+            closing.callback(opened[name].close)
+        closing.pop_all()
+    return Listeners(opened.pop("peer"), opened)
 
 
 def identity_of(config: Config, store: Store, listeners: Listeners) -> Identity:

@@ -1,6 +1,8 @@
-"""`yakt check-config FILE …`: reports the faults of configuration files, and logs that a node cannot use."""
+"""`yakt check-config FILE …`: reports the faults of configuration files, and whatever else `serve` would refuse."""
 
 import argparse
+import glob
+import os
 import sys
 from collections.abc import Iterator, Mapping
 from pathlib import Path
@@ -11,10 +13,8 @@ from yakt.config.file import load_config
 from yakt.config.password_file import read_password
 from yakt.config.settings import Config
 from yakt.errors import ConfigError
-from yakt.image.unsupported_features import feature_levels, obstacles_in, unsupported_features
-from yakt.logfiles.files import LogFileError, UnreadableError
-from yakt.logfiles.state import load_image
 from yakt.net.listening import find_address_problem, is_loopback
+from yakt.ops.setup import dry_start
 from yakt.storage.format import LOG_DIRECTORY
 
 FOUND_TROUBLE = 5
@@ -30,7 +30,8 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
 def run(arguments: argparse.Namespace) -> int:
     """Print a line for each correct file, and one for each fault. The exit status is 5 if there are faults.
 
-    An address that this machine does not have is no fault: the file may be for another machine.
+    What only this machine lacks, such as an address, is a fault if the node's data directory is here. Otherwise it is a
+    warning, because the file may be for another machine.
     """
     configs: dict[Path, Config] = {}
     problems: list[str] = []
@@ -40,8 +41,11 @@ def run(arguments: argparse.Namespace) -> int:
         except ConfigError as exc:
             problems += exc.problems
     problems += _contradictions(configs)
+    remarks: list[str] = []
     for path, config in configs.items():
-        problems += _data_problems(path, config)
+        faults, warnings = _refusals(path, config, configs)
+        problems += [f"{path}: {fault}" for fault in faults]
+        remarks += [f"{path}: on this machine: {warning}" for warning in warnings]
     for path, config in configs.items():
         print(
             f"{path}: node {config.node.id} of cluster {config.cluster.id}, {_ports(config)}, data {config.node.data}"
@@ -52,17 +56,14 @@ def run(arguments: argparse.Namespace) -> int:
     for path, config in configs.items():
         for warning in (*port_warnings(config), *_start_warnings(config)):
             print(f"{path}: {warning}", file=sys.stderr)
-        for name, listener in config.listeners.items():
-            if found := find_address_problem(listener.listen):
-                print(f"{path}: on this machine: {found} @ $.{name}.listen", file=sys.stderr)
-    for warning in certificate_warnings(configs):
+    for warning in (*remarks, *certificate_warnings(configs)):
         print(warning, file=sys.stderr)
     return FOUND_TROUBLE if problems else 0
 
 
 def _start_warnings(config: Config) -> Iterator[str]:
     """Why nobody may get into a new cluster. A node that has a log knows better, and says it itself."""
-    if any((config.node.data / LOG_DIRECTORY).glob("*.log")):
+    if glob.glob("*.log", root_dir=config.node.data / LOG_DIRECTORY):
         return
     if (lockout := lockout_warning(config)) is not None:
         yield f"unless the cluster has passwords already, {lockout}"
@@ -84,17 +85,45 @@ def _ports(config: Config) -> str:
     return " ".join(f"{name} {listener.listen}" for name, listener in config.listeners.items())
 
 
-def _data_problems(path: Path, config: Config) -> Iterator[str]:
-    """Why a node of this release cannot use the log in its data directory, if there is one."""
-    if not any((config.node.data / LOG_DIRECTORY).glob("*.log")):
-        return
+def _refusals(path: Path, config: Config, configs: Mapping[Path, Config]) -> tuple[list[str], list[str]]:
+    """What `serve` would refuse on this machine: the faults, and what counts only if the file is for this machine."""
+    data = config.node.data
+    owner = dry_start.owner_of(data)
+    has_own_data = owner == (config.cluster.id, config.node.id)
+    if not has_own_data and any(
+        owner == (other.cluster.id, other.node.id) and other.node.data == data and _machine(other) != _machine(config)
+        for other in configs.values()
+    ):
+        return [], []  # All machines use the same path, and this machine is that of another of the files.
+    of_data = [f"{problem} @ $.node.data" for problem in dry_start.data_problems(config, path)]
+    of_hosts = [
+        f"{found} @ $.{name}.listen"
+        for name, listener in config.listeners.items()
+        if (found := find_address_problem(listener.listen))
+    ]
+    of_machine = list(dry_start.machine_problems(config))
+    only_of_hosts = [problem for problem in of_hosts if problem not in of_machine]
+    if has_own_data:
+        return of_data + of_machine, only_of_hosts
+    # Other nodes may hold the ports. That says nothing of a file that is checked with others, or for another machine.
+    warnings = of_machine + only_of_hosts if len(configs) == 1 and not of_hosts else of_hosts
+    if not _is_missing(data):
+        return of_data, warnings
+    if not data.is_absolute() and path.absolute().is_relative_to("/etc"):
+        warnings.append(
+            f"there is no {data.absolute()}, so no data was checked: if the node has run, check from its working "
+            "directory, such as /var/lib/yakt @ $.node.data"
+        )
+    return [], of_data + warnings
+
+
+def _is_missing(directory: Path) -> bool:
+    """Whether the directory is known not to exist. One that this user cannot look for may exist."""
     try:
-        image = load_image(config.node.data)
-        for problem in (*unsupported_features(feature_levels(image)), *obstacles_in(image)):
-            yield f"{path}: {problem} @ $.node.data"
-    except (LogFileError, UnreadableError) as exc:
-        # The node may be running, or its data may belong to another user.
-        print(f"{path}: the log could not be checked: {exc}; try yakt log {config.node.data} --verify", file=sys.stderr)
+        os.lstat(directory)
+    except OSError as exc:
+        return isinstance(exc, FileNotFoundError)
+    return False
 
 
 def _contradictions(configs: Mapping[Path, Config]) -> Iterator[str]:

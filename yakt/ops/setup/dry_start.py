@@ -1,0 +1,128 @@
+"""What `yakt serve` would refuse on this machine, found by a dry run that changes and locks nothing.
+
+The steps are those of `yakt.server.node.run`: the packages for HTTP, the data directory, its log, and the listeners.
+"""
+
+import os
+import socket
+from collections.abc import Iterator
+from contextlib import suppress
+from pathlib import Path
+
+from yakt.config.settings import Config
+from yakt.errors import CodecError, DamagedDirectoryError, StorageError
+from yakt.ids import Uuid
+from yakt.image.unsupported_features import feature_levels, obstacles_in, unsupported_features
+from yakt.logfiles.files import LogFileError, UnreadableError
+from yakt.logfiles.state import load_image
+from yakt.net.address import Address
+from yakt.net.listening import explain_listen_error
+from yakt.server.damaged_directory import with_advice
+from yakt.server.http_packages import missing_packages_problem
+from yakt.server.listeners import NOT_HERE
+from yakt.storage import format as fmt
+from yakt.storage.dry_run_files import DryRunFiles
+from yakt.storage.store import open_store
+
+ATTEMPTS = 5
+"""How often the files of a running node are read before they count as changing too fast."""
+
+
+def owner_of(directory: Path) -> tuple[str, int] | None:
+    """The cluster id and node id in the directory's meta.properties; None if that is missing or cannot be read."""
+    with suppress(OSError, CodecError):
+        properties = fmt.parse_meta_properties((directory / fmt.META_PROPERTIES).read_bytes())
+        return properties.cluster_id, properties.node_id
+    return None
+
+
+def is_in_use(directory: Path) -> bool:
+    """Whether a process holds the directory's lock.
+
+    Even a brief attempt to take the lock could make a node that starts at that moment refuse its directory. So Linux is
+    asked for its list of locks, and other systems whether the process that the lock file names exists.
+    """
+    lock, locks = directory / fmt.LOCK, Path("/proc/locks")
+    with suppress(OSError, ValueError, OverflowError):
+        if locks.exists():
+            inode = f":{lock.stat().st_ino} "
+            return any("FLOCK" in line and inode in line for line in locks.read_text(encoding="ascii").splitlines())
+        os.kill(int(lock.read_text(encoding="ascii")), 0)
+        return True
+    return False
+
+
+def data_problems(config: Config, file: Path) -> list[str]:
+    """Why a node would refuse its data directory, or why that is not known.
+
+    A running node changes its files while they are read, which can look like damage. Real damage is found in the same
+    place again, so a problem counts only if two attempts in a row find it. That the node runs is no problem: this check
+    is most useful before a restart.
+    """
+    before = None
+    for _ in range(ATTEMPTS):
+        found = _log_problems(config) if (refusal := _store_refusal(config, file)) is None else [refusal]
+        if not found or found == before:
+            return found
+        before = found
+    return [f"{config.node.data} could not be checked, because its files keep changing: try again"]
+
+
+def _store_refusal(config: Config, file: Path) -> str | None:
+    files = DryRunFiles(config.node.data)
+    voters = {voter.id: str(voter.address) for voter in config.cluster.voters}
+    try:
+        open_store(files, config.cluster.id, config.node.id, lambda: Uuid(os.urandom(16)), voters=voters)
+    except DamagedDirectoryError as exc:
+        return str(with_advice(exc, config, file))
+    except StorageError as exc:
+        is_forbidden = isinstance(exc.__cause__, PermissionError)
+        return f"{exc}; if the node runs as another user, check as that user" if is_forbidden else str(exc)
+    finally:
+        files.release()
+    return None
+
+
+def _log_problems(config: Config) -> list[str]:
+    directory = config.node.data
+    if not any((directory / fmt.LOG_DIRECTORY).glob("*.log")):
+        return []
+    try:
+        image = load_image(directory)
+    except (LogFileError, UnreadableError) as exc:
+        return [f"the log cannot be replayed: {exc}; see yakt log {directory} --verify"]
+    return [*unsupported_features(feature_levels(image)), *obstacles_in(image)]
+
+
+def machine_problems(config: Config) -> Iterator[str]:
+    """Why this machine could not serve the listeners, each with its place in the file.
+
+    The ports of a node that runs are taken by itself, so then only the hosts are tried.
+    """
+    if config.http is not None and (missing := missing_packages_problem()):
+        yield missing
+    is_running = is_in_use(config.node.data)
+    for name, listener in config.listeners.items():
+        if error := _bind_error(listener.listen._replace(port=0) if is_running else listener.listen):
+            yield f"{explain_listen_error(error, listener.listen)} @ $.{name}.listen"
+
+
+def _bind_error(address: Address) -> OSError | None:
+    """Why no address of the host can be bound, or one is taken. The probe never listens, so it keeps no node out."""
+    try:
+        found = socket.getaddrinfo(address.host, address.port, type=socket.SOCK_STREAM)
+    except OSError as exc:
+        return exc
+    if address.host == "::":  # A node also serves IPv4 there.
+        found += socket.getaddrinfo("0.0.0.0", address.port, type=socket.SOCK_STREAM)
+    errors = []
+    for family, _, _, _, place in found:
+        try:
+            with socket.socket(family) as probe:
+                probe.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
+                probe.bind(place)
+        except OSError as exc:
+            if exc.errno not in NOT_HERE:
+                return exc
+            errors.append(exc)
+    return errors[-1] if len(errors) == len(found) else None
