@@ -218,4 +218,5 @@ groups:
           summary: "{{ $labels.job }}: {{ $value }} brokers are fenced."
           description: >-
             They send no heartbeats. `yakt broker list fenced=true` lists them, and `yakt explain broker/ID` says since when.
-            `yakt broker unregister ID` removes one that will not come back.
+            Start them. If one will not come back, reassign its replicas: `yakt partition list broker=ID` lists them, and
+            `yakt explain TOPIC:PARTITION` prints the command. Unregister it only when it has no replicas left.

@@ -1,16 +1,17 @@
 """Says if the ports of a node are open to everybody who reaches them, or closed to those whom they are for."""
 
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 
 from yakt.config.remarks import notation_warnings
 from yakt.config.settings import Config
+from yakt.net.address import Address
 from yakt.net.listening import is_loopback
 
 
 def port_warnings(config: Config) -> Iterator[str]:
     """What is allowed but hardly wanted, a sentence each."""
-    for found in (_exposure(config), _no_login(config), _kafka_refusal(config), _hidden_peer(config)):
-        if found is not None:
+    for check in (_exposure, _no_login, _kafka_refusal, _hidden_peer, _hidden_kafka):
+        if (found := check(config)) is not None:
             yield found
     yield from notation_warnings(config)
 
@@ -39,6 +40,37 @@ def _hidden_peer(config: Config) -> str | None:
         f"other machines cannot reach this node at {own}, unless a proxy leads them to {listen}; write "
         f'listen = "0.0.0.0:{listen.port}" in [peer]'
     )
+
+
+def are_several_machines(hosts: Iterable[str]) -> bool:
+    """Whether nodes that reach one another at these hosts run on more than one machine, as far as names can tell.
+
+    A node that is reached at a loopback address shares its machine with whoever reaches it, so it adds none.
+    """
+    return len({host.lower().removesuffix(".") for host in hosts if not is_loopback(host)}) > 1
+
+
+def loopback_advertised(node_id: int, advertised: Address, peer_host: str) -> str:
+    """What is wrong if a node in a cluster of several machines advertises a loopback address in `[kafka]`."""
+    reachable = advertised._replace(host="HOST" if is_loopback(peer_host) else peer_host)
+    return (
+        f"node {node_id} sends Kafka's brokers and tools to {advertised}, but the voters run on several machines, and "
+        f'on the others that address does not lead to this node; write advertised = "{reachable}" and a `listen` that '
+        "other machines reach in its table [kafka], and restart it"
+    )
+
+
+def _hidden_kafka(config: Config) -> str | None:
+    """A sentence if Kafka's clients on other machines would be sent to their own machine.
+
+    That concerns brokers from kraft.version 1 on, which the first change of voters brings, and tools at any level.
+    """
+    hosts = {config.node.id: config.peer.advertised.host}
+    hosts |= {voter.id: voter.address.host for voter in config.cluster.voters}
+    kafka = config.kafka
+    if kafka is None or not is_loopback(kafka.advertised.host) or not are_several_machines(hosts.values()):
+        return None
+    return loopback_advertised(config.node.id, kafka.advertised, hosts[config.node.id])
 
 
 def _kafka_refusal(config: Config) -> str | None:

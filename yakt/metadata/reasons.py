@@ -49,6 +49,7 @@ class ReasonCode(StrEnum):
     # Configurations and certificates
     VOTERS_DIFFER = auto()
     VOTERS_UNSAFE = auto()
+    LOOPBACK_ADVERTISED = auto()
     RELEASES_DIFFER = auto()
     SETTINGS_DIFFER = auto()
     SECURITY_DIFFERS = auto()

@@ -13,6 +13,7 @@ from yakt import __version__
 from yakt.config.settings import Config
 from yakt.ids import Uuid
 from yakt.logger import logger
+from yakt.metadata.reasons import Reason
 from yakt.metadata.rows import PROTOCOLS
 from yakt.node.assembly import build_driver, build_service
 from yakt.node.figures import disk_bytes
@@ -23,6 +24,7 @@ from yakt.peer.codec import PROTOCOL_MAX, PROTOCOL_MIN
 from yakt.peer.dial import dial_text
 from yakt.peer.links import Links
 from yakt.peer.messages import Identity
+from yakt.server.advertised import advertised_troubles
 from yakt.server.certificates import CertificateKeeper
 from yakt.server.environment import ServerEnvironment
 from yakt.server.listeners import OpenListener, open_listener
@@ -110,6 +112,12 @@ def assemble(
         environment.peer_addresses |= {voter: address for voter, address in recovered.voters.items() if address}
     environment.voters = driver.core.voters
     environment.flusher = Flusher(driver.flushed, driver.begin_probe)
+
+    def listener_troubles() -> list[Reason]:
+        """Why others cannot connect: because of this node's certificate, or of what the voters advertise."""
+        of_certificate = [] if keeper is None else keeper.troubles()
+        return of_certificate + advertised_troubles(driver.core.voters, environment.peer_address)
+
     service = build_service(
         driver,
         store,
@@ -120,7 +128,7 @@ def assemble(
         observers=environment.observers,
         link_trouble=environment.link_trouble,
         random=chance,
-        certificate_troubles=list if keeper is None else keeper.troubles,
+        certificate_troubles=listener_troubles,
         expect_peer=environment.expect_peer,
         access=access_rules(config) if config.access.required else None,
         disk_bytes=lambda: disk_bytes(config.node.data),

@@ -61,7 +61,10 @@ def data_problems(config: Config, file: Path) -> list[str]:
     """
     before = None
     for _ in range(ATTEMPTS):
-        found = _log_problems(config) if (refusal := _store_refusal(config, file)) is None else [refusal]
+        refusal = _store_refusal(config, file)
+        found = [] if refusal is None else [refusal]
+        if refusal is None or owner_of(config.node.data) not in (None, (config.cluster.id, config.node.id)):
+            found += _log_problems(config)  # These would come next, once a wrong id is corrected.
         if not found or found == before:
             return found
         before = found
