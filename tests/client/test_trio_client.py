@@ -65,6 +65,16 @@ async def test_requests_and_their_replies(server: Server) -> None:
     assert not first.options.forward
 
 
+@pytest.mark.parametrize("line", ["TOPIC DELETE b", "health voter=true", "SCRAM SET ops password=secret"])
+async def test_a_whole_line_given_to_ask_is_explained_and_not_sent(server: Server, line: str) -> None:
+    async with open_client(at(server)) as client:
+        with pytest.raises(RefusedError, match=r"arguments are passed separately.*ask_line") as refused:
+            await client.ask(line)
+    assert refused.value.code == "UNKNOWN_COMMAND"
+    assert "secret" not in str(refused.value).lower()
+    assert requests(server) == []
+
+
 async def test_many_tasks_share_one_connection(server: Server) -> None:
     offsets: list[object] = []
     async with open_client(at(server)) as client:

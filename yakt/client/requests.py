@@ -94,6 +94,8 @@ def find_command(name: str) -> CommandSpec:
     spec = COMMANDS.find(words) if words else None
     if spec is not None and spec.words == words:
         return spec
+    if spec is not None:
+        raise _arguments_in_name(spec)
     refused = unknown_command(words[:2])
     meant = refused.details.get("did-you-mean")
     if meant is None:
@@ -101,6 +103,15 @@ def find_command(name: str) -> CommandSpec:
     raise RefusedError(
         refused.code, f"{refused.message}; did you mean {meant}?", hint=refused.hint, details=refused.details
     )
+
+
+def _arguments_in_name(spec: CommandSpec) -> RefusedError:
+    """The refusal of a whole line given as a command's name. The line may have a password, so it is not repeated."""
+    message = (
+        f'only the name of the command comes first, and its arguments are passed separately: ask("{spec.name}", '
+        "WORD, key=VALUE). To send a whole line, use ask_line(LINE). Nothing was sent"
+    )
+    return RefusedError("UNKNOWN_COMMAND", message, hint=f"HELP {spec.name}", details={"command": spec.name})
 
 
 def format_command(spec: CommandSpec, words: Sequence[Argument], keys: Mapping[str, Argument]) -> str:
