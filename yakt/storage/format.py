@@ -142,7 +142,12 @@ def parse_meta_properties(data: bytes) -> MetaProperties:
 
 def parse_properties(data: bytes) -> dict[str, str]:
     """Parse Java's properties format (java.util.Properties) in ISO-8859-1. An editor's byte order mark is ignored."""
-    text = data.removeprefix(codecs.BOM_UTF8).decode("latin-1").replace("\r\n", "\n").replace("\r", "\n")
+    return parse_properties_text(data.removeprefix(codecs.BOM_UTF8).decode("latin-1"))
+
+
+def parse_properties_text(text: str) -> dict[str, str]:
+    """Parse Java's properties format, once the text is decoded."""
+    text = text.replace("\r\n", "\n").replace("\r", "\n")
     pairs: dict[str, str] = {}
     lines = iter(text.split("\n"))
     for raw in lines:

@@ -1,22 +1,52 @@
-"""Reads a file of Java properties that a person has written or edited."""
+"""Reads a file of properties that a person has written or edited."""
 
 import json
 import re
 from pathlib import Path
 
+import attrs
+
 from yakt.errors import CodecError
-from yakt.storage.format import parse_properties
+from yakt.logger import logger
+from yakt.storage.format import parse_properties_text
 
 SIZE_MAX = 1 << 20
 _INVISIBLE = re.compile(rb"(?m)(?:^|(?<=\r))(?:[ \t]|\xef\xbb\xbf|\xe2\x80\x8b|\xc2\xa0)+")
 """What editors and web pages put before a key: byte order marks, and spaces without a width or a break, in UTF-8."""
+_NOT_ISO_8859_1 = re.compile(rb"[\x80-\x9f]")
+"""Control characters in ISO-8859-1. Other encodings, such as Windows-1252, have letters and signs there."""
 
 
-def read_properties(path: Path) -> dict[str, str]:
-    """As Java reads them, in ISO-8859-1. What an editor has saved with a byte order mark is read as it was meant.
+@attrs.frozen
+class PropertiesFile:
+    """The contents of a file. `is_unicode`: an editor has marked it as Unicode, and `data` is in UTF-8."""
 
-    Raises ValueError, whose message is to follow the name of the file.
-    """
+    path: Path
+    data: bytes
+    is_unicode: bool
+
+    def as_java_reads_it(self) -> str:
+        """The text in ISO-8859-1. What an editor has saved with a byte order mark is read as it was meant."""
+        return self.as_utf_8() if self.is_unicode else self.data.decode("latin-1")
+
+    def as_utf_8(self) -> str:
+        """The text in UTF-8. A line in ISO-8859-1 gets a warning. Raises ValueError for one in another encoding."""
+        return "\n".join(self._decoded(number, line) for number, line in enumerate(self.data.splitlines(), 1))
+
+    def _decoded(self, number: int, line: bytes) -> str:
+        try:
+            return line.decode()
+        except UnicodeDecodeError:
+            if line.startswith((b"#", b"!")):
+                return "#"
+        if _NOT_ISO_8859_1.search(line):
+            raise ValueError(f"is not in UTF-8, but perhaps in Windows-1252 (line {number}): save it as UTF-8")
+        logger.warning(f"line {number} of {self.path} is not in UTF-8, and is read as ISO-8859-1: save it as UTF-8")
+        return line.decode("latin-1")
+
+
+def read_file(path: Path) -> PropertiesFile:
+    """Raises ValueError, whose message is to follow the name of the file."""
     try:
         with path.open("rb") as file:
             data = file.read(SIZE_MAX + 1)
@@ -26,9 +56,22 @@ def read_properties(path: Path) -> dict[str, str]:
             data = data.decode(encoding).encode()
         if b"\0" in data:
             raise ValueError("it has zero bytes: save it as text in UTF-8")
-        pairs = parse_properties(_INVISIBLE.sub(b"", data))
-        return {key: value.encode("utf-16", "surrogatepass").decode("utf-16") for key, value in pairs.items()}
+        return PropertiesFile(path, _INVISIBLE.sub(b"", data), is_unicode=encoding != "utf-8")
     except OSError as exc:
         raise ValueError(f"cannot be read: {exc.strerror}") from None
+    except ValueError as exc:
+        raise ValueError(f"is no file of Java properties: {exc}") from None
+
+
+def parse(text: str) -> dict[str, str]:
+    """The properties in the text of a file. Raises ValueError, whose message is to follow the name of the file."""
+    try:
+        pairs = parse_properties_text(text)
+        return {key: value.encode("utf-16", "surrogatepass").decode("utf-16") for key, value in pairs.items()}
     except (CodecError, ValueError) as exc:
         raise ValueError(f"is no file of Java properties: {exc}") from None
+
+
+def read_properties(path: Path) -> dict[str, str]:
+    """The properties of a file as Java reads them. Raises ValueError, whose message is to follow the file's name."""
+    return parse(read_file(path).as_java_reads_it())

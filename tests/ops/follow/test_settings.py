@@ -126,3 +126,41 @@ def test_a_follower_keeps_90_days_or_2_gib_unless_its_configuration_says_otherwi
     for text, words in (("[node]\nid = 1", "remove node"), ("[log]\nretention_ms = 1", "file:2: 1 is too small")):
         with pytest.raises(YaktError, match=words):
             load_node_settings(written(text))
+
+
+KCAT = "security.protocol=SASL_PLAINTEXT\nsasl.mechanism=PLAIN\nsasl.password={}\nsasl.username=Jürgen\n"
+
+
+@pytest.mark.parametrize("encoding", ["utf-8", "utf-8-sig", "utf-16"])
+@pytest.mark.parametrize("line_end", ["\n", "\r\n", "\r"])
+@pytest.mark.parametrize("password", ["Grüße", "voilà€密😀", "a\\nb\\\\c", "\\user", "end\\"])
+def test_a_password_for_kcat_is_read_as_kcat_reads_it(encoding, line_end, password, capsys):
+    Path("file").write_bytes(KCAT.format(password).replace("\n", line_end).encode(encoding))
+    assert load_client_settings(Path("file")).user == SaslUser("PLAIN", "Jürgen", password)
+    assert capsys.readouterr().err == ""
+
+
+def test_unicode_escapes_still_work_with_the_keys_of_librdkafka():
+    assert load_client_settings(written(KCAT.format("Gr\\u00fc\\u00dfe"))).user.password == "Grüße"
+
+
+def test_another_encoding_than_utf_8_is_named(capsys):
+    Path("file").write_bytes(("# 5 €\n" + KCAT.format("Grüße")).encode("cp1252"))
+    assert load_client_settings(Path("file")).user.password == "Grüße"
+    assert "line 4 of file is not in UTF-8, and is read as ISO-8859-1" in capsys.readouterr().err
+    Path("file").write_bytes(KCAT.format("5€").encode("cp1252"))
+    with pytest.raises(YaktError, match=r"is not in UTF-8, but perhaps in Windows-1252 \(line 3\)"):
+        load_client_settings(Path("file"))
+
+
+@pytest.mark.parametrize("encoding", ["latin-1", "utf-8-sig", "utf-16"])
+def test_letters_in_a_file_for_java_are_read_in_its_encoding(encoding):
+    Path("file").write_bytes(login("Grüße").encode(encoding))
+    assert load_client_settings(Path("file")).user.password == "Grüße"
+
+
+def test_utf_8_in_a_file_for_java_is_read_as_java_reads_it_with_a_warning(capsys):
+    assert load_client_settings(written(login("Grüße"))).user.password == "Grüße".encode().decode("latin-1")
+    warning = capsys.readouterr().err
+    assert "sasl.jaas.config in file seems to be in UTF-8" in warning
+    assert "Gr" not in warning

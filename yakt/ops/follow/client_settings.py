@@ -13,7 +13,7 @@ from yakt.metadata.scram import SCRAM_MECHANISMS
 from yakt.net.pem_files import CredentialsError
 from yakt.ops.follow.config_providers import provided
 from yakt.ops.follow.key_stores import tls_context
-from yakt.storage.properties import read_properties
+from yakt.storage.properties import parse, read_file
 
 MECHANISMS = (PLAIN, *SCRAM_MECHANISMS.values())
 _PROTOCOL = "security.protocol"
@@ -24,14 +24,19 @@ _OF_LIBRDKAFKA = {
     "ssl.key.pem": "ssl.keystore.key",
     "ssl.certificate.pem": "ssl.keystore.certificate.chain",
 }
-_CURLY_QUOTES = tuple(quote.encode().decode("latin-1") for quote in "\u201c\u201e")
+_ONLY_LIBRDKAFKA = (*_OF_LIBRDKAFKA, "sasl.username", "sasl.password", "ssl.key.location", "ssl.certificate.location")
+_KEY_OF_LIBRDKAFKA = re.compile(rf"(?m)(?:^|\r)(?:{'|'.join(map(re.escape, _ONLY_LIBRDKAFKA))})[ \t=:]".encode())
+_LITERAL_LINE = re.compile(r"(?m)^(?:sasl\.username|(?:sasl|ssl\.\w+)\.(?:password|location))[ \t]*=.*")
+"""The lines of a file for librdkafka in which a backslash is an ordinary character."""
+_UNICODE_ESCAPE = re.compile(r"\\u[0-9A-Fa-f]{4}")
+_CURLY_QUOTES = ("\u201c", "\u201e", *(quote.encode().decode("latin-1") for quote in "\u201c\u201e"))
 _JAAS_OPTION = re.compile(r"""([\w.-]+)\s*=\s*(?:"((?:[^"\\]|\\.)*)"|'((?:[^'\\]|\\.)*)'|([^\s;]+))""")
 
 
 def load_client_settings(path: Path) -> ClientSettings:
     """Read the file, and the stores that it names. Other keys are ignored. Raises YaktError."""
     try:
-        properties = _with_keys_of_java({key: value.strip() for key, value in read_properties(path).items()})
+        properties = _with_keys_of_java({key: value.strip() for key, value in _read(path).items()})
         protocol = (provided(properties, _PROTOCOL) if _PROTOCOL in properties else "PLAINTEXT").upper()
         if protocol not in PROTOCOLS:
             raise ValueError(f"security.protocol is {protocol[:40]!r}: choose one of {', '.join(PROTOCOLS)}")
@@ -43,6 +48,33 @@ def load_client_settings(path: Path) -> ClientSettings:
         )
     except (ValueError, CredentialsError) as exc:
         raise YaktError(f"{path}: {exc}") from None
+
+
+def _read(path: Path) -> dict[str, str]:
+    """The properties as the program reads them for which they were written: Kafka's tools, or kcat."""
+    file = read_file(path)
+    if _KEY_OF_LIBRDKAFKA.search(file.data):
+        return parse(_LITERAL_LINE.sub(_with_literal_backslashes, file.as_utf_8()))
+    properties = parse(file.as_java_reads_it())
+    for key, value in properties.items():
+        if key.startswith(("sasl.", "ssl.")) and _looks_like_utf_8(value):
+            logger.warning(
+                f"{key[:100]} in {path} seems to be in UTF-8, but is read as ISO-8859-1, as Kafka's tools read it: "
+                "if that is wrong, write such letters as escapes, for example \\u00fc"
+            )
+    return properties
+
+
+def _with_literal_backslashes(line: re.Match[str]) -> str:
+    """kcat has no escapes. A line with one such as `\\u00fc` was plainly written for Java's rules, and keeps them."""
+    return line[0] if _UNICODE_ESCAPE.search(line[0]) else line[0].replace("\\", "\\\\")
+
+
+def _looks_like_utf_8(value: str) -> bool:
+    try:
+        return value.encode("latin-1").decode() != value
+    except UnicodeError:
+        return False
 
 
 def _with_keys_of_java(properties: Mapping[str, str]) -> dict[str, str]:
@@ -68,6 +100,8 @@ def _user(properties: Mapping[str, str]) -> SaslUser:
         for key, *value in _JAAS_OPTION.findall(properties.get("sasl.jaas.config", ""))
     }
     if not options["username"] or not options["password"]:
+        if "sasl.jaas.config" not in properties and (options["username"] or options["password"]):
+            raise ValueError(f"sasl.{'password' if options['username'] else 'username'} is missing or empty: add it")
         raise ValueError('sasl.jaas.config names no user: it has to end with username="…" password="…";')
     if options["password"].startswith(_CURLY_QUOTES):
         raise ValueError('the password is in curly quotes, as word processors make them: write password="…"')

@@ -5,7 +5,7 @@ import re
 from collections.abc import Mapping
 from pathlib import Path
 
-from yakt.storage.properties import SIZE_MAX, read_properties
+from yakt.storage.properties import SIZE_MAX, parse, read_file
 
 _PLACEHOLDER = re.compile(r"\$\{([^}:]*):(?:([^}:]*):)?([^}]*)\}")
 """The name of a provider, a path if there is one, and a key (KIP-297)."""
@@ -41,12 +41,12 @@ def _look_up(provider: str, path: str, key: str) -> str:
         return os.environ[key]
     if provider == _USUAL["file"]:
         try:
-            values = read_properties(Path(path))
+            values = parse(read_file(Path(path)).as_utf_8())  # Kafka reads a provider's file in UTF-8.
         except ValueError as exc:
             raise ValueError(f"{path} {exc}") from None
         if key not in values:
             raise ValueError(f"{path} has no key {key}")
-        return _as_utf_8(values[key])
+        return values[key]
     if provider == _USUAL["dir"]:
         try:
             with Path(path, key).open(encoding="utf-8-sig", newline="") as file:
@@ -56,11 +56,3 @@ def _look_up(provider: str, path: str, key: str) -> str:
         except UnicodeDecodeError:
             raise ValueError(f"{Path(path, key)} is not text in UTF-8") from None
     raise ValueError(f"only Java runs {provider[:200]}: use one of {', '.join(_USUAL.values())}, or the value itself")
-
-
-def _as_utf_8(value: str) -> str:
-    """Unlike other properties, Kafka reads those of a provider in UTF-8."""
-    try:
-        return value.encode("latin-1").decode()
-    except UnicodeError:  # It was written with escapes.
-        return value
