@@ -133,3 +133,21 @@ async def test_a_resource_named_many_times_is_described_once(server: KafkaServer
     named = (configs.DescribeConfigsResource(4, ""), configs.DescribeConfigsResource(2, "none")) * 400
     answer = await client.ask(apis.DESCRIBE_CONFIGS, 4, configs.DescribeConfigsRequest(named))
     assert [(told.resource_type, told.error_code) for told in answer.results] == [(4, 0), (2, 3)]
+
+
+@pytest.mark.parametrize("validate_only", [False, True])
+async def test_an_unusable_broker_config_is_refused_when_no_broker_has_forwarded_it(server, validate_only):
+    client = await server.connect()
+    since = server.service.applied_end_offset
+    change = configs.IncrementalAlterConfig("log.retention.ms", 0, "60d")
+    request = configs.IncrementalAlterConfigsRequest(
+        (configs.IncrementalAlterConfigsResource(4, "", (change,)),), validate_only
+    )
+    (changed,) = (await client.ask(apis.INCREMENTAL_ALTER_CONFIGS, 1, request)).responses
+    resource = configs.AlterConfigsResource(4, "1", (configs.AlterConfig("log.retention.ms", "60d"),))
+    (replaced,) = (
+        await client.ask(apis.ALTER_CONFIGS, 2, configs.AlterConfigsRequest((resource,), validate_only))
+    ).responses
+    assert (changed.error_code, replaced.error_code) == (40, 40)
+    assert changed.error_message == "Invalid value 60d for configuration log.retention.ms: Not a number of type LONG"
+    assert server.service.applied_end_offset == since

@@ -1,11 +1,12 @@
 """Decides about the configs of topics, brokers, groups and client metrics."""
 
-from yakt.controller import eligible_leaders
+from yakt.controller import broker_configs, config_warnings, eligible_leaders
 from yakt.controller.decision import Decision, DecisionContext
 from yakt.image.effective_configs import MIN_INSYNC_REPLICAS
 from yakt.image.lookups import config_resource, find_topic
 from yakt.image.state import State
 from yakt.metadata import config_keys, errors
+from yakt.metadata.broker_keys import DYNAMIC_KEYS
 from yakt.metadata.commands import AlterConfigs, ConfigChange, DeleteConfigs, SetConfigs
 from yakt.metadata.config_keys import CORDONED_LOG_DIRS, RELATED_KEYS
 from yakt.metadata.entities import Entity
@@ -15,24 +16,11 @@ from yakt.metadata.rows import BROKER_CONFIG, ENTITY_KINDS, TOPIC_CONFIG
 from yakt.metadata.topic_names import check_name
 from yakt.wire.schema import STRING_SIZE_MAX
 
-BROKER_LISTS = frozenset(
-    {
-        "config.providers",
-        "cordoned.log.dirs",
-        "follower.replication.throttled.replicas",
-        "leader.replication.throttled.replicas",
-        "listeners",
-        "log.cleanup.policy",
-        "metric.reporters",
-        "sasl.enabled.mechanisms",
-        "sasl.kerberos.principal.to.local.rules",
-        "ssl.cipher.suites",
-        "ssl.enabled.protocols",
-    }
-)
-"""The broker configs that hold lists and can be changed while the broker runs."""
+_THROTTLED_REPLICAS = ("follower.replication.throttled.replicas", "leader.replication.throttled.replicas")
+"""Configs of topics. Brokers do not use them as their own, but they can be stored for brokers, and appended to."""
 BROKER_CONFIGS_MAX = 1000
-"""Configs of one broker. Their names are not checked, so this limit bounds them; Kafka has fewer."""
+"""Configs of one broker. Unknown names are accepted, so this limit bounds them; Kafka has fewer."""
+WARNINGS_MAX = 8
 
 
 def set_configs(state: State, command: SetConfigs, context: DecisionContext) -> Decision:
@@ -55,36 +43,40 @@ def alter(state: State, command: AlterConfigs, context: DecisionContext) -> Deci
     """IncrementalAlterConfigs (KIP-339), or with `replace` AlterConfigs. The last change of a key wins."""
     resource_type, name = config_resource(command.entity)
     before = state.configs_set(resource_type, name)
-    given = {
-        change.key: _new_value(resource_type, command.entity.kind, change, before.get(change.key))
-        for change in command.changes
-    }
+    given = {change.key: _new_value(command.entity.kind, change, before.get(change.key)) for change in command.changes}
     return _change(
         state, context, command.entity, given, replace=command.replace, is_forwarded=command.is_forwarded is True
     )
 
 
-def _new_value(resource_type: int, noun: str, change: ConfigChange, before: str | None) -> str | None:
+def _new_value(noun: str, change: ConfigChange, before: str | None) -> str | None:
     """The value after one change; None deletes it. Raises RefusedError (INVALID_CONFIG) for a list operation."""
     if change.operation == "set":
         return change.value
     if change.operation == "delete":
         return None
-    known = config_keys.KNOWN_KEYS.get(noun, {}).get(change.key)
-    is_list = change.key in BROKER_LISTS if resource_type == BROKER_CONFIG else known is not None and known.is_list
-    if not is_list:
+    default = _list_default(noun, change.key)
+    if default is None:
         raise errors.invalid_config(
             change.key, f"Can't {change.operation.upper()} to key {change.key} because its type is not LIST."
         )
-    if before is None:
-        before = "" if known is None else known.default
-    parts = config_keys.split_list(before)
+    parts = config_keys.split_list(default if before is None else before)
     given = config_keys.split_list(change.value)
     if change.operation == "append":
         parts += [part for part in given if part not in parts]
     else:
         parts = [part for part in parts if part not in given]
     return ",".join(parts)
+
+
+def _list_default(noun: str, key: str) -> str | None:
+    """The default of a config that is a list; None for any other config."""
+    if noun == "broker":
+        if key in DYNAMIC_KEYS:
+            return DYNAMIC_KEYS[key].list_default
+        return "" if key in _THROTTLED_REPLICAS else None
+    known = config_keys.KNOWN_KEYS.get(noun, {}).get(key)
+    return known.default if known is not None and known.is_list else None
 
 
 def _change(
@@ -99,13 +91,19 @@ def _change(
 
     A value that does not change is not written, except for brokers: they reload files that a config names whenever the
     config is written.
+
+    `is_forwarded`: a broker has checked the configs of brokers, and knows its own release better than our table does.
+    Any other request is checked here, also one that a Kafka client sends straight to the controller. Kafka's own
+    controllers store such a value unchecked, after which brokers drop it and may delete records by their defaults.
     """
     resource = resource_type, name = config_resource(entity)
     before = state.configs_set(resource_type, name)
     sets_least = MIN_INSYNC_REPLICAS in given or (replace and MIN_INSYNC_REPLICAS in before)
     if sets_least:
         eligible_leaders.check_config(state, resource, given.get(MIN_INSYNC_REPLICAS))
-    _check_resource(state, context, resource_type, name)
+    # The configs of a broker outlive its registration, and apply again when it returns, so they can still be deleted.
+    if resource_type != BROKER_CONFIG or not before or any(value is not None for value in given.values()):
+        _check_resource(state, context, resource_type, name)
     if resource_type == BROKER_CONFIG and CORDONED_LOG_DIRS in given:
         was, will_be = before.get(CORDONED_LOG_DIRS), given[CORDONED_LOG_DIRS]
         config_keys.check_cordoned(was, will_be, state.metadata_version, is_forwarded=is_forwarded)
@@ -119,14 +117,24 @@ def _change(
             continue
         records.append(ConfigRecord(resource_type, name, key, value))
     may_delete = replace or len(records) < len(given)
+    warnings: list[str] = []
     if may_delete or resource_type == BROKER_CONFIG or not RELATED_KEYS.isdisjoint(given):
         after = _check_all(context, entity.kind, before, given, replace=replace)
+        if resource_type == BROKER_CONFIG and not is_forwarded:
+            warnings = broker_configs.check_change(state, name, given, before, after)
         for key in before:
             if key not in after:
                 records.append(ConfigRecord(resource_type, name, key, None))
     if sets_least and given.get(MIN_INSYNC_REPLICAS) != before.get(MIN_INSYNC_REPLICAS):
         records += eligible_leaders.records_after_change(state, resource)
-    return Decision(records, {})
+    if not config_warnings.RISKY_KEYS.isdisjoint(given):
+        warnings = config_warnings.risks(state, resource, given, before) + warnings
+    return Decision(records, {"warning": _joined(warnings)} if warnings else {})
+
+
+def _joined(warnings: list[str]) -> str:
+    more = [f"and {len(warnings) - WARNINGS_MAX} more warnings"] if len(warnings) > WARNINGS_MAX else []
+    return "; ".join(warnings[:WARNINGS_MAX] + more)
 
 
 def _check_all(

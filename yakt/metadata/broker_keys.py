@@ -1,4 +1,263 @@
-"""The names of the configs that Kafka's brokers of 3.9 to 4.3 define, except those of the type PASSWORD."""
+"""The configs of Kafka's brokers of 3.9 to 4.3: their names, and the rule of each that can change at run time.
+
+A rule has the type and range that Kafka declares for the key, and also the limits that a broker checks only when it
+applies the value. tests/kafka/real/test_broker_configs.py compares the table with real brokers.
+"""
+
+import ipaddress
+import re
+from collections.abc import Mapping
+from enum import Enum, auto
+
+import msgspec
+
+from yakt.metadata.config_keys import (
+    CORDONED_LOG_DIRS,
+    INT_MAX,
+    JAVA_BLANKS,
+    LONG_MAX,
+    TOPIC_KEYS,
+    Check,
+    any_text,
+    boolean,
+    int_from,
+    long_from,
+    no_empty_part,
+    number_in,
+    one_of,
+    parse_double,
+    split_list,
+)
+from yakt.metadata.rows import PROTOCOLS
+
+BROKER_SYNONYMS = {
+    "cleanup.policy": "log.cleanup.policy",
+    "compression.type": "compression.type",
+    "compression.gzip.level": "compression.gzip.level",
+    "compression.lz4.level": "compression.lz4.level",
+    "compression.zstd.level": "compression.zstd.level",
+    "delete.retention.ms": "log.cleaner.delete.retention.ms",
+    "file.delete.delay.ms": "log.segment.delete.delay.ms",
+    "flush.messages": "log.flush.interval.messages",
+    "flush.ms": "log.flush.interval.ms",
+    "index.interval.bytes": "log.index.interval.bytes",
+    "local.retention.bytes": "log.local.retention.bytes",
+    "local.retention.ms": "log.local.retention.ms",
+    "max.compaction.lag.ms": "log.cleaner.max.compaction.lag.ms",
+    "max.message.bytes": "message.max.bytes",
+    "message.timestamp.after.max.ms": "log.message.timestamp.after.max.ms",
+    "message.timestamp.before.max.ms": "log.message.timestamp.before.max.ms",
+    "message.timestamp.type": "log.message.timestamp.type",
+    "min.cleanable.dirty.ratio": "log.cleaner.min.cleanable.ratio",
+    "min.compaction.lag.ms": "log.cleaner.min.compaction.lag.ms",
+    "min.insync.replicas": "min.insync.replicas",
+    "preallocate": "log.preallocate",
+    "retention.bytes": "log.retention.bytes",
+    "retention.ms": "log.retention.ms",
+    "segment.bytes": "log.segment.bytes",
+    "segment.index.bytes": "log.index.size.max.bytes",
+    "segment.jitter.ms": "log.roll.jitter.ms",
+    "segment.ms": "log.roll.ms",
+    "unclean.leader.election.enable": "unclean.leader.election.enable",
+}
+"""The broker config that gives a topic config its default (Kafka's ServerTopicConfigSynonyms)."""
+
+
+class Scope(Enum):
+    """Where a config can be set. A listener's configs begin with `listener.name.NAME.`."""
+
+    CLUSTER = auto()
+    """For all brokers, or for one."""
+    CLUSTER_OR_LISTENER = auto()
+    """For all brokers or for one, with or without the prefix of a listener."""
+    BROKER = auto()
+    """For one broker, with or without the prefix of a listener."""
+    LISTENER = auto()
+    """For one broker, and only with the prefix of a listener."""
+
+
+class BrokerKey(msgspec.Struct, frozen=True):
+    """A config that brokers apply without a restart."""
+
+    check: Check
+    scope: Scope = Scope.CLUSTER
+    check_in_3_9: Check | None = None
+    """The rule of Kafka 3.9, if it accepts more than `check`."""
+    list_default: str | None = None
+    """For a list, the value that APPEND and SUBTRACT start from. None for other types."""
+    threads: int | None = None
+    """For the size of a thread pool, Kafka's default. A running broker at most halves or doubles such a size."""
+    usual_max: int | None = None
+    """The largest value that a broker accepts unless its file allows more."""
+
+
+# --- Rules for single values. Their messages never repeat the value, because HEALTH shows them to anybody.
+
+_ANY_LONG = long_from(-LONG_MAX - 1)
+_SHORT = number_in("SHORT", -(2**15), 2**15 - 1)
+_CLASS_NAME = re.compile(r"(?!\d)[\w$]+(\.(?!\d)[\w$]+)*")
+_LISTENER = re.compile(r"(.+)://\[?[0-9a-zA-Z%._:-]*\]?:([0-9]{1,5})")
+
+
+def _double(value: str) -> str | None:
+    return "Not a number of type DOUBLE" if parse_double(value) is None else None
+
+
+def _retention_ms(value: str) -> str | None:
+    wrong = _ANY_LONG(value)
+    if wrong is None and int(value.strip(JAVA_BLANKS)) == 0:
+        return "Value must be at least 1, or -1 for no limit"
+    return wrong
+
+
+def _class_name(value: str) -> str | None:
+    return None if _CLASS_NAME.fullmatch(value) else "Not the name of a Java class"
+
+
+def _class_names(value: str) -> str | None:
+    return next(filter(None, map(_class_name, split_list(value))), None)
+
+
+def _listeners(value: str) -> str | None:
+    found = [_LISTENER.fullmatch(part) for part in split_list(value)]
+    names = {one[1].upper() for one in found if one is not None and int(one[2]) <= 65_535}
+    is_valid = 0 < len(names) == len(found)
+    return None if is_valid else "Value must be a list of NAME://HOST:PORT, each with a name of its own"
+
+
+def _pairs(value: str) -> list[tuple[str, str]]:
+    """The parts of a list such as `a:1,b:2`, each split at its last colon."""
+    parts = (part.rpartition(":") for part in split_list(value.rstrip(",")))
+    return [(name.strip(JAVA_BLANKS), item.strip(JAVA_BLANKS)) for name, _, item in parts]
+
+
+def _protocol_map(value: str) -> str | None:
+    pairs = _pairs(value)
+    if pairs and all(name and protocol.upper() in PROTOCOLS for name, protocol in pairs):
+        return None
+    return f"Value must be a list of NAME:PROTOCOL, with the protocols {', '.join(PROTOCOLS)}"
+
+
+def _is_host(text: str) -> bool:
+    if ":" not in text:
+        return re.fullmatch(r"[0-9a-zA-Z%._-]+", text) is not None
+    try:
+        ipaddress.IPv6Address(text.strip("[]"))
+    except ValueError:
+        return False
+    return True
+
+
+def _connection_overrides(value: str) -> str | None:
+    is_valid = all(_is_host(host) and int_from(-INT_MAX - 1)(count) is None for host, count in _pairs(value))
+    return None if is_valid else "Value must be a list of HOST:COUNT"
+
+
+# --- The keys
+
+
+def _each(names: str, key: BrokerKey) -> dict[str, BrokerKey]:
+    return dict.fromkeys(names.split(), key)
+
+
+K = BrokerKey
+_POSITIVE = int_from(1)
+_GROUP_KINDS = ("consumer", "share", "streams")
+DYNAMIC_KEYS: Mapping[str, BrokerKey] = {
+    # The defaults of topics have the rule of the topic's config, except for the three that follow them.
+    **{name: K(TOPIC_KEYS[topic_key].check) for topic_key, name in BROKER_SYNONYMS.items()},
+    "log.cleanup.policy": K(TOPIC_KEYS["cleanup.policy"].check, list_default="delete"),
+    "log.retention.ms": K(_retention_ms),
+    "log.segment.bytes": K(TOPIC_KEYS["segment.bytes"].check, check_in_3_9=int_from(14)),
+    "log.message.downconversion.enable": K(boolean),
+    "log.message.timestamp.difference.max.ms": K(long_from(0)),
+    # Thread pools
+    "background.threads": K(_POSITIVE, threads=10),
+    "log.cleaner.threads": K(_POSITIVE, threads=1),
+    "num.io.threads": K(_POSITIVE, threads=8),
+    "num.network.threads": K(_POSITIVE, Scope.CLUSTER_OR_LISTENER, threads=3),
+    "num.recovery.threads.per.data.dir": K(_POSITIVE, threads=2),
+    "num.replica.fetchers": K(_POSITIVE, threads=1),
+    "remote.log.manager.copier.thread.pool.size": K(_POSITIVE, threads=10),
+    "remote.log.manager.expiration.thread.pool.size": K(_POSITIVE, threads=10),
+    "remote.log.manager.follower.thread.pool.size": K(_POSITIVE, threads=2),
+    "remote.log.reader.threads": K(_POSITIVE, threads=10),
+    # The log cleaner. Each of its threads needs more than 1 MiB of the buffer.
+    "log.cleaner.backoff.ms": K(long_from(0)),
+    "log.cleaner.dedupe.buffer.size": K(long_from(2**20 + 1)),
+    "log.cleaner.io.buffer.size": K(int_from(0)),
+    **_each("log.cleaner.io.buffer.load.factor log.cleaner.io.max.bytes.per.second", K(_double)),
+    # Replication and tiered storage
+    **_each(
+        "follower.replication.throttled.rate leader.replication.throttled.rate "
+        "replica.alter.log.dirs.io.max.bytes.per.second",
+        K(long_from(0)),
+    ),
+    **_each(
+        "remote.list.offsets.request.timeout.ms remote.log.index.file.cache.total.size.bytes "
+        "remote.log.manager.copy.max.bytes.per.second remote.log.manager.fetch.max.bytes.per.second",
+        K(long_from(1)),
+    ),
+    "remote.fetch.max.wait.ms": K(_POSITIVE),
+    "follower.fetch.last.tiered.offset.enable": K(boolean),
+    CORDONED_LOG_DIRS: K(any_text, Scope.BROKER, list_default=""),
+    # Coordinators
+    **{f"group.{kind}.assignment.interval.ms": K(int_from(0), usual_max=15_000) for kind in _GROUP_KINDS},
+    **{f"{kind}.coordinator.cached.buffer.max.bytes": K(int_from(2**19)) for kind in ("group", "share")},
+    "producer.id.expiration.ms": K(_POSITIVE),
+    "transaction.partition.verification.enable": K(boolean),
+    # Plug-ins
+    "config.providers": K(any_text, list_default=""),
+    "metric.reporters": K(_class_names, list_default="org.apache.kafka.common.metrics.JmxReporter"),
+    **_each("principal.builder.class ssl.engine.factory.class", K(_class_name, Scope.BROKER)),
+    # Listeners
+    **_each("max.connection.creation.rate max.connections", K(_POSITIVE, Scope.CLUSTER_OR_LISTENER)),
+    "max.connections.per.ip": K(int_from(0)),
+    "max.connections.per.ip.overrides": K(_connection_overrides),
+    "listeners": K(_listeners, Scope.BROKER, list_default="PLAINTEXT://:9092"),
+    "listener.security.protocol.map": K(_protocol_map, Scope.BROKER),
+    # SASL
+    "sasl.enabled.mechanisms": K(no_empty_part, Scope.BROKER, any_text, "GSSAPI"),
+    "sasl.kerberos.principal.to.local.rules": K(no_empty_part, Scope.BROKER, any_text, "DEFAULT"),
+    "sasl.kerberos.min.time.before.relogin": K(_ANY_LONG, Scope.BROKER),
+    **_each("sasl.login.refresh.buffer.seconds sasl.login.refresh.min.period.seconds", K(_SHORT, Scope.BROKER)),
+    **_each(
+        "sasl.kerberos.ticket.renew.jitter sasl.kerberos.ticket.renew.window.factor "
+        "sasl.login.refresh.window.factor sasl.login.refresh.window.jitter",
+        K(_double, Scope.BROKER),
+    ),
+    **_each(
+        "sasl.jaas.config sasl.kerberos.kinit.cmd sasl.kerberos.service.name sasl.mechanism.inter.broker.protocol",
+        K(any_text, Scope.BROKER),
+    ),
+    # TLS
+    "ssl.cipher.suites": K(no_empty_part, Scope.BROKER, any_text, ""),
+    "ssl.enabled.protocols": K(no_empty_part, Scope.BROKER, any_text, "TLSv1.2,TLSv1.3"),
+    "ssl.client.auth": K(one_of("required", "requested", "none"), Scope.BROKER),
+    **_each(
+        "ssl.endpoint.identification.algorithm ssl.keymanager.algorithm ssl.protocol ssl.provider "
+        "ssl.secure.random.implementation ssl.trustmanager.algorithm",
+        K(any_text, Scope.BROKER),
+    ),
+    **_each(
+        "ssl.key.password ssl.keystore.certificate.chain ssl.keystore.key ssl.keystore.location ssl.keystore.password "
+        "ssl.keystore.type ssl.truststore.certificates ssl.truststore.location ssl.truststore.password "
+        "ssl.truststore.type",
+        K(any_text, Scope.LISTENER),
+    ),
+}
+
+_NEW_IN_4 = """
+config.providers cordoned.log.dirs follower.fetch.last.tiered.offset.enable group.consumer.assignment.interval.ms
+group.coordinator.cached.buffer.max.bytes group.share.assignment.interval.ms group.streams.assignment.interval.ms
+remote.list.offsets.request.timeout.ms remote.log.manager.copier.thread.pool.size
+remote.log.manager.expiration.thread.pool.size remote.log.manager.follower.thread.pool.size remote.log.reader.threads
+share.coordinator.cached.buffer.max.bytes
+"""
+NEW_IN_4 = frozenset(_NEW_IN_4.split())
+"""The keys of the table that brokers of 3.9 cannot change at run time."""
+REMOVED_IN_4 = frozenset({"log.message.downconversion.enable", "log.message.timestamp.difference.max.ms"})
+"""The keys of the table that only brokers of 3.9 have."""
 
 _NAMES = """
 add.partitions.to.txn.retry.backoff.max.ms add.partitions.to.txn.retry.backoff.ms advertised.listeners
@@ -119,3 +378,10 @@ transactional.id.expiration.ms unclean.leader.election.enable unclean.leader.ele
 unstable.api.versions.enable unstable.feature.versions.enable
 """
 HARMLESS_KEYS = frozenset(_NAMES.split())
+"""The names of the configs of brokers, except those of the type PASSWORD and those for ZooKeeper."""
+_STATIC_PASSWORDS = """
+delegation.token.master.key delegation.token.secret.key password.encoder.old.secret password.encoder.secret
+sasl.oauthbearer.assertion.private.key.passphrase sasl.oauthbearer.client.credentials.client.secret
+"""
+STATIC_KEYS = HARMLESS_KEYS.union(_STATIC_PASSWORDS.split()).difference(DYNAMIC_KEYS)
+"""The configs that brokers read only from their files."""

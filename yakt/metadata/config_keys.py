@@ -24,8 +24,8 @@ from yakt.metadata.features import CORDONED_LEVEL
 from yakt.metadata.limits import SHORT_TEXT_MAX
 
 VALUE_SIZE_MAX = 32_767
-CORDONED_LOG_DIRS = "cordoned.log.dirs"
 """Bytes. No reader of Kafka's log accepts a longer string."""
+CORDONED_LOG_DIRS = "cordoned.log.dirs"
 LONG_MAX = 2**63 - 1
 INT_MAX = 2**31 - 1
 
@@ -52,7 +52,7 @@ class ConfigKey(msgspec.Struct, frozen=True):
 # --- Rules for single values
 
 
-def _number_in(kind: str, least: int, most: int) -> Check:
+def number_in(kind: str, least: int, most: int) -> Check:
     def check(value: str) -> str | None:
         text = value.strip(JAVA_BLANKS)
         if not re.fullmatch(r"[+-]?[0-9]{1,20}", text):
@@ -67,31 +67,39 @@ def _number_in(kind: str, least: int, most: int) -> Check:
     return check
 
 
-def _long(least: int) -> Check:
-    return _number_in("LONG", least, LONG_MAX)
+def long_from(least: int) -> Check:
+    return number_in("LONG", least, LONG_MAX)
 
 
-def _int(least: int, most: int = INT_MAX) -> Check:
-    return _number_in("INT", least, most)
+def int_from(least: int, most: int = INT_MAX) -> Check:
+    return number_in("INT", least, most)
+
+
+_DOUBLE = re.compile(r"[+-]?(NaN|Infinity|([0-9]+(\.[0-9]*)?|\.[0-9]+)([eE][+-]?[0-9]+)?[dDfF]?)")
+
+
+def parse_double(value: str) -> float | None:
+    """A decimal number as Java reads it, or None. Python's `float` also accepts text such as `0.1_0` and `inf`."""
+    text = value.strip(JAVA_BLANKS)
+    return float(text.rstrip("dDfF")) if _DOUBLE.fullmatch(text) else None
 
 
 def _ratio(value: str) -> str | None:
-    try:
-        number = float(value.strip(JAVA_BLANKS))
-    except ValueError:
+    number = parse_double(value)
+    if number is None:
         return "Not a number of type DOUBLE"
     if number > 1 or math.isnan(number):
         return "Value must be no more than 1"
     return "Value must be at least 0" if number < 0 else None
 
 
-def _boolean(value: str) -> str | None:
+def boolean(value: str) -> str | None:
     return (
         None if value.strip(JAVA_BLANKS).lower() in ("true", "false") else "Expected value to be either true or false"
     )
 
 
-def _one_of(*allowed: str) -> Check:
+def one_of(*allowed: str) -> Check:
     def check(value: str) -> str | None:
         return None if value in allowed else f"String must be one of: {', '.join(allowed)}"
 
@@ -106,13 +114,13 @@ def _list_of(*allowed: str) -> Check:
     return check
 
 
-def _no_empty_part(value: str) -> str | None:
+def no_empty_part(value: str) -> str | None:
     return "values must not be empty" if "," in value and "" in split_list(value) else None
 
 
 def _gzip_level(value: str) -> str | None:
-    wrong = _int(-INT_MAX - 1)(value)
-    if wrong is None and int(value.strip()) not in (-1, *range(1, 10)):
+    wrong = int_from(-INT_MAX - 1)(value)
+    if wrong is None and int(value.strip(JAVA_BLANKS)) not in (-1, *range(1, 10)):
         return "Value must be between 1 and 9 or equal to -1"
     return wrong
 
@@ -132,13 +140,13 @@ def _share_offset_reset(value: str) -> str | None:
     return "The value must be either 'earliest', 'latest' or of the format 'by_duration:<PnDTnHnMn.nS>'."
 
 
-def _any(_value: str) -> str | None:
+def any_text(_value: str) -> str | None:
     return None
 
 
 def split_list(value: str) -> list[str]:
     """The parts of a list, trimmed. An empty text is an empty list."""
-    parts = [part.strip() for part in value.split(",")]
+    parts = [part.strip(JAVA_BLANKS) for part in value.split(",")]
     return [] if parts == [""] else parts
 
 
@@ -152,43 +160,43 @@ def _keys(*keys: ConfigKey) -> Mapping[str, ConfigKey]:
 K = ConfigKey
 TOPIC_KEYS = _keys(
     K("cleanup.policy", "delete", _list_of("compact", "delete"), is_list=True),
-    K("compression.type", "producer", _one_of("uncompressed", "zstd", "lz4", "snappy", "gzip", "producer")),
+    K("compression.type", "producer", one_of("uncompressed", "zstd", "lz4", "snappy", "gzip", "producer")),
     K("compression.gzip.level", "-1", _gzip_level),
-    K("compression.lz4.level", "9", _int(1, 17)),
-    K("compression.zstd.level", "3", _int(-131072, 22)),
-    K("delete.retention.ms", "86400000", _long(0)),
-    K("file.delete.delay.ms", "60000", _long(0)),
-    K("flush.messages", str(LONG_MAX), _long(1)),
-    K("flush.ms", str(LONG_MAX), _long(0)),
+    K("compression.lz4.level", "9", int_from(1, 17)),
+    K("compression.zstd.level", "3", int_from(-131072, 22)),
+    K("delete.retention.ms", "86400000", long_from(0)),
+    K("file.delete.delay.ms", "60000", long_from(0)),
+    K("flush.messages", str(LONG_MAX), long_from(1)),
+    K("flush.ms", str(LONG_MAX), long_from(0)),
     K("follower.replication.throttled.replicas", "", _throttled_replicas, is_list=True),
     K("leader.replication.throttled.replicas", "", _throttled_replicas, is_list=True),
-    K("index.interval.bytes", "4096", _int(0)),
-    K("local.retention.bytes", "-2", _long(-2)),
-    K("local.retention.ms", "-2", _long(-2)),
-    K("max.compaction.lag.ms", str(LONG_MAX), _long(1)),
-    K("max.message.bytes", "1048588", _int(0)),
-    K("message.timestamp.after.max.ms", "3600000", _long(0)),
-    K("message.timestamp.before.max.ms", str(LONG_MAX), _long(0)),
-    K("message.timestamp.type", "CreateTime", _one_of("CreateTime", "LogAppendTime")),
+    K("index.interval.bytes", "4096", int_from(0)),
+    K("local.retention.bytes", "-2", long_from(-2)),
+    K("local.retention.ms", "-2", long_from(-2)),
+    K("max.compaction.lag.ms", str(LONG_MAX), long_from(1)),
+    K("max.message.bytes", "1048588", int_from(0)),
+    K("message.timestamp.after.max.ms", "3600000", long_from(0)),
+    K("message.timestamp.before.max.ms", str(LONG_MAX), long_from(0)),
+    K("message.timestamp.type", "CreateTime", one_of("CreateTime", "LogAppendTime")),
     K("min.cleanable.dirty.ratio", "0.5", _ratio),
-    K("min.compaction.lag.ms", "0", _long(0)),
-    K("min.insync.replicas", "1", _int(1)),
-    K("preallocate", "false", _boolean),
-    K("remote.log.copy.disable", "false", _boolean),
-    K("remote.log.delete.on.disable", "false", _boolean),
-    K("remote.storage.enable", "false", _boolean),
-    K("retention.bytes", "-1", _long(-LONG_MAX - 1)),
-    K("retention.ms", "604800000", _long(-1)),
-    K("segment.bytes", "1073741824", _int(1048576)),
-    K("segment.index.bytes", "10485760", _int(4)),
-    K("segment.jitter.ms", "0", _long(0)),
-    K("segment.ms", "604800000", _long(1)),
-    K("unclean.leader.election.enable", "false", _boolean),
-    K("internal.segment.bytes", "1073741824", _int(-INT_MAX - 1), is_shown=False),
+    K("min.compaction.lag.ms", "0", long_from(0)),
+    K("min.insync.replicas", "1", int_from(1)),
+    K("preallocate", "false", boolean),
+    K("remote.log.copy.disable", "false", boolean),
+    K("remote.log.delete.on.disable", "false", boolean),
+    K("remote.storage.enable", "false", boolean),
+    K("retention.bytes", "-1", long_from(-LONG_MAX - 1)),
+    K("retention.ms", "604800000", long_from(-1)),
+    K("segment.bytes", "1073741824", int_from(1048576)),
+    K("segment.index.bytes", "10485760", int_from(4)),
+    K("segment.jitter.ms", "0", long_from(0)),
+    K("segment.ms", "604800000", long_from(1)),
+    K("unclean.leader.election.enable", "false", boolean),
+    K("internal.segment.bytes", "1073741824", int_from(-INT_MAX - 1), is_shown=False),
     # Brokers of 3.9 have these, and brokers of 4.x ignore them.
-    K("message.downconversion.enable", "true", _boolean, is_shown=False),
-    K("message.format.version", "3.0-IV1", _any, is_shown=False),
-    K("message.timestamp.difference.max.ms", str(LONG_MAX), _long(0), is_shown=False),
+    K("message.downconversion.enable", "true", boolean, is_shown=False),
+    K("message.format.version", "3.0-IV1", any_text, is_shown=False),
+    K("message.timestamp.difference.max.ms", str(LONG_MAX), long_from(0), is_shown=False),
 )
 
 CLIENT_MATCH = ("client_instance_id", "client_id", "client_software_name", "client_software_version",
@@ -201,7 +209,7 @@ def _client_match(value: str) -> str | None:
         name, *patterns = part.rstrip("=").split("=")
         if name.strip() not in CLIENT_MATCH or len(patterns) != 1 or not _is_java_pattern(patterns[0].strip()):
             return f"Illegal client matching pattern: {part}"
-    return _no_empty_part(value)
+    return no_empty_part(value)
 
 
 _JAVA_ONLY = (
@@ -227,30 +235,30 @@ def _is_java_pattern(pattern: str) -> bool:
 
 
 CLIENT_METRICS_KEYS = _keys(
-    K("metrics", "", _no_empty_part, is_list=True),
-    K("interval.ms", "300000", _int(-INT_MAX - 1)),  # `check_value` checks its range
+    K("metrics", "", no_empty_part, is_list=True),
+    K("interval.ms", "300000", int_from(-INT_MAX - 1)),  # `check_value` checks its range
     K("match", "", _client_match, is_list=True),
 )
 
 GROUP_KEYS = _keys(
     # Brokers also have limits for these values, which are configs of theirs. The limits here are the defaults.
-    K("consumer.session.timeout.ms", "45000", _int(45_000, 60_000)),
-    K("consumer.heartbeat.interval.ms", "5000", _int(5000, 15_000)),
-    K("consumer.assignment.interval.ms", "1000", _int(0, 15_000)),
-    K("share.session.timeout.ms", "45000", _int(45_000, 60_000)),
-    K("share.heartbeat.interval.ms", "5000", _int(5000, 15_000)),
-    K("share.assignment.interval.ms", "1000", _int(0, 15_000)),
-    K("share.record.lock.duration.ms", "30000", _int(15_000, 60_000)),
-    K("share.delivery.count.limit", "5", _int(2, 10)),
-    K("share.partition.max.record.locks", "2000", _int(100, 4000)),
+    K("consumer.session.timeout.ms", "45000", int_from(45_000, 60_000)),
+    K("consumer.heartbeat.interval.ms", "5000", int_from(5000, 15_000)),
+    K("consumer.assignment.interval.ms", "1000", int_from(0, 15_000)),
+    K("share.session.timeout.ms", "45000", int_from(45_000, 60_000)),
+    K("share.heartbeat.interval.ms", "5000", int_from(5000, 15_000)),
+    K("share.assignment.interval.ms", "1000", int_from(0, 15_000)),
+    K("share.record.lock.duration.ms", "30000", int_from(15_000, 60_000)),
+    K("share.delivery.count.limit", "5", int_from(2, 10)),
+    K("share.partition.max.record.locks", "2000", int_from(100, 4000)),
     K("share.auto.offset.reset", "latest", _share_offset_reset),
-    K("share.isolation.level", "read_uncommitted", _one_of("read_committed", "read_uncommitted")),
-    K("share.renew.acknowledge.enable", "true", _boolean),
-    K("streams.session.timeout.ms", "45000", _int(45_000, 60_000)),
-    K("streams.heartbeat.interval.ms", "5000", _int(5000, 15_000)),
-    K("streams.assignment.interval.ms", "1000", _int(0, 15_000)),
-    K("streams.initial.rebalance.delay.ms", "3000", _int(0)),
-    K("streams.num.standby.replicas", "0", _int(0, 2)),
+    K("share.isolation.level", "read_uncommitted", one_of("read_committed", "read_uncommitted")),
+    K("share.renew.acknowledge.enable", "true", boolean),
+    K("streams.session.timeout.ms", "45000", int_from(45_000, 60_000)),
+    K("streams.heartbeat.interval.ms", "5000", int_from(5000, 15_000)),
+    K("streams.assignment.interval.ms", "1000", int_from(0, 15_000)),
+    K("streams.initial.rebalance.delay.ms", "3000", int_from(0)),
+    K("streams.num.standby.replicas", "0", int_from(0, 2)),
 )
 
 KNOWN_KEYS: Mapping[str, Mapping[str, ConfigKey]] = {
@@ -258,7 +266,7 @@ KNOWN_KEYS: Mapping[str, Mapping[str, ConfigKey]] = {
     "group": GROUP_KEYS,
     "client-metrics": CLIENT_METRICS_KEYS,
 }
-"""By kind of resource. Broker configs are missing: a broker checks its configs before it forwards them."""
+"""By kind of resource. Brokers also accept keys that Kafka does not know; `broker_configs` has their rules."""
 
 
 # --- Checking a resource
@@ -303,14 +311,19 @@ def check_value(kind: str, name: str, value: str) -> None:
         check_size(name, value)
     wrong = known.check(value)
     if wrong is not None:
-        shown = value if len(value) <= 100 else value[:100] + "…"
-        raise errors.invalid_config(name, f"Invalid value {shown} for configuration {name}: {wrong}")
+        raise errors.invalid_config(name, invalid_value(name, value, wrong))
     if name == "interval.ms" and not PUSH_INTERVAL_MS_MIN <= int(value) <= PUSH_INTERVAL_MS_MAX:
         raise errors.invalid_request(  # not INVALID_CONFIG, as in Kafka
             f"Invalid value {value} for interval.ms, interval must be between {PUSH_INTERVAL_MS_MIN} and "
             f"{PUSH_INTERVAL_MS_MAX} (1 hour)",
             key=name,
         )
+
+
+def invalid_value(name: str, value: str, wrong: str) -> str:
+    """Kafka's message for a value that breaks the rule of its key."""
+    shown = value if len(value) <= 100 else value[:100] + "…"
+    return f"Invalid value {shown} for configuration {name}: {wrong}"
 
 
 def check_size(name: str, value: str) -> None:

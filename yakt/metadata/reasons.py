@@ -53,6 +53,7 @@ class ReasonCode(StrEnum):
     RELEASES_DIFFER = auto()
     SETTINGS_DIFFER = auto()
     SECURITY_DIFFERS = auto()
+    BROKER_CONFIG_UNUSABLE = auto()
     CERTIFICATE_EXPIRY = auto()
     CERTIFICATE_REFUSED = auto()
     CERTIFICATE_NOT_REPLACED = auto()

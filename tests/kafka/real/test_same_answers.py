@@ -22,6 +22,7 @@ from yakt.kafka.messages import brokers as broker_wire
 from yakt.kafka.messages import configs as config_wire
 from yakt.kafka.messages import topics as wire
 from yakt.logfiles.state import load_image
+from yakt.metadata.broker_configs import why_unusable
 from yakt.metadata.config_keys import KNOWN_KEYS, TOPIC_KEYS
 from yakt.metadata.records import NO_LEADER
 from yakt.metadata.rows import (
@@ -74,7 +75,14 @@ VALUES = (
     "by_duration:PT1H", "by_duration:1", "read_committed", "client_id=a.*", "a,b", "a,,b", "", " 5",
 )  # fmt: skip
 NAMES = {BROKER_CONFIG: ("", "1"), GROUP_CONFIG: ("g", "h"), CLIENT_METRICS_CONFIG: ("m", "n")}
-BROKER_KEYS = ("log.retention.ms", "log.cleanup.policy", "num.io.threads", "log.segment.bytes", "listeners", "other")
+BROKER_KEYS = (
+    "log.retention.ms",
+    "log.cleanup.policy",
+    "num.io.threads",
+    "log.segment.bytes",
+    "metric.reporters",
+    "other",
+)
 TIERED_STORAGE = [key for key in TOPIC_KEYS if key.startswith(("remote.", "retention.", "local."))] + ["cleanup.policy"]
 OF_KAFKA_3 = {"message.downconversion.enable", "message.format.version", "message.timestamp.difference.max.ms"}
 SET, DELETE, APPEND, SUBTRACT = range(4)
@@ -84,7 +92,9 @@ def _setting(random: Random, resource_type: int) -> tuple[str, str]:
     """A config and a value, which fits in most cases."""
     keys = KNOWN_KEYS.get(ENTITY_KINDS[resource_type])
     if keys is None:
-        return random.choice(BROKER_KEYS), random.choice(VALUES)
+        # Unlike Kafka's controllers, YAKt refuses values that brokers cannot use.
+        name = random.choice(BROKER_KEYS)
+        return name, random.choice([value for value in VALUES if value and why_unusable(name, value) is None])
     is_tiered = resource_type == TOPIC_CONFIG and random.random() < 0.4
     name = random.choice(TIERED_STORAGE if is_tiered else sorted(keys.keys() - OF_KAFKA_3))
     fitting = [value for value in VALUES if keys[name].check(value) is None]

@@ -1,11 +1,10 @@
-"""The settings of simulated brokers, under Kafka's names: those that can be chosen, and those that can change. Pure."""
+"""The settings of simulated brokers, under Kafka's names. Pure."""
 
 import difflib
 import re
 from collections.abc import Mapping
 
 from yakt.lab.broker.limits import MECHANISMS
-from yakt.metadata.broker_keys import HARMLESS_KEYS
 from yakt.metadata.config_keys import INT_MAX, TOPIC_KEYS, Check, split_list
 
 TOPIC_DEFAULTS = {
@@ -125,41 +124,3 @@ def _text(value: object) -> str:
     if isinstance(value, list | tuple):
         return ",".join(map(str, value))
     return str(value).lower() if isinstance(value, bool) else str(value).strip()
-
-
-# --- What Kafka 4.3.1 lets clients change while a broker runs (its DynamicBrokerConfig)
-
-_DYNAMIC_NUMBERS = re.compile(
-    r"background\.threads|num\.(io\.threads|network\.threads|recovery\..*|replica\.fetchers)|.*\.throttled\.rate"
-    r"|log\.cleaner\.(backoff\.ms|threads|.*\.size)|max\.connection(s|s\.per\.ip|\.creation\.rate)|producer\.id\.expiration\.ms"
-    r"|group\.\w+\.assignment\.interval\.ms|.*\.cached\.buffer\.max\.bytes|replica\.alter\.log\.dirs\..*"
-    r"|remote\.(fetch\..*|list\..*|log\.(reader\.threads|.*\.total\.size\.bytes|manager\.\w+\.(thread\.pool\.size|max\..*)))"
-)
-_DYNAMIC_OTHERS = re.compile(
-    r"config\.providers|metric\.reporters|max\.connections\.per\.ip\.overrides|log\.cleaner\.io\..*"
-    r"|follower\.fetch\.last\..*|transaction\.partition\.verification\.enable"
-)
-_DYNAMIC_FOR_ONE_BROKER = re.compile(
-    r"cordoned\.log\.dirs|listener\.name\..*|listener\.security\..*|listeners|principal\.builder\.class"
-    r"|sasl\.(enabled\..*|jaas\..*|kerberos\..*|login\.refresh\..*|mechanism\.inter\..*)|ssl\.(?!allow|principal).*"
-)
-
-
-def why_not_dynamic(name: str, value: str, topic_key: str | None, *, is_for_all: bool) -> str | None:
-    """Why a broker refuses to set a config of its own, or the default of all brokers; None if it does not.
-
-    `topic_key` is the config of topics whose default it is. Kafka takes names that it does not know, for plugins.
-    """
-    if topic_key is not None or _DYNAMIC_NUMBERS.fullmatch(name):
-        wrong = (TOPIC_KEYS[topic_key].check if topic_key else _number(0, 2**63 - 1))(value)
-        return wrong and f"Invalid value {value[:100]} for configuration {name}: {wrong}"
-    if re.fullmatch(r"ssl\.(key\.|keystore\.|truststore\.).*", name):
-        return (
-            f"These security configs can be dynamically updated only per-listener using the listener prefix: [{name}]"
-        )
-    if _DYNAMIC_FOR_ONE_BROKER.fullmatch(name):
-        why = f"Cannot update these configs at default cluster level, broker id must be specified: [{name}]"
-        return why if is_for_all else None
-    if name in HARMLESS_KEYS and not _DYNAMIC_OTHERS.fullmatch(name):
-        return f"Cannot update these configs dynamically: [{name}]"
-    return None

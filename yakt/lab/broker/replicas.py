@@ -5,7 +5,6 @@ from collections.abc import Collection, Iterable, Mapping
 import msgspec
 
 from yakt.image.effective_configs import (
-    BROKER_SYNONYMS,
     MIN_INSYNC_REPLICAS,
     ConfigSource,
     EffectiveConfig,
@@ -15,6 +14,7 @@ from yakt.image.state import State
 from yakt.lab.broker.batches import TopicRules
 from yakt.lab.broker.log import RecordMemory
 from yakt.lab.broker.partition import BrokerStates, Partition
+from yakt.metadata.broker_keys import BROKER_SYNONYMS
 from yakt.metadata.config_keys import JAVA_BLANKS, TOPIC_KEYS, split_list
 from yakt.metadata.records import NO_LEADER
 from yakt.metadata.rows import PartitionKey

@@ -23,7 +23,7 @@ CONFIGS = (
             known=frozenset((*TOPIC_KEYS, *GROUP_KEYS, *CLIENT_METRICS_KEYS)),
             required=True,
         ),
-        reply=("offset",),
+        reply=("offset", "warning"),
         examples=(
             Example(
                 line="CONFIG SET topic/orders retention.ms=60000 cleanup.policy=compact,delete", text="two configs"
@@ -50,7 +50,7 @@ CONFIGS = (
             ENTITY,
             Argument(name="KEY", type=Text(1024, low=1), text="the name of a config", fields=("keys",), repeated=True),
         ),
-        reply=("offset",),
+        reply=("offset", "warning"),
         examples=(Example(line="CONFIG DELETE topic/orders retention.ms", text="one config"),),
     ),
 )

@@ -5,6 +5,7 @@ from itertools import chain
 
 import trio
 
+from yakt.controller.broker_configs import unusable_configs
 from yakt.errors import RefusedError
 from yakt.ids import NodeId
 from yakt.metadata.answers import Answer, Pairs, Result, Row
@@ -48,6 +49,7 @@ async def show_health(node: LocalNode, *, as_voter: bool = False) -> Answer:
     reasons += node.explainer.troubles()
     reasons += chain.from_iterable(node.differences.values())
     reasons += node.certificate_troubles()
+    reasons += unusable_configs(node.driver.loader.image)
     reasons += node.strain()
     reasons += _strain_of_leader(node, rows or ())
     tolerates = None if found is None else found.tolerates

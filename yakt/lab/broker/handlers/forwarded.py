@@ -5,20 +5,18 @@ from typing import Any
 
 import msgspec
 
-from yakt.image.effective_configs import BROKER_SYNONYMS
 from yakt.kafka import apis, codec
 from yakt.kafka.configs import OPERATIONS
 from yakt.kafka.error_codes import ErrorCode
 from yakt.kafka.messages import cluster, configs, topics
 from yakt.lab.broker.apis import TRANSACTION_VERSION
 from yakt.lab.broker.call import Call
-from yakt.lab.broker.config import why_not_dynamic
+from yakt.metadata.broker_configs import refusal_of_broker
 from yakt.metadata.rows import BROKER_CONFIG, TOPIC_CONFIG
 
 REMOVED = ("message.downconversion.enable", "message.format.version", "message.timestamp.difference.max.ms")
 """Configs of topics that Kafka 4.0 has removed. The controller takes them, since it also serves brokers of 3.9."""
 
-_TOPIC_KEYS = {name: key for key, name in BROKER_SYNONYMS.items()}
 _DELETE = OPERATIONS.index("delete")
 
 
@@ -76,6 +74,6 @@ def _check_resource(resource: Any, count: int, call: Call) -> tuple[ErrorCode, s
             return ErrorCode.INVALID_REQUEST, f"Null value not supported for : {key[:255]}"
         if kind == TOPIC_CONFIG and key in REMOVED:
             return ErrorCode.INVALID_CONFIG, f"Unknown topic config name: {key}"
-        if kind == BROKER_CONFIG and (why := why_not_dynamic(key, value, _TOPIC_KEYS.get(key), is_for_all=not name)):
+        if kind == BROKER_CONFIG and (why := refusal_of_broker(key, value, is_for_all=not name)):
             return ErrorCode.INVALID_REQUEST, why[:1000]
     return None

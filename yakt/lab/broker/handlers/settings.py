@@ -4,7 +4,7 @@ from collections import defaultdict
 
 import msgspec
 
-from yakt.image.effective_configs import BROKER_SYNONYMS, ConfigSource
+from yakt.image.effective_configs import ConfigSource
 from yakt.kafka import acls, configs
 from yakt.kafka.error_codes import ErrorCode
 from yakt.kafka.messages import configs as config_wire
@@ -12,6 +12,7 @@ from yakt.kafka.messages import security
 from yakt.lab.broker.call import Call
 from yakt.lab.broker.handlers.fetch import log_directory
 from yakt.lab.broker.messages import descriptions as wire
+from yakt.metadata.broker_keys import BROKER_SYNONYMS
 from yakt.metadata.rows import BROKER_CONFIG, CLIENT_METRICS_CONFIG, DEFAULT_ENTITY, GROUP_CONFIG, TOPIC_CONFIG
 
 EXACT, DEFAULT, SPECIFIED = 0, 1, 2

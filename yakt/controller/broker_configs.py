@@ -1,0 +1,199 @@
+"""Checks the configs of brokers against the state: a change that no broker has checked, and what is stored already."""
+
+import difflib
+import json
+import re
+from collections.abc import Iterator, Mapping
+from itertools import islice
+
+from yakt.controller import eligible_leaders
+from yakt.image.effective_configs import MIN_INSYNC_REPLICAS
+from yakt.image.state import State
+from yakt.metadata import errors
+from yakt.metadata.broker_configs import (
+    RELATED_KEYS,
+    Conflict,
+    conflicts,
+    find_key,
+    has_placeholder,
+    number,
+    why_ignored,
+    why_unusable,
+)
+from yakt.metadata.broker_keys import BROKER_SYNONYMS, DYNAMIC_KEYS, NEW_IN_4, REMOVED_IN_4, Scope
+from yakt.metadata.config_keys import TOPIC_KEYS, invalid_value
+from yakt.metadata.reasons import Reason, ReasonCode
+from yakt.metadata.rows import BROKER_CONFIG
+
+KAFKA_4_LEVEL = 22
+"""From this metadata.version on, no broker of 3.9 can register."""
+REASONS_MAX = 5
+_SPELLED_KEYS_MAX = 8
+"""Looking for a similar name is slow, so it is done only in commands with at most so many keys."""
+_DYNAMIC_FORMS = {
+    "log.retention.hours": "log.retention.ms",
+    "log.retention.minutes": "log.retention.ms",
+    "log.roll.hours": "log.roll.ms",
+    "log.roll.jitter.hours": "log.roll.jitter.ms",
+    **{topic_key: name for topic_key, name in BROKER_SYNONYMS.items() if topic_key != name},
+}
+"""Keys that brokers ignore at run time, with the key that does the same."""
+_NEEDS_THE_BROKER = (
+    "listeners",
+    "listener.security.protocol.map",
+    "metric.reporters",
+    "principal.builder.class",
+    "ssl.engine.factory.class",
+)
+"""Whether these can be applied depends on the broker's file, or on the classes that it has."""
+_ALL_ARE_LOST = "a broker that cannot apply it applies none of its dynamic configs, not even the retention"
+
+
+def check_change(
+    state: State, name: str, given: Mapping[str, str | None], before: Mapping[str, str], after: Mapping[str, str]
+) -> list[str]:
+    """Check a change of the configs of the broker `name`, or of all brokers (""), and return the warnings.
+
+    `given` are the values to set, or None to delete. Raises RefusedError (INVALID_CONFIG) for a value that brokers
+    cannot use. A deletion is never refused, and stored values that the change does not touch are not judged.
+    """
+    defaults = state.configs_set(BROKER_CONFIG, "") if name else {}
+    warnings: list[str] = []
+    for key, value in given.items():
+        if value is None:
+            continue
+        if ignored := _warn_of_key(key, is_for_all=not name, may_spell=len(given) <= _SPELLED_KEYS_MAX):
+            warnings.append(ignored)
+        elif has_placeholder(value, after):
+            if why_unusable(key, value):
+                warnings.append(f"only brokers can check the placeholder in {key[:200]}: look for errors in their logs")
+        else:
+            warnings += _check_value(state, key, value)
+    old, new = {**defaults, **before}, {**defaults, **after}
+    warnings += filter(None, (_warn_of_threads(key, old, new) for key in given))
+    warnings += (f"{doubt}: {_ALL_ARE_LOST}" for doubt in _depends_on_files(given, new))
+    if not RELATED_KEYS.isdisjoint(given):
+        for conflict in _conflicts_after(state, name, new):
+            keys = [key for key in (conflict.key, conflict.other_key) if key in given]
+            if any(given[key] is not None for key in keys):
+                raise errors.invalid_config(keys[0], f"Brokers cannot use these values together: {conflict.why}")
+            if keys:
+                warnings.append(f"{conflict.why}: {_ALL_ARE_LOST}")
+    return warnings
+
+
+def _warn_of_key(key: str, *, is_for_all: bool, may_spell: bool) -> str | None:
+    """The warning for a key that has no effect at run time."""
+    if key in _DYNAMIC_FORMS:
+        return f"brokers ignore {key} at run time: set {_DYNAMIC_FORMS[key]} instead"
+    if ignored := why_ignored(key, is_for_all=is_for_all):
+        return f"brokers ignore {key[:200]}, because {ignored.advice}"
+    if may_spell and len(key) <= 100 and find_key(key)[0] is None:
+        for near in difflib.get_close_matches(key, DYNAMIC_KEYS, 1, 0.9):
+            return f"Kafka has no config {key}, so only a plug-in could use it: did you mean {near}?"
+    return None
+
+
+def _check_value(state: State, key: str, value: str) -> Iterator[str]:
+    """The warnings for the value of a key that brokers read. Raises RefusedError."""
+    if wrong := why_unusable(key, value):
+        if _why_unusable_here(state, key, value):
+            raise errors.invalid_config(key[:200], invalid_value(key[:200], value, wrong))
+        yield f"only brokers of 3.9 can use this value of {key[:200]}, and later ones ignore it ({wrong})"
+    if key in NEW_IN_4 and state.metadata_version < KAFKA_4_LEVEL:
+        yield f"brokers of 3.9 ignore {key} at run time"
+    if key in REMOVED_IN_4:
+        yield f"brokers of 4.0 and later ignore {key}"
+    known, is_for_listener = find_key(key)
+    if known is not None and is_for_listener and known.scope is Scope.CLUSTER:
+        yield f"brokers ignore {key[:200]}, because it cannot be set for one listener: leave out the prefix"
+    elif key.endswith(_NEEDS_THE_BROKER) and known is not None and value:
+        yield f"only a broker can check {key[:200]} fully, and {_ALL_ARE_LOST}: prefer kafka-configs.sh at a broker"
+
+
+def _why_unusable_here(state: State, key: str, value: str) -> str | None:
+    """What is wrong with a value for every release whose brokers can join this cluster."""
+    return why_unusable(key, value, in_3_9=state.metadata_version < KAFKA_4_LEVEL)
+
+
+def _warn_of_threads(key: str, old: Mapping[str, str], new: Mapping[str, str]) -> str | None:
+    """The warning for a thread pool that changes too much at once. The broker's file may differ from the default."""
+    known, _ = find_key(key)
+    if known is None or known.threads is None or (size := number(new, key)) is None:
+        return None
+    stored = number(old, key)
+    was = stored or known.threads
+    if was // 2 <= size <= was * 2:
+        return None
+    origin = "it was" if stored else "Kafka's default is"
+    return f"{key[:200]} can at most be halved or doubled at once, and {origin} {was}: {_ALL_ARE_LOST}"
+
+
+def _depends_on_files(given: Mapping[str, str | None], configs: Mapping[str, str]) -> Iterator[str]:
+    """The new values that brokers can use only if their files differ from Kafka's defaults."""
+    for key in given:
+        most = DYNAMIC_KEYS[key].usual_max if key in DYNAMIC_KEYS else None
+        if most is not None and (number(configs, key) or 0) > most:
+            yield f"{key} can be at most {most} unless the brokers' files allow more"
+    if "max.connections.per.ip" in given and number(configs, "max.connections.per.ip") == 0:
+        yield "max.connections.per.ip=0 needs max.connections.per.ip.overrides, and locks out all other hosts"
+    if not RELATED_KEYS.isdisjoint(given) and "log.retention.ms" not in configs:
+        with_default = {**configs, "log.retention.ms": TOPIC_KEYS["retention.ms"].default}
+        if any(conflict.other_key == "log.retention.ms" for conflict in conflicts(with_default)):
+            yield "log.local.retention.ms must not be more than log.retention.ms, whose default is 7 days"
+
+
+def _conflicts_after(state: State, name: str, configs: Mapping[str, str]) -> Iterator[Conflict]:
+    """The conflicts once `name` has these configs. New defaults also have to fit the values of each broker."""
+    yield from conflicts(configs)
+    if not name:
+        for broker_id in state.broker_ids():
+            own = state.configs_set(BROKER_CONFIG, str(broker_id))
+            if not RELATED_KEYS.isdisjoint(own):
+                for conflict in conflicts({**configs, **own}):
+                    if (conflict.key in own) != (conflict.other_key in own):
+                        yield conflict._replace(why=f"{conflict.why} at broker {broker_id}")
+
+
+# --- What is stored
+
+
+def unusable_configs(state: State) -> list[Reason]:
+    """The reasons of HEALTH for stored values that brokers cannot use, each with the command that repairs it.
+
+    Earlier releases and Kafka's controllers have stored such values. A reason does not show the value, because HEALTH
+    needs no permission to read configs.
+    """
+    return [
+        Reason(
+            ReasonCode.BROKER_CONFIG_UNUSABLE,
+            f"brokers cannot use {key[:200]} of broker/{name} ({why}), and fall back to defaults, which may delete "
+            f"records early: set a valid value, or type {_repair(state, name, key)}",
+        )
+        for name, key, why in islice(_unusable(state), REASONS_MAX)
+    ]
+
+
+def _unusable(state: State) -> Iterator[tuple[str, str, str]]:
+    """The broker, the key and the fault of each unusable value."""
+    defaults = state.configs_set(BROKER_CONFIG, "")
+    for name in ("", *map(str, state.broker_ids())):
+        configs = state.configs_set(BROKER_CONFIG, name)
+        for key, value in configs.items():
+            wrong = _why_unusable_here(state, key, value)
+            if wrong and not why_ignored(key, is_for_all=not name) and not has_placeholder(value, configs):
+                yield name, key, wrong
+        if not RELATED_KEYS.isdisjoint(configs):
+            for conflict in conflicts(defaults | configs):
+                if conflict.key in configs:
+                    yield name, conflict.key, conflict.why
+                elif conflict.other_key in configs:
+                    # Deleting the broker's own retention could shorten it, so the default's key goes instead.
+                    yield "", conflict.key, f"{conflict.why} at broker {name}"
+
+
+def _repair(state: State, name: str, key: str) -> str:
+    if key == MIN_INSYNC_REPLICAS and eligible_leaders.is_enabled(state):
+        return f"CONFIG SET broker/ {key}=2"  # It cannot be deleted, and 1 could lower what the brokers' files have.
+    word = key if re.fullmatch(r"[\w.-]+", key, re.ASCII) else json.dumps(key)
+    return f"CONFIG DELETE broker/{name} {word[:1100]}"
