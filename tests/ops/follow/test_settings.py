@@ -90,6 +90,8 @@ def test_the_keys_of_librdkafka_are_read() -> None:
         (PROVIDERS + login("${vault:a:b}"), "only Java runs com.example.Vault"),
         (PLAIN + "sasl.jaas.config=a required username=\u201ca\u201d password=\u201cb\u201d;", "curly quotes"),
         ("security.protocol=TLS", "choose one of"),
+        ('security.protocol="SSL"', "is in quotes"),
+        (PLAIN + "sasl.password=pw", "sasl.username is missing"),
         ("security.protocol=SASL_PLAINTEXT", "GSSAPI is not supported"),
         ("security.protocol=SASL_PLAINTEXT\nsasl.mechanism=PLAIN", "names no user"),
         ("security.protocol=SSL\nssl.truststore.location=missing", "missing cannot be read"),
@@ -164,3 +166,11 @@ def test_utf_8_in_a_file_for_java_is_read_as_java_reads_it_with_a_warning(capsys
     warning = capsys.readouterr().err
     assert "sasl.jaas.config in file seems to be in UTF-8" in warning
     assert "Gr" not in warning
+
+
+@pytest.mark.parametrize(
+    ("text", "words"), [("", "has no properties"), (KCAT.format('"pw"'), "sasl.password in file is in quotes")]
+)
+def test_a_likely_mistake_gets_a_warning(text, words, capsys):
+    load_client_settings(written(text))
+    assert words in capsys.readouterr().err

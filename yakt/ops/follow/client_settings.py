@@ -38,16 +38,31 @@ def load_client_settings(path: Path) -> ClientSettings:
     try:
         properties = _with_keys_of_java({key: value.strip() for key, value in _read(path).items()})
         protocol = (provided(properties, _PROTOCOL) if _PROTOCOL in properties else "PLAINTEXT").upper()
+        if _is_quoted(protocol):
+            raise ValueError("security.protocol is in quotes, which count as a part of a value: remove them all")
         if protocol not in PROTOCOLS:
             raise ValueError(f"security.protocol is {protocol[:40]!r}: choose one of {', '.join(PROTOCOLS)}")
-        if _PROTOCOL not in properties and any(key.startswith(("sasl.", "ssl.")) for key in properties):
-            logger.warning(f"{path} has no security.protocol, so its sasl.* and ssl.* have no effect: add that line")
+        _warn_of_likely_mistakes(path, properties)
         return ClientSettings(
             tls_context(_section(properties, "ssl.")) if protocol.endswith("SSL") else None,
             _user(_section(properties, "sasl.")) if protocol.startswith("SASL_") else None,
         )
     except (ValueError, CredentialsError) as exc:
         raise YaktError(f"{path}: {exc}") from None
+
+
+def _warn_of_likely_mistakes(path: Path, properties: Mapping[str, str]) -> None:
+    if not properties:
+        logger.warning(f"{path} has no properties, so neither TLS nor a login is used")
+    if _PROTOCOL not in properties and any(key.startswith(("sasl.", "ssl.")) for key in properties):
+        logger.warning(f"{path} has no security.protocol, so its sasl.* and ssl.* have no effect: add that line")
+    for key in ("sasl.username", "sasl.password"):
+        if _is_quoted(properties.get(key, "")):
+            logger.warning(f"{key} in {path} is in quotes, which are sent as a part of it: remove them if they are not")
+
+
+def _is_quoted(value: str) -> bool:
+    return len(value) > 1 and value[0] == value[-1] and value[0] in "\"'"
 
 
 def _read(path: Path) -> dict[str, str]:
