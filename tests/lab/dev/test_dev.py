@@ -85,7 +85,7 @@ def test_commands_at_a_terminal(command: list[str], tmp_path: Path) -> None:
         expect_all(dev, rf"node {second} was killed \(SIGKILL\)", elected)
         dev.sendline(f"start {second}")
         dev.expect(rf"node {second} starts")
-        dev.sendline("config set topic/orders retention.ms=1000")
+        dev.sendline("config set topic/orders retention.ms=1209600000")
         expect_all(dev, r"\r\nOK offset=\d+\r\n", r"offset \d+: [^\r\n]*retention.ms")
         dev.sendline("topic creat x")
         dev.expect("did-you-mean")

@@ -61,7 +61,7 @@ async def play(cluster: Cluster, say: Report) -> None:
     )
     killed_at = trio.current_time()
     await cluster.kill(leader.id)
-    written = await guide.ask(survivors[0], f"CONFIG SET topic/orders retention.ms=86400000 request=tour-2 {TIMEOUT}")
+    written = await guide.ask(survivors[0], f"CONFIG SET topic/orders retention.ms=864000000 request=tour-2 {TIMEOUT}")
     guide.explain(f"{trio.current_time() - killed_at:.2f} s from the kill to the next commit.")
 
     guide.explain("Nothing that was answered with OK is lost, whichever of the other nodes is asked:")
