@@ -6,6 +6,8 @@ from collections import deque
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextlib import aclosing
 
+from msgspec.structs import replace
+
 from yakt import budget
 from yakt.image.access import UNRESTRICTED, Viewer
 from yakt.image.describe import describe
@@ -22,6 +24,7 @@ from yakt.past.history import History
 from yakt.past.log_rows import who
 from yakt.past.pieces import PIECE_RECORDS
 from yakt.past.selected import Step
+from yakt.past.topic_ids import by_name
 from yakt.queries import changes
 from yakt.queries.difference import LastChange, NetChanges
 from yakt.queries.history_filter import HistoryFilter
@@ -39,11 +42,13 @@ async def answer(history: History, command: ReadHistory | Blame | Compare, optio
             raise errors.bad_argument("at", "DIFF takes both offsets as arguments")
         return await compare(history, command, viewer)
     end = history.offset_of(options.at_offset, "at")
+    command, offsets = await by_name(history, command, viewer)
+    about = None if command.subject == CLUSTER else HistoryFilter(command.subject, offsets)
     if isinstance(command, Blame):
-        return await blame(history, command, end, viewer)
-    return await (tell_backwards if command.newest or command.subject == CLUSTER else tell)(
-        history, command, end, viewer
-    )
+        return await blame(history, command, about, end, viewer)
+    if command.newest or about is None:
+        return await tell_backwards(history, command, about, end, viewer)
+    return await tell(history, command, about, end, viewer)
 
 
 async def answers_at(
@@ -57,6 +62,7 @@ async def answers_at(
     at = history.offset_of(first.options.at_offset, "at")
     if isinstance(first.command, FetchChanges):
         return [await fetch(history, first.command, at, viewer)]
+    requests = [replace(one, command=(await by_name(history, one.command, viewer, at))[0]) for one in requests]
     async with history.state_at(at, _selection_for(requests)) as image:
         return answers(image, requests)
 
@@ -78,12 +84,12 @@ def _selection_for(requests: Sequence[Request]) -> Selection | None:
 # --- one entity -------------------------------------------------------------------------------------------------------
 
 
-async def tell(history: History, command: ReadHistory, end_offset: int, viewer: Viewer) -> Answer:
+async def tell(history: History, command: ReadHistory, about: HistoryFilter, end_offset: int, viewer: Viewer) -> Answer:
     """HISTORY: one page. `since` in its OK is the first offset that is kept."""
     after = _offset(command.after)
     since = history.start_offset if after is None else after + 1
     history.check(since, "after")
-    about, rows, more = HistoryFilter(command.subject), list[Row](), False
+    rows, more = list[Row](), False
     async with aclosing(history.steps(since, end_offset, about.selection(), for_words=True)) as steps:
         async for step in steps:
             rows += [_row(step, change, say=command.say) for change in _shown(step, about, viewer)]
@@ -108,12 +114,14 @@ def _end_of_page(rows: Sequence[Row], limit: int) -> int:
     return end
 
 
-async def tell_backwards(history: History, command: ReadHistory, end_offset: int, viewer: Viewer) -> Answer:
+async def tell_backwards(
+    history: History, command: ReadHistory, about: HistoryFilter | None, end_offset: int, viewer: Viewer
+) -> Answer:
     """HISTORY with the newest change first: one page."""
     after = _offset(command.after)
     end = end_offset if after is None else min(after, end_offset)
     history.check(end, "after")
-    rows = await _last_rows(history, command, command.limit + 1, end, viewer)
+    rows = await _last_rows(history, command, about, command.limit + 1, end, viewer)
     if not rows and after is None:
         _check_known(history.present, command.subject)
     count = _end_of_page(rows, command.limit)
@@ -123,20 +131,23 @@ async def tell_backwards(history: History, command: ReadHistory, end_offset: int
     return Answer(pairs, rows[:count])
 
 
-async def blame(history: History, command: Blame, end_offset: int, viewer: Viewer) -> Answer:
+async def blame(
+    history: History, command: Blame, about: HistoryFilter | None, end_offset: int, viewer: Viewer
+) -> Answer:
     """BLAME: the last change."""
-    if rows := await _last_rows(history, command, 1, end_offset, viewer):
+    if rows := await _last_rows(history, command, about, 1, end_offset, viewer):
         return Answer({"count": 1, "offset": end_offset}, rows[:1])
     _check_known(history.present, command.subject)
     raise history.compacted("since")
 
 
-async def _last_rows(history: History, command: ReadHistory | Blame, count: int, end: int, viewer: Viewer) -> list[Row]:
+async def _last_rows(
+    history: History, command: ReadHistory | Blame, about: HistoryFilter | None, count: int, end: int, viewer: Viewer
+) -> list[Row]:
     """The last `count` changes below `end`, and the others of the earliest one's offset; the newest first.
 
     The log is searched from its end, a range at a time: for one entity, the range between two snapshots.
     """
-    about = None if command.subject == CLUSTER else HistoryFilter(command.subject)
     rows: list[Row] = []
     while len(rows) < count and end > history.start_offset:
         start = await history.start_of_last(count, end) if about is None else history.start_of_span(end)

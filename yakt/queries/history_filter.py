@@ -11,10 +11,11 @@ class HistoryFilter:
     """The history of a topic, partition, broker, client or config.
 
     Of the attributes `topic`, `partition`, `broker` and `client` (the kind and name of an entity that quotas apply to),
-    those that the history is not about are None.
+    those that the history is not about are None. With `offsets`, only changes at those offsets belong to it.
     """
 
-    def __init__(self, subject: Entity | TopicPartition) -> None:
+    def __init__(self, subject: Entity | TopicPartition, offsets: range | None = None) -> None:
+        self._offsets = offsets
         self.topic: str | None = None
         self.partition: int | None = None
         self.broker: int | None = None
@@ -43,6 +44,8 @@ class HistoryFilter:
 
     def shows(self, change: Change) -> bool:
         """Whether the history has a line for this change. That of a partition also shows the end of its topic."""
+        if self._offsets is not None and change.offset not in self._offsets:
+            return False
         row = change.old if change.row is None else change.row
         match change.kind:
             case "broker":
