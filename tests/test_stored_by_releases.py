@@ -46,6 +46,10 @@ async def check_answers(node: NodeProcess, answers: Mapping[str, list[dict[str, 
         rows = await read(node, line)
         if line == "FEATURE LIST":
             rows, before = ([{row["name"]: row["level"]} for row in found if row["level"]] for found in (rows, before))
+        if line == "TOPIC LIST":  # the releases up to 02bb32f6 counted replicas that are being removed
+            first = {row["topic"]: row for row in answers["PARTITION LIST"] if row["partition"] == 0}
+            factors = {name: len(row["replicas"]) - len(row["removing"]) for name, row in first.items()}
+            before = [{**row, "replication": factors.get(row["name"], row["replication"])} for row in before]
         assert before, line
         assert [{key: row[key] for key in old} for row, old in zip(rows, before, strict=True)] == before, line
 

@@ -368,7 +368,7 @@ def test_a_leader_named_by_hand() -> None:
     with pytest.raises(RefusedError, match="out of sync") as refused:
         cluster.do(c.ElectLeader("t", 0, to=1))
     assert (refused.value.code, refused.value.kafka) == ("ELIGIBLE_LEADERS_NOT_AVAILABLE", 83)
-    assert refused.value.hint == "PARTITION LEADER t:0 to=1 unclean=true"
+    assert refused.value.hint == "EXPLAIN t:0"
     assert cluster.do(c.ElectLeader("t", 0, to=1, unclean=True))["leader"] == 1
     row = partition(cluster)
     assert (row.isr, row.recovery) == ((1,), 1)

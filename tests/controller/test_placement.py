@@ -90,9 +90,7 @@ def test_the_fenced_are_last() -> None:
         assert replicas[2] == 1
 
 
-@pytest.mark.parametrize(
-    ("replication", "fenced", "hint"), [(3, False, "BROKER LIST"), (1, True, "BROKER HEARTBEAT 1")]
-)
+@pytest.mark.parametrize(("replication", "fenced", "hint"), [(3, False, "BROKER LIST"), (1, True, "EXPLAIN broker/1")])
 def test_refusals(replication: int, fenced: bool, hint: str) -> None:
     brokers = [Broker(1, None, fenced), Broker(2, None, fenced)]
     with pytest.raises(RefusedError) as refused:

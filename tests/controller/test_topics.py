@@ -107,12 +107,12 @@ def test_without_any_broker_the_hint_is_how_to_register_one() -> None:
     assert refused.value.hint == "HELP BROKER REGISTER"
 
 
-def test_with_none_unfenced_the_hint_is_the_heartbeat_to_type() -> None:
+def test_with_none_unfenced_the_hint_is_to_ask_why() -> None:
     cluster = Cluster()
     cluster.broker(4, alive=False)
     with pytest.raises(RefusedError) as refused:
         cluster.do(c.CreateTopic("t"))
-    assert (refused.value.kafka, refused.value.hint) == (38, "BROKER HEARTBEAT 4")
+    assert (refused.value.kafka, refused.value.hint) == (38, "EXPLAIN broker/4")
 
 
 def test_a_near_name_is_told(cluster: Cluster) -> None:

@@ -132,6 +132,23 @@ def test_partitions_below_their_minimum_are_a_figure_and_the_headline(cluster: N
     cluster.leader().lines("TOPIC DELETE strict", "BROKER UNREGISTER 15")
 
 
+def test_a_reassignment_is_no_problem_and_a_deleted_partition_is_one(cluster: Nodes, show: Any) -> None:
+    said = cluster.leader().lines(
+        "BROKER REGISTER 16 host=b16 port=9092 session=3600000 alive=true",
+        "TOPIC CREATE moving assignment=[[11],[11]]",
+        "PARTITION REASSIGN moving:0 replicas=[16]",
+        "PARTITION DELETE moving:1",
+    )
+    assert [line["_"] for line in said] == ["ok"] * 4, said
+    page = show(cluster[0])
+    expect(title(page)).to_have_text("1 partition deleted")
+    expect(page.locator("#verdict")).to_contain_text("1 moving, 1 deleted")
+    expect(page.locator("#topics tbody tr").filter(has_text="moving")).to_contain_text("1 deleted")
+    expect(page.locator("#topics tbody tr").filter(has_text="moving")).not_to_contain_text("short of replicas")
+    expect(page.locator("#problems")).not_to_contain_text("Broker 16")
+    cluster.leader().lines("TOPIC DELETE moving", "BROKER UNREGISTER 16")
+
+
 def test_a_link_to_the_page_cannot_run_a_command(cluster: Nodes, show: Any) -> None:
     assert cluster.leader().lines("TOPIC CREATE linked")[-1]["_"] == "ok"
     page = show(cluster[0], "/#broker/11%0ATOPIC%20DELETE%20linked%0A%23")

@@ -19,6 +19,7 @@ from yakt.client.output import Output, complain, printable_line
 from yakt.client.servers import Routing, find_servers
 from yakt.client.tls import find_tls
 from yakt.line.requests import line_of_arguments
+from yakt.metadata.printable import printable
 from yakt.net.address import Address
 
 if TYPE_CHECKING:
@@ -240,11 +241,14 @@ def _finish(command: _Command, end: bytes, output: Output) -> int:
         output.write(f"{text}\n")
     else:
         complain(text)
-    if end_word(end) == "ok" and not any(key in text for key in VERDICTS):
+    if end_word(end) == "ok" and not any(key in text for key in (*VERDICTS, "warning")):
         return DONE  # as most do, and without the time that it takes to import the parser
     from yakt.client.replies import parse_line
 
-    return status_of_end(parse_line(end))
+    line = parse_line(end)
+    if line.kind == "ok" and "warning" in line.pairs:  # standard output often goes to a program, or nowhere
+        complain(f"yakt: warning: {printable(str(line.pairs['warning']))}")
+    return status_of_end(line)
 
 
 # The grammar takes a tenth of a second to import, so it is asked only where it is needed.

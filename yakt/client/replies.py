@@ -59,6 +59,11 @@ class Reply(Answer, Values):
 
     rows: Sequence[ReplyRow] = ()
 
+    @property
+    def warning(self) -> str | None:
+        """What the command can cost, if it can lose records or break clients in a way that its name does not say."""
+        return self.optional("warning", str)
+
 
 class Event(msgspec.Struct, Values, frozen=True):
     """One change: what kind of entity changed, the offset of the record, and the entity after the change.

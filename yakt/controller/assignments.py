@@ -2,7 +2,7 @@
 
 from yakt.controller.decision import Decision, DecisionContext
 from yakt.controller.partition_change import ElectionType, PartitionTarget, build, default_directory, election_type
-from yakt.controller.topics import active_members, check_assignment, check_new_assignment
+from yakt.controller.topics import active_members, check_assignment, check_new_assignment, replication_of
 from yakt.errors import RefusedError
 from yakt.image.effective_configs import is_unclean_election_allowed
 from yakt.image.lookups import find_partition, find_topic
@@ -34,7 +34,7 @@ def create(state: State, command: CreatePartition, context: DecisionContext) -> 
             partition=number,
         )  # fmt: skip
     if command.replicas is None:
-        count = topic.replication or context.settings.default_replication
+        count = replication_of(state, topic, context)
         replicas = context.brokers_of(state).place(1, count, context.random)[0]
     else:
         replicas = command.replicas

@@ -18,6 +18,7 @@ from yakt.controller import (
     tokens,
     topics,
     voters,
+    warnings,
 )
 from yakt.controller.decision import Decision, DecisionContext
 from yakt.image.state import State
@@ -26,7 +27,7 @@ from yakt.metadata import commands as c
 Decide = Callable[[State, Any, DecisionContext], Decision]
 """Leaves the state as it is. Raises RefusedError."""
 
-DECIDE: dict[type, Decide] = {
+_DECIDE: dict[type, Decide] = {
     c.SetConfigs: configs.set_configs,
     c.DeleteConfigs: configs.delete_configs,
     c.AlterConfigs: configs.alter,
@@ -63,5 +64,19 @@ DECIDE: dict[type, Decide] = {
     c.DeleteProducer: producers.delete,
     c.AddVoter: voters.change,
     c.RemoveVoter: voters.change,
+}
+
+
+def _with_warning(decide: Decide, warn: warnings.Warn) -> Decide:
+    def decide_and_warn(state: State, command: object, context: DecisionContext) -> Decision:
+        decision = decide(state, command, context)
+        warnings.add_warning(decision.pairs, warn(state, command, context, decision))
+        return decision
+
+    return decide_and_warn
+
+
+DECIDE: dict[type, Decide] = _DECIDE | {
+    kind: _with_warning(_DECIDE[kind], warn) for kind, warn in warnings.WARN.items()
 }
 """By the class of the command."""

@@ -130,7 +130,8 @@ class Decision(msgspec.Struct, gc=False):
     `then` is called once the records are part of the leader's state, with the offset of the last one. `may_split` says
     that more records than one operation may have can be written as several, each of which leaves a valid state.
     `quorum` are records that the core is to write right after the others. `implied` counts the
-    partitions that the records delete.
+    partitions that the records delete. `pairs` are complete only once all slices have been read: a `warning` may
+    depend on the records.
     """
 
     records: list[Record] | Slices

@@ -15,6 +15,7 @@ from yakt.controller.partition_change import (
 )
 from yakt.controller.partition_jobs import SLICE, UNKNOWN_OFFSET, JobKind
 from yakt.controller.sessions import BrokerSession
+from yakt.controller.warnings import add_warning, of_heartbeat
 from yakt.ids import Instant, Uuid
 from yakt.image.lookups import find_broker
 from yakt.image.state import State
@@ -175,7 +176,9 @@ def keep_alive(state: State, command: HeartbeatBroker, context: DecisionContext,
     row = find_broker(state, command.id)
     session = context.sessions.renew(row.id, row.epoch, now, session_ms(row, context))
     session.applied_offset = CAUGHT_UP if command.at is None else command.at
-    return {"fenced": False, "caught_up": session.applied_offset >= row.registered_offset, "shutdown": False}
+    answer: Pairs = {"fenced": False, "caught_up": session.applied_offset >= row.registered_offset, "shutdown": False}
+    add_warning(answer, of_heartbeat(row, command, context))
+    return answer
 
 
 def _newly_cordoned(state: State, command: HeartbeatBroker, row: BrokerRow) -> tuple[Uuid, ...] | None:

@@ -239,8 +239,10 @@ def _no_candidate(state: State, row: PartitionRow, command: ElectLeader) -> Refu
     elif command.to in row.isr or command.unclean:
         why = f"broker {command.to} cannot lead: the log directory that holds {row.name} is offline"
     else:
-        why = f"broker {command.to} is out of sync: if it led, the records that it has not copied would be lost"
-        hint = f"PARTITION LEADER {row.name} to={command.to} unclean=true"
+        why = (
+            f"broker {command.to} is out of sync: if it led, the records that it has not copied would be lost; "
+            "unclean=true accepts that loss"
+        )
     return RefusedError("ELIGIBLE_LEADERS_NOT_AVAILABLE", why, kafka=83, retry=True, hint=hint, details=details)
 
 

@@ -12,7 +12,7 @@ from yakt.metadata.commands import AddPartitions, CreateTopic, DeleteTopic, Dele
 from yakt.metadata.config_keys import check_configs
 from yakt.metadata.limits import PARTITIONS_OF_COMMAND_MAX
 from yakt.metadata.records import ConfigRecord, PartitionRecord, Record, RemoveTopicRecord, TopicRecord
-from yakt.metadata.rows import TOPIC_CONFIG
+from yakt.metadata.rows import TOPIC_CONFIG, TopicRow
 from yakt.metadata.topic_names import METADATA_TOPIC, check_name, collision, metric_name
 
 
@@ -168,6 +168,12 @@ def delete_by_id(state: State, command: DeleteTopicById, context: DecisionContex
     return delete(state, DeleteTopic(command.name), context)
 
 
+def replication_of(state: State, topic: TopicRow, context: DecisionContext) -> int:
+    """How many replicas a new partition gets: as many as the first that is not deleted will have, or the default."""
+    existing = (row.target_replication for row in state.partitions_of(topic) if not row.is_deleted)
+    return next(existing, context.settings.default_replication)
+
+
 def add_partitions(state: State, command: AddPartitions, context: DecisionContext) -> Decision:
     """PARTITION ADD: up to a new total, with the topic's replication, or the default if it has no partition yet."""
     row = find_topic(state, command.topic)
@@ -183,7 +189,7 @@ def add_partitions(state: State, command: AddPartitions, context: DecisionContex
         )
     added = command.count - row.partitions
     _check_count(added)
-    replication = row.replication or context.settings.default_replication
+    replication = replication_of(state, row, context)
     brokers = context.brokers_of(state)
     if command.assignment is None:
         placed = brokers.place(added, replication, context.random)
@@ -194,7 +200,10 @@ def add_partitions(state: State, command: AddPartitions, context: DecisionContex
                 f"Attempted to add {added} additional partition(s), but only {len(placed)} assignment(s) "
                 "were specified."
             )
-        if any(len(replicas) != replication for replicas in placed):
+        # During a reassignment, Kafka and earlier releases demand as many as partition 0 has with the old replicas.
+        first = state.partitions.get((row.id, 0))
+        allowed = (replication, len(first.replicas)) if first is not None and first.removing else (replication,)
+        if any(len(replicas) not in allowed for replicas in placed):
             raise errors.invalid_assignment(f"each partition of topic {row.name} must have {replication} replicas")
         check_new_assignment(state, command.assignment)
     throttled = context.charge_partitions(state, added)

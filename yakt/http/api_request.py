@@ -47,6 +47,8 @@ class ApiRequest:
     parameters: dict[str, str]
     route_parameters: dict[str, str] = attrs.Factory(dict)
     """The parameters that `take_parameter` removed from `parameters`."""
+    warnings: list[str] = attrs.field(init=False, factory=list)
+    """The `warning=` of each command that has been run, in order."""
     _has_written: bool = attrs.field(init=False, default=False)
 
     def take_parameter(self, name: str) -> str | None:
@@ -133,6 +135,8 @@ class ApiRequest:
         (result,) = await self.service.submit_all((Request(command, origin, options),))
         if isinstance(result, RefusedError):
             raise _after_write(result) if self._has_written and result.retry else result
+        if "warning" in result.pairs:
+            self.warnings.append(str(result.pairs["warning"]))
         self._has_written |= PROPERTIES[type(command)].way == "write" and not options.check
         return result
 

@@ -20,7 +20,7 @@ from yakt.http.api_request import ApiRequest
 from yakt.http.authentication import find_principal, user_with_password
 from yakt.http.crd.aliases import ALIASES
 from yakt.http.crd.fields import Fields, parse_body
-from yakt.http.crd.replies import RouteReply
+from yakt.http.crd.replies import RouteReply, with_warnings
 from yakt.http.crd.routes import ROUTES, RouteInput, RouteSpec
 from yakt.http.crd.schemas import field_names
 from yakt.http.event_stream import EventStreams
@@ -162,7 +162,8 @@ class Application:
                 fields = parse_body(await read_text(request), spec.record)
                 if spec.record is not None:
                     fields.check_names(field_names(spec.record))
-            return _json_response(await spec.handle(api_request, RouteInput(request.path_params, fields)))
+            reply = await spec.handle(api_request, RouteInput(request.path_params, fields))
+            return _json_response(with_warnings(reply, api_request.warnings))
 
         return handle
 

@@ -229,11 +229,13 @@ class MetricsPage(Collector):
         yield _gauge("yakt_partitions_leaderless", "Partitions without a leader.", counts.total_leaderless)
         yield _gauge(
             "yakt_partitions_under_replicated",
-            "Partitions with replicas out of sync.",
+            "Partitions with fewer replicas in sync than they have, not counting replicas that are being added.",
             counts.total_under_replicated,
         )
         text = "Partitions with fewer replicas in sync than min.insync.replicas, which refuse writes with acks=all."
         yield _gauge("yakt_partitions_below_min_isr", text, self._below_min_isr)
+        text = "Partitions that PARTITION DELETE has removed, and to which Kafka's clients still try to write."
+        yield _gauge("yakt_partitions_deleted", text, counts.total_deleted)
 
     def _listener(self) -> Iterator[Metric]:
         connections = GaugeMetricFamily("yakt_connections", "Open connections.", labels=["listener"])

@@ -8,6 +8,8 @@ from yakt.line.arguments import ArgumentType, Boolean, Choice, Integer, OffsetOr
 from yakt.line.declarations import COMMANDS
 from yakt.line.registry import Option
 
+_WARNING = {"type": "string", "description": "how a write can lose records or break clients; absent in ordinary use"}
+
 
 def document(routes: Sequence[RouteSpec], version: str) -> Json:
     """OpenAPI 3.1, as JSON values."""
@@ -86,7 +88,7 @@ def _name(spec: RouteSpec) -> str:
 
 def _response(spec: RouteSpec) -> Json:
     if spec.answers is None:
-        schema: Json = {"type": "object"}
+        schema: Json = {"type": "object", "properties": {"warning": _WARNING}}
     elif spec.answers.endswith("[]"):
         schema = {"type": "array", "items": {"$ref": f"#/components/schemas/{spec.answers[:-2]}"}}
     else:
@@ -195,6 +197,7 @@ def _schemas() -> Json:
                 "fields": {"type": "object", "properties": fields, "required": list(fields)},
                 "timestamp": {"type": "string", "format": "date-time"},
                 "offset": COUNT,
+                "warning": _WARNING,
             },
             "required": ["type", "name", "fields", "timestamp", "offset"],
         }
@@ -214,7 +217,11 @@ def _schemas() -> Json:
     }
     schemas["Check"] = {
         "type": "object",
-        "properties": {"check": {"const": True}, "records": {"type": "array", "items": {"type": "object"}}},
+        "properties": {
+            "check": {"const": True},
+            "records": {"type": "array", "items": {"type": "object"}},
+            "warning": _WARNING,
+        },
         "required": ["check", "records"],
     }
     schemas["Problem"] = {

@@ -145,7 +145,7 @@ class AccessRules(msgspec.Struct, frozen=True):
         if viewer is not UNRESTRICTED:
             for need in PERMISSIONS[type(request.command)].needs(request.command):
                 if not viewer.may(need):
-                    return _forbidden(request.origin, need)
+                    return _forbidden(image, request.origin, need)
         return None
 
     def shown(self, image: MetadataImage, request: Request, result: Result) -> Result:
@@ -192,12 +192,17 @@ def _hide_names(viewer: Viewer, refusal: RefusedError) -> None:
     refusal.details = details
 
 
-def _forbidden(origin: Origin, need: Need) -> RefusedError:
-    operation = str(need).partition(" ")[0]
+def _forbidden(image: MetadataImage, origin: Origin, need: Need) -> RefusedError:
+    operation, resource = str(need).partition(" ")[0], as_word(need.resource)
+    rights = image.acl_table.rights(origin.principal, host_of(origin.address))
+    if rights.deny(need.operation, need.resource_type, need.resource_name):  # another ALLOW would not help
+        hint = f"ACL LIST {resource} pattern=MATCH permission=DENY"
+    else:
+        hint = f"ACL ADD {resource} principal={as_word(origin.principal)} operation={operation}"
     return RefusedError(
         "FORBIDDEN",
         f"{origin.principal} has no permission to {operation} {need.resource}",
         kafka=_AUTHORIZATION_FAILED.get(RESOURCE_TYPE_NAMES[need.resource_type], 31),
-        hint=f"ACL ADD {as_word(need.resource)} principal={as_word(origin.principal)} operation={operation}",
+        hint=hint,
         details={"principal": origin.principal, "operation": operation, "resource": need.resource},
     )

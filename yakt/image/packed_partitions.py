@@ -102,7 +102,8 @@ class PackedPartitions(PartitionTable):
 
     def contents(self) -> list[dict[Any, Any]]:
         rows, counts = self._rows, self.counts
-        return [rows.topics, rows.shapes, rows.shape_numbers, counts.under_replicated, counts.leaderless]
+        by_topic = [counts.under_replicated, counts.leaderless, counts.catching_up, counts.moving, counts.deleted]
+        return [rows.topics, rows.shapes, rows.shape_numbers, *by_topic]
 
     def _indexed(self, changes: Iterable[Change]) -> Iterator[Change]:
         counts, held = self.counts, self._held

@@ -1,5 +1,7 @@
 """Counts of partitions by condition, kept up to date with each change: pages and /metrics ask for them every second."""
 
+from collections.abc import Collection, Mapping
+
 from yakt.ids import Uuid
 from yakt.metadata.records import NO_LEADER
 from yakt.metadata.rows import PartitionRow
@@ -15,18 +17,28 @@ class BrokerCounts(dict[int, int]):
 
 
 class PartitionCounts:
-    """Counts over all partitions that have replicas; deleted partitions have none and do not count.
+    """Counts over all partitions that have replicas; deleted partitions have none, and count only in `deleted`.
 
-    `leaderless` and `under_replicated` hold such partitions by topic id and number. Topics and brokers for which
-    there is nothing to count are absent.
+    `leaderless`, `under_replicated`, `catching_up` and `deleted` hold partitions by topic id and number. Topics and
+    brokers for which there is nothing to count are absent.
+
+    `under_replicated` has every partition whose ISR is smaller than its replicas, since any of them can be below
+    min.insync.replicas. Kafka does not call a partition under-replicated if only the replicas that a reassignment adds
+    make the difference (KIP-352). These few are also in `catching_up`, and what users see is the rest:
+    `total_under_replicated`, `count_under_replicated` and `numbers_under_replicated`.
     """
 
     __slots__ = (
+        "being_added",
+        "catching_up",
+        "deleted",
         "existing",
         "leaderless",
         "led",
+        "moving",
         "out_of_sync",
         "reassigning",
+        "total_deleted",
         "total_leaderless",
         "total_under_replicated",
         "under_replicated",
@@ -35,19 +47,43 @@ class PartitionCounts:
     def __init__(self) -> None:
         self.existing = 0
         self.reassigning = 0
+        self.total_deleted = 0
         self.total_leaderless = 0
         self.total_under_replicated = 0
         self.leaderless: dict[Uuid, dict[int, PartitionRow]] = {}
         self.under_replicated: dict[Uuid, dict[int, PartitionRow]] = {}
+        self.catching_up: dict[Uuid, dict[int, PartitionRow]] = {}
+        self.deleted: dict[Uuid, dict[int, PartitionRow]] = {}
+        self.moving: dict[Uuid, dict[int, PartitionRow]] = {}
+        """The partitions that `reassigning` counts."""
         self.led = BrokerCounts()
         """By broker, the partitions that it leads."""
         self.out_of_sync = BrokerCounts()
         """By broker, its replicas that are not in the ISR."""
+        self.being_added = BrokerCounts()
+        """By broker, those of `out_of_sync` that a reassignment is adding."""
+
+    def count_under_replicated(self, topic_id: Uuid) -> int:
+        """How many partitions of a topic are under-replicated by Kafka's rule."""
+        return len(self.under_replicated.get(topic_id, ())) - len(self.catching_up.get(topic_id, ()))
+
+    def numbers_under_replicated(self) -> Mapping[Uuid, Collection[int]]:
+        """By topic, the numbers of the partitions that are under-replicated by Kafka's rule."""
+        if not self.catching_up:
+            return self.under_replicated
+        found: dict[Uuid, Collection[int]] = dict(self.under_replicated)
+        for topic_id, rows in self.catching_up.items():
+            found[topic_id] = self.under_replicated[topic_id].keys() - rows.keys()
+            if not found[topic_id]:
+                del found[topic_id]
+        return found
 
     def add(self, row: PartitionRow) -> None:
         """Count a row that the table has now."""
         replicas = row.replicas
         if not replicas:
+            self.deleted.setdefault(row.topic_id, {})[row.partition] = row
+            self.total_deleted += 1
             return
         self.existing += 1
         if row.leader == NO_LEADER:
@@ -57,17 +93,25 @@ class PartitionCounts:
             self.led[row.leader] += 1
         if len(row.isr) < len(replicas):
             self.under_replicated.setdefault(row.topic_id, {})[row.partition] = row
-            self.total_under_replicated += 1
+            if row.adding and not row.is_under_replicated:
+                self.catching_up.setdefault(row.topic_id, {})[row.partition] = row
+            else:
+                self.total_under_replicated += 1
             for broker_id in replicas:
                 if broker_id not in row.isr:
                     self.out_of_sync[broker_id] += 1
+                    if broker_id in row.adding:
+                        self.being_added[broker_id] += 1
         if row.adding or row.removing:
+            self.moving.setdefault(row.topic_id, {})[row.partition] = row
             self.reassigning += 1
 
     def subtract(self, row: PartitionRow) -> None:
         """Stop counting a row that was added before."""
         replicas = row.replicas
         if not replicas:
+            _discard(self.deleted, row)
+            self.total_deleted -= 1
             return
         self.existing -= 1
         if row.leader == NO_LEADER:
@@ -77,11 +121,17 @@ class PartitionCounts:
             _decrement(self.led, row.leader)
         if len(row.isr) < len(replicas):
             _discard(self.under_replicated, row)
-            self.total_under_replicated -= 1
+            if row.adding and not row.is_under_replicated:
+                _discard(self.catching_up, row)
+            else:
+                self.total_under_replicated -= 1
             for broker_id in replicas:
                 if broker_id not in row.isr:
                     _decrement(self.out_of_sync, broker_id)
+                    if broker_id in row.adding:
+                        _decrement(self.being_added, broker_id)
         if row.adding or row.removing:
+            _discard(self.moving, row)
             self.reassigning -= 1
 
 

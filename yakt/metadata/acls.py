@@ -203,6 +203,14 @@ class Rights:
                     return False
         return is_allowed
 
+    def deny(self, operation: int, resource_type: int, resource_name: str) -> bool:
+        """Whether an ACL denies the operation on that resource, so that no other ACL can allow it."""
+        return any(
+            permission != ALLOW and given in (ALL, operation)
+            for pattern in self._patterns_of(resource_name)
+            for permission, given in self._found.get((resource_type, *pattern), ())
+        )
+
     def _patterns_of(self, resource_name: str) -> Iterator[tuple[int, str]]:
         yield LITERAL, resource_name
         yield LITERAL, WILDCARD

@@ -2,6 +2,9 @@
 
 A message says what is wrong, what was given, and what to do. Where Kafka's own message has words that scripts match,
 such as "already exists", ours has them too.
+
+People paste hints. So no hint here registers, unfences or fences a broker: whether that helps or makes a broker without
+a process a leader depends on what the broker is, which EXPLAIN knows.
 """
 
 from collections.abc import Iterable, Sequence
@@ -128,7 +131,7 @@ def all_brokers_fenced(asked: int, broker_ids: Sequence[int]) -> RefusedError:
         "INVALID_REPLICATION_FACTOR",
         f"all {len(broker_ids)} registered brokers are fenced: a partition needs one that sends heartbeats",
         kafka=38,
-        hint=f"BROKER HEARTBEAT {broker_ids[0]}",
+        hint=f"EXPLAIN broker/{broker_ids[0]}",
         retry=True,
         details={"asked": asked, "registered": len(broker_ids), "unfenced": 0},
     )
@@ -189,7 +192,7 @@ def unknown_broker(broker_id: int, end_offset: int, registered: Sequence[int]) -
         "UNKNOWN_BROKER",
         f"broker {broker_id} is not registered at offset {end_offset}",
         kafka=102,
-        hint=f"BROKER REGISTER {broker_id} host=HOST port=PORT" if broker_id >= 0 else "BROKER LIST",
+        hint="BROKER LIST",
         details={"broker": broker_id, "registered": list(registered[:10])},
     )
 
@@ -199,7 +202,7 @@ def duplicate_broker(broker_id: int, epoch: int, ends_in_ms: int) -> RefusedErro
         "DUPLICATE_BROKER",
         f"broker {broker_id} is registered by another process, whose session ends in {ends_in_ms} ms",
         kafka=101,
-        hint=f"BROKER FENCE {broker_id}",
+        hint=f"EXPLAIN broker/{broker_id}",
         retry=True,
         details={"broker": broker_id, "epoch": epoch, "ends_in_ms": ends_in_ms},
     )

@@ -81,6 +81,7 @@ class ListPartitions(msgspec.Struct, frozen=True, gc=False):
     leader: int | None = None
     below_min_isr: bool = False
     min_isr: int | None = None
+    reassigning: bool = False
 
 
 class GetConfigs(msgspec.Struct, frozen=True, gc=False):

@@ -107,7 +107,8 @@ class ClosedBroker(msgspec.Struct, gc=False):
 
 
 class TopicRow(msgspec.Struct, frozen=True, gc=False):
-    """A topic. `partitions` is how many it has, numbered from 0; `replication` is the number of replicas of the first.
+    """A topic. `partitions` is how many it has, numbered from 0; `replication` is the number of replicas of the first,
+    without those that are being removed. Neither number is stored or hashed: replay derives both.
 
     `created_offset` is the offset of its TopicRecord. Partitions that are created with a topic do not count as changes
     of the topic.
@@ -161,6 +162,16 @@ class PartitionRow(msgspec.Struct, frozen=True, gc=False):
     def is_deleted(self) -> bool:
         """Whether it was deleted. Kafka has no record for this, so a deleted partition is one without replicas."""
         return not self.replicas
+
+    @property
+    def target_replication(self) -> int:
+        """The number of its replicas once a reassignment is complete."""
+        return len(self.replicas) - len(self.removing)
+
+    @property
+    def is_under_replicated(self) -> bool:
+        """Kafka's rule (KIP-352): the ISR is smaller than the number of replicas without those that are being added."""
+        return len(self.isr) < len(self.replicas) - len(self.adding)
 
     def directory_on(self, broker_id: int) -> Uuid:
         """The log directory of the replica on this broker, which must be one of `replicas`."""

@@ -10,6 +10,7 @@ from yakt.image import describe
 from yakt.image.access import UNRESTRICTED, Viewer
 from yakt.image.image import MetadataImage
 from yakt.image.lookups import config_resource, find_topic
+from yakt.image.min_isr import Minimums
 from yakt.metadata import errors
 from yakt.metadata import queries as q
 from yakt.metadata.answers import Answer, Pairs, Row
@@ -17,7 +18,7 @@ from yakt.metadata.features import KRAFT_VERSION, SUPPORTED
 from yakt.metadata.queries import Query
 from yakt.metadata.rows import BROKER_CONFIG, TOPIC_CONFIG, BrokerRow, TopicRow
 from yakt.queries import changes, lookups, security
-from yakt.queries.min_isr import Minimums, count_below_min_isr
+from yakt.queries.min_isr import count_below_min_isr
 from yakt.queries.newer_features import newer_levels
 from yakt.queries.pages import keys_after, number_key, one_row, page, with_offset
 from yakt.queries.partition_list import list_partitions, names_of
@@ -59,6 +60,7 @@ def _summary(image: MetadataImage, query: q.ShowSummary, _viewer: Viewer, min_is
             "epoch": image.epoch,
             "time": image.timestamp_ms or None,
             "below_min_isr": count_below_min_isr(image, query.min_isr or min_isr),
+            "deleted_partitions": counts.total_deleted,
         }
     )
 
@@ -95,28 +97,34 @@ def _topic(image: MetadataImage, query: q.ShowTopic) -> Answer:
 def _topics(image: MetadataImage, query: q.ListTopics, viewer: Viewer, min_isr: int) -> Answer:
     matches = _matcher(query.match)
     counts = image.partition_table.counts
-    minimums = Minimums(image, min_isr) if query.counts else None
+    minimums = Minimums(image, min_isr) if query.counts or query.problems else None
 
     def describe_topic(row: TopicRow) -> Pairs:
-        if minimums is None:
+        if minimums is None or not query.counts:
             return describe.topic(row)
-        short = counts.under_replicated.get(row.id, {})
+        short, deleted = counts.under_replicated.get(row.id, {}), counts.deleted.get(row.id)
         return {
             **describe.topic(row),
             "leaderless": len(counts.leaderless.get(row.id, ())),
-            "under_replicated": len(short),
+            "under_replicated": counts.count_under_replicated(row.id),
             "below_min_isr": minimums.count_below(short.values()),
+            **({"deleted_partitions": len(deleted)} if deleted else {}),
         }
 
+    def has_problem(row: TopicRow) -> bool:
+        assert minimums is not None
+        if row.id in counts.leaderless or row.id in counts.deleted or counts.count_under_replicated(row.id):
+            return True
+        return minimums.count_below(counts.catching_up.get(row.id, {}).values()) > 0
+
     def is_wanted(row: TopicRow) -> bool:
-        has_problem = row.id in counts.leaderless or row.id in counts.under_replicated
-        return (has_problem or not query.problems) and viewer.sees_topic(row.name)
+        return (not query.problems or has_problem(row)) and viewer.sees_topic(row.name)
 
     if query.match is not None and not any(letter in query.match for letter in "*?["):
         rows = [row] if (row := image.topics.get(query.match)) is not None else []
         rows = [row for row in rows if (query.after is None or row.name > query.after) and is_wanted(row)]
         return page(image, "topic", rows, query.limit, describe_topic, lambda row: row.name, full=query.full)
-    known = names_of(image, {*counts.leaderless, *counts.under_replicated}) if query.problems else None
+    known = names_of(image, {*counts.leaderless, *counts.under_replicated, *counts.deleted}) if query.problems else None
     keys = image.topics.sorted_keys() if known is None else known
     names = (name for name in keys_after(keys, query.after) if matches(name))
     found = (row for row in map(image.topics.get, names) if row is not None and is_wanted(row))
@@ -147,6 +155,7 @@ def _describe_broker(image: MetadataImage, counts: bool, row: BrokerRow) -> Pair
         "leads": table.counts.led[row.id],
         "replicas": table.count_of(row.id),
         "out_of_sync": table.counts.out_of_sync[row.id],
+        **({"being_added": added} if (added := table.counts.being_added[row.id]) else {}),
     }
 
 

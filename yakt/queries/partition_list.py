@@ -10,10 +10,10 @@ from yakt.image import describe
 from yakt.image.access import Viewer
 from yakt.image.image import MetadataImage
 from yakt.image.lookups import find_topic
+from yakt.image.min_isr import Minimums
 from yakt.metadata.answers import Answer
 from yakt.metadata.queries import ListPartitions
 from yakt.metadata.rows import PartitionRow
-from yakt.queries.min_isr import Minimums
 from yakt.queries.pages import page, partition_key
 
 Index: TypeAlias = Mapping[Uuid, Iterable[int]]
@@ -55,10 +55,12 @@ def _indexes(image: MetadataImage, query: ListPartitions, minimums: Minimums | N
     indexes: list[Index] = []
     if query.leaderless:
         indexes.append(counts.leaderless)
+    if query.reassigning:
+        indexes.append(counts.moving)
     if minimums is not None:
         indexes.append(minimums.topics_below(counts.under_replicated))
-    elif query.under_replicated:
-        indexes.append(counts.under_replicated)
+    if query.under_replicated:
+        indexes.append(counts.numbers_under_replicated())
     if query.topic is None and all(indexes):
         if query.leader is not None:
             indexes.append(table.numbers_on(query.leader, as_leader=True))

@@ -77,3 +77,8 @@ def test_a_rack_sent_escape_sequences_to_the_terminal() -> None:
     assert all(line.isprintable() for line in lines)
     assert lines[1] == r" 1  \u001b]0;title\u0007  a\u202eb"
     assert len(lines) == 7
+
+
+def test_a_warning_has_a_line_of_its_own_after_the_table() -> None:
+    lines = shown("- record kind=x", 'OK check=true warning="Records are [red]lost."')
+    assert lines[-2:] == ["OK check=true", "Warning: Records are [red]lost."]

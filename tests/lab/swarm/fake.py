@@ -13,7 +13,7 @@ from yakt.image.describe import describe
 from yakt.image.tables import Change
 from yakt.lab.sessions.orders import Order, read_order
 from yakt.lab.sessions.settings import Completed, Notice, SwarmRequest, SwarmSettings
-from yakt.lab.swarm.machine import MetadataChanged, Stage, Swarm, SwarmEvent, SwarmTimerFired
+from yakt.lab.swarm.machine import ChangesMissed, MetadataChanged, Stage, Swarm, SwarmEvent, SwarmTimerFired
 from yakt.line.grammar import parse
 from yakt.metadata.answers import Answer, Result
 from yakt.metadata.queries import ListPartitions
@@ -84,6 +84,11 @@ class SimulatedSwarm:
         """Give the swarm an event, and answer all requests that follow from it."""
         self._take(self.machine.step(self.now, event))
         self._answer_all()
+
+    def miss_changes(self) -> None:
+        """The swarm only learns that it has missed the changes since its last step."""
+        self._shown = len(self.cluster.told)
+        self.step(ChangesMissed())
 
     def _answer_all(self) -> None:
         while self.requests:

@@ -38,6 +38,16 @@ def test_brokers_and_topics_are_created_and_removed() -> None:
     assert swarm.partitions() == []
 
 
+def test_a_reassignment_whose_event_was_missed_is_completed() -> None:
+    swarm = ready()
+    row = swarm.partitions()[0]
+    added = next(number for number in swarm.machine.brokers if number not in row.replicas)
+    swarm.cluster.do(c.ReassignPartition(row.topic, row.partition, (*row.replicas, added)))
+    swarm.miss_changes()
+    swarm.run(10)
+    assert swarm.shrunk() == []
+
+
 def test_heartbeats_keep_sessions_alive_and_write_nothing() -> None:
     swarm = ready()
     written, since = len(swarm.cluster.committed), swarm.cluster.now

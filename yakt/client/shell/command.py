@@ -21,6 +21,7 @@ from yakt.client.tls import add_tls_options, use_tls_options
 from yakt.errors import NotReachedError
 from yakt.line.grammar import is_safe_to_repeat
 from yakt.line.replies import ReplyLine
+from yakt.metadata.printable import printable
 from yakt.net.address import Address
 
 PROMPT_PACKAGES = ("prompt_toolkit", "rich")
@@ -103,9 +104,14 @@ async def _run_script(servers: Sequence[Address], as_json: bool, login: Login | 
     """Send every line, whatever became of those before it; the exit status of the first that failed."""
     status = DONE
     output = Output()
-    cluster = ShellConnection(
-        servers, "json" if as_json else "kv", lambda text, _line: output.write(f"{text}\n"), login=login
-    )
+    number = 0
+
+    def show(text: str, reply: ReplyLine) -> None:
+        output.write(f"{text}\n")
+        if reply.kind == "ok" and "warning" in reply.pairs:
+            _complain(f"line {number}: warning: {printable(str(reply.pairs['warning']))}")
+
+    cluster = ShellConnection(servers, "json" if as_json else "kv", show, login=login)
     async with trio.open_nursery() as nursery, aclosing(_read_script()) as script:
         async for number, text in script:
             try:

@@ -42,7 +42,9 @@ class Renderer:
             case "event":
                 self._show_event(line)
             case "ok":
-                self._print(f"[green]OK[/green]{_pairs(line)}")
+                self._print(f"[green]OK[/green]{_pairs(line, without='warning')}")
+                if "warning" in line.pairs:
+                    self._print(f"[bold yellow]Warning:[/bold yellow] {_escape(str(line.pairs['warning']))}")
             case "err":
                 self._show_error(line)
 
@@ -163,9 +165,11 @@ def _local_time(time_ms: int) -> str:
         return str(time_ms)
 
 
-def _pairs(line: ReplyLine) -> str:
+def _pairs(line: ReplyLine, without: str = "") -> str:
     words = []
     for key, value in line.pairs.items():
+        if key == without:
+            continue
         text = _local_time(value) if key == "time" and type(value) is int else format_value(value)
         words.append(f" {key}={text}")
     return escape("".join(words))

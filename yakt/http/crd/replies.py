@@ -21,6 +21,14 @@ class RouteReply:
     headers: Mapping[str, str] = attrs.Factory(dict)
 
 
+def with_warnings(reply: RouteReply, warnings: Sequence[str]) -> RouteReply:
+    """The reply with the warnings of its commands as `warning`. Every write is answered with a JSON object."""
+    if not warnings:
+        return reply
+    assert isinstance(reply.body, Mapping)
+    return attrs.evolve(reply, body={**reply.body, "warning": " ".join(warnings)})
+
+
 async def list_reply(request: ApiRequest, answer: Answer, path: str) -> RouteReply:
     """An array of envelopes. If there are more, a Link header leads to the next page."""
     headers = {"YAKt-Offset": str(answer.pairs.get("offset", ""))}

@@ -10,7 +10,10 @@ export function troubled({ problems: { leaderless, below, under } }) {
   return [...found.values()];
 }
 
-export const isLagging = (broker) => broker.status === "ALIVE" && broker.out_of_sync > 0;
+/** A replica that a reassignment is adding has not fallen behind: it is still being copied. */
+const isBehind = (broker) => broker.out_of_sync > (broker.being_added ?? 0);
+
+export const isLagging = (broker) => broker.status === "ALIVE" && isBehind(broker);
 
 /**
  * `brokers` are those that are fenced, lag, or are not registered, the worst first, each with the `partitions` that it explains.
@@ -21,10 +24,10 @@ export function causes(state) {
   const known = new Map([...(tiles ?? []), ...(problems.fenced?.rows ?? [])].map((row) => [row.id, row]));
   const hasAll = tiles?.length >= summary.brokers;
   const found = new Map();
-  for (const row of known.values()) if (row.status === "FENCED" || row.out_of_sync > 0) found.set(row.id, { ...row, partitions: [] });
+  for (const row of known.values()) if (row.status === "FENCED" || isBehind(row)) found.set(row.id, { ...row, partitions: [] });
   const others = [];
   for (const row of troubled(state)) {
-    const ids = row.replicas.filter((id) => !row.isr.includes(id) || (row.leader === -1 && known.get(id)?.status !== "ALIVE"));
+    const ids = row.replicas.filter((id) => !(row.isr.includes(id) || row.adding.includes(id)) || (row.leader === -1 && known.get(id)?.status !== "ALIVE"));
     if (!ids.length) others.push(row);
     for (const id of ids) {
       if (!found.has(id)) found.set(id, { id, status: hasAll ? "CLOSED" : "UNKNOWN", ...known.get(id), partitions: [] });

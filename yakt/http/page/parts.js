@@ -44,7 +44,7 @@ export const pagerOf = ({ rows, pairs }, after, what, turn) => pager({ rows, aft
 
 /** Every count of a topic, so that the topics add up to the figures at the top. */
 export function topicCondition(row) {
-  const counts = [["bad", row.leaderless, "without a leader"], ["bad", row.below_min_isr, "below minimum"], ["warn", row.under_replicated, "short of replicas"]].filter(([, count]) => count);
+  const counts = [["bad", row.leaderless, "without a leader"], ["bad", row.below_min_isr, "below minimum"], ["warn", row.under_replicated, "short of replicas"], ["warn", row.deleted_partitions, "deleted"]].filter(([, count]) => count);
   if (counts.length) return counts.map(([level, count, text]) => h("div", {}, sign(level, `${number(count)} ${text}`)));
   return row.partitions ? sign("ok", "in sync") : sign("off", "no partitions");
 }

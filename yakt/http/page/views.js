@@ -32,7 +32,7 @@ export function verdictView(state) {
   const figures = summary && [
     figure("Brokers", summary.brokers, null, aside(summary.fenced, "fenced"), aside(state.tiles?.filter(isLagging).length, "lagging")),
     figure("Topics", summary.topics),
-    figure("Partitions", summary.partitions, null, aside(summary.reassigning, "moving")),
+    figure("Partitions", summary.partitions, null, aside(summary.reassigning, "moving"), aside(summary.deleted_partitions, "deleted")),
     figure("Without a leader", summary.leaderless),
     figure("Below minimum", summary.below_min_isr),
     figure("Short of replicas", summary.under_replicated),
@@ -83,6 +83,8 @@ export function problemsView(state) {
   const rest = brokers.slice(BROKERS_MAX);
   if (rest.length)
     say("brokers", "warn", `And ${many(rest.length, "more broker")}`, [rest.slice(0, LINKS_MAX).map((row, place) => [place ? ", " : "", link("broker", row.id), ` (${fault(row)})`]), rest.length > LINKS_MAX && ", … The tiles under “Brokers” show the others."]);
+  if (state.summary.deleted_partitions > 0)
+    say("deleted", "warn", `${many(state.summary.deleted_partitions, "partition")} deleted`, "Kafka's clients cannot write the records that belong there. “Topics” shows which topics lack one.");
   if (!list.length && !others.length)
     return h("p", { class: "empty" }, sign("ok", isNow ? "Nothing is wrong as far as this node can see." : "Nothing was wrong with the metadata."));
   return [h("ul", { class: "problem-list", key: "list" }, list), others.length > 0 && partitionTable(others.slice(0, ROWS_MAX), "others", "Partitions with problems that no broker explains")];

@@ -76,6 +76,8 @@ function verdictOf(summary, context, is) {
     return { level: "bad", about: ["leaderless", summary.leaderless], title: `${many(summary.leaderless, "partition")} without a leader`, more: `Clients ${can} neither write to nor read from ${these(summary.leaderless)}. ${context}` };
   if (summary.below_min_isr > 0)
     return { level: "bad", about: ["below", summary.below_min_isr], title: `${many(summary.below_min_isr, "partition")} below the minimum of replicas`, more: `Fewer replicas than min.insync.replicas ${are} in sync, so writes with acks=all ${are} refused. ${context}` };
+  if (summary.deleted_partitions > 0)
+    return { level: "warn", title: `${many(summary.deleted_partitions, "partition")} deleted`, more: `Kafka's clients ${can} not write the records that belong in ${these(summary.deleted_partitions)}. TOPIC LIST problems=true names the topics, and PARTITION CREATE repairs them. ${context}` };
   if (summary.under_replicated > 0)
     return { level: "warn", about: ["under", summary.under_replicated], title: `${many(summary.under_replicated, "partition")} short of replicas`, more: `Clients ${can} use ${these(summary.under_replicated)}, but fewer replicas than wanted ${are} in sync. ${context}` };
   if (summary.fenced > 0)
@@ -117,10 +119,11 @@ const list = (items) => (items.length < 2 ? items.join("") : `${items.slice(0, -
 
 /** What is wrong with a partition: a level and a few words. */
 export function condition(row) {
-  const missing = row.replicas.filter((id) => !row.isr.includes(id));
+  const missing = row.replicas.filter((id) => !row.isr.includes(id) && !row.adding.includes(id));
   if (row.leader === -1) return { level: "bad", text: `no leader; last in sync: ${[...row.isr, ...(row.elr ?? [])].join(", ") || "none"}` };
   if (row.isBelow) return { level: "bad", text: `below minimum; in sync: ${row.isr.join(", ")}` };
-  if (row.adding.length || row.removing.length) return { level: "move", text: `moving: + ${row.adding.join(", ") || "none"}, − ${row.removing.join(", ") || "none"}` };
+  const isUnderReplicated = row.isr.length < row.replicas.length - row.adding.length;
+  if (!isUnderReplicated && (row.adding.length || row.removing.length)) return { level: "move", text: `moving: + ${row.adding.join(", ") || "none"}, − ${row.removing.join(", ") || "none"}` };
   if (missing.length) return { level: "warn", text: `out of sync: ${missing.length === 1 ? "broker" : "brokers"} ${missing.join(", ")}` };
   return { level: "ok", text: "in sync" };
 }

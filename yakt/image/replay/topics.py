@@ -76,7 +76,7 @@ def _new_partitions(state: State, run: Run) -> Iterator[Change]:
         if number >= count:
             count = number + 1
         if number == 0:
-            replication = len(row.replicas)
+            replication = row.target_replication
         if topic.offset < state.operation_offset:
             topic = _resize(state, topic, count, replication, offset, changed=offset)
         key, last_offset = (topic.id, number), offset
@@ -127,11 +127,11 @@ def _changed_partitions(state: State, run: Run) -> Iterator[Change]:
             raise ReplayError(f"partition {record.partition_id} of {which} is changed, but does not exist")
         row = changed_partition(state.shared, old, record, offset)
         yield table.change(key, old, row, offset)
-        if row.partition == 0 and len(row.replicas) != len(old.replicas):
+        if row.partition == 0 and row.target_replication != old.target_replication:
             topic = state.topics.get(row.topic)
             assert topic is not None
             changed = offset if topic.offset < state.operation_offset else topic.offset
-            _resize(state, topic, topic.partitions, len(row.replicas), offset, changed=changed)
+            _resize(state, topic, topic.partitions, row.target_replication, offset, changed=changed)
 
 
 def changed_partition(

@@ -122,7 +122,7 @@ class Swarm:
                 self.seen_offset = max(self.seen_offset, end_offset - 1)
                 self._apply(now, changes)
             case ChangesMissed():
-                self._list_partitions("under-replicated=true")
+                self._list_out_of_sync()
             case Order():
                 self._obey(now, event)
             case LeaveOrdered():
@@ -271,7 +271,7 @@ class Swarm:
         """Enter the next stage if this one is complete."""
         if self.stage is Stage.STARTING and not self._awaited:
             self.stage = Stage.FILLING
-            self._list_partitions("under-replicated=true")  # an earlier swarm of this name may have left some
+            self._list_out_of_sync()  # an earlier swarm of this name may have left some
         if self.stage is Stage.FILLING:
             self._effects += self.topics.act(now)
             if self.topics.is_made:
@@ -310,6 +310,11 @@ class Swarm:
             self.isrs.broker_changed(now, broker.id)
         if broker.wakes_at < NEVER:
             heapq.heappush(self._wakes, (broker.wakes_at, broker.id))
+
+    def _list_out_of_sync(self) -> None:
+        """Replicas that are being added do not make a partition under-replicated, so this takes two lists."""
+        self._list_partitions("under-replicated=true")
+        self._list_partitions("reassigning=true")
 
     def _list_partitions(self, options: str, after: str = "") -> None:
         """Request partitions whose ISR may need a change: the others are not kept here."""

@@ -10,7 +10,8 @@ from yakt.metadata.queries import ListBrokers, ShowBroker
 _COUNTS = Option(
     key="counts",
     type=Boolean(),
-    text="true: with the numbers of its partitions, as leads=, replicas= and out_of_sync=",
+    text="true: with the numbers of its partitions, as leads=, replicas= and out_of_sync=; "
+    "being_added= counts those out of sync that a reassignment adds, if any",
 )
 
 BROKERS = (
@@ -46,7 +47,10 @@ BROKERS = (
             ),
         ),
         reply=("offset", "epoch", "uuid", "fenced"),
-        notes=("If the id is that of a voter, the OK has a hint=: a Kafka broker cannot have such an id.",),
+        notes=(
+            "This starts no process, and is for trying YAKt without Kafka. Kafka's brokers register by themselves.",
+            "If the id is that of a voter, the OK has a hint=: a Kafka broker cannot have such an id.",
+        ),
         examples=(
             Example(line="BROKER REGISTER 11 host=b1.local port=9092 rack=r1", text="as a broker does"),
             Example(
@@ -96,6 +100,7 @@ BROKERS = (
         command=UnregisterBroker,
         arguments=(BROKER_ID,),
         reply=("offset",),
+        notes=("Its replicas are not moved: reassign them first. If it still has some, the OK has a warning=.",),
     ),
     CommandSpec(
         name="BROKER FENCE",

@@ -55,7 +55,10 @@ PARTITIONS = (
         command=DeletePartition,
         arguments=(PARTITION,),
         reply=("offset",),
-        notes=("Kafka has no record that removes a single partition, so its tools show it without replicas.",),
+        notes=(
+            "Kafka has no record that removes a single partition, so its tools show it without replicas.",
+            "Kafka's clients still send records to it, which time out. SUMMARY counts it in deleted_partitions=.",
+        ),
     ),
     CommandSpec(
         name="PARTITION REASSIGN",
@@ -151,13 +154,14 @@ PARTITIONS = (
             Option(
                 key="under-replicated",
                 type=Boolean(),
-                text="true: only partitions with replicas that are not in sync",
+                text="true: only partitions with fewer replicas in sync than they have, without those being added",
             ),
             Option(
                 key="below-min-isr",
                 type=Boolean(),
                 text="true: only partitions with too few replicas in sync for writes with acks=all",
             ),
+            Option(key="reassigning", type=Boolean(), text="true: only partitions that are being reassigned"),
             MIN_ISR,
             FULL,
         ),

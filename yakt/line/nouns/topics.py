@@ -91,12 +91,13 @@ TOPICS = (
             Option(
                 key="problems",
                 type=Boolean(),
-                text="true: only topics with a partition that has no leader, or has replicas that are not in sync",
+                text="true: only topics with offline, under-replicated or deleted partitions, or below min ISR",
             ),
             Option(
                 key="counts",
                 type=Boolean(),
-                text="true: with the numbers of such partitions, as leaderless=, under_replicated= and below_min_isr=",
+                text="true: with the numbers of such partitions, as leaderless=, under_replicated=, below_min_isr= "
+                "and, if there are any, deleted_partitions=",
             ),
             FULL,
         ),

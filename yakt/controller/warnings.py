@@ -1,0 +1,409 @@
+"""Warnings of commands that can lose records or break clients in a way that their names do not make plain.
+
+Such a command is carried out all the same, and its answer has `warning=`. Each function here looks at the state before
+the command and at its decision, and yields the sentences of the warning; ordinary use yields none. A warning is also
+the answer to `check=true`, and is stored with a request id, so it must be short, and true before and after the write.
+It names no topic that the command does not name, since the sender may not be allowed to know of others.
+"""
+
+from collections.abc import Callable, Iterable, Iterator
+from functools import lru_cache
+from typing import Any
+
+from yakt.controller.decision import Decision, DecisionContext, Slices
+from yakt.controller.partition_jobs import LOOKUP_MAX
+from yakt.image.effective_configs import MIN_INSYNC_REPLICAS, is_unclean_election_allowed
+from yakt.image.lookups import find_broker, find_partition, find_topic, scram_credentials
+from yakt.image.min_isr import Minimums
+from yakt.image.replay.topics import changed_partition
+from yakt.image.state import State
+from yakt.metadata import acls
+from yakt.metadata import commands as c
+from yakt.metadata.answers import Pairs
+from yakt.metadata.directories import directory_of_broker, is_reserved
+from yakt.metadata.records import (
+    NO_LEADER,
+    AccessControlEntryRecord,
+    ConfigRecord,
+    FeatureLevelRecord,
+    PartitionChangeRecord,
+    Record,
+    RemoveAccessControlEntryRecord,
+)
+from yakt.metadata.rows import BrokerRow
+
+Warn = Callable[[State, Any, DecisionContext, Decision], Iterable[str]]
+
+_COORDINATED = {
+    "__consumer_offsets": ("consumer group", "committed offsets"),
+    "__transaction_state": ("transactional id", "transactions"),
+    "__share_group_state": ("share group", "acknowledgements"),
+}
+"""Kafka's internal topics: what is assigned to their partitions by a hash, and what is stored for it."""
+_COMPACTED = ("__consumer_offsets", "__transaction_state")
+_CLIENTS_OF_FEATURE = {
+    "group.version": "consumers with group.protocol=consumer",
+    "share.version": "share consumers",
+    "streams.version": "Kafka Streams applications with group.protocol=streams",
+}
+
+
+def add_warning(pairs: Pairs, sentences: Iterable[str]) -> None:
+    """Add sentences to the `warning=` of an answer. Without any, the answer stays as it is."""
+    if text := " ".join(sentences):
+        pairs["warning"] = f"{pairs['warning']} {text}" if "warning" in pairs else text
+
+
+def _many(count: int, noun: str) -> str:
+    return f"{count} {noun}{'s'[: count != 1]}"
+
+
+def _records(decision: Decision) -> list[Record]:
+    assert isinstance(decision.records, list)
+    return decision.records
+
+
+# --- the effects on partitions ----------------------------------------------------------------------------------------
+
+
+class _Harm:
+    """Counts the partitions that the records of one decision make worse."""
+
+    def __init__(self, state: State, context: DecisionContext) -> None:
+        self._state = state
+        self._minimums = Minimums(state, context.settings.min_insync_replicas)
+        self._unclean = self._offline = self._below_min_isr = 0
+
+    def count(self, records: Iterable[Record]) -> None:
+        state, minimum_of = self._state, self._minimums.of
+        for record in records:
+            if type(record) is not PartitionChangeRecord:
+                continue
+            before = state.partitions.get((record.topic_id, record.partition_id))
+            assert before is not None
+            after = changed_partition(state.shared, before, record, before.offset)
+            # Only replicas that were in sync or eligible have all acknowledged records. Cancelling a reassignment can
+            # put another one into the ISR without electing it: that one leads as soon as its broker is back.
+            if after.isr and all(one not in before.isr and one not in before.elr for one in after.isr):
+                self._unclean += 1
+            if after.leader == NO_LEADER:
+                self._offline += before.leader != NO_LEADER
+            elif len(after.isr) < minimum_of(after):
+                self._below_min_isr += before.leader != NO_LEADER and len(before.isr) >= minimum_of(before)
+
+    def sentences(self) -> Iterator[str]:
+        if self._unclean:
+            yield (
+                f"This is an unclean leader election for {_many(self._unclean, 'partition')}: acknowledged records "
+                "that the chosen replica has not copied are lost for good."
+            )
+        if self._offline:
+            yield f"This takes {_many(self._offline, 'partition')} offline: clients can neither write nor read there."
+        if self._below_min_isr:
+            yield (
+                f"This takes {_many(self._below_min_isr, 'partition')} below min.insync.replicas: writes with "
+                "acks=all are refused there."
+            )
+
+
+def _harm(state: State, context: DecisionContext, decision: Decision) -> Iterator[str]:
+    harm = _Harm(state, context)
+    harm.count(_records(decision))
+    return harm.sentences()
+
+
+def _warn_of_harm_later(state: State, context: DecisionContext, decision: Decision) -> None:
+    """`_harm` for records that are decided in slices: the warning is added when the last slice has been taken."""
+    slices, pairs = decision.slices, decision.pairs
+
+    def counted() -> Slices:
+        harm = _Harm(state, context)
+        for part in slices:
+            harm.count(part)
+            yield part
+        add_warning(pairs, harm.sentences())
+
+    decision.records = counted()
+
+
+# --- brokers ----------------------------------------------------------------------------------------------------------
+
+_directory_by_hand = lru_cache(maxsize=4096)(directory_of_broker)
+
+
+def _is_kafka(row: BrokerRow, context: DecisionContext) -> bool:
+    """Whether a Kafka process has made this registration, and not BROKER REGISTER."""
+    return row.directories != (_directory_by_hand(context.settings.cluster_id, row.id),)
+
+
+def _has_kafka(state: State, context: DecisionContext) -> bool:
+    return any(_is_kafka(row, context) for row in state.brokers.rows())
+
+
+def _was_kafka(state: State, broker_id: int, context: DecisionContext) -> bool:
+    """Whether an unregistered broker has left a replica in the log directory of a Kafka process."""
+    if state.closed.get(broker_id) is None:
+        return False
+    rows = map(state.partitions.get, state.partitions.keys_of(broker_id))
+    held = (row.directory_on(broker_id) for row in rows if row is not None and broker_id in row.replicas)
+    directory = next((one for one in held if not is_reserved(one)), None)
+    return directory not in (None, _directory_by_hand(context.settings.cluster_id, broker_id))
+
+
+def _register(state: State, command: c.RegisterBroker, context: DecisionContext, _: Decision) -> Iterator[str]:
+    before = state.brokers.get(command.id)
+    if _was_kafka(state, command.id, context) if before is None else _is_kafka(before, context):
+        yield (
+            f"Id {command.id} belongs to a Kafka broker, and BROKER REGISTER starts no process: partitions that it "
+            "then leads cannot be used. Start that broker instead, which registers by itself."
+        )
+    elif _has_kafka(state, context):
+        yield (
+            "This cluster has Kafka brokers, and BROKER REGISTER starts no process: new partitions are placed on "
+            f"broker {command.id} too, and those that it leads cannot be used. BROKER UNREGISTER {command.id} "
+            "removes it."
+        )
+
+
+def of_heartbeat(row: BrokerRow, command: c.HeartbeatBroker, context: DecisionContext) -> Iterator[str]:
+    """Kafka's own heartbeats have an epoch and an offset, so one that lacks either was sent by somebody else."""
+    if (command.epoch is None or command.at is None) and _is_kafka(row, context):
+        if command.shutdown:
+            cost = "This does not stop the process, and the broker may not lead again until it is restarted."
+        elif command.fence:
+            cost = "Its next one unfences it again."
+        else:
+            cost = "If it is down, this lets it lead partitions that nobody can then use: start the broker instead."
+        yield f"Broker {row.id} is a Kafka process, which sends its own heartbeats. {cost}"
+
+
+def _heartbeat(state: State, command: c.HeartbeatBroker, context: DecisionContext, decision: Decision) -> Iterator[str]:
+    if command.epoch is None and (command.fence or command.shutdown):
+        _warn_of_harm_later(state, context, decision)
+    return of_heartbeat(find_broker(state, command.id), command, context)
+
+
+def _change(state: State, command: c.ChangeBroker, context: DecisionContext, decision: Decision) -> Iterator[str]:
+    if decision.records and _is_kafka(find_broker(state, command.id), context):
+        yield (
+            f"Broker {command.id} is a Kafka process, and its own settings do not change: clients and other brokers "
+            "are told the new values, and fail if it does not listen there. Its next start undoes this; change "
+            "advertised.listeners or broker.rack in its file instead."
+        )
+
+
+def _fence(state: State, _: c.FenceBroker, context: DecisionContext, decision: Decision) -> Iterable[str]:
+    _warn_of_harm_later(state, context, decision)
+    return ()
+
+
+def _unregister(
+    state: State, command: c.UnregisterBroker, context: DecisionContext, decision: Decision
+) -> Iterator[str]:
+    row, slices, pairs = find_broker(state, command.id), decision.slices, decision.pairs
+
+    def count_replicas() -> Slices:
+        keys, replicas, only = list(state.partitions.keys_of(row.id)), 0, 0
+        for start in range(0, len(keys), LOOKUP_MAX):
+            if start:
+                yield []
+            for one in map(state.partitions.get, keys[start : start + LOOKUP_MAX]):
+                if one is not None and row.id in one.replicas:
+                    replicas += 1
+                    only += {*one.isr, *one.elr} == {row.id}
+        add_warning(pairs, _left_behind(row.id, replicas, only))
+        yield from slices
+
+    decision.records = count_replicas()
+    _warn_of_harm_later(state, context, decision)
+    if not row.fenced and _is_kafka(row, context):
+        yield f"Broker {row.id} is a running Kafka process: it stays out of the cluster until it is restarted."
+
+
+def _left_behind(broker_id: int, replicas: int, only: int) -> Iterator[str]:
+    if replicas:
+        yield (
+            f"Broker {broker_id} still has {_many(replicas, 'replica')}, and unregistering moves none. "
+            f"PARTITION LIST broker={broker_id} lists the partitions: move each with PARTITION REASSIGN, or start the "
+            "broker again."
+        )
+    if only:
+        yield f"For {_many(only, 'partition')}, no other replica is known to have all records: keep the broker's disks."
+
+
+# --- topics and partitions --------------------------------------------------------------------------------------------
+
+
+def _create_topic(_state: State, command: c.CreateTopic, _context: DecisionContext, _: Decision) -> Iterator[str]:
+    if command.name in _COMPACTED and dict(command.configs).get("cleanup.policy") != "compact":
+        yield (
+            f"{command.name} is an internal topic, which Kafka's brokers create when they need it. Without "
+            f"cleanup.policy=compact, retention deletes {_COORDINATED[command.name][1]}; and coordinators fail unless "
+            "it has as many partitions as the brokers' files say."
+        )
+
+
+def _delete_topic(
+    _state: State, command: c.DeleteTopic | c.DeleteTopicById, _context: DecisionContext, _: Decision
+) -> Iterator[str]:
+    if command.name in _COORDINATED:
+        owner, stored = _COORDINATED[command.name]
+        yield (
+            f"{command.name} is an internal topic: the {stored} of every {owner} are lost with it, so applications "
+            "may skip records or process them twice."
+        )
+
+
+def _enlarged(state: State, name: str) -> Iterator[str]:
+    if name in _COORDINATED and find_topic(state, name).partitions:
+        owner, stored = _COORDINATED[name]
+        yield (
+            f"{name} is an internal topic, and its number of partitions decides where each {owner} is stored. As "
+            f"brokers restart, they disagree about coordinators, and no longer find the {stored}. Partitions cannot "
+            "be taken away again."
+        )
+
+
+def _add_partitions(state: State, command: c.AddPartitions, _context: DecisionContext, _: Decision) -> Iterator[str]:
+    return _enlarged(state, command.topic)
+
+
+def _create_partition(
+    state: State, command: c.CreatePartition, _context: DecisionContext, _: Decision
+) -> Iterable[str]:
+    is_next = command.partition in (None, find_topic(state, command.topic).partitions)
+    return _enlarged(state, command.topic) if is_next else ()
+
+
+def _delete_partition(
+    _state: State, command: c.DeletePartition, _context: DecisionContext, _: Decision
+) -> Iterator[str]:
+    yield (
+        "Kafka's clients cannot cope with a deleted partition: they still count it, so records that are sent to it "
+        f"time out. Its records are lost; PARTITION CREATE {command.topic} partition={command.partition} brings it "
+        "back empty."
+    )
+    if command.topic in _COORDINATED:
+        owner, stored = _COORDINATED[command.topic]
+        yield f"{command.topic} is an internal topic: each {owner} stored there loses its coordinator and {stored}."
+
+
+def _reassign(
+    state: State, command: c.ReassignPartition, context: DecisionContext, decision: Decision
+) -> Iterator[str]:
+    row, wanted = find_partition(state, command.topic, command.partition), command.replicas
+    # During a reassignment, neither going back to the old number of replicas nor keeping the new one lowers it.
+    factor = len(row.replicas) - max(len(row.adding), len(row.removing))
+    if len(wanted) < factor:
+        yield (
+            f"This lowers the replication factor of {row.name} from {factor} to {len(wanted)}: replicas= is the whole "
+            "new list, and the other brokers delete their copies."
+        )
+        minimums = Minimums(state, context.settings.min_insync_replicas)
+        if len(wanted) < (least := minimums.in_log(row) or minimums.fallback):
+            yield f"Writes with acks=all are then acknowledged with fewer copies than min.insync.replicas={least}."
+    complete = {*row.isr, *row.elr}
+    if row.leader == NO_LEADER and (complete.isdisjoint(wanted) or not set(wanted) <= set(row.replicas)):
+        is_allowed = is_unclean_election_allowed(state, context.settings, row.topic)
+        yield (
+            f"{row.name} is offline, so nothing is copied until a replica with its records leads again. An unclean "
+            f"leader election{', which this topic allows,' if is_allowed else ''} may choose a new, empty replica, "
+            "and then all records are lost."
+        )
+    yield from _harm(state, context, decision)
+
+
+def _harm_only(state: State, _command: object, context: DecisionContext, decision: Decision) -> Iterator[str]:
+    return _harm(state, context, decision)
+
+
+def _alter_isr(state: State, command: c.AlterIsr, context: DecisionContext, decision: Decision) -> Iterator[str]:
+    if not _is_kafka(find_broker(state, command.broker), context):
+        return  # this is how a leader that was registered with BROKER REGISTER reports its ISR
+    row = find_partition(state, command.topic, command.partition)
+    if not set(command.isr) <= set(row.isr):
+        yield (
+            f"Only the leader of {row.name}, a Kafka process, knows which replicas have caught up. If one that this "
+            "adds to the ISR has not, and is elected, acknowledged records are lost."
+        )
+    yield from _harm(state, context, decision)
+
+
+# --- features and security --------------------------------------------------------------------------------------------
+
+
+def _set_features(state: State, _: c.SetFeatures, context: DecisionContext, decision: Decision) -> Iterator[str]:
+    removed = 0
+    for record in _records(decision):
+        match record:
+            case FeatureLevelRecord(name=name, feature_level=0) if name in _CLIENTS_OF_FEATURE:
+                yield f"With {name}=0, {_CLIENTS_OF_FEATURE[name]} stop working."
+            case ConfigRecord(value=None):
+                removed += 1
+            case ConfigRecord(value=value) if _has_kafka(state, context):
+                yield (
+                    f"This also sets {MIN_INSYNC_REPLICAS}={value} for the cluster, which overrides the brokers' "
+                    f"files. If those have another value, set it with CONFIG SET broker/ {MIN_INSYNC_REPLICAS}=N."
+                )
+    if removed:
+        yield f"This also removes the {MIN_INSYNC_REPLICAS} of {_many(removed, 'broker')}: that of the cluster applies."
+
+
+def _is_about_brokers(acl: AccessControlEntryRecord) -> bool:
+    """Whether the ACL allows or denies what brokers need to send heartbeats and to replicate."""
+    return acl.resource_type == acls.CLUSTER_TYPE and acl.operation in (acls.ALL, acls.OPERATIONS["CLUSTER_ACTION"])
+
+
+def _add_acls(_state: State, _command: c.AddAcls, _context: DecisionContext, decision: Decision) -> Iterator[str]:
+    added = (record for record in _records(decision) if isinstance(record, AccessControlEntryRecord))
+    denials = [acl for acl in added if acl.permission_type != acls.ALLOW and acl.principal == acls.EVERYBODY]
+    if any(acl.host == acls.WILDCARD for acl in denials):
+        yield "A DENY for User:* overrides every ALLOW, also those of single users: only super users are exempt."
+    if any(map(_is_about_brokers, denials)):
+        yield "Brokers that are not super users lose CLUSTER_ACTION, and are fenced."
+
+
+def _delete_acls(state: State, _command: c.DeleteAcls, _context: DecisionContext, decision: Decision) -> Iterator[str]:
+    deleted = {record.id for record in _records(decision) if isinstance(record, RemoveAccessControlEntryRecord)}
+    existing = (row.record for row in state.acls.rows())
+    grants = [acl for acl in existing if acl.permission_type == acls.ALLOW and _is_about_brokers(acl)]
+    kept = {acl.principal for acl in grants if acl.id not in deleted}
+    lost = [acl for acl in grants if acl.principal not in kept and acls.EVERYBODY not in kept]
+    # ALL on the cluster is also what administrators have. It is taken for that of brokers only if no other is left.
+    if state.broker_ids() and any(acl.operation != acls.ALL or not kept for acl in lost):
+        yield (
+            "This takes CLUSTER_ACTION on the cluster away from a principal. Brokers that log in as that principal "
+            "are fenced, unless it is a super user."
+        )
+
+
+def _delete_scram(
+    state: State, command: c.DeleteScramCredentials, context: DecisionContext, decision: Decision
+) -> Iterator[str]:
+    is_own = context.origin.principal == f"User:{command.user}"
+    if is_own and len(_records(decision)) == len(scram_credentials(state, command.user)):
+        yield "This deletes your own last password: you cannot log in with one until another administrator sets it."
+
+
+WARN: dict[type, Warn] = {
+    c.RegisterBroker: _register,
+    c.HeartbeatBroker: _heartbeat,
+    c.ChangeBroker: _change,
+    c.FenceBroker: _fence,
+    c.UnregisterBroker: _unregister,
+    c.CreateTopic: _create_topic,
+    c.DeleteTopic: _delete_topic,
+    c.DeleteTopicById: _delete_topic,
+    c.AddPartitions: _add_partitions,
+    c.CreatePartition: _create_partition,
+    c.DeletePartition: _delete_partition,
+    c.ReassignPartition: _reassign,
+    c.CancelReassignment: _harm_only,
+    c.ElectLeader: _harm_only,
+    c.AlterIsr: _alter_isr,
+    c.SetFeatures: _set_features,
+    c.AddAcls: _add_acls,
+    c.DeleteAcls: _delete_acls,
+    c.DeleteScramCredentials: _delete_scram,
+}
+"""By the class of the command. Commands about configs and voters have their warnings where they are decided."""

@@ -1,0 +1,63 @@
+"""How many replicas must be in sync before a leader accepts writes with acks=all, and which partitions have fewer."""
+
+from collections.abc import Collection, Mapping
+from functools import cached_property
+
+from yakt.ids import Uuid
+from yakt.image.effective_configs import MIN_INSYNC_REPLICAS
+from yakt.image.state import State
+from yakt.metadata.config_keys import JAVA_BLANKS, TOPIC_KEYS
+from yakt.metadata.rows import BROKER_CONFIG, TOPIC_CONFIG, PartitionRow
+
+_KEY = TOPIC_KEYS[MIN_INSYNC_REPLICAS]
+
+
+class Minimums:
+    """min.insync.replicas as a leader finds it: the topic's value, else its own, else that of all brokers.
+
+    If the log has none of them, the leader takes the value in its file, for which `fallback` stands.
+    """
+
+    def __init__(self, state: State, fallback: int) -> None:
+        self._state = state
+        self.fallback = fallback
+        self._of_cluster = self._value(BROKER_CONFIG, "")
+        self._of_leader: dict[int, int | None] = {}
+        """The brokers' own values that were looked up. A command about one partition needs only one."""
+
+    @cached_property
+    def _of_broker(self) -> dict[int, int]:
+        own = ((broker_id, self._own_value(broker_id)) for broker_id in self._state.broker_ids())
+        return {broker_id: value for broker_id, value in own if value is not None}
+
+    def _own_value(self, broker_id: int) -> int | None:
+        if broker_id not in self._of_leader:
+            self._of_leader[broker_id] = self._value(BROKER_CONFIG, str(broker_id))
+        return self._of_leader[broker_id]
+
+    def _value(self, resource_type: int, name: str) -> int | None:
+        text = self._state.config(resource_type, name, MIN_INSYNC_REPLICAS)
+        # Kafka's controllers do not check the configs of brokers, which ignore a wrong value.
+        return None if text is None or _KEY.check(text) is not None else int(text.strip(JAVA_BLANKS))
+
+    def in_log(self, row: PartitionRow) -> int | None:
+        """The value that the log has for the leader of this partition, if it has one."""
+        return self._value(TOPIC_CONFIG, row.topic) or self._own_value(row.leader) or self._of_cluster
+
+    def of(self, row: PartitionRow) -> int:
+        """The minimum of a partition. It is never more than the number of its replicas, with those being added."""
+        return min(self.in_log(row) or self.fallback, len(row.replicas))
+
+    def count_below(self, rows: Collection[PartitionRow]) -> int:
+        """How many of these partitions of one topic, which all have replicas out of sync, are below their minimum."""
+        if not rows:
+            return 0
+        own = self._value(TOPIC_CONFIG, next(iter(rows)).topic)
+        least = own or self._of_cluster or self.fallback
+        if own is None and self._of_broker:
+            return sum([len(row.isr) < self._of_broker.get(row.leader, least) for row in rows])
+        return sum([len(row.isr) < least for row in rows])
+
+    def topics_below(self, short: Mapping[Uuid, dict[int, PartitionRow]]) -> dict[Uuid, dict[int, PartitionRow]]:
+        """Of the partitions with replicas out of sync by topic, the topics that have one below its minimum."""
+        return {topic_id: rows for topic_id, rows in short.items() if self.count_below(rows.values())}
