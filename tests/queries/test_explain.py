@@ -3,9 +3,10 @@
 import re
 
 import pytest
+from msgspec.structs import asdict
 
 from tests.controller.cluster import Cluster
-from tests.controller.kafka_commands import FOREVER_MS, A, isr_change, partition, register
+from tests.controller.kafka_commands import FOREVER_MS, A, B, isr_change, partition, register
 from yakt.errors import RefusedError
 from yakt.ids import Instant
 from yakt.line import grammar
@@ -15,7 +16,8 @@ from yakt.metadata.features import ELR_VERSION, METADATA_VERSION
 from yakt.metadata.records import NO_LEADER, FeatureLevelRecord, PartitionChangeRecord
 from yakt.metadata.request import Request
 from yakt.queries import explain
-from yakt.queries.explain import ExplainContext, duration
+from yakt.queries.explain import ExplainContext, OutsideContext, duration
+from yakt.queries.isr_history import IsrHistory
 
 
 def known(cluster: Cluster, *, leads: bool = True) -> ExplainContext:
@@ -25,7 +27,17 @@ def known(cluster: Cluster, *, leads: bool = True) -> ExplainContext:
         now=Instant(cluster.now),
         leader="node 2 (h:7102)",
         describe_offset=lambda offset: "at some offset",
+        isr_history=isr_history(cluster),
     )
+
+
+def isr_history(cluster: Cluster) -> IsrHistory | None:
+    if cluster.image.topics.get("t") is None:
+        return None
+    history = IsrHistory(partition(cluster).key)
+    for change in cluster.told:
+        history.take(change, 0)
+    return history
 
 
 def of_partition(cluster: Cluster, topic: str = "t", number: int = 0) -> list[str]:
@@ -145,7 +157,9 @@ def test_eligible_leader_replicas(cluster: Cluster) -> None:
 
 
 def test_a_partition_without_a_leader_waits_for_the_last_in_sync(cluster: Cluster) -> None:
+    alter(cluster, 1, 3)
     alter(cluster, 1)
+    left_at = partition(cluster).offset
     cluster.do(c.FenceBroker(1))
     assert of_partition(cluster) == [
         "t:0 has no leader: clients can neither write to it nor read from it.",
@@ -158,9 +172,11 @@ def test_a_partition_without_a_leader_waits_for_the_last_in_sync(cluster: Cluste
         "Type: BROKER HEARTBEAT 1",
         "Broker 1 is the only replica in sync. If its machine fails, or loses power, it leads again after the restart, "
         "and records that were not on its disk yet are lost.",
-        "Brokers 2 and 3 are alive, but out of sync. If one of them leads, the records that it has not copied are "
-        "lost. To accept that instead of waiting:",
-        "Type: PARTITION LEADER t:0 to=2 unclean=true",
+        "Brokers 2 and 3 are alive, but out of sync.",
+        f"Of these, broker 3 was in sync most recently: it left the ISR at offset {left_at}, 0.0 s ago.",
+        "If broker 3 leads, all records that were written since it left the ISR can be lost for good, even "
+        "acknowledged ones. To accept that instead of waiting:",
+        "Type: PARTITION LEADER t:0 to=3 unclean=true",
         "It last changed at some offset.",
         "Type: HISTORY t:0 say=true",
     ]
@@ -287,3 +303,64 @@ def test_a_broker_whose_registration_a_restore_has_lost_is_to_be_restarted() -> 
     assert "Restart the broker" in told
     assert "no heartbeat has arrived" not in told
     assert "If that is STALE_BROKER_EPOCH" in " ".join(of_broker(cluster, 11, leads=False))
+
+
+@pytest.mark.parametrize("last", [2, 3])
+def test_kafkas_unclean_election_is_offered_only_if_it_would_choose_the_best_replica(
+    cluster: Cluster, last: int
+) -> None:
+    alter(cluster, 1, last)
+    alter(cluster, 1)
+    cluster.do(c.FenceBroker(1))
+    told = " ".join(explain.partition(cluster.image, OutsideContext(**asdict(known(cluster))), "t", 0))
+    assert ("--election-type unclean" in told) == (last == 2)
+    assert ("To get broker 3, stop broker 2 first" in told) == (last == 3)
+
+
+def test_a_replica_that_is_down_but_has_more_records_is_named(cluster: Cluster) -> None:
+    alter(cluster, 1, 3)
+    for broker_id in (3, 1):
+        cluster.do(c.FenceBroker(broker_id))
+    assert "Broker 3 is not available, but left the ISR later" in " ".join(of_partition(cluster))
+
+
+def test_a_replica_that_was_removed_and_added_again_is_not_taken_for_the_most_recent(cluster: Cluster) -> None:
+    alter(cluster, 1, 3)
+    cluster.do(c.ReassignPartition("t", 0, (1,)))
+    cluster.do(c.ReassignPartition("t", 0, (1, 3)))
+    cluster.do(c.FenceBroker(1))
+    lines = of_partition(cluster)
+    assert "no replica is suggested" in " ".join(lines)
+    assert not [line for line in lines if line.startswith(("Type: PARTITION LEADER", "Type: PARTITION CANCEL"))]
+
+
+def test_the_election_is_still_suggested_after_unclean_elections_were_turned_on(cluster: Cluster) -> None:
+    alter(cluster, 1, 3)
+    alter(cluster, 1)
+    cluster.do(c.FenceBroker(1))
+    cluster.do(c.SetConfigs(Entity("topic", "t"), (("unclean.leader.election.enable", "true"),)))
+    lines = of_partition(cluster)
+    assert "Type: PARTITION LEADER t:0 to=3 unclean=true" in lines
+    assert "only every 5 min. It will then elect broker 2," in " ".join(lines)
+    cluster.wait(301)
+    assert partition(cluster).leader == 2
+
+
+def test_a_broker_that_was_registered_by_hand_in_place_of_a_real_one_gets_no_heartbeat() -> None:
+    cluster = Cluster()
+    for broker_id, directory in ((1, A), (2, B)):
+        register(cluster, broker_id, (directory,))
+    cluster.topic("t", (1, 2))
+    cluster.do(c.UnregisterBroker(2))
+    cluster.broker(2, alive=False)
+    told = " ".join(of_partition(cluster) + of_broker(cluster, 2))
+    assert "shares partitions with real brokers" in told
+    assert "BROKER HEARTBEAT" not in told
+
+
+def test_a_throttle_is_named_only_if_the_replica_is_listed_and_has_a_rate(cluster: Cluster) -> None:
+    alter(cluster, 1, 2)
+    cluster.do(c.SetConfigs(Entity("broker", "3"), (("follower.replication.throttled.rate", "1000"),)))
+    assert "throttled" not in " ".join(of_partition(cluster))
+    cluster.do(c.SetConfigs(Entity("topic", "t"), (("follower.replication.throttled.replicas", "0:3"),)))
+    assert "throttled at broker 3: follower.replication.throttled.rate is 1000" in " ".join(of_partition(cluster))

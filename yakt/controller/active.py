@@ -39,7 +39,7 @@ from yakt.image.listener_names import listener_names
 from yakt.image.tables import Change
 from yakt.metadata import codec
 from yakt.metadata.answers import Answer, Pairs, Result, Row
-from yakt.metadata.commands import AddVoter, Batch, HeartbeatBroker, RemoveVoter
+from yakt.metadata.commands import AddVoter, Batch, HeartbeatBroker, RegisterBroker, RegisterKafkaBroker, RemoveVoter
 from yakt.metadata.features import METADATA_LEVEL, METADATA_VERSION
 from yakt.metadata.records import (
     AbortTransactionRecord,
@@ -98,6 +98,8 @@ class ActiveController:
             (settings.listener_name,) if settings.listener_name else listener_names(image, settings.node_id)
         )
         """The names under which the nodes are written down for brokers; none: as each describes itself."""
+        self.on_refused_broker: Callable[[int, str, RefusedError, int], None] = lambda *_: None
+        """Called with the broker's id and address, the refusal of its registration, and the end of the log."""
         self.on_fault: Callable[[str, Exception], None] = _raise_bug
         """Called when a decision has failed, with a few words on what was decided. If it returns, deciding goes on."""
         self.sessions = BrokerSessions(now)
@@ -179,6 +181,8 @@ class ActiveController:
     def _refuse(self, request: Request, exc: Exception, *, wrote: bool) -> CommandOutcome:
         """The outcome of a command that has raised. What it has replayed and not written is taken back."""
         if isinstance(exc, RefusedError) and exc.code != FAULT and not wrote:
+            if isinstance(request.command, RegisterBroker | RegisterKafkaBroker) and not request.options.check:
+                self.on_refused_broker(request.command.id, request.origin.address, exc, self.end_offset)
             return CommandOutcome(exc.with_traceback(None), self.end_offset, False)
         self._take_back(f"the command {type(request.command).__name__}", exc)
         if isinstance(exc, RefusedError) and not wrote:

@@ -15,6 +15,7 @@ from yakt.image.lookups import find_broker
 from yakt.image.row_records import broker_record
 from yakt.image.state import State
 from yakt.metadata import errors
+from yakt.metadata.by_hand import incarnation_by_hand
 from yakt.metadata.commands import ChangeBroker, RegisterBroker, RegisterKafkaBroker, UnregisterBroker
 from yakt.metadata.directories import directory_of_broker, is_reserved
 from yakt.metadata.features import KRAFT_VERSION, METADATA_VERSION, OFF, SUPPORTED, Levels
@@ -60,7 +61,7 @@ def register(state: State, command: RegisterBroker, context: DecisionContext) ->
     protocol = _protocol(command.protocol)
     record = RegisterBrokerRecord(
         command.id,
-        make_uuid(context.new_uuid) if command.incarnation is None else command.incarnation,
+        command.incarnation or incarnation_by_hand(make_uuid(context.new_uuid)),
         -1,
         (_end_point(host, command.port, protocol),),
         FEATURES,

@@ -22,6 +22,7 @@ from yakt.kafka.plan import Plan, attempt, error_of, error_response
 from yakt.kafka.repeated_fetch import RepeatedFetch
 from yakt.kafka.request_context import Caller, FindAddress, RequestContext
 from yakt.metadata.answers import Result
+from yakt.metadata.errors import inconsistent_cluster_id
 from yakt.node.interface import ControllerService, Observer, SharedResult
 from yakt.raft.messages import Error, FetchRequest, FetchResponse
 
@@ -113,7 +114,17 @@ class Dispatcher:
             if header.api not in _READS_THAT_WAIT or (denied := self._denial(header)) is None:
                 return response
         self._warn("Kafka client refused", api=header.api.name, reason=denied.message)
+        if header.api in (apis.BROKER_REGISTRATION, apis.FETCH):
+            is_fetch = header.api is apis.FETCH
+            self._note_refused(
+                max(body.replica_state.replica_id, body.replica_id) if is_fetch else body.broker_id, denied
+            )
         return self._refuse(header, body, self._caller(header), denied)
+
+    def _note_refused(self, broker_id: int, refusal: RefusedError) -> None:
+        """A broker fetches before it registers, and exits if that is refused. Tools have a negative id."""
+        if broker_id >= 0:
+            self._service.note_refused_broker(broker_id, self._address, refusal)
 
     def _caller(self, header: Header) -> Caller:
         """Who the client is at this moment."""
@@ -279,6 +290,9 @@ class Dispatcher:
                 client_cluster=request.cluster_id,
                 cluster=self._settings.cluster_id,
             )
+            if request.replica is not None:
+                refusal = inconsistent_cluster_id(request.cluster_id or "", self._settings.cluster_id)
+                self._note_refused(request.replica.id, refusal)
         self._last_fetch = (header, request) if observer.is_following else None
         return self._encode_fetch(header, shared)
 

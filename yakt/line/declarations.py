@@ -160,7 +160,11 @@ _NODE = (
         options=(Option(key="at", type=_MOMENT, text="explain the state below this offset, or just before this time"),),
         rows=("text",),
         reply=("offset",),
-        notes=("The answer is from what this node knows. It needs no leader.",),
+        notes=(
+            "It needs no leader. For a broker, it also shows why its last registration was refused.",
+            "For an offline partition, it suggests an unclean election only of the living replica that was in sync "
+            "most recently, and none if the log no longer shows which that is.",
+        ),
         examples=(
             Example(line="EXPLAIN orders:0", text="why it has no leader, and what would give it one"),
             Example(line="EXPLAIN broker/3", text="why it is fenced, and since when"),

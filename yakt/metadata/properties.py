@@ -113,7 +113,7 @@ PROPERTIES: Mapping[type, Properties] = {
         rows=lambda fetch: ROWS_MAX if fetch.since is None else fetch.limit,  # the whole state is not cut into pages
     ),
     q.ShowStatus: _AT_ONCE,
-    q.Explain: _AT_ONCE,
+    q.Explain: msgspec.structs.replace(_AT_ONCE, is_forwarded=True),  # A follower asks the leader about brokers.
     q.ListSnapshots: _AT_ONCE,
     q.ShowHealth: _SLOW,
     q.FindTimes: _SLOW,

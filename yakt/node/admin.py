@@ -12,10 +12,10 @@ from yakt.image.access import Viewer
 from yakt.metadata import errors, queries
 from yakt.metadata.answers import Answer, Pairs, Result, Row
 from yakt.metadata.entities import Entity, TopicPartition
-from yakt.metadata.moments import Moment
 from yakt.metadata.properties import CHANGING
 from yakt.metadata.reasons import Reason, ReasonCode, health_pairs
 from yakt.metadata.request import Options, Request
+from yakt.node import explanations
 from yakt.node.errors import failed_to_answer, read_only
 from yakt.node.log_view import LogView
 from yakt.node.snapshots import find_snapshot, parse_snapshot_id, read_part, snapshot_row, verify_snapshot
@@ -36,7 +36,7 @@ def answer_at_once(view: LogView, request: Request, viewer: Viewer) -> Result | 
             case queries.ShowStatus():
                 return Answer(view.status())
             case queries.Explain(subject=Entity() | TopicPartition() as subject, at=None):
-                return explain(view, subject, viewer)
+                return explanations.at_once(view, subject, viewer)
     except RefusedError as refusal:
         return refusal
     except Exception as exc:
@@ -49,8 +49,10 @@ async def answer(view: LogView, request: Request, viewer: Viewer) -> Result:
     match request.command:
         case queries.ListSnapshots():
             return await list_snapshots(view)
-        case queries.Explain(subject=subject, at=at) if at is not None:
-            return await explain_past(view, subject, at, viewer)
+        case queries.Explain(subject=Entity() | TopicPartition() as subject, at=at):
+            return await explanations.explain(view, subject, at, viewer, request.options.timeout_ms)
+        case queries.Explain(at=at) if at is not None:
+            raise errors.bad_argument("at", "EXPLAIN write is about the present; at= is for a partition or a broker")
         case queries.Explain():
             return explain_write(view)
         case queries.ShowHealth(voter=as_voter):
@@ -130,22 +132,6 @@ def show_figures(view: LogView, history: Sequence[Row]) -> Answer:
         "counts": list(seconds.counts),
     }
     return Answer(pairs, history)
-
-
-def explain(view: LogView, subject: Entity | TopicPartition, viewer: Viewer) -> Answer:
-    """EXPLAIN. Raises RefusedError."""
-    lines = view.explain(subject, viewer)
-    return Answer({"offset": view.present.end_offset}, [Row("text", {"text": line}) for line in lines])
-
-
-async def explain_past(view: LogView, subject: Entity | TopicPartition | None, at: Moment, viewer: Viewer) -> Answer:
-    """EXPLAIN with `at=`. Raises RefusedError."""
-    if subject is None:
-        raise errors.bad_argument("at", "EXPLAIN write is about the present; at= is for a partition or a broker")
-    offset = view.history.offset_of(at, "at")
-    async with view.history.state_at(offset) as image:
-        lines = view.explain(subject, viewer, image)
-    return Answer({"offset": offset}, [Row("text", {"text": line}) for line in lines])
 
 
 async def read_log(view: LogView, start: int, limit: int) -> Answer:

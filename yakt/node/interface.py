@@ -7,6 +7,7 @@ from typing import Generic, Protocol, TypeVar
 import msgspec
 
 from yakt.budget import Backlog
+from yakt.errors import RefusedError
 from yakt.ids import NodeId, Offset
 from yakt.image.image import MetadataImage
 from yakt.metadata.answers import Pairs, Result
@@ -248,6 +249,10 @@ class ControllerService(MetadataService, Protocol):
     @property
     def is_controller(self) -> bool:
         """Whether this node is the active controller."""
+        ...
+
+    def note_refused_broker(self, broker_id: int, address: str, refusal: RefusedError) -> None:
+        """A broker was refused before the controller could see its registration. This logs it, and tells EXPLAIN."""
         ...
 
     def statistics(self) -> Statistics:

@@ -21,6 +21,7 @@ from yakt.node.places import Places
 from yakt.node.quorum.explain import Explainer
 from yakt.node.replica.request_groups import WriteGroup
 from yakt.node.replica_view import ReplicaView
+from yakt.queries.isr_history import IsrHistory
 
 
 @attrs.define(eq=False, kw_only=True)
@@ -73,8 +74,18 @@ class LocalNode(ReplicaView):
             "version": self.version,
         }
 
-    def explain(self, subject: Entity | TopicPartition, viewer: Viewer, past: MetadataImage | None = None) -> list[str]:
-        return self.explainer.explain(subject, viewer, past)
+    def asks_leader_about(self, subject: Entity | TopicPartition) -> bool:
+        """Only the leader knows the sessions of brokers, and which registrations it has refused."""
+        return isinstance(subject, Entity) and self.leader_id not in (None, self.node_id)
+
+    def explain(
+        self,
+        subject: Entity | TopicPartition,
+        viewer: Viewer,
+        past: MetadataImage | None = None,
+        isr_history: IsrHistory | None = None,
+    ) -> list[str]:
+        return self.explainer.explain(subject, viewer, past, isr_history)
 
     @property
     def active(self) -> ActiveController | None:

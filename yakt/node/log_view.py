@@ -37,6 +37,7 @@ from yakt.past.record_times import RecordTimes
 from yakt.past.service_store import ServiceStore
 from yakt.past.timeline import Timeline
 from yakt.queries import explain
+from yakt.queries.isr_history import IsrHistory
 from yakt.queries.quorum_outlook import Reports
 from yakt.raft.statistics import LogProgress
 
@@ -201,8 +202,19 @@ class LogView(ABC):
             }
         )
 
-    def explain(self, subject: Entity | TopicPartition, viewer: Viewer, past: MetadataImage | None = None) -> list[str]:
+    def asks_leader_about(self, subject: Entity | TopicPartition) -> bool:
+        """Whether another node can explain this better than this one."""
+        return False
+
+    def explain(
+        self,
+        subject: Entity | TopicPartition,
+        viewer: Viewer,
+        past: MetadataImage | None = None,
+        isr_history: IsrHistory | None = None,
+    ) -> list[str]:
         """EXPLAIN of a partition or a broker, now or in a past state. Raises RefusedError if there is none."""
+        wall_ms = time.time_ns() // 1_000_000
         image, leader = past or self.present.image, self.leader_id
         context = explain.OutsideContext(
             settings=attrs.evolve(
@@ -211,9 +223,12 @@ class LogView(ABC):
             sessions=None,
             now=self.now(),
             leader="",
-            describe_offset=partial(describe_offset, self.store, image, time.time_ns() // 1_000_000),
+            describe_offset=partial(describe_offset, self.store, image, wall_ms),
             viewer=viewer,
             at=None if past is None else past.end_offset,
+            wall_ms=wall_ms,
+            voters=self.voter_ids() or (),
+            isr_history=isr_history,
         )
         return explain.entity(image, context, subject)
 

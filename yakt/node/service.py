@@ -1,13 +1,16 @@
 """The service of a node of the quorum. To the reads it adds the commands about the quorum, and Kafka's brokers."""
 
 from collections.abc import Sequence
+from contextlib import suppress
 
 import trio
 
+from yakt.errors import RefusedError
 from yakt.image.access import AccessRules, Viewer
 from yakt.metadata import queries
-from yakt.metadata.answers import Result
+from yakt.metadata.answers import Answer, Result
 from yakt.metadata.commands import AddVoter
+from yakt.metadata.entities import Entity
 from yakt.metadata.reasons import Reason, ReasonCode
 from yakt.metadata.records import UserScramCredentialRecord
 from yakt.metadata.request import Request
@@ -52,7 +55,10 @@ class NodeService(ReadService):
     async def _answer_admin(self, request: Request, viewer: Viewer) -> Result:
         node = self.node
         match request.command:
-            case queries.Explain(at=None):
+            case queries.Explain(subject=Entity() as broker, at=None) if node.asks_leader_about(broker):
+                if (explained := await self._ask_leader_to_explain(request, broker)) is not None:
+                    return explained
+            case queries.Explain(subject=None, at=None):
                 return await quorum_commands.explain_write(node)
             case queries.ShowHealth(voter=as_voter):
                 return await quorum_commands.show_health(node, as_voter=as_voter)
@@ -70,6 +76,15 @@ class NodeService(ReadService):
             case queries.EnsureVoter():
                 return await ensure_voter(node, request, request.command)
         return await super()._answer_admin(request, viewer)
+
+    async def _ask_leader_to_explain(self, request: Request, broker: Entity) -> Answer | None:
+        """None if this node must explain the broker itself: EXPLAIN also has to work while the leader does not."""
+        with trio.move_on_after(min(admin.HEALTH_S, request.options.timeout_ms / 2000)), suppress(RefusedError):
+            result = await self.node.leadership.ask(request)
+            # A leader of release 0.3.0 takes every EXPLAIN that is forwarded to it for EXPLAIN write.
+            if isinstance(result, Answer) and str(result.rows[0].pairs["text"]).startswith(f"Broker {broker.name} "):
+                return result
+        return None
 
     # --- for Kafka's brokers -------------------------------------------------------------------------------------
 
@@ -92,6 +107,10 @@ class NodeService(ReadService):
     async def judge_proof(self, credential: UserScramCredentialRecord, address: str, *, is_right: bool) -> None:
         """See `ControllerService.judge_proof`."""
         await self._passwords.judge_proof(credential, address, is_right=is_right)
+
+    def note_refused_broker(self, broker_id: int, address: str, refusal: RefusedError) -> None:
+        """See `ControllerService.note_refused_broker`."""
+        self.driver.refused_brokers.note(broker_id, address, refusal, self.applied_end_offset)
 
     def open_observer(self) -> LogObserver:
         """See `ControllerService.open_observer`."""

@@ -194,6 +194,18 @@ class _Fencing:
         return row
 
 
+def after_loss(
+    state: State, settings: ControllerSettings, row: PartitionRow, broker_id: int, voters: Collection[int]
+) -> tuple[PartitionRow, Effect | None]:
+    """One partition after one broker is fenced, and the harm to it, as WHATIF DOWN has them. For EXPLAIN."""
+    minimums, outages = Minimums(state, settings.min_insync_replicas), [Outage((broker_id,))]
+    outcomes = [
+        _Fencing(state, settings, outages, rule).after(row, (broker_id,)) for rule in completions_of(state, voters)
+    ]
+    judged = [(after, _effect(row, after, minimums.of(after))) for after in outcomes]
+    return min(judged, key=lambda one: _RANKS[one[1]])
+
+
 def completions_of(state: State, voters: Collection[int]) -> tuple[Completion, ...]:
     """The rules that the controller which fences the brokers may have, by what the voters have registered."""
     found: set[Completion] = set()

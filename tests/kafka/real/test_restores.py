@@ -1,15 +1,13 @@
 """All three nodes are lost long after the last backup, and the brokers lose no acknowledged record."""
 
 import shutil
-import time
-from collections import defaultdict
 from collections.abc import Callable, Iterator
 from pathlib import Path
 
-import confluent_kafka
 import pytest
 
-from tests.kafka.lab.cluster import WAIT_S, KafkaCluster, running_cluster
+from tests.kafka.lab.cluster import KafkaCluster, running_cluster
+from tests.kafka.lab.records import Records
 from tests.kafka.lab.releases import BEFORE_RELEASE, OLDEST_AND_NEWEST
 from tests.kafka.lab.tools import Tools
 from yakt import cli
@@ -18,7 +16,6 @@ from yakt.ops.backup.backup_file import read_backup
 
 pytestmark = [pytest.mark.processes, pytest.mark.slow]
 NODES, BROKERS = (1, 2, 3), (11, 12)
-RECORDS = 100
 
 
 @pytest.fixture(scope="module", params=OLDEST_AND_NEWEST)
@@ -28,42 +25,6 @@ def two_brokers(
     """One cluster for all tests of a release, so each but the first restores a cluster that was restored before."""
     with running_cluster([request.param] * 2, tmp_path_factory.mktemp("restores"), kafka_tools) as cluster:
         yield cluster
-
-
-class Records:
-    """Writes to topics of one partition with acks=all, and remembers what was acknowledged."""
-
-    def __init__(self, cluster: KafkaCluster) -> None:
-        self._settings = {"bootstrap.servers": cluster.bootstrap, "log_level": 0}
-        self.acknowledged: dict[str, list[bytes]] = defaultdict(list)
-
-    def produce(self, *topics: str) -> None:
-        producer = confluent_kafka.Producer({**self._settings, "acks": "all", "enable.idempotence": True})
-        refused: list[object] = []
-        for topic in topics:
-            for _ in range(RECORDS):
-                value = f"{topic} {len(self.acknowledged[topic])}".encode()
-                self.acknowledged[topic].append(value)
-                producer.produce(topic, value, on_delivery=lambda error, _: error is None or refused.append(error))
-        assert (producer.flush(WAIT_S), refused) == (0, [])
-
-    def wait_for_leader(self, topic: str, leader: int) -> None:
-        """Until a broker names this leader, which shows that it follows the nodes."""
-        client, deadline = confluent_kafka.Producer(self._settings), time.monotonic() + WAIT_S
-        while client.list_topics(topic, timeout=WAIT_S).topics[topic].partitions[0].leader != leader:
-            assert time.monotonic() < deadline, f"the brokers do not learn that {leader} leads {topic}"
-            client.poll(0.1)
-
-    def read(self, topic: str) -> list[bytes]:
-        consumer = confluent_kafka.Consumer(
-            {**self._settings, "group.id": "unused", "enable.auto.commit": False, "enable.partition.eof": True}
-        )
-        consumer.assign([confluent_kafka.TopicPartition(topic, 0, confluent_kafka.OFFSET_BEGINNING)])
-        values: list[bytes] = []
-        while (message := consumer.poll(WAIT_S)) is not None and message.error() is None:
-            values.append(message.value())
-        consumer.close()
-        return values
 
 
 def save(cluster: KafkaCluster, path: Path) -> Path:

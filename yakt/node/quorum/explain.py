@@ -23,6 +23,7 @@ from yakt.past.log_rows import describe_offset
 from yakt.queries import explain
 from yakt.queries.explain import ExplainContext, duration, type_
 from yakt.queries.in_words import numbers
+from yakt.queries.isr_history import IsrHistory
 from yakt.raft.statistics import ReplicaStatistics, Statistics
 from yakt.raft.trust.rules import SIDELINED, is_repair
 from yakt.storage.room import RESERVE_BYTES
@@ -49,7 +50,11 @@ class Explainer:
     """The path of this node's configuration, if it has one."""
 
     def explain(
-        self, subject: Entity | TopicPartition, viewer: Viewer = UNRESTRICTED, past: MetadataImage | None = None
+        self,
+        subject: Entity | TopicPartition,
+        viewer: Viewer = UNRESTRICTED,
+        past: MetadataImage | None = None,
+        isr_history: IsrHistory | None = None,
     ) -> list[str]:
         """EXPLAIN of a partition or a broker, now or in a past state. Raises RefusedError if there is none."""
         driver, leader = self.driver, self.driver.leader_id
@@ -62,6 +67,10 @@ class Explainer:
             describe_offset=partial(describe_offset, self.store, image, driver.environment.wall_ms()),
             viewer=viewer,
             at=None if past is None else past.end_offset,
+            wall_ms=driver.environment.wall_ms(),
+            voters=driver.core.voter_ids,
+            isr_history=isr_history,
+            refused=driver.refused_brokers.last if past is None else {},
         )
         return explain.entity(image, context, subject)
 

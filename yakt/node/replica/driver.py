@@ -32,6 +32,7 @@ from yakt.node.replica.forwarding import Forwarding
 from yakt.node.replica.loader import Loader
 from yakt.node.replica.pending import PendingGroups
 from yakt.node.replica.proposals import Proposals
+from yakt.node.replica.refused_brokers import RefusedBrokers
 from yakt.node.replica.request_groups import ReadGroup, RequestGroup, RequestGroupState, WriteGroup
 from yakt.node.replica.write_queue import WriteQueue
 from yakt.raft import effects as do
@@ -91,6 +92,7 @@ class Driver:
         self.has_time_for_commands: Callable[[], bool] = lambda: True
         """What does not fit into the time of a turn is left for `on_time`; see `yakt.budget`."""
         self.faults = DecisionFaults(environment.now)
+        self.refused_brokers = RefusedBrokers(environment.now)
         self.elections = 0
         """How many times this node saw a new leader."""
         self.proposals = Proposals(core, disk, self.take, environment.now)
@@ -496,7 +498,7 @@ class Driver:
         if loader.active is None and self.core.can_activate and loader.end_offset == self.core.log_end_offset:
             now_ms = self.environment.wall_ms()
             active = loader.activate(self.core.epoch, self.core.log_end_offset, self.environment.now(), now_ms)
-            active.on_fault = self.faults.note
+            active.on_fault, active.on_refused_broker = self.faults.note, self.refused_brokers.note
             active.register_controllers(self._controllers.values(), self.environment.now(), now_ms)
             self.proposals.append_turn(active, now_ms)
         if loader.epoch != self._applied_epoch:

@@ -1,0 +1,46 @@
+"""Records that are written to real brokers, and read back."""
+
+import time
+from collections import defaultdict
+
+import confluent_kafka
+
+from tests.kafka.lab.cluster import WAIT_S, KafkaCluster
+
+RECORDS = 100
+
+
+class Records:
+    """Writes to topics of one partition with acks=all, and remembers what was acknowledged."""
+
+    def __init__(self, cluster: KafkaCluster) -> None:
+        self._settings = {"bootstrap.servers": cluster.bootstrap, "log_level": 0}
+        self.acknowledged: dict[str, list[bytes]] = defaultdict(list)
+
+    def produce(self, *topics: str) -> None:
+        producer = confluent_kafka.Producer({**self._settings, "acks": "all", "enable.idempotence": True})
+        refused: list[object] = []
+        for topic in topics:
+            for _ in range(RECORDS):
+                value = f"{topic} {len(self.acknowledged[topic])}".encode()
+                self.acknowledged[topic].append(value)
+                producer.produce(topic, value, on_delivery=lambda error, _: error is None or refused.append(error))
+        assert (producer.flush(WAIT_S), refused) == (0, [])
+
+    def wait_for_leader(self, topic: str, leader: int) -> None:
+        """Until a broker names this leader, which shows that it follows the nodes."""
+        client, deadline = confluent_kafka.Producer(self._settings), time.monotonic() + WAIT_S
+        while client.list_topics(topic, timeout=WAIT_S).topics[topic].partitions[0].leader != leader:
+            assert time.monotonic() < deadline, f"the brokers do not learn that {leader} leads {topic}"
+            client.poll(0.1)
+
+    def read(self, topic: str) -> list[bytes]:
+        consumer = confluent_kafka.Consumer(
+            {**self._settings, "group.id": "unused", "enable.auto.commit": False, "enable.partition.eof": True}
+        )
+        consumer.assign([confluent_kafka.TopicPartition(topic, 0, confluent_kafka.OFFSET_BEGINNING)])
+        values: list[bytes] = []
+        while (message := consumer.poll(WAIT_S)) is not None and message.error() is None:
+            values.append(message.value())
+        consumer.close()
+        return values

@@ -1,0 +1,21 @@
+"""Tells brokers that were registered by hand from those that have a process.
+
+A process makes up its own incarnation id when it starts: Kafka's brokers do, and so do simulated ones. Somebody who
+types BROKER REGISTER leaves that to the controller, which then makes an id with a fixed ending. The id stays in the
+registration and in what is remembered of an unregistered broker, so no record needs another field. A broker that was
+registered by hand under release 0.3.0 or earlier counts as a process, for which the advice is the more careful one.
+"""
+
+from yakt.ids import Uuid
+
+_ENDING = b"hand"
+
+
+def incarnation_by_hand(random: Uuid) -> Uuid:
+    """The incarnation id for a registration that names none."""
+    return Uuid(random[: -len(_ENDING)] + _ENDING)
+
+
+def is_by_hand(incarnation: Uuid) -> bool:
+    """Whether this incarnation id was made by `incarnation_by_hand`."""
+    return incarnation.endswith(_ENDING)

@@ -1,0 +1,36 @@
+"""Brokers that were refused when they tried to join. They only log an error code, and exit a minute later."""
+
+from collections.abc import Callable
+
+from yakt.errors import RefusedError
+from yakt.ids import Instant
+from yakt.logger import logger
+from yakt.net.log_limiter import LogLimiter
+from yakt.queries.explain.context import RefusedBroker
+
+BROKERS_MAX = 1000
+"""Whoever reaches the port can name any id, so the refusals of only so many brokers are kept."""
+LOG_KEYS = 64
+"""Brokers share so many entries of the log limiter, so that a client which tries ever new ids cannot fill the log."""
+
+
+class RefusedBrokers:
+    """Logs each refusal at a limited rate, and keeps the last one of each broker for EXPLAIN."""
+
+    def __init__(self, now: Callable[[], Instant]) -> None:
+        self.last: dict[int, RefusedBroker] = {}
+        self._now = now
+        self._log_limiter = LogLimiter()
+
+    def note(self, broker_id: int, address: str, refusal: RefusedError, end_offset: int) -> None:
+        """A broker was refused while the log ended at `end_offset`."""
+        now = self._now()
+        self.last.pop(broker_id, None)
+        self.last[broker_id] = RefusedBroker(refusal.with_traceback(None), address, now, end_offset)
+        if len(self.last) > BROKERS_MAX:
+            del self.last[next(iter(self.last))]
+        suppressed = self._log_limiter.admit(str(broker_id % LOG_KEYS), now, (broker_id, refusal.code))
+        if suppressed is not None:
+            more = {"suppressed": suppressed} if suppressed else {}
+            details = {"broker": broker_id, "address": address, "code": refusal.code, "reason": refusal.message}
+            logger.warning("broker registration refused", **details, **more)

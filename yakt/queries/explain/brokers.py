@@ -1,0 +1,151 @@
+"""EXPLAIN of a broker: whether it is alive, since when and why, why it cannot join, and which partitions need it."""
+
+import heapq
+from collections.abc import Iterator, Sequence
+
+from yakt.image.image import MetadataImage
+from yakt.metadata import errors
+from yakt.metadata.printable import printable
+from yakt.metadata.rows import BrokerRow, PartitionRow
+from yakt.queries.explain.advice import Advice, Finding, Lookup, duration
+from yakt.queries.explain.context import ExplainContext, RefusedBroker
+from yakt.queries.explain.replicas import lost_epoch, may_be_revived_by_hand, registering, unfencing
+
+NAMES_MAX = 5
+"""Partitions that are named; others are only counted."""
+_REMEDIES = {
+    "UNSUPPORTED_VERSION": "Run a release of Kafka on it that supports the cluster's feature levels.",
+    "DUPLICATE_BROKER": "If the broker was restarted after a crash, it registers by itself once the old session has "
+    "ended. Otherwise two processes have the same node.id: give one of them another.",
+    "INCONSISTENT_CLUSTER_ID": "Its directories were formatted for another cluster, or it was given the addresses of "
+    "the wrong controllers. Compare cluster.id in its meta.properties with STATUS.",
+    "INVALID_REGISTRATION": "Check its log.dirs. A directory that was copied from another broker must be emptied and "
+    "formatted again.",
+    "CLUSTER_AUTHORIZATION_FAILED": "Allow its principal CLUSTER_ACTION on the cluster, or make it a super user.",
+}
+"""What to do about a refused registration, by the code of the refusal."""
+
+
+def explain_broker(state: MetadataImage, context: ExplainContext, broker_id: int) -> list[Advice]:
+    """All that there is to say about a broker. Raises RefusedError if it has never registered, or tried to."""
+    row, closed, refused = state.brokers.get(broker_id), state.closed.get(broker_id), context.refused.get(broker_id)
+    if refused is not None and (known := row or closed) is not None:
+        # A registration that has succeeded since makes the refusal irrelevant.
+        refused = None if (known.offset if row is None else row.registered_offset) >= refused.end_offset else refused
+    refusal = [] if refused is None else list(_refusal(context, refused))
+    if row is not None:
+        return list(_registered(state, context, row, refusal))
+    holds_replicas = bool(state.partition_table.count_of(broker_id))
+    if closed is None and not refusal and not holds_replicas:
+        raise errors.unknown_broker(broker_id, state.end_offset, state.broker_ids())
+    when = "" if closed is None else f": it was unregistered {context.describe_offset(closed.offset)}"
+    advice = [Finding(f"Broker {broker_id} is not registered{when}."), *refusal, *_replicas(state, context, broker_id)]
+    if not refusal:
+        advice += registering(state, context, broker_id)
+    if holds_replicas and not may_be_revived_by_hand(state, broker_id):
+        advice += [
+            Finding("If it is gone for good, reassign its replicas. EXPLAIN of each partition has the command."),
+            Lookup(f"PARTITION LIST broker={broker_id}"),
+        ]
+    return advice
+
+
+def _refusal(context: ExplainContext, refused: RefusedBroker) -> Iterator[Advice]:
+    refusal, origin = refused.refusal, f" from {refused.address}" if refused.address else ""
+    yield Finding(
+        f"Its last attempt to join, {duration(context.now - refused.at)} ago{origin}, was refused with {refusal.code}: "
+        f"{printable(refusal.message).removesuffix('.')}."
+    )
+    if refusal.code in _REMEDIES:
+        yield Finding(_REMEDIES[refusal.code])
+    if refusal.code == "UNSUPPORTED_VERSION":
+        yield Lookup("FEATURE LIST")
+
+
+def _registered(
+    state: MetadataImage, context: ExplainContext, row: BrokerRow, refusal: list[Advice]
+) -> Iterator[Advice]:
+    point = row.end_points[0] if row.end_points else None
+    address = f"{point.host}:{point.port}" if point is not None else "no address"
+    name = f"Broker {row.id} ({address}{'' if row.rack is None else f', rack {row.rack}'})"
+    changed = context.describe_offset(row.offset)
+    if row.fenced:
+        yield Finding(f"{name} is fenced: it leads no partition.")
+        if row.offset == row.registered_offset:
+            yield Finding(f"It registered {changed}, and no heartbeat has unfenced it since.")
+        else:
+            yield Finding(f"It was fenced {changed}.")
+    elif row.shutting_down:
+        yield Finding(f"{name} is shutting down: it may stop once it leads no partition.")
+        yield Finding(f"That began {changed}.")
+    else:
+        yield Finding(f"{name} is alive: it can lead partitions and be in sync.")
+        yield Finding(f"It last changed {changed}.")
+    yield from refusal
+    if row.fenced and not refusal:
+        yield from unfencing(state, context, row)
+    if row.is_cordoned:
+        yield Finding("It gets no new replicas: all its log directories are cordoned (cordoned.log.dirs).")
+    if context.takes_writes and context.at is None:  # Sessions are not in the log.
+        yield _session(context, row)
+    yield from _replicas(state, context, row.id)
+    if not row.fenced:
+        yield Lookup(f"PARTITION LIST broker={row.id}")
+    yield Lookup(f"HISTORY broker/{row.id} say=true")
+
+
+def _session(context: ExplainContext, row: BrokerRow) -> Finding:
+    default_ms = context.settings.broker_session_timeout_ms
+    length = duration((default_ms if row.session_ms is None else row.session_ms) / 1000)
+    lasts = f"Its session lasts {length} from each heartbeat"
+    if context.sessions is None:
+        return Finding(f"{lasts}. Only the leader knows when it ends: {context.leader}.")
+    left_s = context.sessions.left_s(row.id, row.epoch, context.now)
+    if left_s > 0:
+        return Finding(f"{lasts}, and ends in {duration(left_s)} if no other arrives.")
+    if lost_epoch(context, row) is not None:
+        return Finding("It has no session: its heartbeats are refused.")
+    return Finding(f"It has no session: no heartbeat has arrived within the last {length}.")
+
+
+def _replicas(state: MetadataImage, context: ExplainContext, broker_id: int) -> Iterator[Advice]:
+    """How many replicas the broker has, and those that have a problem."""
+    counts, held = state.partition_table.counts, state.partition_table.count_of(broker_id)
+    if not held:
+        yield Finding("It holds no replica.")
+        return
+    short = (row for rows in counts.under_replicated.values() for row in rows.values())
+    behind = [row for row in short if broker_id in row.replicas and broker_id not in row.isr]
+    offline = (row for rows in counts.leaderless.values() for row in rows.values())
+    waiting = [row for row in offline if broker_id in (row.isr or row.elr or row.last_known_elr)]
+    leads, in_sync = counts.led[broker_id], held - len(behind)
+    yield Finding(
+        f"It holds {held} replica{'s'[: held != 1]}, of which {leads} lead{'s'[: leads == 1]} and "
+        f"{in_sync} {'is' if in_sync == 1 else 'are'} in sync."
+    )
+    if waiting:
+        yield Finding(f"Without a leader until this broker leads: {_names(context, waiting)}.")
+    if behind:
+        yield Finding(f"Its replicas of these partitions are out of sync: {_names(context, behind)}.")
+    if (broker := state.brokers.get(broker_id)) is not None:
+        affected = {row.key: row for row in (*waiting, *behind) if broker_id in row.replicas}.values()
+        if failed := [row for row in affected if not broker.is_online(row.directory_on(broker_id))]:
+            yield Finding(
+                f"The log directories of these replicas are offline: {_names(context, failed)}. Repair or replace the "
+                "disk, and restart the broker."
+            )
+    if worst := _first_names(context, waiting) or _first_names(context, behind):
+        yield Lookup(f"EXPLAIN {worst[0]}")
+
+
+def _first_names(context: ExplainContext, rows: Sequence[PartitionRow]) -> list[str]:
+    seen = ((row.topic, row.partition) for row in rows if context.viewer.sees_topic(row.topic))
+    return [f"{topic}:{number}" for topic, number in heapq.nsmallest(NAMES_MAX, seen)]
+
+
+def _names(context: ExplainContext, rows: Sequence[PartitionRow]) -> str:
+    names = _first_names(context, rows)
+    left = len(rows) - len(names)
+    if not names:
+        return f"{left} partition{'s'[: left != 1]} of topics that you may not see"
+    return f"{', '.join(names)}{f' and {left} more' if left else ''}"

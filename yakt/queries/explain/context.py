@@ -1,0 +1,98 @@
+"""What explanations are made from besides the image: sessions, refused registrations, and the past of a partition."""
+
+from collections.abc import Callable, Mapping
+from typing import ClassVar, Protocol
+
+import msgspec
+
+from yakt.errors import RefusedError
+from yakt.ids import Instant
+from yakt.image.access import UNRESTRICTED, Viewer
+from yakt.metadata.directories import is_directory_of_broker
+from yakt.metadata.permissions import DESCRIBE_CLUSTER, on_cluster, on_topic
+from yakt.metadata.rows import BrokerRow
+from yakt.metadata.settings import ControllerSettings
+from yakt.queries.isr_history import IsrHistory
+
+
+class KnownSession(Protocol):
+    """What the leader knows of a broker from its heartbeats."""
+
+    @property
+    def applied_offset(self) -> int:
+        """The last offset that the broker has applied; -1 if it has not said so."""
+        ...
+
+
+class Sessions(Protocol):
+    """The sessions of all brokers, which only the leader has."""
+
+    @property
+    def lost_epochs(self) -> Mapping[int, int]:
+        """By broker, the epoch of a heartbeat that was later than its registration."""
+        ...
+
+    def get(self, broker_id: int, epoch: int) -> KnownSession | None: ...
+
+    def left_s(self, broker_id: int, epoch: int, now: Instant) -> float:
+        """Seconds until the broker's session ends; 0 if it has none."""
+        ...
+
+
+class RefusedBroker(msgspec.Struct, frozen=True):
+    """The last time that a broker was refused when it tried to join. `end_offset` is where the log ended then."""
+
+    refusal: RefusedError
+    address: str
+    at: Instant
+    end_offset: int
+
+
+class ExplainContext(msgspec.Struct, frozen=True, kw_only=True):
+    """The context of a node of the quorum."""
+
+    takes_writes: ClassVar[bool] = True
+
+    settings: ControllerSettings
+    sessions: Sessions | None
+    """None at nodes that do not lead."""
+    now: Instant
+    leader: str
+    """The node that leads, `node 2 (10.0.0.2:7102)`, or that none is known."""
+    describe_offset: Callable[[int], str]
+    """When, by whom and why the record at an offset was written."""
+    viewer: Viewer = UNRESTRICTED
+    """Partitions of hidden topics are only counted. No sentence depends on a config that is hidden."""
+    at: int | None = None
+    """The end offset of the state, if it is a past one."""
+    wall_ms: int = 0
+    voters: tuple[int, ...] = ()
+    """The voters of the quorum. The rule for completing a reassignment depends on their releases."""
+    isr_history: IsrHistory | None = None
+    """The past of the partition that is explained; None if it was not read."""
+    refused: Mapping[int, RefusedBroker] = {}
+
+    @property
+    def sees_brokers(self) -> bool:
+        """Without this, the viewer learns of a broker only whether it is available, as Kafka's clients do."""
+        return self.viewer.may(DESCRIBE_CLUSTER)
+
+    @property
+    def sees_broker_configs(self) -> bool:
+        """Whether the viewer may know the configs of brokers."""
+        return self.viewer.may(on_cluster("DESCRIBE_CONFIGS"))
+
+    def sees_configs(self, topic: str) -> bool:
+        """Whether the viewer may know the configs of a topic."""
+        return self.viewer.may(on_topic("DESCRIBE_CONFIGS", topic))
+
+
+class OutsideContext(ExplainContext, frozen=True, kw_only=True):
+    """The context of `yakt open` and `yakt follow`, which know no sessions and take no writes."""
+
+    takes_writes: ClassVar[bool] = False
+
+
+def is_simulated(broker: BrokerRow, settings: ControllerSettings) -> bool:
+    """Whether the broker was registered with BROKER REGISTER, by hand or by a program, and so is no Kafka process."""
+    return is_directory_of_broker(settings.cluster_id, broker.id, broker.directories)

@@ -1,0 +1,268 @@
+"""EXPLAIN of a partition: who leads it, which replicas are out of sync and why, and which writes it accepts."""
+
+from collections.abc import Iterator, Sequence
+
+from msgspec.structs import replace
+
+from yakt.image.effective_configs import MIN_INSYNC_REPLICAS
+from yakt.image.image import MetadataImage
+from yakt.image.lookups import find_partition, find_topic
+from yakt.metadata.config_keys import split_list
+from yakt.metadata.records import NO_LEADER
+from yakt.metadata.rows import BROKER_CONFIG, RECOVERING, TOPIC_CONFIG, PartitionRow
+from yakt.queries import what_if
+from yakt.queries.explain.advice import Advice, Finding, Lookup, Suggestion, duration, id_list
+from yakt.queries.explain.context import ExplainContext
+from yakt.queries.explain.offline import election_tool, explain_offline, unflushed
+from yakt.queries.explain.replicas import (
+    DIRECTORY_OFFLINE,
+    is_available,
+    may_be_revived_by_hand,
+    registering,
+    spare_brokers,
+    troubles,
+    unfencing,
+    was_registered_by_hand,
+)
+from yakt.queries.in_words import brokers
+from yakt.queries.min_isr import Minimums
+
+
+def explain_partition(state: MetadataImage, context: ExplainContext, topic: str, number: int) -> list[Advice]:
+    """All that there is to say about a partition. Raises RefusedError if it has never existed."""
+    row = state.partitions.get((find_topic(state, topic).id, number))
+    if row is not None and row.is_deleted:
+        return list(_deleted(state, context, row))
+    return list(_existing(state, context, find_partition(state, topic, number)))
+
+
+def _deleted(state: MetadataImage, context: ExplainContext, row: PartitionRow) -> Iterator[Advice]:
+    yield Finding(f"{row.name} was deleted {context.describe_offset(row.offset)}.")
+    yield Finding(
+        "Kafka's clients cannot cope with a missing partition: they still count it, so records whose key belongs to it "
+        "time out."
+    )
+    count = find_topic(state, row.topic).replication or context.settings.default_replication
+    if context.sees_brokers and (replicas := spare_brokers(state, (), count)):
+        yield Suggestion(
+            command=f"PARTITION CREATE {row.topic} partition={row.partition} replicas={id_list(replicas)}",
+            purpose="To create it again:",
+            risk="Its earlier records do not come back.",
+        )
+    yield Lookup(f"HISTORY {row.name} say=true")
+
+
+def _existing(state: MetadataImage, context: ExplainContext, row: PartitionRow) -> Iterator[Advice]:
+    out = [member for member in row.replicas if member not in row.isr]
+    count = len(row.replicas)
+    if row.leader == NO_LEADER:
+        yield Finding(f"{row.name} has no leader: clients can neither write to it nor read from it.")
+    elif out:
+        are = f"{len(out)} of its {count} replicas {'is' if len(out) == 1 else 'are'}"
+        yield Finding(f"{row.name} is led by broker {row.leader}, but {are} out of sync.")
+    else:
+        all_ = "its only replica is" if count == 1 else f"all its {count} replicas are"
+        yield Finding(f"{row.name} is led by broker {row.leader}, and {all_} in sync.")
+    for member in row.replicas:
+        yield _replica(state, row, member)
+    if row.leader == NO_LEADER:
+        yield from explain_offline(state, context, row)
+    else:
+        yield from _leadership(state, context, row)
+        yield from _unavailable(state, context, row, out)
+        yield from _catching_up(state, context, row, [one for one in out if is_available(state, row, one)])
+    yield from _reassignment(state, context, row)
+    if least := _unmet_minimum(state, context, row):
+        are = "1 replica is" if len(row.isr) == 1 else f"{len(row.isr)} replicas are"
+        yield Finding(f"Producers with acks=all are refused: {MIN_INSYNC_REPLICAS} is {least}, but only {are} in sync.")
+    if row.recovery == RECOVERING:
+        yield Finding(
+            "Its leader was elected while it was out of sync, and has not finished its recovery: records may be lost."
+        )
+    yield Finding(f"It last changed {context.describe_offset(row.offset)}.")
+    yield Lookup(f"HISTORY {row.name} say=true")
+
+
+def _replica(state: MetadataImage, row: PartitionRow, member: int) -> Finding:
+    roles = [
+        word
+        for word, holds in (
+            ("leader", member == row.leader),
+            ("preferred leader", member == row.replicas[0] and len(row.replicas) > 1),
+            ("being added", member in row.adding),
+            ("being removed", member in row.removing),
+        )
+        if holds
+    ]
+    shown = f" ({', '.join(roles)})" if roles else ""
+    found = troubles(state, row, member)
+    condition = ", and ".join(clause.removeprefix("it is ") for clause in found) or "alive"
+    if found == [DIRECTORY_OFFLINE]:
+        condition = f"alive, but {condition}"
+    sync = "in sync" if member in row.isr else "out of sync"
+    if member in row.elr:
+        sync += ", may lead without loss"
+    return Finding(f"Broker {member}{shown}: {condition}, {sync}.")
+
+
+def _unmet_minimum(state: MetadataImage, context: ExplainContext, row: PartitionRow) -> int | None:
+    """min.insync.replicas, if the ISR is too small for writes with acks=all, and the viewer may know that."""
+    minimums = Minimums(state, context.settings.min_insync_replicas)
+    if context.sees_configs(row.topic) and len(row.isr) < minimums.of(row):
+        return minimums.in_log(row) or minimums.fallback
+    return None
+
+
+def _leadership(state: MetadataImage, context: ExplainContext, row: PartitionRow) -> Iterator[Advice]:
+    if found := troubles(state, row, row.leader):
+        yield Finding(f"Broker {row.leader} leads although {' and '.join(found)}.")
+        yield Lookup(f"EXPLAIN broker/{row.leader}")
+    yield _succession(state, context, row)
+    if row.isr == (row.leader,) and len(row.replicas) > 1 and not row.elr:
+        yield unflushed(row.leader)
+    preferred = row.replicas[0]
+    if preferred == row.leader:
+        return
+    if preferred not in row.isr or preferred in row.removing or not is_available(state, row, preferred):
+        yield Finding(f"Broker {preferred} is the preferred leader. It can lead again once it is alive and in sync.")
+        return
+    interval_s = context.settings.preferred_election_interval_s
+    when = "To let it lead again:"
+    if interval_s < float("inf"):
+        when = f"It leads again within {duration(interval_s)}, or at once:"
+    if not was_registered_by_hand(state, preferred) or may_be_revived_by_hand(state, preferred):
+        yield Suggestion(
+            command=f"PARTITION LEADER {row.name}",
+            purpose=f"Broker {preferred} is the preferred leader. {when}",
+            tool=election_tool(row, "preferred"),
+        )
+
+
+def _succession(state: MetadataImage, context: ExplainContext, row: PartitionRow) -> Finding:
+    """What WHATIF DOWN says of this partition without its leader."""
+    after, effect = what_if.after_loss(state, context.settings, row, row.leader, context.voters)
+    start = f"If broker {row.leader} stops,"
+    if effect in ("offline", "unclean") and not context.sees_configs(row.topic):
+        return Finding(f"{start} no other replica is alive and in sync.")
+    if effect == "offline":
+        return Finding(f"{start} {row.name} has no leader: no other replica is alive and in sync.")
+    if effect == "unclean":
+        return Finding(
+            f"{start} broker {after.leader} becomes the leader in an unclean election, and the records that it has not "
+            "copied are lost."
+        )
+    if after.leader not in row.isr:
+        return Finding(
+            f"{start} broker {after.leader} becomes the leader. It may lead without loss: since it was in sync, "
+            "nothing was acknowledged to producers with acks=all."
+        )
+    is_refusing = effect == "below_min_isr" and context.sees_configs(row.topic)
+    end = ", but has too few replicas in sync for writes with acks=all." if is_refusing else "."
+    return Finding(f"{start} broker {after.leader} becomes the leader{end}")
+
+
+def _unavailable(
+    state: MetadataImage, context: ExplainContext, row: PartitionRow, out: Sequence[int]
+) -> Iterator[Advice]:
+    """The replicas that are out of sync because their brokers or directories are not available."""
+    for member in out:
+        broker, found = state.brokers.get(member), troubles(state, row, member)
+        if broker is not None and found == ["it is fenced"]:
+            yield from unfencing(state, context, broker, "; then it can catch up with the leader")
+        elif found:
+            yield Finding(f"Broker {member} is out of sync because {' and '.join(found)}.")
+            yield from [Lookup(f"EXPLAIN broker/{member}")] if broker else registering(state, context, member)
+    gone = [one for one in out if state.brokers.get(one) is None]
+    if gone and not row.adding and not row.removing and not all(may_be_revived_by_hand(state, one) for one in gone):
+        yield from _replacing(state, context, row, gone)
+
+
+def _replacing(
+    state: MetadataImage, context: ExplainContext, row: PartitionRow, gone: Sequence[int]
+) -> Iterator[Advice]:
+    """Reassign the replicas of unregistered brokers. Kafka accepts no target that still names one of them."""
+    start = f"If {brokers(gone)} {'is' if len(gone) == 1 else 'are'} gone for good,"
+    spare = spare_brokers(state, [one for one in row.replicas if one not in gone], len(gone))
+    if not context.sees_brokers or not context.takes_writes:
+        yield Finding(f"{start} reassign {row.name} to other brokers.")
+    elif len(spare) < len(gone):
+        yield Finding(f"{start} add a broker, and reassign {row.name} to it: no other broker can take a replica.")
+    else:
+        # The new replicas come last, so that the preferred leader is one that has the records already.
+        target = [*(one for one in row.replicas if one not in gone), *spare]
+        yield Suggestion(
+            command=f"PARTITION REASSIGN {row.name} replicas={id_list(target)}",
+            purpose=f"{start} reassign the partition, which copies its records to {brokers(spare)}:",
+        )
+
+
+def _catching_up(
+    state: MetadataImage, context: ExplainContext, row: PartitionRow, ready: Sequence[int]
+) -> Iterator[Advice]:
+    """The replicas that are out of sync although they are available."""
+    leader = state.brokers.get(row.leader)
+    if not ready or leader is None:
+        return
+    is_are, it = ("is", "it") if len(ready) == 1 else ("are", "each of them")
+    waiting = (
+        f"{brokers(ready).capitalize()} {is_are} alive. The leader, broker {row.leader}, adds {it} to the ISR again "
+        "after it has caught up."
+    )
+    yield Finding(waiting)
+    yield from _throttles(state, context, row, ready)
+    # Only the leader knows whether a real replica has caught up. One that is declared in sync too early can be elected.
+    if context.sees_brokers and all(was_registered_by_hand(state, one) for one in row.replicas):
+        isr = [member for member in row.replicas if member in row.isr or member in ready]
+        yield Suggestion(
+            command=f"PARTITION ISR {row.name} broker={row.leader} epoch={leader.epoch} "
+            f"leader-epoch={row.leader_epoch} partition-epoch={row.partition_epoch} isr={id_list(isr)}",
+            purpose="These brokers were registered by hand, so that takes a command too:",
+        )
+    else:
+        yield Finding("If that takes long, the log of that broker, or the log of the leader, says why.")
+        yield Lookup(f"EXPLAIN broker/{ready[0]}")
+
+
+def _throttles(
+    state: MetadataImage, context: ExplainContext, row: PartitionRow, ready: Sequence[int]
+) -> Iterator[Advice]:
+    """A throttle applies if the topic lists the replica and its broker has a rate (KIP-73)."""
+    if not (context.sees_configs(row.topic) and context.sees_broker_configs):
+        return
+    for side, member in (("leader", row.leader), *(("follower", one) for one in ready)):
+        listed = split_list(state.config(TOPIC_CONFIG, row.topic, f"{side}.replication.throttled.replicas") or "")
+        key = f"{side}.replication.throttled.rate"
+        rate = state.config(BROKER_CONFIG, str(member), key) or state.config(BROKER_CONFIG, "", key)
+        if rate is not None and ("*" in listed or f"{row.partition}:{member}" in listed):
+            yield Finding(
+                f"Copying is throttled at broker {member}: {key} is {rate} bytes a second. A replica never catches up "
+                "while producers write faster than that."
+            )
+
+
+def _reassignment(state: MetadataImage, context: ExplainContext, row: PartitionRow) -> Iterator[Advice]:
+    if not row.adding and not row.removing:
+        return
+    staying = [member for member in row.replicas if member not in row.removing]
+    missing = [member for member in row.adding if member not in row.isr]
+    waits = f", and waits for {brokers(missing)}" if missing else ""
+    yield Finding(f"It is being moved to {brokers(staying)}{waits}.")
+    if row.leader == NO_LEADER:
+        return  # A cancellation brings no leader, and deletes replicas that may be needed for one.
+    earlier = tuple(one for one in row.replicas if one not in row.adding)
+    isr = tuple(one for one in row.isr if one in earlier)
+    leader = next((one for one in (row.leader, *earlier) if one in isr and is_available(state, row, one)), None)
+    if leader is None:
+        yield Finding("Do not cancel the move now: none of the earlier replicas is in sync, so records would be lost.")
+        return
+    risk = ""
+    if len(isr) < len(row.isr):
+        risk = f"If the move is cancelled, only {brokers(isr)} {'stays' if len(isr) == 1 else 'stay'} in sync"
+        is_refusing = _unmet_minimum(state, context, replace(row, replicas=earlier, isr=isr, leader=leader))
+        risk += ", which is too few for writes with acks=all." if is_refusing else "."
+    yield Suggestion(
+        command=f"PARTITION CANCEL {row.name}",
+        purpose=f"To stop the move, and keep the partition on {brokers(earlier)}:",
+        risk=risk,
+        tool="kafka-reassign-partitions.sh --bootstrap-server BROKER --cancel --reassignment-json-file FILE",
+    )
