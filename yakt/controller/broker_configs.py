@@ -4,6 +4,7 @@ import difflib
 import json
 import re
 from collections.abc import Iterator, Mapping
+from functools import lru_cache
 from itertools import islice
 
 from yakt.controller import eligible_leaders
@@ -88,10 +89,14 @@ def _warn_of_key(key: str, *, is_for_all: bool, may_spell: bool) -> str | None:
         return f"brokers ignore {key} at run time: set {_DYNAMIC_FORMS[key]} instead"
     if ignored := why_ignored(key, is_for_all=is_for_all):
         return f"brokers ignore {key[:200]}, because {ignored.advice}"
-    if may_spell and len(key) <= 100 and find_key(key)[0] is None:
-        for near in difflib.get_close_matches(key, DYNAMIC_KEYS, 1, 0.9):
-            return f"Kafka has no config {key}, so only a plug-in could use it: did you mean {near}?"
+    if may_spell and len(key) <= 100 and find_key(key)[0] is None and (near := _similar_key(key)):
+        return f"Kafka has no config {key}, so only a plug-in could use it: did you mean {near}?"
     return None
+
+
+@lru_cache(maxsize=256)
+def _similar_key(key: str) -> str | None:
+    return next(iter(difflib.get_close_matches(key, DYNAMIC_KEYS, 1, 0.9)), None)
 
 
 def _check_value(state: State, key: str, value: str) -> Iterator[str]:

@@ -99,9 +99,8 @@ class Conflict(NamedTuple):
 
 
 _LOCAL_RETENTION = [(f"log.local.retention.{unit}", f"log.retention.{unit}") for unit in ("ms", "bytes")]
-_COMPACTION_LAGS = ("log.cleaner.min.compaction.lag.ms", "log.cleaner.max.compaction.lag.ms")
 _CLEANER = ("log.cleaner.threads", "log.cleaner.dedupe.buffer.size")
-RELATED_KEYS = frozenset().union(*_LOCAL_RETENTION, _COMPACTION_LAGS, _CLEANER)
+RELATED_KEYS = frozenset().union(*_LOCAL_RETENTION, _CLEANER)
 """The keys that `conflicts` looks at."""
 
 
@@ -115,7 +114,5 @@ def conflicts(configs: Mapping[str, str]) -> Iterator[Conflict]:
     for keys in _LOCAL_RETENTION:
         if (values := both(keys)) and values[1] >= 0 and (values[0] == -1 or values[0] > values[1]):
             yield Conflict(*keys, "{} must not be unlimited or more than {}".format(*keys))
-    if (values := both(_COMPACTION_LAGS)) and values[0] > values[1]:
-        yield Conflict(*_COMPACTION_LAGS, "{} must not be more than {}".format(*_COMPACTION_LAGS))
     if (values := both(_CLEANER)) and values[1] // values[0] <= 2**20:
         yield Conflict(*_CLEANER, "each of the {} needs more than 1 MiB of {}".format(*_CLEANER))

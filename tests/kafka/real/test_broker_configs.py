@@ -13,7 +13,7 @@ from yakt.controller.broker_configs import check_change
 from yakt.errors import RefusedError
 from yakt.kafka import apis, codec
 from yakt.kafka.messages import configs as wire
-from yakt.metadata.broker_configs import why_ignored, why_unusable
+from yakt.metadata.broker_configs import conflicts, why_ignored, why_unusable
 from yakt.metadata.broker_keys import DYNAMIC_KEYS, HARMLESS_KEYS, NEW_IN_4, REMOVED_IN_4, Scope
 from yakt.metadata.config_keys import CORDONED_LOG_DIRS
 from yakt.metadata.rows import BROKER_CONFIG
@@ -148,6 +148,26 @@ def test_each_value_is_judged_as_the_broker_judges_it(alone):
         elif error and not wrong and not check_change(state, broker, {name: value}, {}, {name: value}):
             differences.append(("laxer", name, value, error[:150]))
     assert not differences, "\n".join(map(str, differences))
+
+
+PAIRS = [
+    *(
+        {f"log.local.retention.{unit}": local, f"log.retention.{unit}": total}
+        for unit in ("ms", "bytes")
+        for local, total in (("5", "5"), ("6", "5"), ("-1", "5"), ("-2", "5"), ("6", "-1"))
+    ),
+    *({"log.cleaner.threads": "2", "log.cleaner.dedupe.buffer.size": str(2**21 + more)} for more in (1, 2)),
+    {"log.cleaner.min.compaction.lag.ms": "6", "log.cleaner.max.compaction.lag.ms": "5"},
+]
+
+
+@pytest.mark.parametrize("configs", PAIRS)
+def test_the_broker_refuses_the_same_pairs_of_values(alone, configs):
+    changes = tuple(wire.IncrementalAlterConfig(key, 0, value) for key, value in configs.items())
+    resource = wire.IncrementalAlterConfigsResource(BROKER_CONFIG, "", changes)
+    request = wire.IncrementalAlterConfigsRequest((resource,), validate_only=True)
+    (response,) = ask_broker(alone, apis.INCREMENTAL_ALTER_CONFIGS, 1, [request])
+    assert bool(response.responses[0].error_code) == any(conflicts(configs)), configs
 
 
 def wait_until(holds):
