@@ -5,9 +5,11 @@ import pytest
 
 from tests.controller.cluster import SETTINGS, Cluster
 from tests.controller.kafka_commands import partition, register
+from tests.lab.swarm.fake import SimulatedSwarm
 from tests.node.cluster import parse
 from yakt.controller import warnings
 from yakt.ids import Instant, Uuid
+from yakt.lab.swarm.machine import Stage
 from yakt.metadata import commands as c
 from yakt.metadata import records as r
 from yakt.metadata.request import Request
@@ -33,6 +35,8 @@ def brokers(kind="kafka"):
     for number in range(11, 16):
         if kind == "kafka":
             register(cluster, number, (Uuid(bytes([number + 100]) * 16),))
+        elif kind == "simulated":
+            cluster.broker(number, incarnation=Uuid(bytes([number]) * 16))
         else:
             cluster.broker(number)
     cluster.topic("t", [11, 12, 13])
@@ -50,18 +54,18 @@ OFFSETS, TRANSACTIONS = (
 GRANT = "ACL ADD cluster/ principal=User:broker operation=CLUSTER_ACTION"
 DANGEROUS = [
     ([], "BROKER UNREGISTER 13", "Broker 13 still has 1 replica, and unregistering moves none"),
-    ([], "BROKER UNREGISTER 15", "running Kafka process"),
+    ([], "BROKER UNREGISTER 15", "running process"),
     (OFFLINE, "BROKER UNREGISTER 11", "For 1 partition, no other replica is known to have all records"),
     (OFFLINE[:2], "BROKER UNREGISTER 11", "takes 1 partition offline"),
     (OFFLINE[:2], "BROKER FENCE 11", "takes 1 partition offline"),
     (OFFLINE[:2], "BROKER HEARTBEAT 11 shutdown=true", "takes 1 partition offline"),
     ([MIN_2, "BROKER FENCE 13"], "BROKER FENCE 12", "1 partition below min.insync.replicas"),
     ([UNCLEAN, "ISR [11]"], "BROKER FENCE 11", "unclean leader election for 1 partition"),
-    (["BROKER FENCE 13"], "BROKER HEARTBEAT 13", "is a Kafka process"),
-    (["BROKER FENCE 13"], "BROKER REGISTER 13 host=h port=1", "belongs to a Kafka broker"),
-    (["BROKER UNREGISTER 13"], "BROKER REGISTER 13 host=h port=1 alive=true", "belongs to a Kafka broker"),
-    ([], "BROKER REGISTER 16 host=h port=1", "starts no process"),
-    ([], "BROKER CHANGE 13 port=1", "is a Kafka process"),
+    (["BROKER FENCE 13"], "BROKER HEARTBEAT 13", "is a process"),
+    (["BROKER FENCE 13"], "BROKER REGISTER 13 host=h port=1", "belongs to a broker process"),
+    (["BROKER UNREGISTER 13"], "BROKER REGISTER 13 host=h port=1 alive=true", "belongs to a broker process"),
+    ([], "BROKER REGISTER 16 host=h port=1", "starts none"),
+    ([], "BROKER CHANGE 13 port=1", "is a process"),
     ([], "PARTITION DELETE t:0", "Kafka's clients cannot cope"),
     (["ISR [11]"], "PARTITION LEADER t:0 to=12 unclean=true", "lost for good"),
     (["ISR [11]", "BROKER FENCE 11"], "PARTITION LEADER t:0 unclean=true", "lost for good"),
@@ -84,9 +88,10 @@ DANGEROUS = [
 ]
 
 
+@pytest.mark.parametrize("kind", ["kafka", "simulated"])
 @pytest.mark.parametrize(("before", "line", "words"), DANGEROUS)
-def test_a_dangerous_command_warns_and_so_does_its_repetition_at_the_next_leader(before, line, words):
-    cluster = brokers()
+def test_a_dangerous_command_warns_and_so_does_its_repetition_at_the_next_leader(before, line, words, kind):
+    cluster = brokers(kind)
     for one in before:
         run(cluster, one)
     command = command_of(cluster, line)
@@ -96,7 +101,7 @@ def test_a_dangerous_command_warns_and_so_does_its_repetition_at_the_next_leader
     assert cluster.do(command, request="once") == first
 
 
-@pytest.mark.parametrize("kind", ["kafka", "by hand"])
+@pytest.mark.parametrize("kind", ["kafka", "simulated", "by hand"])
 def test_ordinary_commands_do_not_warn(kind):
     cluster = brokers(kind)
     lines = [
@@ -117,6 +122,19 @@ def test_ordinary_commands_do_not_warn(kind):
     assert [line for line in (MIN_2, "BROKER FENCE 11", "BROKER FENCE 15") if run(cluster, line)] == []
     assert run(cluster, "BROKER UNREGISTER 15") == ""
     assert run(cluster, f"BROKER HEARTBEAT 12 epoch={cluster.image.brokers.get(12).epoch} at=999") == ""
+
+
+def test_what_simulated_brokers_send_themselves_does_not_warn(monkeypatch):
+    answers, do = [], Cluster.do
+    monkeypatch.setattr(Cluster, "do", lambda *given: answers.append(do(*given)) or answers[-1])
+    swarm = SimulatedSwarm()
+    swarm.until(Stage.READY)
+    for order in ("kill 3", "start 3", "stop 4", "start 4"):
+        swarm.order(order)
+        swarm.run(15)
+    assert swarm.reason("PARTITION ISR")
+    assert answers
+    assert [one for one in answers if "warning" in one] == []
 
 
 def test_the_advice_after_unregistering_removes_the_replicas():

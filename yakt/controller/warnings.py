@@ -20,7 +20,8 @@ from yakt.image.state import State
 from yakt.metadata import acls
 from yakt.metadata import commands as c
 from yakt.metadata.answers import Pairs
-from yakt.metadata.directories import directory_of_broker, is_reserved
+from yakt.metadata.by_hand import is_by_hand
+from yakt.metadata.directories import directory_of_broker
 from yakt.metadata.records import (
     NO_LEADER,
     AccessControlEntryRecord,
@@ -140,41 +141,39 @@ def _has_kafka(state: State, context: DecisionContext) -> bool:
     return any(_is_kafka(row, context) for row in state.brokers.rows())
 
 
-def _was_kafka(state: State, broker_id: int, context: DecisionContext) -> bool:
-    """Whether an unregistered broker has left a replica in the log directory of a Kafka process."""
-    if state.closed.get(broker_id) is None:
-        return False
-    rows = map(state.partitions.get, state.partitions.keys_of(broker_id))
-    held = (row.directory_on(broker_id) for row in rows if row is not None and broker_id in row.replicas)
-    directory = next((one for one in held if not is_reserved(one)), None)
-    return directory not in (None, _directory_by_hand(context.settings.cluster_id, broker_id))
+def _is_process(row: BrokerRow, context: DecisionContext) -> bool:
+    """Whether the broker is a process or a simulated one, and was not registered by hand."""
+    return not is_by_hand(row.incarnation) or _is_kafka(row, context)
 
 
 def _register(state: State, command: c.RegisterBroker, context: DecisionContext, _: Decision) -> Iterator[str]:
-    before = state.brokers.get(command.id)
-    if _was_kafka(state, command.id, context) if before is None else _is_kafka(before, context):
+    # Simulated brokers send this command too, and name their incarnation. They are only out of place among Kafka's.
+    is_harmed = _is_process if command.incarnation is None else _is_kafka
+    before, closed = state.brokers.get(command.id), state.closed.get(command.id)
+    was_process = command.incarnation is None and closed is not None and not is_by_hand(closed.incarnation)
+    if was_process if before is None else is_harmed(before, context):
         yield (
-            f"Id {command.id} belongs to a Kafka broker, and BROKER REGISTER starts no process: partitions that it "
-            "then leads cannot be used. Start that broker instead, which registers by itself."
+            f"Id {command.id} belongs to a broker process, and BROKER REGISTER starts none: partitions that it then "
+            "leads cannot be used. Start that broker instead, which registers by itself."
         )
-    elif _has_kafka(state, context):
+    elif any(is_harmed(row, context) for row in state.brokers.rows()):
         yield (
-            "This cluster has Kafka brokers, and BROKER REGISTER starts no process: new partitions are placed on "
+            "This cluster has broker processes, and BROKER REGISTER starts none: new partitions are placed on "
             f"broker {command.id} too, and those that it leads cannot be used. BROKER UNREGISTER {command.id} "
             "removes it."
         )
 
 
 def of_heartbeat(row: BrokerRow, command: c.HeartbeatBroker, context: DecisionContext) -> Iterator[str]:
-    """Kafka's own heartbeats have an epoch and an offset, so one that lacks either was sent by somebody else."""
-    if (command.epoch is None or command.at is None) and _is_kafka(row, context):
+    """A process names its epoch, and Kafka's also an offset. A heartbeat without them is from somebody else."""
+    if _is_process(row, context) if command.epoch is None else command.at is None and _is_kafka(row, context):
         if command.shutdown:
             cost = "This does not stop the process, and the broker may not lead again until it is restarted."
         elif command.fence:
             cost = "Its next one unfences it again."
         else:
             cost = "If it is down, this lets it lead partitions that nobody can then use: start the broker instead."
-        yield f"Broker {row.id} is a Kafka process, which sends its own heartbeats. {cost}"
+        yield f"Broker {row.id} is a process, which sends its own heartbeats. {cost}"
 
 
 def _heartbeat(state: State, command: c.HeartbeatBroker, context: DecisionContext, decision: Decision) -> Iterator[str]:
@@ -184,9 +183,9 @@ def _heartbeat(state: State, command: c.HeartbeatBroker, context: DecisionContex
 
 
 def _change(state: State, command: c.ChangeBroker, context: DecisionContext, decision: Decision) -> Iterator[str]:
-    if decision.records and _is_kafka(find_broker(state, command.id), context):
+    if decision.records and _is_process(find_broker(state, command.id), context):
         yield (
-            f"Broker {command.id} is a Kafka process, and its own settings do not change: clients and other brokers "
+            f"Broker {command.id} is a process, and its own settings do not change: clients and other brokers "
             "are told the new values, and fail if it does not listen there. Its next start undoes this; change "
             "advertised.listeners or broker.rack in its file instead."
         )
@@ -216,8 +215,8 @@ def _unregister(
 
     decision.records = count_replicas()
     _warn_of_harm_later(state, context, decision)
-    if not row.fenced and _is_kafka(row, context):
-        yield f"Broker {row.id} is a running Kafka process: it stays out of the cluster until it is restarted."
+    if not row.fenced and _is_process(row, context):
+        yield f"Broker {row.id} is a running process: it stays out of the cluster until it is restarted."
 
 
 def _left_behind(broker_id: int, replicas: int, only: int) -> Iterator[str]:
@@ -318,12 +317,14 @@ def _harm_only(state: State, _command: object, context: DecisionContext, decisio
 
 
 def _alter_isr(state: State, command: c.AlterIsr, context: DecisionContext, decision: Decision) -> Iterator[str]:
-    if not _is_kafka(find_broker(state, command.broker), context):
-        return  # this is how a leader that was registered with BROKER REGISTER reports its ISR
+    # This command is how simulated leaders report their ISR, with the partition epoch, and those registered by hand.
+    has_own_reports = _is_process if command.partition_epoch is None else _is_kafka
+    if not has_own_reports(find_broker(state, command.broker), context):
+        return
     row = find_partition(state, command.topic, command.partition)
     if not set(command.isr) <= set(row.isr):
         yield (
-            f"Only the leader of {row.name}, a Kafka process, knows which replicas have caught up. If one that this "
+            f"Only the leader of {row.name}, a process, knows which replicas have caught up. If one that this "
             "adds to the ISR has not, and is elected, acknowledged records are lost."
         )
     yield from _harm(state, context, decision)
