@@ -132,6 +132,8 @@ async def test_a_small_disk_is_not_filled_by_one_segment_and_health_warns_before
         assert sum(path.stat().st_size for path in leader.config.node.data.rglob("*.log")) < 1_500_000
         set_fault(leader, "free", 150_000)
         await health(leader, ready=True, reason="is nearly full")
+        set_fault(leader, "free", 0)  # The real disk has room.
+        await health(leader, ready=True, reasons=[])
 
 
 async def test_a_file_that_is_cut_down_to_one_voter_changes_no_voters(tmp_path):

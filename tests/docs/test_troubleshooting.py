@@ -48,6 +48,7 @@ def test_released_codes_stay():
 
 def test_the_commands_can_be_typed():
     commands = {command.replace("id=N", "id=1") for command in re.findall(r"`yakt ([^`]+)`", PAGE)}
+    commands = {command.replace("password=", "password=typed") for command in commands}  # which `yakt` asks for
     assert len(commands) > 30
     for command in sorted(commands):
         words = command.split()

@@ -1,11 +1,13 @@
 """A voter that sends Kafka's brokers to localhost is named, unless the whole cluster is on one machine."""
 
 import re
+import socket
 
 import pytest
 
 from yakt.batch import Endpoint, KRaftVersion, Voter, Voters
 from yakt.cli import main
+from yakt.config import exposure
 from yakt.ids import ReplicaKey
 from yakt.raft.voters import VoterSet
 from yakt.server.advertised import advertised_troubles
@@ -56,3 +58,11 @@ def test_a_cluster_on_one_machine_may_advertise_localhost(tmp_path, capsys, host
 
 def test_brokers_that_use_the_addresses_of_their_own_files_are_not_concerned():
     assert reasons_of(MACHINES, "localhost", kraft_version=0) == []
+
+
+def test_the_name_and_an_address_of_this_machine_are_one_machine(tmp_path, capsys, monkeypatch):
+    monkeypatch.setattr(socket, "gethostname", lambda: "Here")
+    monkeypatch.setattr(exposure, "find_address_problem", lambda at: None if at.host == "192.0.2.1" else "not here")
+    assert warnings_of(tmp_path, capsys, ("192.0.2.1", "here", "here"), "localhost:9093") == []
+    assert reasons_of(("192.0.2.1", "here", "here"), "localhost") == []
+    assert reasons_of(("192.0.2.3", "here", "here"), "localhost") != []

@@ -11,7 +11,7 @@ groups:
           summary: "{{ $labels.job }}: no node commits writes."
           description: >-
             There is no leader, or too few voters run. `yakt explain write` says what is missing. Start the nodes that are
-            down.
+            down. If it says that a write would commit, Prometheus cannot scrape the nodes: see the error of its targets.
 
       - alert: YaktNoFurtherLoss
         expr: |
@@ -84,7 +84,7 @@ groups:
           summary: "{{ $labels.job }}: node {{ $labels.instance }} does not answer."
           description: >-
             On its machine, `systemctl status yakt` tells whether it runs, and the last line of `journalctl -u yakt -n 50`
-            why it ended. `systemctl start yakt` starts it again.
+            why it ended. `systemctl start yakt` starts it again. If it runs, check the address, TLS and login of this job.
 
       - alert: YaktNodeCutOff
         expr: yakt_ready == 0 and on (job) max by (job) (yakt_ready) == 1
@@ -119,8 +119,8 @@ groups:
         annotations:
           summary: "{{ $labels.job }}: the leader changes again and again."
           description: >-
-            Its machine, disk or network stalls for longer than `fetch_timeout_ms`. `journalctl -u yakt -g leader` shows the
-            leaders. Move the work that disturbs them, or raise `fetch_timeout_ms` and `election_timeout_ms` on all nodes.
+            Its machine, disk or network stalls for longer than `fetch_timeout_ms`. `journalctl -u yakt -g because=` says
+            why. Move the work that disturbs the nodes, or raise `fetch_timeout_ms` and `election_timeout_ms` on all nodes.
 
       - alert: YaktDiskNearlyFull
         expr: yakt_disk_free_bytes / yakt_disk_size_bytes < 0.1
@@ -198,7 +198,8 @@ groups:
           summary: "{{ $labels.job }}: {{ $value }} partitions refuse writes with acks=all."
           description: >-
             They have fewer replicas in sync than min.insync.replicas. `yakt partition list below-min-isr=true` lists them.
-            Stop no broker, and start those that `yakt broker list fenced=true` shows.
+            Stop no broker, and start those that `yakt broker list fenced=true` shows. If there are none,
+            `yakt explain TOPIC:PARTITION` says why a replica is out of sync.
 
       - alert: YaktPartitionsUnderReplicated
         expr: max by (job) (yakt_partitions_under_replicated) > 0
@@ -208,7 +209,8 @@ groups:
           summary: "{{ $labels.job }}: {{ $value }} partitions have replicas that are not in sync."
           description: >-
             `yakt partition list under-replicated=true` lists them. Most often a broker is down or slow:
-            `yakt broker list counts=true` shows the brokers with out_of_sync=.
+            `yakt broker list counts=true` shows the brokers with out_of_sync=. For other causes, such as a broker that
+            was unregistered, `yakt explain TOPIC:PARTITION` says what helps.
 
       - alert: YaktBrokersFenced
         expr: max by (job) (yakt_brokers{state="fenced"}) > 0
@@ -217,6 +219,6 @@ groups:
         annotations:
           summary: "{{ $labels.job }}: {{ $value }} brokers are fenced."
           description: >-
-            They send no heartbeats. `yakt broker list fenced=true` lists them, and `yakt explain broker/ID` says since when.
+            They are down, cut off or still starting. `yakt broker list fenced=true` lists them; see `yakt explain broker/ID`.
             Start them. If one will not come back, reassign its replicas: `yakt partition list broker=ID` lists them, and
             `yakt explain TOPIC:PARTITION` prints the command. Unregister it only when it has no replicas left.

@@ -1,11 +1,12 @@
 """Says if the ports of a node are open to everybody who reaches them, or closed to those whom they are for."""
 
+import socket
 from collections.abc import Iterable, Iterator
 
 from yakt.config.remarks import notation_warnings
 from yakt.config.settings import Config
 from yakt.net.address import Address
-from yakt.net.listening import is_loopback
+from yakt.net.listening import find_address_problem, is_loopback, is_name
 
 
 def port_warnings(config: Config) -> Iterator[str]:
@@ -45,9 +46,17 @@ def _hidden_peer(config: Config) -> str | None:
 def are_several_machines(hosts: Iterable[str]) -> bool:
     """Whether nodes that reach one another at these hosts run on more than one machine, as far as names can tell.
 
-    A node that is reached at a loopback address shares its machine with whoever reaches it, so it adds none.
+    A node that is reached at a loopback address shares its machine with whoever reaches it, so it adds none. The
+    addresses and the host name of this machine count as one. No name is looked up, because that could block a node.
     """
-    return len({host.lower().removesuffix(".") for host in hosts if not is_loopback(host)}) > 1
+    names = {host.lower().removesuffix(".") for host in hosts if not is_loopback(host)}
+    return len({"" if _is_this_machine(name) else name for name in names}) > 1
+
+
+def _is_this_machine(host: str) -> bool:
+    if is_name(host):
+        return host == socket.gethostname().lower()
+    return find_address_problem(Address(host, 0)) is None
 
 
 def loopback_advertised(node_id: int, advertised: Address, peer_host: str) -> str:

@@ -75,7 +75,7 @@ def _of_leaders(node: Statistics) -> Iterator[Reason]:
             f"lacks as the leader of epoch {peer.refusal.epoch}: a disk was rolled back or restored, and this "
             "directory may have the only copy. `yakt log` shows them. To give them up, move the directory away, "
             f"start node {me}, and type QUORUM REPLACE id={me}; to keep them, stop all nodes, and use yakt recover "
-            "on this directory",
+            "on this directory, which gives up what the others have committed since: only one of the two can be kept",
         )
     for other in (peer.key.id for peer in node.verdicts.other_disks if peer.claimed_epoch >= 0):
         yield Reason(
