@@ -150,10 +150,10 @@ async def test_records_that_the_leader_lacks_are_kept_or_given_up(tmp_path, keep
 
 async def test_the_alerts_about_brokers_lead_to_the_broker_and_its_removal_leaves_no_replica_behind(tmp_path):
     async def shown_by(alert):
-        """The rows of all commands in the alert and in its row of the page, as text."""
+        """The rows of all reads in the alert and in its row of the page, as text."""
         texts = (re.search(rf"(?s)alert: {alert}\n(.*?)(- alert|\Z)", ALERTS)[1], re.search(f"`{alert}`.*", PAGE)[0])
         rows = []
-        for command in re.findall("`yakt ([^`]+)`", " ".join(texts)):
+        for command in re.findall("`yakt ((?!partition reassign)[^`]+)`", " ".join(texts)):
             line = re.sub("TOPIC:PARTITION|orders:0", partition, command).replace("ID", "13")
             found, end = await ask(node, line)
             assert (end.kind, bool(found)) == ("ok", True), line
@@ -162,7 +162,7 @@ async def test_the_alerts_about_brokers_lead_to_the_broker_and_its_removal_leave
 
     async with real_cluster(tmp_path, 1) as cluster:
         node = cluster.node(1)
-        for broker in (11, 12, 13):
+        for broker in (11, 12, 13, 14):
             await ok(node, f"BROKER REGISTER {broker} host=h port=9092 session=3600000 alive=true timeout=60000")
         await ok(node, "TOPIC CREATE orders assignment=[[13,11,12]] config.min.insync.replicas=3")
         await ok(node, "TOPIC CREATE alone assignment=[[13]]")
@@ -177,7 +177,10 @@ async def test_the_alerts_about_brokers_lead_to_the_broker_and_its_removal_leave
         assert (await ask(node, "BROKER SHOW 13 counts=true"))[0][0].pairs["replicas"] == 2
 
         await ok(node, "TOPIC DELETE alone")
-        await ok(node, "PARTITION REASSIGN orders:0 replicas=[11,12]")
+        await ok(node, "PARTITION REASSIGN orders:0 replicas=[11,12,14]")
+        [row], [leader] = (await ask(node, "PARTITION LIST topic=orders"))[0], (await ask(node, "BROKER SHOW 11"))[0]
+        epochs = f"epoch={leader.pairs['epoch']} leader-epoch={row.pairs['leader_epoch']}"
+        await ok(node, f"PARTITION ISR orders:0 broker=11 {epochs} isr=[11,12,14]")  # Broker 14 has caught up.
         assert (await ask(node, "BROKER SHOW 13 counts=true"))[0][0].pairs["replicas"] == 0
         assert "warning" not in (await ok(node, "BROKER UNREGISTER 13")).pairs
         summary = (await ok(node, "SUMMARY")).pairs

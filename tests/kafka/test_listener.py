@@ -307,6 +307,14 @@ async def test_a_fault_in_answering_one_client_ended_the_node(
     assert (await client.ask(apis.API_VERSIONS, 4, VERSIONS)).error_code == 0
 
 
+async def test_tls_at_a_plain_kafka_port_is_logged_as_such(server: KafkaServer) -> None:
+    client = await server.connect()
+    with capture_logs() as logs:
+        await client.stream.send_all(b"\x16\x03\x01\x02\x00\x01")
+        assert await is_closed(client)
+    assert [log["reason"].partition(",")[0] for log in logs] == ["the client begins TLS"]
+
+
 @pytest.mark.parametrize("said", [b"HELLO 1\n", b"GET / HTTP/1.1\r\n\r\n"])
 async def test_text_at_the_kafka_port_is_logged_as_such(server: KafkaServer, said: bytes) -> None:
     """It was logged as "a frame of 1212501068 bytes announced"."""

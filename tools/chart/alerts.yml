@@ -221,4 +221,5 @@ groups:
           description: >-
             They are down, cut off or still starting. `yakt broker list fenced=true` lists them; see `yakt explain broker/ID`.
             Start them. If one will not come back, reassign its replicas: `yakt partition list broker=ID` lists them, and
-            `yakt explain TOPIC:PARTITION` prints the command. Unregister it only when it has no replicas left.
+            `yakt partition reassign TOPIC:PARTITION replicas=[12,13,14]` names other brokers for one. Unregister the broker
+            only when it has no replicas left.

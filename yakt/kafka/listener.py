@@ -393,6 +393,9 @@ class _Connection:
             if data.isascii() and min(data[:4]) >= ord(" "):
                 why = "the client sends text; commands are accepted at the address in [line], HTTP at that in [http]"
                 raise RemoteProtocolError(why) from None
+            if data.startswith(b"\x16\x03"):  # the header of a TLS handshake record
+                why = "the client begins TLS, which this listener lacks; make its protocol agree with that in [kafka]"
+                raise RemoteProtocolError(why) from None
             self._connections.limits_reached["kafka_request_bytes"] += 1
             raise
 
