@@ -96,3 +96,19 @@ def test_refusals(replication: int, fenced: bool, hint: str) -> None:
     with pytest.raises(RefusedError) as refused:
         place(Racks(brokers), 1, replication, random.Random(1).random)
     assert (refused.value.code, refused.value.hint) == ("INVALID_REPLICATION_FACTOR", hint)
+
+
+def test_topics_are_created_and_enlarged_during_a_rolling_restart() -> None:
+    cluster = Cluster()
+    for broker_id, rack in ((1, "a"), (2, "b"), (3, "c"), (4, "a")):
+        cluster.broker(broker_id, rack=rack)
+    cluster.topic("led", (3, 1))
+    assert not cluster.do(c.HeartbeatBroker(3, shutdown=True))["fenced"]
+    with pytest.raises(RefusedError, match="needs 4 brokers"):
+        cluster.do(c.CreateTopic("while-it-stops", 1, 4))
+    assert cluster.do(c.HeartbeatBroker(3, shutdown=True))["fenced"]
+    cluster.do(c.CreateTopic("t", 6, 3))
+    cluster.do(c.AddPartitions("t", 12))
+    for row in cluster.image.partitions_of(cluster.image.topics.get("t")):
+        assert {2, 3} < set(row.replicas), "each rack has one replica"
+        assert set(row.isr) == set(row.replicas) - {3}

@@ -38,15 +38,19 @@ class Racks:
 
 
 class UsableBrokers:
-    """The brokers that new replicas may be placed on: fenced ones too, but none that is shutting down, or whose log
-    directories are all cordoned. `registered` are all brokers, in the order of their ids."""
+    """The brokers that new replicas may be placed on. `registered` are all brokers, in the order of their ids.
+
+    Fenced brokers count, so that topics can be created during a rolling restart. A broker in controlled shutdown is
+    left out only until it is fenced, as in Kafka's BrokerHeartbeatManager. Its registration says that it is shutting
+    down for longer, until it registers again. A broker whose log directories are all cordoned is always left out.
+    """
 
     def __init__(self, registered: Iterable[BrokerRow] = ()) -> None:
         self.registered = list(registered)
         self.active = {row.id for row in self.registered if row.active}
         self.directories = {row.id: default_directory(row) for row in self.registered}
         """For each broker, the directory of a new replica."""
-        running = [row for row in self.registered if not row.shutting_down]
+        running = [row for row in self.registered if row.fenced or not row.shutting_down]
         self.racks = Racks([row for row in running if not row.is_cordoned])
         self._cordoned = [row.id for row in running if row.is_cordoned]
 
