@@ -74,6 +74,13 @@ def test_an_ordinary_change_gets_none(cluster, lines):
     assert warning_of(cluster, lines) is None
 
 
+def test_the_warning_is_shown_before_anything_is_written(cluster):
+    end = cluster.image.end_offset
+    for line in ("CONFIG SET topic/t retention.ms=1000", "CONFIG SET broker/ log.retention.hours=1"):
+        assert "retention" in cluster.do(parse(line).command, check=True)["warning"]
+    assert cluster.image.end_offset == end
+
+
 def test_an_unusable_stored_value_counts_as_absent(cluster):
     cluster.write(ConfigRecord(BROKER_CONFIG, "", "log.retention.ms", "60d"))
     assert "from 7 days" in warning_of(cluster, "SET topic/t retention.ms=1000")

@@ -90,12 +90,14 @@ DANGEROUS = [
 
 @pytest.mark.parametrize("kind", ["kafka", "simulated"])
 @pytest.mark.parametrize(("before", "line", "words"), DANGEROUS)
-def test_a_dangerous_command_warns_and_so_does_its_repetition_at_the_next_leader(before, line, words, kind):
+def test_a_dangerous_command_warns_also_when_it_is_checked_or_repeated(before, line, words, kind):
     cluster = brokers(kind)
     for one in before:
         run(cluster, one)
     command = command_of(cluster, line)
+    checked = cluster.do(command, check=True)
     first = cluster.do(command, request="once")
+    assert checked["warning"] == first["warning"]
     assert words in first["warning"]
     cluster.lead()
     assert cluster.do(command, request="once") == first

@@ -25,6 +25,7 @@ def follower(nodes):
 
 
 def test_routes_keep_their_fields_and_add_the_warning(follower):
+    assert WORDS in follower.ask("DELETE", "/v1/topics/warned/partitions/1?check=true").body["warning"]
     deleted = follower.ask("DELETE", "/v1/topics/warned/partitions/1")
     assert (deleted.status, list(deleted.body)) == (200, ["topicUUID", "partitionId", "offset", "warning"])
     assert WORDS in deleted.body["warning"]

@@ -75,6 +75,7 @@ UNDECLARED = (
     c.UpsertScramCredential("u", 1, 4096, b"", b""),
     c.RegisterKafkaBroker(1, "c", ZERO_UUID, (), (), None, ()),
     c.RegisterController(1, ZERO_UUID),
+    c.UnregisterController(1),
     c.Batch(()),
     c.DeleteTopicById("x", ZERO_UUID),
     q.FindUuids(),

@@ -8,7 +8,7 @@ from tests.node.cluster import Cluster, parse
 from yakt.image.access import AccessRules
 from yakt.metadata.request import Origin
 
-AT = ["TOPIC SHOW {} at={}", "PARTITION LIST topic={} at={}", "CONFIG GET topic/{} at={}"]
+AT = ["TOPIC SHOW {} at={}", "PARTITION LIST topic={} at={}", "CONFIG GET topic/{} at={}", "EXPLAIN {}:0 at={}"]
 HISTORIES = ["HISTORY topic/{}", "HISTORY topic/{} newest=true", "HISTORY {}:1", "BLAME topic/{}", "BLAME {}:0"]
 
 

@@ -267,6 +267,8 @@ class ActiveController:
         pairs: Pairs = {"check": True, "records": len(records)}
         if decision.quorum is not None:
             pairs |= decision.pairs
+        elif "warning" in decision.pairs:
+            pairs["warning"] = decision.pairs["warning"]
         return CommandOutcome(Answer(pairs, rows), self.end_offset, False)
 
     # --- large commands -----------------------------------------------------------------------------------------------

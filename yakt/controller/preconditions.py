@@ -77,7 +77,7 @@ def _last_change(state: State, quorum: QuorumView | None, command: c.Command) ->
             | c.HeartbeatBroker(id=broker_id)
         ):
             return f"broker/{broker_id}", state.brokers.changed_offset(broker_id)
-        case c.RegisterController(id=controller_id):
+        case c.RegisterController(id=controller_id) | c.UnregisterController(id=controller_id):
             return f"controller {controller_id}", state.controllers.changed_offset(controller_id)
         case c.SetFeatures(changes=changes):
             offsets = (state.features.changed_offset(change.name) for change in changes)

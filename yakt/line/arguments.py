@@ -402,7 +402,7 @@ class AclHost(_WrittenPlainly, frozen=True):
     def read(self, value: Value) -> str:
         """See `ArgumentType.read`."""
         text = Text(1024, low=1).read(value)
-        return acls.host_of(text) if text.count(":") > 1 else text
+        return acls.host_of(text) if text.count(":") > 1 and "/" not in text else text
 
 
 class HistorySubject(msgspec.Struct, frozen=True):

@@ -274,6 +274,7 @@ _CHANGES = (
             "offset",
             "time",
             "below_min_isr",
+            "deleted_partitions",
         ),
         notes=("time= is when the newest record was written, in ms; null if there is none.",),
         examples=(Example(line="SUMMARY read=local", text="at once, from what this node has applied"),),

@@ -10,9 +10,11 @@ from yakt.image.image import MetadataImage
 from yakt.metadata.answers import Answer, Row
 from yakt.metadata.entities import Entity, TopicPartition
 from yakt.metadata.moments import Moment
+from yakt.metadata.queries import Explain
 from yakt.metadata.rows import PartitionRow
 from yakt.node.log_view import LogView
 from yakt.past.isr_history import read_isr_history
+from yakt.past.topic_ids import by_name
 from yakt.queries.explain.offline import unclean_candidates
 from yakt.queries.isr_history import IsrHistory
 
@@ -35,6 +37,7 @@ async def explain(view: LogView, subject: Subject, at: Moment | None, viewer: Vi
         isr_history = await _isr_history_of_present(view, subject, deadline)
         return _answer(view.explain(subject, viewer, None, isr_history), view.present.end_offset)
     offset, isr_history = view.history.offset_of(at, "at"), None
+    subject = (await by_name(view.history, Explain(subject), viewer, offset))[0].subject or subject
     async with view.history.state_at(offset) as image:
         found = _offline_row(image, subject)
         if found is None:
