@@ -34,7 +34,7 @@ class LocalNode(ReplicaView):
     differences: dict[NodeId, tuple[Reason, ...]] = attrs.field(factory=dict)
     """By node id, for HEALTH: how that node differs from this one where it should not, and whether it runs twice."""
     certificate_troubles: Callable[[], list[Reason]] = list
-    """Returns what is wrong with the certificate of this node, for HEALTH."""
+    """Returns, for HEALTH, why others cannot connect: certificates and advertised addresses."""
     expect_peer: Callable[[NodeId, str], None] = lambda _node, _address: None
     """Lets in the node with this id for a while, if its certificate is for the host of this address."""
     places: Places = attrs.Factory(Places)

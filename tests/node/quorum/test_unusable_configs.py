@@ -1,6 +1,6 @@
 """HEALTH reports a stored broker config that brokers cannot use."""
 
-from tests.node.quorum.test_voter_commands import ok, refused, three_voters
+from tests.node.quorum.three_voters import ok, refused, three_voters
 from yakt.controller import broker_configs
 
 
