@@ -158,7 +158,7 @@ def test_a_directory_of_another_broker_is_refused(cluster: Cluster) -> None:
 
 
 def test_a_feature_level_that_it_does_not_support_is_refused(cluster: Cluster) -> None:
-    cluster.active.delta.replay(cluster.active.end_offset, [r.FeatureLevelRecord("share.version", 2)])
+    cluster.active.delta.replay(cluster.active.end_offset, [r.FeatureLevelRecord("share.version", 3)])
     decided = cluster.submit(c.RegisterBroker(1, "h", 1))
     assert code_of(decided) == "UNSUPPORTED_VERSION"
 

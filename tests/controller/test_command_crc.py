@@ -38,6 +38,7 @@ CRCS = [
         ),
         0x44920055,
     ),
+    (c.UnregisterController(3000), 0x1106A0AB),
     (c.UnregisterBroker(1), 0x15854066),
     (c.FenceBroker(1), 0x87F99115),
     (c.CreateTopic("t"), 0xAD69C5ED),

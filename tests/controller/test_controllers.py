@@ -53,3 +53,21 @@ def test_a_level_that_it_cannot_read_is_out_of_reach() -> None:
     cluster.do(registration(most=20))
     with pytest.raises(RefusedError, match="Controller 3000 only supports versions 7-20"):
         cluster.do(c.SetFeatures((c.FeatureChange(METADATA_VERSION, 21),)))
+
+
+def test_a_controller_that_is_gone_is_unregistered_from_level_33_on() -> None:
+    def refusal_of(controller_id: int) -> int | None:
+        with pytest.raises(RefusedError) as caught:
+            cluster.do(c.UnregisterController(controller_id))
+        return caught.value.kafka
+
+    cluster = Cluster()
+    cluster.do(registration(most=33))
+    cluster.write(
+        r.FeatureLevelRecord(METADATA_VERSION, 32), r.RegisterControllerRecord(92, Uuid(bytes(16)), False, (), ())
+    )
+    assert refusal_of(3000) == 35
+    cluster.write(r.FeatureLevelRecord(METADATA_VERSION, 33))
+    assert [refusal_of(one) for one in (cluster.settings.node_id, 92, 3001)] == [42, 42, 136]
+    cluster.do(c.UnregisterController(3000))
+    assert [list(image.controllers.all_keys()) for image in (cluster.image, cluster.reload())] == [[92], [92]]

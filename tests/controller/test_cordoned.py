@@ -103,3 +103,25 @@ def test_the_config_needs_level_30() -> None:
     for value in ("/d1", None):
         with pytest.raises(RefusedError, match=r"requires metadata\.version >= 4\.3-IV0"):
             cluster.do(set_config(value, is_forwarded=True))
+
+
+ASSIGNMENTS = [
+    c.ReassignPartition("t", 0, (12, 11)),
+    c.CreateTopic("new", assignment=((11, 12),)),
+    c.AddPartitions("t", 2, assignment=((11, 12),)),
+    c.CreatePartition("t", replicas=(11, 12)),
+]
+
+
+@pytest.mark.parametrize("command", ASSIGNMENTS, ids=lambda command: type(command).__name__)
+def test_an_assignment_to_a_cordoned_broker_warns_at_level_30_and_is_refused_from_31_on(cluster, command) -> None:
+    cluster.topic("t", (11, 12))
+    cluster.do(c.HeartbeatBroker(11, cordoned=(D1,)))
+    assert "warning" not in cluster.do(command, check=True)
+    cluster.do(c.HeartbeatBroker(11, cordoned=(D1, D2)))
+    assert "All log directories of broker 11 are cordoned" in cluster.do(command, check=True)["warning"]
+    cluster.write(r.FeatureLevelRecord(METADATA_VERSION, 31))
+    with pytest.raises(RefusedError, match="broker 11, but all its log directories are cordoned") as refused:
+        cluster.do(command)
+    assert refused.value.kafka == 39
+    cluster.do(c.ReassignPartition("t", 0, (12,)))  # Draining the broker still works.

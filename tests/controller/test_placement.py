@@ -7,9 +7,11 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
+from tests.controller.cluster import Cluster
 from tests.controller.placement import Broker
 from yakt.controller.placement import Racks, place
 from yakt.errors import RefusedError
+from yakt.metadata import commands as c
 
 BROKERS = (
     st.lists(

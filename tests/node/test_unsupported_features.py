@@ -12,9 +12,9 @@ from yakt.storage.store import open_store
 from yakt.wire.batch import seal
 from yakt.wire.snapshot import SnapshotEncoder
 
-LEVEL_33 = FeatureLevelRecord("metadata.version", 33)
-LEVEL_31 = FeatureLevelRecord("metadata.version", 31)
-AT_LEVEL_33 = "metadata.version is at level 33, but this release of YAKt supports only levels up to"
+LEVEL_35 = FeatureLevelRecord("metadata.version", 35)
+LEVEL_34 = FeatureLevelRecord("metadata.version", 34)
+AT_LEVEL_35 = "metadata.version is at level 35, but this release of YAKt supports only levels up to"
 
 
 def append(node: Node, *records: Record) -> None:
@@ -35,8 +35,8 @@ def append(node: Node, *records: Record) -> None:
     [
         (
             "metadata.version",
-            33,
-            f"{AT_LEVEL_33} .*, or use a release of YAKt that supports Kafka 4.4 \\(metadata.version 33\\)",
+            35,
+            f"{AT_LEVEL_35} .*, or use a release of YAKt that supports Kafka after 4.4 \\(metadata.version 35\\)",
         ),
         (
             "new.version",
@@ -64,19 +64,19 @@ def test_all_unknown_levels_are_named_with_the_way_out() -> None:
     cluster = Cluster(size=1)
     [node] = cluster.up()
     cluster.kill(node)
-    append(node, LEVEL_31, FeatureLevelRecord("share.version", 2))
+    append(node, LEVEL_34, FeatureLevelRecord("share.version", 3))
     with pytest.raises(StorageError) as refused:
         node.boot()
     first, second = str(refused.value).splitlines()
-    assert "(kafka-features.sh downgrade --feature metadata.version=30)" in first
-    assert "(kafka-features.sh downgrade --feature share.version=1)" in second
+    assert "(kafka-features.sh downgrade --feature metadata.version=33)" in first
+    assert "(kafka-features.sh downgrade --feature share.version=2)" in second
 
 
 def test_a_log_was_refused_although_the_unknown_level_had_been_lowered() -> None:
     cluster = Cluster(size=1)
     [node] = cluster.up()
     cluster.kill(node)
-    append(node, FeatureLevelRecord("share.version", 2), LEVEL_31)
+    append(node, FeatureLevelRecord("share.version", 3), LEVEL_34)
     append(node, FeatureLevelRecord("share.version", 0), FeatureLevelRecord("metadata.version", 21))
     node.boot()
     cluster.run(2)
@@ -92,12 +92,12 @@ def test_a_snapshot_at_an_unknown_level_is_refused_at_the_start() -> None:
     writer = store.begin_snapshot(snapshot_id)
     encoder = SnapshotEncoder(snapshot_id.epoch, 1_700_000_000_000)
     writer.write(encoder.header())
-    writer.write(encoder.data([encode(LEVEL_33)]))
+    writer.write(encoder.data([encode(LEVEL_35)]))
     writer.write(encoder.footer())
     writer.sync()
     writer.finish()
     store.close()
-    with pytest.raises(StorageError, match=AT_LEVEL_33):
+    with pytest.raises(StorageError, match=AT_LEVEL_35):
         node.boot()
 
 
@@ -106,6 +106,6 @@ def test_a_follower_stops_when_its_leader_raises_a_level_that_it_does_not_know()
     [node] = cluster.up()
     loader = node.driver.loader
     loader.deactivate()
-    crc, body = seal([encode(LEVEL_33)], 1_700_000_000_000)
-    with pytest.raises(StorageError, match=AT_LEVEL_33):
+    crc, body = seal([encode(LEVEL_35)], 1_700_000_000_000)
+    with pytest.raises(StorageError, match=AT_LEVEL_35):
         loader._replay(RecordBatch(loader.end_offset, Epoch(2), 1, crc, body))

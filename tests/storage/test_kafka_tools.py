@@ -6,6 +6,7 @@ from pathlib import Path
 
 import pytest
 
+from tests.kafka.lab.releases import EACH_RELEASE
 from tests.kafka.lab.tools import Tools
 from tests.storage.directories import NOW_MS
 from yakt.batch import RecordBatch, SnapshotFooter, SnapshotHeader
@@ -17,7 +18,7 @@ from yakt.wire import batch as wire
 DIRECTORY_ID = Uuid(bytes(range(1, 17)))
 
 
-@pytest.fixture(scope="module", params=["3.9.1", "4.1.1", "4.3.1"])
+@pytest.fixture(scope="module", params=EACH_RELEASE)
 def tools(request: pytest.FixtureRequest, kafka_tools: Callable[[str], Tools]) -> Tools:
     """The tools of one release of Kafka."""
     return kafka_tools(request.param)

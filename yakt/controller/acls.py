@@ -4,7 +4,7 @@ from yakt.controller.decision import Decision, DecisionContext, make_uuid
 from yakt.image import describe
 from yakt.image.state import State
 from yakt.metadata import errors
-from yakt.metadata.acls import Acl, check_acl
+from yakt.metadata.acls import Acl, check_acl, check_new_host
 from yakt.metadata.answers import Row
 from yakt.metadata.commands import AddAcls, DeleteAcls
 from yakt.metadata.records import AccessControlEntryRecord, Record, RemoveAccessControlEntryRecord
@@ -22,6 +22,7 @@ def add(state: State, command: AddAcls, context: DecisionContext) -> Decision:
     for acl in command.acls:
         check_acl(acl)
         if acl not in seen and state.acl_ids.get(acl) is None:
+            check_new_host(acl.host, state.metadata_version)
             seen.add(acl)
             records.append(
                 AccessControlEntryRecord(

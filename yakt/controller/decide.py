@@ -38,6 +38,7 @@ _DECIDE: dict[type, Decide] = {
     c.ChangeBroker: registrations.change,
     c.UnregisterBroker: registrations.unregister,
     c.RegisterController: controllers.register,
+    c.UnregisterController: controllers.unregister,
     c.CreateTopic: topics.create,
     c.DeleteTopic: topics.delete,
     c.DeleteTopicById: topics.delete_by_id,

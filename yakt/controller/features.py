@@ -115,7 +115,7 @@ def _why_unsupported(state: State, name: str, level: int, context: DecisionConte
     for row in state.controllers.rows():
         controller_id = row.record.controller_id
         if controller_id == settings.node_id or controller_id not in voters | context.controllers_met:
-            continue  # a node that was removed stays registered, as no record of these levels can change that
+            continue  # a node that was removed stays registered until somebody unregisters it
         levels = supported_levels(row.record.features, name)
         if level not in levels:
             return _unsupported_by(f"Controller {controller_id}", levels)

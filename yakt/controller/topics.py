@@ -10,9 +10,10 @@ from yakt.image.state import State
 from yakt.metadata import errors
 from yakt.metadata.commands import AddPartitions, CreateTopic, DeleteTopic, DeleteTopicById
 from yakt.metadata.config_keys import check_configs
+from yakt.metadata.features import KAFKA_4_4_LEVEL
 from yakt.metadata.limits import PARTITIONS_OF_COMMAND_MAX
 from yakt.metadata.records import ConfigRecord, PartitionRecord, Record, RemoveTopicRecord, TopicRecord
-from yakt.metadata.rows import TOPIC_CONFIG, TopicRow
+from yakt.metadata.rows import TOPIC_CONFIG, BrokerRow, TopicRow
 from yakt.metadata.topic_names import METADATA_TOPIC, check_name, collision, metric_name
 
 
@@ -113,12 +114,26 @@ def check_assignment(state: State, assignment: tuple[tuple[int, ...], ...]) -> N
                 partition=number,
             )
         for broker_id in replicas:
-            if state.brokers.get(broker_id) is None:
-                raise errors.invalid_assignment(
-                    f"The manual partition assignment includes broker {broker_id}, but no such broker is registered.",
-                    partition=number,
-                    broker=broker_id,
-                )
+            broker = state.brokers.get(broker_id)
+            if broker is None:
+                why = "no such broker is registered"
+            elif broker.cordoned and is_refused_as_cordoned(state, broker):
+                why = "all its log directories are cordoned"
+            else:
+                continue
+            raise errors.invalid_assignment(
+                f"The manual partition assignment includes broker {broker_id}, but {why}.",
+                partition=number,
+                broker=broker_id,
+            )
+
+
+def is_refused_as_cordoned(state: State, broker: BrokerRow) -> bool:
+    """Whether no assignment may name this broker, not even one of a partition that it has already (KAFKA-20832).
+
+    Kafka 4.3 accepts such an assignment, and so did YAKt. So it is refused only at a level that neither of them had.
+    """
+    return broker.is_cordoned and state.metadata_version >= KAFKA_4_4_LEVEL
 
 
 def check_new_assignment(state: State, assignment: tuple[tuple[int, ...], ...]) -> None:

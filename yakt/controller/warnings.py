@@ -22,6 +22,7 @@ from yakt.metadata import commands as c
 from yakt.metadata.answers import Pairs
 from yakt.metadata.by_hand import is_by_hand
 from yakt.metadata.directories import directory_of_broker
+from yakt.metadata.features import KAFKA_4_4_LEVEL
 from yakt.metadata.records import (
     NO_LEADER,
     AccessControlEntryRecord,
@@ -233,7 +234,20 @@ def _left_behind(broker_id: int, replicas: int, only: int) -> Iterator[str]:
 # --- topics and partitions --------------------------------------------------------------------------------------------
 
 
-def _create_topic(_state: State, command: c.CreateTopic, _context: DecisionContext, _: Decision) -> Iterator[str]:
+def _cordoned(state: State, assignment: Iterable[Iterable[int]] | None) -> Iterator[str]:
+    """From the first metadata.version of Kafka 4.4 on, such an assignment is refused before it gets here."""
+    named = sorted({one for replicas in assignment or () for one in replicas})
+    for row in filter(None, map(state.brokers.get, named)):
+        if row.is_cordoned:
+            yield (
+                f"All log directories of broker {row.id} are cordoned, so it is meant to get no new replicas. From "
+                f"metadata.version {KAFKA_4_4_LEVEL} on, an assignment that names it is refused."
+            )
+            return
+
+
+def _create_topic(state: State, command: c.CreateTopic, _context: DecisionContext, _: Decision) -> Iterator[str]:
+    yield from _cordoned(state, command.assignment)
     if command.name in _COMPACTED and dict(command.configs).get("cleanup.policy") != "compact":
         yield (
             f"{command.name} is an internal topic, which Kafka's brokers create when they need it. Without "
@@ -264,14 +278,16 @@ def _enlarged(state: State, name: str) -> Iterator[str]:
 
 
 def _add_partitions(state: State, command: c.AddPartitions, _context: DecisionContext, _: Decision) -> Iterator[str]:
-    return _enlarged(state, command.topic)
+    yield from _cordoned(state, command.assignment)
+    yield from _enlarged(state, command.topic)
 
 
 def _create_partition(
     state: State, command: c.CreatePartition, _context: DecisionContext, _: Decision
-) -> Iterable[str]:
-    is_next = command.partition in (None, find_topic(state, command.topic).partitions)
-    return _enlarged(state, command.topic) if is_next else ()
+) -> Iterator[str]:
+    yield from _cordoned(state, [command.replicas or ()])
+    if command.partition in (None, find_topic(state, command.topic).partitions):
+        yield from _enlarged(state, command.topic)
 
 
 def _delete_partition(
@@ -291,6 +307,7 @@ def _reassign(
     state: State, command: c.ReassignPartition, context: DecisionContext, decision: Decision
 ) -> Iterator[str]:
     row, wanted = find_partition(state, command.topic, command.partition), command.replicas
+    yield from _cordoned(state, [wanted])
     # During a reassignment, neither going back to the old number of replicas nor keeping the new one lowers it.
     factor = len(row.replicas) - max(len(row.adding), len(row.removing))
     if len(wanted) < factor:

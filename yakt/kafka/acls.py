@@ -31,6 +31,8 @@ def create_acls(request: wire.CreateAclsRequest, context: RequestContext) -> Pla
             creation.permission_type,
         )
         check_acl(acl)
+        if context.image.acl_ids.get(acl) is None:  # Only this ACL is refused, and not the others of the request.
+            a.check_new_host(acl.host, context.image.metadata_version)
         return acl
 
     def respond(results: Sequence[Result]) -> wire.CreateAclsResponse:

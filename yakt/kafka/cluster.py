@@ -8,7 +8,7 @@ from yakt.image.listener_names import DEFAULT_NAME, listener_names
 from yakt.kafka.error_codes import ErrorCode
 from yakt.kafka.fetch import METADATA_TOPIC
 from yakt.kafka.messages import cluster as wire
-from yakt.kafka.plan import Plan, attempt, error_of, message_of, refusal
+from yakt.kafka.plan import Plan, attempt, error_of, message_of
 from yakt.kafka.request_context import RequestContext
 from yakt.metadata import commands, errors
 from yakt.metadata.acls import OPERATIONS
@@ -206,11 +206,10 @@ def controller_registration(request: wire.ControllerRegistrationRequest, context
 
 
 def unregister_controller(request: wire.UnregisterControllerRequest, context: RequestContext) -> Plan:
-    """Always refused: the record that this API writes belongs to metadata.version 33, which YAKt does not support."""
-    why = "The current metadata.version is too old to unregister controllers."
+    """Removes the registration of a controller that has left the quorum."""
 
     def respond(results: Sequence[Result]) -> wire.UnregisterControllerResponse:
         [result] = results
         return wire.UnregisterControllerResponse(error_code=error_of(result), error_message=message_of(result))
 
-    return Plan([refusal(ErrorCode.UNSUPPORTED_VERSION, why)], respond)
+    return Plan([commands.UnregisterController(request.controller_id)], respond)

@@ -1,6 +1,7 @@
 """ACLs as values: Kafka's names and numbers for their parts, filters, and what they allow (KIP-11, KIP-290)."""
 
 import ipaddress
+import re
 from collections.abc import Iterable, Iterator, Mapping
 from functools import lru_cache
 
@@ -8,7 +9,9 @@ import msgspec
 
 from yakt.ids import Uuid
 from yakt.metadata import errors
+from yakt.metadata.features import ADDRESS_RANGE_LEVEL
 from yakt.metadata.limits import is_too_long
+from yakt.metadata.printable import printable
 from yakt.metadata.records import AccessControlEntryRecord
 from yakt.wire.schema import STRING_SIZE_MAX
 
@@ -138,6 +141,50 @@ def check_acl(acl: Acl) -> None:
         )
 
 
+def check_new_host(host: str, level: int) -> None:
+    """Raise RefusedError for a range of addresses that not all brokers would enforce, at this metadata.version.
+
+    Brokers before Kafka 4.4 compare a host as text, so a denial of a range would let everybody in it in.
+    """
+    if "/" not in host:
+        return
+    if level < ADDRESS_RANGE_LEVEL:
+        raise errors.unsupported_version(
+            "CIDR-based ACL host patterns require metadata version 4.4-IV1 or higher. "
+            f"Host {printable(host[:64])} needs metadata.version {ADDRESS_RANGE_LEVEL}, and this cluster has {level}: "
+            "raise it, or add an ACL for each address"
+        )
+    if _address_range(host) is None:
+        raise errors.invalid_request(
+            f"Invalid CIDR notation '{printable(host[:64])}': write a range as 10.0.0.0/8 or 2001:db8::/32", key="host"
+        )
+
+
+def is_host_of(host: str, pattern: str) -> bool:
+    """Whether the host of an ACL (`*`, an address, or a range as in KIP-1276) applies to a client's host."""
+    if pattern in (WILDCARD, host):
+        return True
+    if "/" not in pattern or (addresses := _address_range(pattern)) is None:
+        return False
+    try:
+        return ipaddress.ip_address(host) in addresses
+    except ValueError:
+        return False
+
+
+@lru_cache(4096)
+def _address_range(pattern: str) -> ipaddress.IPv4Network | ipaddress.IPv6Network | None:
+    """The range as Kafka reads it: bits after the prefix are ignored, and leading zeros do not make a number octal."""
+    try:
+        if found := re.fullmatch(r"(\d{1,3})\.(\d{1,3})\.(\d{1,3})\.(\d{1,3})/(\d{1,2})", pattern, re.ASCII):
+            return ipaddress.IPv4Network("{}.{}.{}.{}/{}".format(*map(int, found.groups())), strict=False)
+        address, _, prefix = pattern.partition("/")
+        start = ipaddress.IPv6Address(address[1:-1] if address.startswith("[") and address.endswith("]") else address)
+        return None if start.ipv4_mapped else ipaddress.IPv6Network((start.packed, prefix), strict=False)
+    except ValueError:
+        return None
+
+
 @lru_cache(4096)
 def host_of(address: str) -> str:
     """The host of a client's address, with or without a port, as ACLs have it.
@@ -180,7 +227,7 @@ class Rights:
         self._found: dict[tuple[int, int, str], list[tuple[int, int]]] = {}
         """By resource type, pattern and name: (permission, operation) pairs."""
         for record in records:
-            if principal is None or (record.principal in (principal, EVERYBODY) and record.host in (WILDCARD, host)):
+            if principal is None or (record.principal in (principal, EVERYBODY) and is_host_of(host, record.host)):
                 resource = record.resource_type, record.pattern_type, record.resource_name
                 self._found.setdefault(resource, []).append((record.permission_type, record.operation))
         self.size = sum(map(len, self._found.values()))

@@ -14,7 +14,7 @@ import msgspec
 
 from yakt.errors import CodecError
 from yakt.metadata import records as r
-from yakt.metadata.features import CORDONED_LEVEL, ELR_LEVEL, METADATA_LEVEL
+from yakt.metadata.features import CORDONED_LEVEL, ELR_LEVEL, METADATA_LEVEL, UNREGISTER_CONTROLLER_LEVEL
 from yakt.metadata.records import ConfigRecord, Record
 from yakt.metadata.redaction import REDACTED, SECRET_FIELDS, shown_value
 from yakt.wire import batch
@@ -256,7 +256,7 @@ TYPES = (
         ),
     ),
     RecordType(28, 0, {ELR_LEVEL: 0}, struct_of(r.ClearElrRecord, topic_name=STRING)),
-    RecordType(29, 0, None, struct_of(r.UnregisterControllerRecord, controller_id=INT32)),
+    RecordType(29, 0, {UNREGISTER_CONTROLLER_LEVEL: 0}, struct_of(r.UnregisterControllerRecord, controller_id=INT32)),
 )
 """The record types of Kafka's metadata log in the order of their keys. Keys 6, 13 and 16 are unused."""
 

@@ -87,6 +87,12 @@ class RegisterController(msgspec.Struct, frozen=True, gc=False):
     features: tuple[ControllerFeature, ...] = ()
 
 
+class UnregisterController(msgspec.Struct, frozen=True, gc=False):
+    """UnregisterController: forget a controller that is gone for good."""
+
+    id: int
+
+
 class UnregisterBroker(msgspec.Struct, frozen=True, gc=False):
     """BROKER UNREGISTER."""
 
@@ -437,5 +443,6 @@ Command: TypeAlias = (
     | UpsertScramCredential
     | RegisterKafkaBroker
     | RegisterController
+    | UnregisterController
     | Batch
 )

@@ -20,10 +20,14 @@ ELR_LEVEL = 23
 """From this metadata.version on, the records of partitions have eligible leader replicas (KIP-966)."""
 CORDONED_LEVEL = 30
 """From this metadata.version on, the records of brokers have cordoned log directories (KIP-1066)."""
-KAFKA_4_4_RECORDS_LEVEL = 32
-"""The next metadata.version that changes records. This release of YAKt cannot read them."""
-RECORD_CHANGES = (ELR_LEVEL, CORDONED_LEVEL, KAFKA_4_4_RECORDS_LEVEL)
-"""Each metadata.version from which there is no way back to a lower one, since that would lose fields of records."""
+KAFKA_4_4_LEVEL = 31
+"""The first metadata.version of Kafka 4.4, whose controllers refuse assignments that name a cordoned broker."""
+ADDRESS_RANGE_LEVEL = 32
+"""From this metadata.version on, the host of an ACL may be a range of addresses (KIP-1276)."""
+UNREGISTER_CONTROLLER_LEVEL = 33
+"""From this metadata.version on, a record can remove the registration of a controller."""
+RECORD_CHANGES = (ELR_LEVEL, CORDONED_LEVEL, ADDRESS_RANGE_LEVEL, UNREGISTER_CONTROLLER_LEVEL)
+"""Each metadata.version from which there is no way back to a lower one, since its records could not be expressed."""
 RELEASES = {19: "3.7", 20: "3.8", 21: "3.9", 25: "4.0", 27: "4.1", 29: "4.2", 30: "4.3", 33: "4.4"}
 """Releases of Kafka by the highest metadata.version that each supports."""
 
@@ -43,8 +47,8 @@ SUPPORTED: dict[str, Levels] = {
     ELR_VERSION: Levels(0, 1),
     "group.version": Levels(0, 1),
     KRAFT_VERSION: Levels(0, 1),
-    METADATA_VERSION: Levels(19, 30),
-    "share.version": Levels(0, 1),
+    METADATA_VERSION: Levels(19, 33),
+    "share.version": Levels(0, 2),
     "streams.version": Levels(0, 1),
     "transaction.version": Levels(0, 2),
 }

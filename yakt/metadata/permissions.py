@@ -151,6 +151,7 @@ PERMISSIONS: Mapping[type, Permission] = {
     c.RegisterBroker: _BROKER_ACTION,
     c.RegisterKafkaBroker: _BROKER_ACTION,
     c.RegisterController: _BROKER_ACTION,
+    c.UnregisterController: _ALTER,
     c.HeartbeatBroker: _BROKER_ACTION,
     c.AlterIsr: _BROKER_ACTION,
     c.AlterPartitions: _BROKER_ACTION,

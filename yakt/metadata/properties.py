@@ -86,6 +86,7 @@ PROPERTIES: Mapping[type, Properties] = {
     c.UpsertScramCredential: _KAFKA_WRITE,
     c.RegisterKafkaBroker: _KAFKA_WRITE,
     c.RegisterController: _KAFKA_WRITE,
+    c.UnregisterController: _KAFKA_WRITE,
     c.Batch: _KAFKA_WRITE,
     q.ShowSummary: _QUERY,
     q.ShowBroker: _QUERY,

@@ -33,7 +33,7 @@ import org.apache.kafka.common.protocol.ApiMessage;
 import org.apache.kafka.common.protocol.Errors;
 import org.apache.kafka.common.requests.ApiError;
 import org.apache.kafka.common.security.auth.KafkaPrincipal;
-import org.apache.kafka.common.utils.LogContext;
+import org.apache.kafka.common.utils.internals.LogContext;
 import org.apache.kafka.common.utils.Time;
 import org.apache.kafka.controller.metrics.QuorumControllerMetrics;
 import org.apache.kafka.metadata.BrokerRegistration;
@@ -54,7 +54,7 @@ public class RandomOperations {
     static final long CAUGHT_UP = Long.MAX_VALUE - 1;
     static final String MIN_ISR = "min.insync.replicas", UNCLEAN = "unclean.leader.election.enable";
     static final Map<String, VersionRange> FEATURES = Map.of(
-        "metadata.version", VersionRange.of(1, 30), "kraft.version", VersionRange.of(0, 1),
+        "metadata.version", VersionRange.of(1, 33), "kraft.version", VersionRange.of(0, 1),
         "eligible.leader.replicas.version", VersionRange.of(0, 1));
 
     /** A clock that only the program advances. */
@@ -83,7 +83,7 @@ public class RandomOperations {
         SnapshotRegistry registry = new SnapshotRegistry(new LogContext());
         features = new FeatureControlManager.Builder().setSnapshotRegistry(registry)
             .setQuorumFeatures(new QuorumFeatures(1, FEATURES, List.of(1))).build();
-        features.replay(new FeatureLevelRecord().setName("metadata.version").setFeatureLevel((short) 30));
+        features.replay(new FeatureLevelRecord().setName("metadata.version").setFeatureLevel((short) 33));
         cluster = new ClusterControlManager.Builder().setSnapshotRegistry(registry).setClusterId("cluster").setTime(clock)
             .setSessionTimeoutNs(TimeUnit.MILLISECONDS.toNanos(SESSION_MS)).setFeatureControlManager(features)
             .setReplicaPlacer(new StripedReplicaPlacer(random))
@@ -135,7 +135,7 @@ public class RandomOperations {
     short register(int broker, int incarnation, boolean isClean) {
         BrokerRegistration before = cluster.registration(broker);
         BrokerRegistrationRequestData request = new BrokerRegistrationRequestData().setBrokerId(broker).setClusterId("cluster")
-            .setIncarnationId(new Uuid(broker, incarnation)).setLogDirs(List.of(new Uuid(7, broker)))
+            .setRack(rack(broker)).setIncarnationId(new Uuid(broker, incarnation)).setLogDirs(List.of(new Uuid(7, broker)))
             .setPreviousBrokerEpoch(isClean && before != null ? before.epoch() : -1);
         FEATURES.forEach((name, range) -> request.features().add(new BrokerRegistrationRequestData.Feature().setName(name)
             .setMinSupportedVersion(range.min()).setMaxSupportedVersion(range.max())));
@@ -170,6 +170,20 @@ public class RandomOperations {
         CreateTopicsRequestData request = new CreateTopicsRequestData();
         request.topics().add(topic);
         return take(replication.createTopics(context(7), request, Set.of(name), false)).topics().find(name).errorCode();
+    }
+
+    static String rack(int broker) { return "r" + broker % 3; }
+
+    /** Lets the controller place a topic, notes how many of its replicas each rack has, and deletes it again. */
+    short place(int replicas, List<Long> perRack) {
+        CreateTopicsRequestData request = new CreateTopicsRequestData();
+        request.topics().add(new CreateTopicsRequestData.CreatableTopic().setName("placed").setNumPartitions(1)
+            .setReplicationFactor((short) replicas));
+        short error = take(replication.createTopics(context(7), request, Set.of("placed"), false)).topics().find("placed").errorCode();
+        if (error != 0) return error;
+        Arrays.stream(replication.getPartition(topics.get("placed"), 0).replicas).boxed()
+            .collect(Collectors.groupingBy(RandomOperations::rack, Collectors.counting())).values().stream().sorted().forEach(perRack::add);
+        return delete("placed");
     }
 
     short delete(String name) {
@@ -301,6 +315,16 @@ public class RandomOperations {
 
     void step() {
         int broker = broker();
+        if (chance(15)) {
+            int replicas = 2 + random.nextInt(BROKERS - 1);
+            List<Long> perRack = new ArrayList<>();
+            run(() -> place(replicas, perRack), "place", replicas, perRack);
+            return;
+        }
+        if (chance(4)) {  // a controlled shutdown, to its end
+            for (int beat = 0; beat < 3 && isUnfenced(broker); beat++) askHeartbeat(broker, false, true);
+            return;
+        }
         if (topics.size() < 3 || chance(3)) {
             String name = "t" + topicCount++;
             int replicas = chance(80) ? 3 : 1 + random.nextInt(4);

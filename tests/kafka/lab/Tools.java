@@ -1,7 +1,7 @@
 // Runs main classes one after another in this JVM, so that only the first has to wait for its start.
 // A request is a line of words in base64: the class, its standard input, its arguments. The response is three lines:
 // the exit status, and what the class wrote to standard output and standard error, in base64.
-// Kafka's programs exit through org.apache.kafka.common.utils.Exit, whose behaviour can be replaced. The shutdown hooks that
+// Kafka's programs exit through Kafka's class Exit, whose behaviour can be replaced. The shutdown hooks that
 // they register there run at the end of each program; one of them closes the producer, which sends its last records.
 
 import java.io.BufferedReader;
@@ -11,11 +11,12 @@ import java.io.InputStreamReader;
 import java.io.OutputStream;
 import java.io.PrintStream;
 import java.lang.reflect.InvocationTargetException;
+import java.lang.reflect.Proxy;
 import java.util.ArrayList;
 import java.util.Arrays;
 import java.util.Base64;
 import java.util.List;
-import org.apache.kafka.common.utils.Exit;
+import java.util.function.BiConsumer;
 
 public class Tools {
     static class ExitException extends RuntimeException {}
@@ -47,17 +48,37 @@ public class Tools {
         }
     }
 
+    // Kafka 4.4 moved the class to another package, so it is found by name.
+    static Class<?> exitClass() throws ClassNotFoundException {
+        try {
+            return Class.forName("org.apache.kafka.common.utils.internals.Exit");
+        } catch (ClassNotFoundException older) {
+            return Class.forName("org.apache.kafka.common.utils.Exit");
+        }
+    }
+
+    // Calls a setter of Exit. Each takes an interface of its own, whose only method has two arguments.
+    static void replace(String setter, String type, BiConsumer<Object, Object> behaviour) throws Exception {
+        Class<?> exit = exitClass();
+        Class<?> taken = Class.forName(exit.getName() + "$" + type);
+        Object proxy = Proxy.newProxyInstance(exit.getClassLoader(), new Class<?>[] {taken}, (self, method, given) -> {
+            behaviour.accept(given[0], given[1]);
+            return null;
+        });
+        exit.getMethod(setter, taken).invoke(null, proxy);
+    }
+
     public static void main(String[] none) throws Exception {
-        Exit.Procedure exitByThrowing = (status, message) -> {
+        BiConsumer<Object, Object> exitByThrowing = (status, message) -> {
             if (message != null) {
                 System.err.println(message);
             }
-            exit(status);
+            exit((Integer) status);
             throw new ExitException();
         };
-        Exit.setExitProcedure(exitByThrowing);
-        Exit.setHaltProcedure(exitByThrowing);
-        Exit.setShutdownHookAdder((name, hook) -> shutdownHooks.add(hook));
+        replace("setExitProcedure", "Procedure", exitByThrowing);
+        replace("setHaltProcedure", "Procedure", exitByThrowing);
+        replace("setShutdownHookAdder", "ShutdownHookAdder", (name, hook) -> shutdownHooks.add((Runnable) hook));
         Base64.Encoder encoder = Base64.getEncoder();
         PrintStream answers = System.out;
         BufferedReader requests = new BufferedReader(new InputStreamReader(System.in));

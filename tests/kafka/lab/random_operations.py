@@ -1,4 +1,4 @@
-"""Puts random operations to the controller of Kafka 4.3.1 and to YAKt's, and compares answers and states.
+"""Puts random operations to the newest controller of Kafka and to YAKt's, and compares answers and states.
 
     python -m tests.kafka.lab.random_operations --seeds 100 --count 1000
 
@@ -32,14 +32,16 @@ import msgspec
 from tests.controller.cluster import SETTINGS, Cluster
 from yakt.errors import RefusedError
 from yakt.ids import ZERO_UUID, Uuid
-from yakt.lab.dev.releases import Release, find_release
+from yakt.lab.dev.releases import TRIED, Release, find_release
 from yakt.metadata import commands as c
 from yakt.metadata.entities import Entity
 from yakt.metadata.features import ELR_VERSION, METADATA_VERSION, SUPPORTED
 from yakt.metadata.records import BrokerFeature
 
-VERSION = "4.3.1"
+VERSION = TRIED[-1]
 UNKNOWN_SERVER_ERROR = -1
+OTHER_RACKS = -2
+"""Stands for an error code where YAKt has spread a partition over the racks otherwise than Kafka."""
 NUMBERS, LEADER_EPOCH, PARTITION_EPOCH = 4, 1, 2
 """Places in the row of a partition: replicas, ISR, adding, removing, [leader, epochs, recovery], ELR, last leader."""
 _SOURCE = Path(__file__).with_name("RandomOperations.java")
@@ -179,6 +181,8 @@ def _do(cluster: Cluster, what: str, *arguments: Any) -> int:
     if what == "wait":
         cluster.wait(arguments[0] / 1000)
         return 0
+    if what == "place":
+        return _place(cluster, *arguments)
     result = cluster.submit(_command(cluster, what, *arguments)).result
     cluster.commit()
     if isinstance(result, RefusedError):
@@ -188,6 +192,18 @@ def _do(cluster: Cluster, what: str, *arguments: Any) -> int:
         [answer] = result.pairs["partitions"]  # type: ignore[misc]
         return int(answer["error"])  # type: ignore[call-overload, index]
     return 0
+
+
+def _place(cluster: Cluster, replicas: int, kafkas_per_rack: list[int]) -> int:
+    """Both controllers choose brokers at random, so only the numbers of replicas in the racks are compared."""
+    try:
+        cluster.do(c.CreateTopic("placed", 1, replicas))
+    except RefusedError as refusal:
+        return refusal.kafka or UNKNOWN_SERVER_ERROR
+    [row] = [row for row in cluster.image.partitions.rows() if row.topic == "placed"]
+    cluster.do(c.DeleteTopic("placed"))
+    per_rack = Counter(broker_id % 3 for broker_id in row.replicas)
+    return 0 if sorted(per_rack.values()) == kafkas_per_rack else OTHER_RACKS
 
 
 def _command(cluster: Cluster, what: str, *arguments: Any) -> c.Command:
@@ -205,7 +221,7 @@ def _command(cluster: Cluster, what: str, *arguments: Any) -> c.Command:
             uuid = Uuid(bytes((broker_id,)) * 8 + incarnation.to_bytes(8))
             directory = Uuid(bytes((broker_id,)) * 16)
             return c.RegisterKafkaBroker(
-                broker_id, SETTINGS.cluster_id, uuid, (), _FEATURES, None, (directory,),
+                broker_id, SETTINGS.cluster_id, uuid, (), _FEATURES, f"r{broker_id % 3}", (directory,),
                 previous_epoch=epoch_of(broker_id) if is_clean else -1,
             )  # fmt: skip
         case ["heartbeat", broker_id, fence, shutdown]:

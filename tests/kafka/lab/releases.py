@@ -9,8 +9,9 @@ OLDEST, *BETWEEN, NEWEST = TRIED
 EACH_RELEASE = [OLDEST, *(pytest.param(release, marks=BEFORE_RELEASE) for release in BETWEEN), NEWEST]
 OLDEST_AND_NEWEST = [pytest.param(OLDEST, marks=BEFORE_RELEASE), NEWEST]
 """CI takes the newest."""
+SHARED = (OLDEST, BETWEEN[0], NEWEST)
+"""The releases of the brokers 11, 12 and 13 of the cluster that most tests share."""
 EACH_BROKER = [
     pytest.param(broker_id, release, marks=[BEFORE_RELEASE] if release in BETWEEN else [])
-    for broker_id, release in enumerate(TRIED, 11)
+    for broker_id, release in enumerate(SHARED, 11)
 ]
-"""The brokers of the cluster that most tests share."""

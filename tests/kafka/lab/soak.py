@@ -33,13 +33,14 @@ from confluent_kafka.cimpl import NewTopic
 
 from tests.kafka.lab import checks, load
 from tests.kafka.lab.checks import Sample
+from tests.kafka.lab.releases import SHARED
 from tests.kafka.lab.tools import Tools, running_tools
 from yakt.client.trio_client import Client, open_client
 from yakt.errors import ConfigError, NotReachedError, RefusedError
 from yakt.lab.dev.cluster import Cluster, open_cluster
 from yakt.lab.dev.configs import dev_configs, for_brokers
 from yakt.lab.dev.processes import Process
-from yakt.lab.dev.releases import TRIED, Release, find_release
+from yakt.lab.dev.releases import Release, find_release
 from yakt.ops.log.verify import verify
 
 RECOVERY_S = 120.0
@@ -526,7 +527,7 @@ def main(words: Sequence[str] | None = None) -> int:
     )
     arguments = parser.parse_args(words)
     try:
-        releases = [find_release(version, print) for version in TRIED]
+        releases = [find_release(version, print) for version in SHARED]
     except ConfigError as exc:
         print("\n".join(exc.problems), file=sys.stderr)
         return 2

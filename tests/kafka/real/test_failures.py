@@ -130,7 +130,7 @@ def test_an_unclean_election_on_request(cluster: KafkaCluster) -> None:
     cluster.wait("TOPIC SHOW unclean", lambda rows: (rows[0]["leader"], rows[0]["isr"]) == (-1, [11]))
     cluster.start(12)
     elect = ("leader-election", "--topic", "unclean", "--partition", "0", "--election-type")
-    refused = cluster.tools("4.3.1").run(*elect, "preferred", "--bootstrap-server", cluster.bootstrap)
+    refused = cluster.tools().run(*elect, "preferred", "--bootstrap-server", cluster.bootstrap)
     assert "PreferredLeaderNotAvailableException" in refused.out + refused.err
     said = cluster.tool(*elect, "unclean")
     assert "Successfully completed leader election (UNCLEAN) for partitions unclean-0" in said

@@ -11,6 +11,7 @@ import trio
 
 from tests.kafka.harness import Client, error_codes
 from tests.kafka.lab.kafka_controller import KafkaController
+from tests.kafka.lab.releases import NEWEST
 from tests.kafka.lab.tools import Tools
 from yakt import cli
 from yakt.config.file import load_config
@@ -98,7 +99,7 @@ async def answers(controller: int, broker: int, suffix: str) -> dict[str, object
 async def test_the_same_requests_get_the_same_answers_after_the_move(
     kafka_tools: Callable[[str], Tools], tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    tools = kafka_tools("4.3.1")
+    tools = kafka_tools(NEWEST)
     monkeypatch.chdir(tmp_path)
     make_certificates()
     [free] = places = dev_configs(tmp_path, nodes=1, base_port=0)

@@ -22,7 +22,7 @@ def test_a_share_consumer_and_a_streams_program(kafka_tools: Callable[[str], Too
     except ConfigError as exc:
         pytest.skip(str(exc))
     with running_cluster([version], tmp_path, kafka_tools) as cluster:
-        cluster.tool("features", "upgrade", "--release-version", "4.3")
+        cluster.tool("features", "upgrade", "--release-version", version.rpartition(".")[0])
         for topic in ("lines", "words"):
             cluster.ask(f"TOPIC CREATE {topic} partitions=2 replication=1")
         sharers = ("--entity-type", "groups", "--entity-name", "sharers")

@@ -7,13 +7,13 @@ from pathlib import Path
 import pytest
 
 from tests.kafka.lab.cluster import KafkaCluster, running_cluster
+from tests.kafka.lab.releases import NEWEST
 from tests.kafka.lab.tools import Tools
 from yakt.errors import RefusedError
 from yakt.metadata.features import SUPPORTED
 
 pytestmark = [pytest.mark.processes, pytest.mark.slow]
 LOG = "__cluster_metadata-0"
-NEWEST = "4.3.1"
 
 
 def dump(cluster: KafkaCluster) -> tuple[str, str]:
@@ -67,3 +67,5 @@ def test_a_cluster_goes_from_level_to_level(kafka_tools: Callable[[str], Tools],
         cluster.wait("BROKER SHOW 11 full=true", lambda rows: int(str(rows[0]["offset"])) > since)
         with pytest.raises(RefusedError, match="cordoned"):
             cluster.ask("TOPIC CREATE nowhere")
+        with pytest.raises(RefusedError, match="all its log directories are cordoned"):
+            cluster.ask("PARTITION REASSIGN at25:0 replicas=[11]")

@@ -47,7 +47,7 @@ VOTERS, STANDALONE, INITIAL = "controller.quorum.voters", "--standalone", "--ini
 """The ways to format a quorum. The last two make kraft.version 1, with the voters in the log."""
 WAYS = [
     (version, how)
-    if (version, how) in {("3.9.1", VOTERS), ("4.3.1", STANDALONE)}
+    if (version, how) in {(TRIED[0], VOTERS), (TRIED[-1], STANDALONE)}
     else pytest.param(version, how, marks=BEFORE_RELEASE)
     for version in TRIED
     for how in (VOTERS, STANDALONE, INITIAL)

@@ -1,4 +1,4 @@
-"""With eligible leader replicas on, YAKt's controller decides about partitions as that of Kafka 4.3.1 does."""
+"""With eligible leader replicas on, YAKt's controller decides about partitions as Kafka's newest does."""
 
 from collections.abc import Callable
 from contextlib import closing

@@ -11,7 +11,7 @@ import trio
 
 from tests.kafka.lab.cluster import ask
 from tests.kafka.lab.kafka_controller import KafkaController
-from tests.kafka.lab.releases import OLDEST_AND_NEWEST
+from tests.kafka.lab.releases import NEWEST, OLDEST_AND_NEWEST
 from tests.kafka.lab.tools import ToolResult, Tools
 from yakt.client.trio_client import open_client
 from yakt.config.settings import ClusterConfig, Config, QuorumConfig
@@ -140,7 +140,7 @@ async def test_a_controller_of_kafka_that_wants_a_vote_follows_without_one(
     kafka_tools: Callable[[str], Tools], tmp_path: Path
 ) -> None:
     """With controller.quorum.auto.join.enable, it asks by itself, again and again. It goes on when it is refused."""
-    tools = kafka_tools("4.3.1")
+    tools = kafka_tools(NEWEST)
     first, place = dev_configs(tmp_path, nodes=2, base_port=0)
     alone = ClusterConfig(first.cluster.id, first.cluster.voters[:1])
     config = attrs.evolve(first, cluster=alone, http=None, quorum=QuorumConfig(kraft_version=1))

@@ -48,7 +48,7 @@ def test_without_java(machine: Path) -> None:
 
 def test_with_an_old_java(machine: Path) -> None:
     install_java(machine, "1.8.0_392")
-    assert f"{machine}/java is Java 8, but Kafka 4.3.1 needs more: install Java 17 or newer" in refusal()
+    assert f"{machine}/java is Java 8, but Kafka 4.4.0 needs more: install Java 17 or newer" in refusal()
 
 
 def test_without_maven(machine: Path) -> None:
@@ -65,7 +65,7 @@ def test_maven_cannot_download(machine: Path) -> None:
     install_java(machine)
     install(machine, "mvn", "print('[INFO] x\\n[ERROR] no such artifact\\n[ERROR] help'); sys.exit(1)")
     assert refusal("4.9.9").endswith(
-        "Maven could not download Kafka 4.9.9 (tested are 3.9.1, 4.1.1, 4.3.1): no such artifact"
+        "Maven could not download Kafka 4.9.9 (tested are 3.9.1, 4.1.1, 4.3.1, 4.4.0): no such artifact"
     )
 
 
@@ -75,17 +75,17 @@ def test_a_release_is_downloaded_once(machine: Path, tmp_path: Path, monkeypatch
     install(
         machine,
         "mvn",
-        "assert '-Dkafka.version=4.3.1' in sys.argv and 'log4j2' in sys.argv\n"
+        "assert '-Dkafka.version=4.4.0' in sys.argv and 'log4j2' in sys.argv\n"
         "[place] = [word.partition('=')[2] for word in sys.argv if word.startswith('-DoutputDirectory=')]\n"
         "print('Progress: Downloaded from central: a.jar')\nopen(place + '/a.jar', 'w').close()",
     )
     said: list[str] = []
     release = find_release(None, said.append)
-    assert (release.version, release.jars) == ("4.3.1", tmp_path / "cache" / "4.3.1")
+    assert (release.version, release.jars) == ("4.4.0", tmp_path / "cache" / "4.4.0")
     assert (release.jars / "a.jar").exists()
     assert [line.split()[0] for line in said] == ["Maven", "1"]
     (machine / "mvn").unlink()
-    assert find_release("4.3.1", said.append) == release
+    assert find_release("4.4.0", said.append) == release
     assert len(said) == 2
 
 
@@ -96,7 +96,7 @@ def test_kafka_home(machine: Path, tmp_path: Path, monkeypatch: pytest.MonkeyPat
     (tmp_path / "libs").mkdir()
     (tmp_path / "libs" / "kafka_2.13-4.1.0.jar").touch()
     assert find_release(None, print).jars == find_release("4.1.0", print).jars == tmp_path / "libs"
-    assert "Kafka 4.3.1 is not installed" in refusal("4.3.1")
+    assert "Kafka 4.4.0 is not installed" in refusal("4.4.0")
 
 
 @pytest.mark.slow
@@ -104,8 +104,8 @@ def test_kafka_home(machine: Path, tmp_path: Path, monkeypatch: pytest.MonkeyPat
     ("arguments", "words"),
     [
         (["--brokers", "3", "--tour"], "leave out --brokers"),
-        (["--kafka-version", "4.3.1"], "--kafka-version needs --brokers, for instance --brokers 3"),
-        (["--brokers", "3", "--kafka-version", ","], "--kafka-version ',' names no release; use for instance 4.3.1"),
+        (["--kafka-version", "4.4.0"], "--kafka-version needs --brokers, for instance --brokers 3"),
+        (["--brokers", "3", "--kafka-version", ","], "--kafka-version ',' names no release; use for instance 4.4.0"),
         (["--brokers", "3", "--kafka-version", ""], "names no release"),
         (["--brokers", "3"], "there is no java on PATH"),
     ],
@@ -127,6 +127,6 @@ def test_several_releases_in_turn(monkeypatch: pytest.MonkeyPatch) -> None:
 
     monkeypatch.setattr(command, "find_release", find)
     assert command._find_releases(3, "4.1.1,") == ["4.1.1"] * 3
-    assert command._find_releases(3, " 3.9.1, 4.3.1") == ["3.9.1", "4.3.1", "3.9.1"]
+    assert command._find_releases(3, " 3.9.1, 4.4.0") == ["3.9.1", "4.4.0", "3.9.1"]
     assert command._find_releases(1, None) == [None]
-    assert asked == ["4.1.1", "3.9.1", "4.3.1", None]
+    assert asked == ["4.1.1", "3.9.1", "4.4.0", None]

@@ -284,13 +284,13 @@ def test_a_copy_without_a_data_directory(directory: Path, tmp_path: Path, capsys
 
 
 def raise_metadata_version(batches: list[RecordBatch]) -> list[RecordBatch]:
-    """The log of a cluster that Kafka 4.4 has formatted says level 33."""
+    """The log of a cluster that a later release of Kafka has formatted says level 35."""
     for index, batch in enumerate(batches):
         if not batch.control:
             records, values = decode_values(batch.body)
             for place, record in enumerate(records):
                 if isinstance(record, FeatureLevelRecord) and record.name == "metadata.version":
-                    values[place] = encode(FeatureLevelRecord("metadata.version", 33))
+                    values[place] = encode(FeatureLevelRecord("metadata.version", 35))
                     return [*batches[:index], resealed(batch, values), *batches[index + 1 :]]
     raise AssertionError("the log has no metadata.version")
 
@@ -301,11 +301,11 @@ def test_a_level_that_this_release_does_not_support(directory: Path, capsys: pyt
         snapshot_file.unlink()
     status, said = verified(directory, capsys)
     assert status == 5
-    assert "metadata.version is at level 33, but this release of YAKt supports only levels up to" in said
-    assert "or use a release of YAKt that supports Kafka 4.4 (metadata.version 33)" in said
+    assert "metadata.version is at level 35, but this release of YAKt supports only levels up to" in said
+    assert "or use a release of YAKt that supports Kafka after 4.4 (metadata.version 35)" in said
 
     config = directory.parent / "node1.toml"
     voters = 'voters = [{ id = 1, address = "127.0.0.1:1" }]'
     config.write_text(f'[cluster]\nid = "c"\n{voters}\n[node]\nid = 1\ndata = "{directory}"\n')
     assert cli.main(["check-config", str(config)]) == 5
-    assert "metadata.version is at level 33" in capsys.readouterr().err
+    assert "metadata.version is at level 35" in capsys.readouterr().err

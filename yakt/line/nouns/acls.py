@@ -101,7 +101,11 @@ ACLS = (
                 required=True,
             ),
             Option(key="permission", type=_PERMISSION, text="DENY is stronger than any ALLOW (default: ALLOW)"),
-            Option(key="host", type=_HOST, text="only from this address (default: *)"),
+            Option(
+                key="host",
+                type=_HOST,
+                text="only from this address, or from metadata.version 32 on a range such as 10.0.0.0/8 (default: *)",
+            ),
             Option(
                 key="pattern",
                 type=Choice.of_numbers(acls.PATTERNS),

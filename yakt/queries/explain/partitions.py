@@ -4,6 +4,7 @@ from collections.abc import Iterator, Sequence
 
 from msgspec.structs import replace
 
+from yakt.controller.topics import is_refused_as_cordoned
 from yakt.image.effective_configs import MIN_INSYNC_REPLICAS
 from yakt.image.image import MetadataImage
 from yakt.image.lookups import find_partition, find_topic
@@ -182,9 +183,15 @@ def _replacing(
 ) -> Iterator[Advice]:
     """Reassign the replicas of unregistered brokers. Kafka accepts no target that still names one of them."""
     start = f"If {brokers(gone)} {'is' if len(gone) == 1 else 'are'} gone for good,"
-    spare = spare_brokers(state, [one for one in row.replicas if one not in gone], len(gone))
+    staying = [broker for one in row.replicas if (broker := state.brokers.get(one)) is not None]
+    spare = spare_brokers(state, [one.id for one in staying], len(gone))
     if not context.sees_brokers or not context.takes_writes:
         yield Finding(f"{start} reassign {row.name} to other brokers.")
+    elif cordoned := [one.id for one in staying if is_refused_as_cordoned(state, one)]:
+        yield Finding(
+            f"{start} reassign {row.name}, and replace {brokers(cordoned)} too: no reassignment may name a broker "
+            "whose log directories are all cordoned."
+        )
     elif len(spare) < len(gone):
         yield Finding(f"{start} add a broker, and reassign {row.name} to it: no other broker can take a replica.")
     else:
