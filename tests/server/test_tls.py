@@ -5,6 +5,7 @@ import signal
 import socket
 import ssl
 from collections.abc import Sequence
+from contextlib import ExitStack
 from pathlib import Path
 
 import attrs
@@ -12,6 +13,7 @@ import pytest
 import trio
 import trio.testing
 
+from tests.support.strict_tls import connect_strictly, read_to_close_notify
 from yakt.client import BlockingClient, open_client
 from yakt.config.settings import Config, TlsConfig, TlsUse
 from yakt.errors import NotReachedError
@@ -119,6 +121,46 @@ async def test_each_listener_with_tls_and_a_renewed_certificate(tmp_path: Path) 
                 assert "the certificate of this node expires at" in reason
             page = await trio.to_thread.run_sync(metrics, node.config, context)
             assert "yakt_certificate_expires_timestamp_seconds 1." in page
+
+
+async def test_each_listener_ends_with_close_notify(tmp_path):
+    configs = dev_configs(tmp_path, nodes=1, base_port=0)
+    certs = make_certs(tmp_path, configs)
+    config = with_tls(configs[0], certs)
+    context = ssl.create_default_context(cafile=certs / "ca.pem")
+    context.load_cert_chain(certs / "node1.pem", certs / "node1.key")
+    line, web, kafka = config.line.listen, config.http.listen, config.kafka.listen
+    probe = b"GET /metrics HTTP/1.1\r\nhost: 127.0.0.1\r\n"
+    api_versions = bytes.fromhex("0000000a 0012 0000 00000001 0000")
+    async with open_cluster([config], tmp_path, lambda line: None) as cluster:
+        with trio.fail_after(HANGS_S), ExitStack() as stack:
+            cluster.start(1)
+            await cluster.wait_serving()
+
+            def send(address, request):
+                connection = stack.enter_context(connect_strictly(address, context))
+                connection.sendall(request)
+                return connection
+
+            for address, request in ((line, b"PING\n"), (web, probe + b"\r\n"), (kafka, api_versions)):
+                half_closed = send(address, request)
+                assert half_closed.recv(1)
+                socket.socket.shutdown(half_closed, socket.SHUT_WR)
+                read_to_close_notify(half_closed)
+            assert read_to_close_notify(send(line, b"QUIT\n")) == b"OK\n"
+            assert read_to_close_notify(send(line, b"ruok"))
+            assert b"yakt_" in read_to_close_notify(send(web, probe + b"connection: close\r\n\r\n"))
+            assert b"yakt_" in read_to_close_notify(send(web, probe.replace(b"/1.1", b"/1.0") + b"\r\n"))
+            for address in (kafka, config.peer.listen):
+                assert read_to_close_notify(send(address, b"\x7f\xff\xff\xff")) == b""  # a frame that is too large
+
+            watch = probe.replace(b"/metrics", b"/v1/watch") + b"\r\n"
+            requests = ((line, b"WATCH\n"), (web, probe + b"\r\n"), (web, watch), (kafka, api_versions))
+            open_at_the_stop = [send(address, request) for address, request in requests]
+            assert all(connection.recv(1) for connection in open_at_the_stop)
+            cluster.terminate(1)
+            for connection in open_at_the_stop:
+                read_to_close_notify(connection)
 
 
 def ask_blocking(address: object, ca: Path) -> bool:

@@ -100,7 +100,10 @@ class TrioConnection:
             raise _lost() from None
 
     async def receive_lines(self) -> list[bytes]:
-        """At least one line, without its line feed; none at all once the node has closed the connection."""
+        """At least one line, without its line feed; none at all once the node has closed the connection.
+
+        A node that dies closes it too, so a reply is complete only if its `OK` or `ERR` line has come.
+        """
         while True:
             try:
                 data = await self._stream.receive_some(_RECEIVE_SIZE)

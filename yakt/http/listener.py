@@ -204,6 +204,12 @@ class _HttpsStream(TlsStream):
     async def do_handshake(self) -> None:
         """It was done before."""
 
+    async def send_eof(self) -> None:
+        """Do nothing. Hypercorn calls this just before `aclose`, which needs the sending half for close_notify.
+
+        This is no checkpoint, so that a connection that is cancelled at a stop still gets to `aclose`.
+        """
+
     def selected_alpn_protocol(self) -> str:
         return "http/1.1"
 

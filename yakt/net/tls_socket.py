@@ -141,13 +141,21 @@ class TlsSocket:
             self._socket.setsockopt(socket.IPPROTO_TCP, socket.TCP_QUICKACK, 1)
 
     def recv(self, size: int) -> bytes:
-        """At most a record; empty at the end. `size` is at least RECORD_SIZE where epoll reports what comes."""
+        """At most a record; empty at the end. `size` is at least RECORD_SIZE where epoll reports what comes.
+
+        An end without close_notify is an end too, because nodes up to 0.3.0 and many clients send none. So the caller
+        must tell by its own protocol whether a message is complete.
+        """
         if not self._is_believed:  # The kernel would still hand over what came before the end.
             raise ConnectionAbortedError(errno.ECONNABORTED, "the authority of its certificate is no longer believed")
         try:
             return self._socket.recv(size)
         except (ssl.SSLWantReadError, ssl.SSLWantWriteError):
             raise BlockingIOError from None
+        except BrokenPipeError:
+            # OpenSSL answers an end without close_notify with an alert, which cannot be sent after `end_writing`.
+            # Newer releases of OpenSSL report that failed write instead of the end.
+            return b""
 
     def send(self, data: bytes | bytearray | memoryview) -> int:
         """How many bytes were taken. What was not taken has to come first in the next call."""
@@ -163,15 +171,31 @@ class TlsSocket:
             view.release()
         return sent
 
-    def shutdown(self, how: int) -> None:
-        """Say that nothing more follows, also to the TLS of the other side. What still comes is not decrypted."""
+    def send_close_notify(self) -> bool:
+        """Tell the other side that all data has been sent, without waiting for its own close_notify.
+
+        Returns False if the kernel has no room for the alert; call again when the socket is writable. Only `shutdown`
+        and `close` may follow. On a connection that has failed or sent the alert already, nothing happens.
+        """
         self._is_shut_down = True
-        with contextlib.suppress(OSError, ValueError):  # it waits for the other side to say the same
+        try:
             self._socket.unwrap()
+        except ssl.SSLWantWriteError:
+            return False
+        except (OSError, ValueError):  # usually SSLWantReadError: the alert is sent, and the answer has not come
+            pass
+        return True
+
+    def shutdown(self, how: int) -> None:
+        """Send close_notify if there is room for it, and shut the socket down. What still comes is not decrypted."""
+        self.send_close_notify()
         self._socket.shutdown(how)
 
     def end_writing(self) -> None:
-        """Say that nothing more follows, and go on reading."""
+        """Shut down the sending half of TCP, and go on reading.
+
+        No close_notify is sent, because `ssl` can send one only by a call that also discards the data that has come.
+        """
         socket.socket.shutdown(self._socket, socket.SHUT_WR)
 
     def close(self) -> None:
@@ -223,12 +247,16 @@ class TlsStream(trio.abc.HalfCloseableStream):
         except OSError as exc:
             raise trio.BrokenResourceError(str(exc)) from exc
 
-    async def aclose(self) -> None:
+    def close(self) -> None:
+        """Send close_notify and close the socket, without waiting. A peer that has stopped reading may get no alert."""
         if self.socket.fileno() != -1:
             with contextlib.suppress(OSError):
                 self.socket.shutdown(socket.SHUT_WR)
             trio.lowlevel.notify_closing(self.socket.fileno())
             self.socket.close()
+
+    async def aclose(self) -> None:
+        self.close()
         await trio.lowlevel.checkpoint()
 
     async def _when_ready(

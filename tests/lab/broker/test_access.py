@@ -4,6 +4,7 @@ import asyncio
 import json
 import os
 import shutil
+import ssl
 import subprocess
 import sys
 import warnings
@@ -17,6 +18,7 @@ import pytest
 from tests.kafka.lab.tools import Tools
 from tests.lab.broker.records import encoded
 from tests.lab.broker.wire import WAIT_S, Wire
+from tests.support.strict_tls import connect_strictly, read_to_close_notify
 from yakt.kafka import apis as controller_apis
 from yakt.kafka.error_codes import ErrorCode as E
 from yakt.kafka.messages import configs, connections, topics
@@ -122,6 +124,21 @@ def test_clients_log_in_with_the_settings_that_they_are_given(secure: KafkaClust
         )
     else:
         assert write({key: value for key, value in settings.items() if "ssl.ca." in key or "ssl." not in key})
+
+
+def test_a_broker_ends_tls_with_close_notify():
+    with KafkaCluster(1, security_protocol="SSL", timeout=WAIT_S) as cluster:
+        settings = cluster.client_config()
+        host, port = settings["bootstrap.servers"].split(":")
+        context = ssl.create_default_context(cafile=settings["ssl.ca.location"])
+        with connect_strictly((host, int(port)), context) as refused:
+            refused.sendall(b"\x7f\xff\xff\xff")  # a frame that is too large
+            assert read_to_close_notify(refused) == b""
+        with connect_strictly((host, int(port)), context) as idle:
+            idle.sendall(bytes.fromhex("0000000a 0012 0000 00000001 0000"))  # ApiVersions
+            assert idle.recv(1)
+            cluster.stop(11)
+            read_to_close_notify(idle)
 
 
 @pytest.mark.external

@@ -18,6 +18,7 @@ from yakt.lab.broker.call import HOST, Shared
 from yakt.lab.broker.errors import DisconnectError
 from yakt.net.address import Address
 from yakt.net.certificates import principal_of
+from yakt.net.tls_socket import TlsStream
 from yakt.wire.frame import FrameDecoder, encode_frame
 
 RECEIVE_SIZE = 256 * 1024
@@ -50,7 +51,7 @@ class Port:
         self._answer = answer
         self._scope: trio.CancelScope | None = None
         """Of all its tasks, while it is open."""
-        self._streams: set[trio.SocketStream] = set()
+        self._streams: set[trio.SocketStream | TlsStream] = set()
         self._running = trio.Event()
 
     @property
@@ -83,7 +84,7 @@ class Port:
         self.set_running(False)
         self._socket.close()
         for stream in self._streams:
-            stream.socket.close()
+            _close(stream)
 
     async def _accept(self, listening: trio.socket.SocketType, scope: trio.CancelScope) -> None:
         with scope:
@@ -100,47 +101,50 @@ class Port:
                     else:
                         nursery.start_soon(self._serve, trio.SocketStream(accepted), Address(host, port))
 
-    async def _serve(self, stream: trio.SocketStream, address: Address) -> None:
+    async def _serve(self, plain: trio.SocketStream, address: Address) -> None:
         connections, client = self._connections, str(address)
-        with stream.socket, trio.CancelScope() as scope:
+        with plain.socket, trio.CancelScope() as scope:
             if not connections.make_room():
                 connections.warn(
                     client, "Kafka client rejected: too many connections", limit=connections.limits.connections
                 )
                 return
             connections.touch(scope)
-            self._streams.add(stream)
+            stream: trio.SocketStream | TlsStream = plain
             try:
+                if self._tls is not None:
+                    stream = TlsStream(plain, self._tls, server_side=True)
+                self._streams.add(stream)
                 await self._converse(
-                    *await self._greet(stream, address), scope, partial(connections.use_memory, scope, client)
+                    stream, await self._greet(stream, address), scope, partial(connections.use_memory, scope, client)
                 )
             except (trio.BrokenResourceError, trio.ClosedResourceError, trio.TooSlowError, DisconnectError) as exc:
-                if isinstance(exc.__cause__, ssl.SSLError) and not isinstance(exc.__cause__, ssl.SSLEOFError):
-                    connections.warn(client, "Kafka client disconnected", reason=f"TLS has failed: {exc.__cause__}")
+                if isinstance(exc.__context__, ssl.SSLError) and not isinstance(exc.__context__, ssl.SSLEOFError):
+                    connections.warn(client, "Kafka client disconnected", reason=f"TLS has failed: {exc.__context__}")
             except (CodecError, RemoteProtocolError) as exc:
                 connections.warn(client, "Kafka client disconnected", reason=str(exc))
             except Exception as exc:  # a fault of this program, which must not concern other clients
                 self._shared.report_once("a broker has failed to answer a request, which is a fault of YAKt")
                 connections.warn(client, "Kafka client disconnected", reason="".join(traceback.format_exception(exc)))
             finally:
-                self._streams.remove(stream)
+                _close(stream)
+                self._streams.discard(stream)
                 connections.remove(scope)
                 connections.free_memory(scope)
 
-    async def _greet(self, stream: trio.SocketStream, address: Address) -> tuple[trio.abc.Stream, ConnectedClient]:
-        """The stream for requests, after the handshake of TLS if there is one, and who is at its other end."""
+    async def _greet(self, stream: trio.SocketStream | TlsStream, address: Address) -> ConnectedClient:
+        """Do the TLS handshake if there is one, and return who is at the other end."""
         client = ConnectedClient(address.host, is_outside=self.address.host != HOST)
         if self._shared.access.has_sasl:
             client.login = SaslLogin(BrokerPasswords(self._shared.controller), str(address))
-        if self._tls is None:
-            return stream, client
-        secured = trio.SSLStream(stream, self._tls, server_side=True, https_compatible=True)
+        if not isinstance(stream, TlsStream):
+            return client
         await self._wait_running()
         with trio.fail_after(self._connections.limits.stall_timeout):
-            await secured.do_handshake()
-        if certificate := secured.getpeercert(binary_form=True):
+            await stream.handshake()
+        if certificate := stream.socket.certificate_der:
             client.certified = principal_of(certificate, "cn")
-        return secured, client
+        return client
 
     async def _converse(
         self,
@@ -181,6 +185,13 @@ class Port:
         while not self._running.is_set():
             await self._running.wait()
         await trio.lowlevel.checkpoint_if_cancelled()
+
+
+def _close(stream: trio.SocketStream | TlsStream) -> None:
+    if isinstance(stream, TlsStream):
+        stream.close()
+    else:
+        stream.socket.close()
 
 
 def _bound_socket(address: Address) -> trio.socket.SocketType:

@@ -1,11 +1,13 @@
 """One run of `yakt dev`: start the nodes, then either the live feed and what is typed, or the tour, until stopped."""
 
+import re
 from collections.abc import Awaitable, Callable, Sequence
 from pathlib import Path
 
 import attrs
 import trio
 
+from yakt.client.lines import end_word
 from yakt.client.output import printable_line
 from yakt.client.replies import Reply
 from yakt.client.tls import find_tls
@@ -33,6 +35,8 @@ from yakt.line.replies import format_value
 from yakt.server.signals import until
 from yakt.terminal import Keyboard
 
+_WITHOUT_END_LINE = re.compile(r"#.*|(@\S+ )?(ruok|isro|srvr|stat|mntr)", re.IGNORECASE)
+"""A comment gets no reply, and the replies in ZooKeeper's format end only with the connection."""
 REPLY_S = 15.0
 STATUS_S = 1.0
 SLOW_START_S = 10.0
@@ -232,7 +236,8 @@ class DevRun:
                     while lines := await connection.receive_lines():
                         for text in lines:
                             self.say(printable_line(text))
-                    is_complete = True
+                            is_complete |= bool(end_word(text))
+                    is_complete |= bool(_WITHOUT_END_LINE.fullmatch(line))
             except OSError:
                 pass
         if not is_complete:

@@ -25,12 +25,14 @@ class ConnectionPhase(enum.Enum):
     """The states of a connection, in their order."""
 
     OPEN = enum.auto()
+    ENDING = enum.auto()
+    """The last reply has filled the kernel's buffer, and TLS's close_notify waits for room."""
     DRAINING = enum.auto()
     """The last reply was sent, and the connection shut down for writing. Input is read and discarded for a moment."""
     CLOSED = enum.auto()
 
 
-OPEN, DRAINING, CLOSED = (
+OPEN, ENDING, DRAINING, CLOSED = (
     ConnectionPhase  # An Enum's members are slow to look up, and these are compared for every request.
 )
 
@@ -170,8 +172,14 @@ class LineConnection:
         del self.outbox[:sent]
         return sent > 0
 
+    def send_close_notify(self) -> bool:
+        """End TLS, if the connection uses it. Returns False if the kernel has no room for the alert yet."""
+        return not isinstance(self.socket, TlsSocket) or self.socket.send_close_notify()
+
     def close(self) -> None:
-        """Close the socket, and end the watches."""
+        """Close the socket, and end the watches. TLS ends with close_notify unless a reply is cut off."""
+        if self.reply is None and not self.outbox:
+            self.send_close_notify()
         self.phase = CLOSED
         self.reader.discard()  # a request of this client may wait for an hour, and keeps the connection in memory
         self.reply = None

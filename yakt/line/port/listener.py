@@ -31,7 +31,7 @@ from yakt.ids import NEVER, Instant
 from yakt.line.port.accept import Acceptor, ClientLimits, ListeningSocket
 from yakt.line.port.commands import ConnectionCommands
 from yakt.line.port.commands import ServerInfo as ServerInfo
-from yakt.line.port.connection import CLOSED, DRAINING, OPEN, ClientSocket, LineConnection
+from yakt.line.port.connection import CLOSED, DRAINING, ENDING, OPEN, ClientSocket, LineConnection
 from yakt.line.port.handshakes import Handshakes
 from yakt.line.port.logins import LineLogins
 from yakt.line.port.poller import AGAIN, DUE, READ, WRITE, Poller
@@ -158,6 +158,9 @@ class _Listener:
                     connection.deadline = self._poller.now + self._limits.stall
                 if not connection.outbox:
                     self._send_reply(connection)
+            elif reason & WRITE and connection.phase is ENDING:
+                self._shut(connection)
+                return
             if reason & READ:
                 self._read(connection)
             elif reason == AGAIN:
@@ -390,7 +393,7 @@ class _Listener:
         if connection.phase is CLOSED:
             return
         mask = 0
-        if connection.outbox:
+        if connection.outbox or connection.phase is ENDING:
             mask |= WRITE
             if connection.deadline == NEVER:
                 connection.deadline = trio.current_time() + self._limits.stall
@@ -407,13 +410,17 @@ class _Listener:
 
     def _shut(self, connection: LineConnection) -> None:
         """Everything was sent. Close the connection if the client has ended too, or else give it time to read."""
-        if connection.reader.has_ended:
+        if not connection.send_close_notify():
+            connection.phase = ENDING
+            connection.deadline = min(connection.deadline, self._poller.now + self._limits.stall)
+        elif connection.reader.has_ended:
             self._drop(connection)
             return
-        connection.socket.shutdown(socket.SHUT_WR)
-        connection.phase = DRAINING
+        else:
+            connection.socket.shutdown(socket.SHUT_WR)
+            connection.phase = DRAINING
+            connection.deadline = self._poller.now + self._limits.linger
         connection.line_deadline = NEVER
-        connection.deadline = self._poller.now + self._limits.linger
         self._watch_deadline(connection)
         self._listen_to(connection)
 
