@@ -1,6 +1,7 @@
 """The files of --command-config and --config."""
 
 import shutil
+import subprocess
 from pathlib import Path
 
 import pytest
@@ -61,6 +62,42 @@ def test_a_placeholder_is_not_sent_as_the_password(placeholder: str, monkeypatch
     unused = "ssl.key.password=${vault:a:b}\n"
     assert load_client_settings(written(PROVIDERS + login(placeholder) + unused)).user.password == "gr\xfcn"
     assert load_client_settings(written(login("a${b:c}"))).user.password == "a${b:c}"
+
+
+def test_values_are_trimmed_after_their_placeholders_are_replaced(certs):
+    encrypt = ["openssl", "pkey", "-in", certs / "alice.key", "-aes128", "-passout", "pass:secret"]
+    Path("store").write_bytes(subprocess.check_output(encrypt) + (certs / "alice.pem").read_bytes())
+    values = {
+        "security.protocol": "SASL_SSL\n",
+        "sasl.mechanism": " PLAIN\r\n",
+        "sasl.jaas.config": 'a.PlainLoginModule required\n  username="alice"\n  password=" pw ";\n',
+        "ssl.keystore.location": "store\n",
+        "ssl.key.password": "secret\n",
+        "ssl.endpoint.identification.algorithm": "\n",
+    }
+    for key, value in values.items():
+        Path(key).write_text(value)
+    settings = load_client_settings(written(PROVIDERS + "".join(f"{key}=${{dir:.:{key}}}\n" for key in values)))
+    assert (settings.user, settings.tls.check_hostname) == (SaslUser("PLAIN", "alice", " pw "), False)
+
+
+def test_a_newline_inside_the_quotes_of_a_password_gets_a_warning(capsys):
+    path = written(PROVIDERS + login("${dir:.:secret}"))
+    Path("secret").write_text("hunter2\n")
+    assert load_client_settings(path).user.password == "hunter2\n"
+    warning = capsys.readouterr().err
+    assert "remove the newline from that file" in warning
+    assert "hunter2" not in warning
+    Path("secret").write_text("hunter2")
+    assert load_client_settings(path).user.password == "hunter2"
+    assert capsys.readouterr().err == ""
+
+
+@pytest.mark.parametrize("comment", ['/* password="old" */', '// password="old"'])
+def test_a_password_that_is_commented_out_is_not_sent(comment):
+    assert load_client_settings(written(f"{login('a//b/*c').rstrip()} {comment}")).user.password == "a//b/*c"
+    with pytest.raises(YaktError, match=r"names no user.* outside of any comment"):
+        load_client_settings(written(f'{PLAIN}sasl.jaas.config=a.Module required username="alice" {comment};'))
 
 
 def test_the_keys_of_librdkafka_are_read() -> None:

@@ -83,7 +83,9 @@ def test_properties_are_read_as_java_does(translate: Translate) -> None:
 
 def test_what_does_not_carry_over_is_listed_without_secrets(translate: Translate) -> None:
     left = {
-        "listener.name.ctrl.plain.sasl.jaas.config": 'Module required user_admin="hunter2 user_x=y" user_bob=hunter2;',
+        "listener.name.ctrl.plain.sasl.jaas.config": (
+            'Module required user_admin="hunter2 user_x=y" /* user_former=hunter2 */ user_bob=hunter2;'
+        ),
         "listener.name.ctrl.ssl.keystore.location": "/etc/kafka.jks",
         "ssl.truststore.certificates": "hunter2",
         "sasl.enabled.mechanisms": "PLAIN,GSSAPI",

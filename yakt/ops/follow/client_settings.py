@@ -6,6 +6,7 @@ from pathlib import Path
 
 from yakt.errors import YaktError
 from yakt.kafka.client import ClientSettings, SaslUser
+from yakt.kafka.jaas import jaas_options
 from yakt.kafka.sasl import PLAIN
 from yakt.logger import logger
 from yakt.metadata.rows import PROTOCOLS
@@ -30,7 +31,6 @@ _LITERAL_LINE = re.compile(r"(?m)^(?:sasl\.username|(?:sasl|ssl\.\w+)\.(?:passwo
 """The lines of a file for librdkafka in which a backslash is an ordinary character."""
 _UNICODE_ESCAPE = re.compile(r"\\u[0-9A-Fa-f]{4}")
 _CURLY_QUOTES = ("\u201c", "\u201e", *(quote.encode().decode("latin-1") for quote in "\u201c\u201e"))
-_JAAS_OPTION = re.compile(r"""([\w.-]+)\s*=\s*(?:"((?:[^"\\]|\\.)*)"|'((?:[^'\\]|\\.)*)'|([^\s;]+))""")
 
 
 def load_client_settings(path: Path) -> ClientSettings:
@@ -110,16 +110,22 @@ def _user(properties: Mapping[str, str]) -> SaslUser:
         raise ValueError(
             f"the mechanism {mechanism[:40]} is not supported: set sasl.mechanism to {_either(MECHANISMS)}"
         )
-    options = {key: properties.get(f"sasl.{key}", "") for key in ("username", "password")} | {
-        key: re.sub(r"\\(.)", r"\1", "".join(value))
-        for key, *value in _JAAS_OPTION.findall(properties.get("sasl.jaas.config", ""))
-    }
+    options = {key: properties.get(f"sasl.{key}", "") for key in ("username", "password")}
+    options |= jaas_options(properties.get("sasl.jaas.config", ""))
     if not options["username"] or not options["password"]:
         if "sasl.jaas.config" not in properties and (options["username"] or options["password"]):
             raise ValueError(f"sasl.{'password' if options['username'] else 'username'} is missing or empty: add it")
-        raise ValueError('sasl.jaas.config names no user: it has to end with username="…" password="…";')
+        raise ValueError(
+            'sasl.jaas.config names no user: it has to end with username="…" password="…"; outside of any comment'
+        )
     if options["password"].startswith(_CURLY_QUOTES):
         raise ValueError('the password is in curly quotes, as word processors make them: write password="…"')
+    for key in ("username", "password"):
+        if options[key].endswith("\n"):
+            logger.warning(
+                f"the {key} in sasl.jaas.config ends in a newline, which is sent as a part of it: if a placeholder "
+                "reads it from a file, remove the newline from that file"
+            )
     return SaslUser(mechanism.upper(), options["username"], options["password"])
 
 

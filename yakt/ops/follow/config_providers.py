@@ -5,6 +5,7 @@ import re
 from collections.abc import Mapping
 from pathlib import Path
 
+from yakt.metadata.config_keys import JAVA_BLANKS
 from yakt.storage.properties import SIZE_MAX, parse, read_file
 
 _PLACEHOLDER = re.compile(r"\$\{([^}:]*):(?:([^}:]*):)?([^}]*)\}")
@@ -15,7 +16,10 @@ _USUAL = {"env": "EnvVarConfigProvider", "file": "FileConfigProvider", "dir": "D
 
 
 def provided(properties: Mapping[str, str], key: str) -> str:
-    """The value of a key, with its placeholders replaced. Raises ValueError, whose message has no secret."""
+    """The value of a key, with its placeholders replaced. Raises ValueError, whose message has no secret.
+
+    The result is trimmed, as Kafka trims it: a file with a secret usually ends in a newline.
+    """
     declared = [name.strip() for name in properties.get("config.providers", "").split(",")]
 
     def replace(found: re.Match[str]) -> str:
@@ -31,7 +35,7 @@ def provided(properties: Mapping[str, str], key: str) -> str:
         except ValueError as exc:
             raise ValueError(f"{key} has {found[0][:200]}, but {exc}") from None
 
-    return _PLACEHOLDER.sub(replace, properties[key])
+    return _PLACEHOLDER.sub(replace, properties[key]).strip(JAVA_BLANKS)
 
 
 def _look_up(provider: str, path: str, key: str) -> str:

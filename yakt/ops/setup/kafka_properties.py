@@ -10,6 +10,7 @@ from typing import TypeAlias
 import attrs
 
 from yakt.errors import ConfigError
+from yakt.kafka.jaas import jaas_options
 from yakt.metadata.broker_keys import HARMLESS_KEYS
 from yakt.metadata.config_keys import JAVA_BLANKS, LONG_MAX, split_list
 from yakt.net.address import Address
@@ -70,7 +71,6 @@ _ADVICE = {
 }
 """What to do about a property that is not taken, by the first pattern that matches its name."""
 _FOR_LISTENER = re.compile(r"listener\.name\.[^.]*\.(?:(?:plain|scram-sha-\d+|gssapi|oauthbearer)\.)?")
-_JAAS_OPTION = re.compile(r"""([^\s=;"']+)\s*=\s*(?:"(?:\\.|[^"\\])*"|'(?:\\.|[^'\\])*'|[^\s;]+)""")
 
 
 @attrs.frozen
@@ -343,7 +343,7 @@ class Translation:
         if "PLAIN" not in mechanisms:
             return
         key = f"{prefix}plain.sasl.jaas.config"
-        options = _JAAS_OPTION.findall(self._take(key))
+        options = jaas_options(self._take(key))
         users = ", ".join(option.removeprefix("user_") for option in options if option.startswith("user_"))
         self.left[key] = (
             f"nodes check PLAIN against SCRAM credentials. Before the controllers stop, give "
