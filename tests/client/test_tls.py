@@ -8,8 +8,10 @@ from pathlib import Path
 
 import pytest
 import trio
+import trio.testing
 
 from tests.line.service import FakeService
+from tests.logs import capture_logs
 from tests.support.company import Issued, new_root
 from yakt.client.blocking_connection import BlockingConnection
 from yakt.client.tls import find_tls
@@ -78,3 +80,16 @@ def test_the_authorities_of_the_system_are_used_by_the_same_rule(issuing: Issued
     assert context.verify_flags == ssl.VERIFY_X509_TRUSTED_FIRST | ssl.VERIFY_X509_PARTIAL_CHAIN
     with pytest.raises(ValueError, match=r"has no private key in PEM form, only: CERTIFICATE; name the key with --key"):
         find_tls(None, alice.chain)
+
+
+async def test_a_client_whose_certificate_is_signed_with_sha_1_is_not_let_in(issuing):
+    """With OpenSSL 3.0, the client refuses to load the certificate. With 3.6, the node refuses it, and logs why."""
+    weak = issuing.issue(HOST, digest="sha1").files()
+    with capture_logs() as logs:
+        async with listening(issuing.issue(HOST)) as port:
+            with pytest.raises((ValueError, ConnectionError)) as refused:
+                await TrioConnection.open(
+                    Address(HOST, port), hello="HELLO 1", tls=find_tls(weak.authorities, weak.certificate, weak.key)
+                )
+            await trio.testing.wait_all_tasks_blocked()
+    assert "is signed with SHA-1" in f"{refused.value} {logs}"

@@ -1,12 +1,19 @@
 """The fields of JSON bodies, in the forms that clients send them."""
 
 import json
+import sys
 
 import pytest
 
 from yakt.errors import RefusedError
 from yakt.http.crd.fields import Fields, parse_body
 from yakt.http.crd.schemas import field_names
+
+TRAILING_COMMA = (
+    "line 2, column 14: remove the comma"
+    if sys.version_info >= (3, 13)
+    else "line 3, column 1: remove the comma before it"
+)
 
 
 def test_a_body_may_have_an_envelope_around_its_fields() -> None:
@@ -82,7 +89,7 @@ def test_a_record_can_be_sent_back_as_it_was_shown() -> None:
     [
         ("{“name”: 1}", "line 1, column 2: this is a typographic quotation mark"),
         ("{'name': 1}", "texts are in double quotes"),
-        ('{\n  "name": "x",\n}', "line 3, column 1: remove the comma before it"),
+        ('{\n  "name": "x",\n}', TRAILING_COMMA),
         ('{"name":\u00a0"x"}', "no-break space"),
         ('{"name": "x"} // a comment', "Extra data in line 1, column 15: JSON has no comments"),
         ("[" * 100_000, "nested too deeply"),

@@ -2,6 +2,7 @@
 
 import contextlib
 import json
+import sys
 import time
 
 import pytest
@@ -39,7 +40,7 @@ def test_split(text: str, tag: str, words: list[object], pairs: dict[str, object
         ('@t A reason="oops', "t", 13, "unterminated string"),
         ('A b"c', "", 4, '" is only allowed in quotes'),
         ("A [1,2", "", 3, "not closed"),
-        ("A x=[1,]", "", 8, "JSON"),
+        ("A x=[1,]", "", 7 if sys.version_info >= (3, 13) else 8, "JSON"),  # the comma, or what follows it
         ('A "a"b', "", 6, ""),
         ("A [1]]", "", 6, "] is only allowed in quotes"),
         ("A x=1 x=2", "", 7, "x is given twice"),

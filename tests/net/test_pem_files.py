@@ -90,15 +90,20 @@ def test_the_file_and_the_cause_are_named(node: Issued, tmp_path: Path, part: st
     assert cause in str(refused)
 
 
-@pytest.mark.parametrize(
-    ("options", "cause"),
-    [({"digest": "sha1"}, "is signed with SHA-1"), ({"key": "rsa:1024"}, "is for a key that is too small")],
-)
-def test_a_weak_certificate_is_not_blamed_on_its_key_file(node: Issued, options: dict[str, str], cause: str) -> None:
-    files = node.root.issue("n0.yakt.example", **options).files()
+def test_a_weak_certificate_is_not_blamed_on_its_key_file(node: Issued) -> None:
+    files = node.root.issue("n0.yakt.example", key="rsa:1024").files()
     refused = refusal(files)
     assert refused.part == "certificate"
-    assert str(refused).startswith(f'a certificate in "{files.certificate}" {cause}')
+    assert str(refused).startswith(f'a certificate in "{files.certificate}" is for a key that is too small')
+
+
+def test_a_node_does_not_start_with_a_certificate_that_is_signed_with_sha_1(node):
+    """OpenSSL 3.0 refuses to load such a certificate. OpenSSL 3.6 loads it, and refuses it in a handshake."""
+    files = node.root.issue("n0.yakt.example", digest="sha1").files()
+    with pytest.raises(CredentialsError, match=r"is signed with SHA-1 .* issued again with SHA-256") as refused:
+        files.read()
+    assert refused.value.part == "certificate"
+    assert f'"{files.certificate}"' in str(refused.value)
 
 
 def test_a_key_with_a_passphrase(node: Issued, tmp_path: Path) -> None:

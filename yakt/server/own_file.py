@@ -1,5 +1,6 @@
 """Tells the core when `voters` in the node's file has changed, so that HEALTH judges the file as it is now."""
 
+import stat
 from collections.abc import Callable
 from pathlib import Path
 
@@ -63,4 +64,12 @@ class OwnFile:
 
 
 def _read(path: Path) -> str:
-    return read_text(path) if path.is_file() else ""  # A pipe can be read only once.
+    """The text of a regular file; "" for a pipe, which can be read only once, and for a file that is gone.
+
+    `Path.is_file` would not do: from Python 3.14 on, it hides errors such as a missing permission.
+    """
+    try:
+        mode = path.stat().st_mode
+    except (FileNotFoundError, NotADirectoryError):
+        return ""
+    return read_text(path) if stat.S_ISREG(mode) else ""

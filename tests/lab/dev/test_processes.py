@@ -1,10 +1,10 @@
 """The processes of `yakt dev`, with fake nodes: they are started, killed, suspended, and never left running."""
 
 import os
-import select
 import signal
 import subprocess
 import sys
+import time
 from collections.abc import AsyncIterator, Iterator
 from contextlib import asynccontextmanager, contextmanager, suppress
 from pathlib import Path
@@ -209,14 +209,13 @@ def read_pids(dev: "subprocess.Popen[str]") -> list[int]:
 
 
 def wait_gone(pids: list[int]) -> None:
+    """Poll, because these are no children of this process, and conda-forge's Python has no `os.pidfd_open`."""
+    deadline = time.monotonic() + HANGS_S
     for pid in pids:
-        with suppress(ProcessLookupError):  # it has ended already
-            process = os.pidfd_open(pid)
-            try:
-                ended, _, _ = select.select([process], [], [], HANGS_S)
-            finally:
-                os.close(process)
-            assert ended, f"left over: {pid}"
+        with suppress(FileNotFoundError, ProcessLookupError):  # it has ended, and was reaped
+            while "\nState:\tZ" not in Path(f"/proc/{pid}/status").read_text():
+                assert time.monotonic() < deadline, f"left over: {pid}"
+                time.sleep(0.01)
 
 
 @pytest.mark.slow

@@ -134,6 +134,8 @@ def _explain(text: str) -> str:
         advice = _JSON_ADVICE.get(text[exc.pos : exc.pos + 1], "")
         if text[: exc.pos].rstrip().endswith(",") and text[exc.pos : exc.pos + 1] in ("}", "]"):
             advice = "remove the comma before it"
+        elif exc.msg.startswith("Illegal trailing comma"):  # From Python 3.13 on, the position is that of the comma.
+            advice = "remove the comma"
         return f"{exc.msg} in line {exc.lineno}, column {exc.colno}{advice and f': {advice}'}"
     except RecursionError:
         return ""
