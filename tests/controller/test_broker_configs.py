@@ -184,3 +184,35 @@ def test_reasons_and_warnings_are_bounded(cluster):
     warning = cluster.do(c.SetConfigs(ALL, ignored), request="r")["warning"]
     assert warning.endswith("and 92 more warnings")
     assert len(warning) < 4000
+
+
+@pytest.mark.parametrize(
+    "setting",
+    [
+        "broker/ max.decompressed.message.bytes=1MB",
+        "broker/7 listener.name.a.log.remote.copy.lag.ms=1d",
+    ],
+)
+def test_a_value_that_kafka_4_4_cannot_use_is_refused_only_once_no_older_broker_can_join(cluster, setting):
+    cluster.write(FeatureLevelRecord(METADATA_VERSION, 30))
+    assert "brokers of 4.4 and later cannot use" in do(cluster, f"CONFIG SET {setting}")["warning"]
+    assert unusable_configs(cluster.image) == []
+    cluster.write(FeatureLevelRecord(METADATA_VERSION, 31))
+    assert len(unusable_configs(cluster.image)) == 1
+    with pytest.raises(RefusedError, match="Invalid value"):
+        do(cluster, f"CONFIG SET {setting}")
+
+
+def test_a_config_of_kafka_4_4_gets_a_warning_while_older_brokers_can_join(cluster):
+    line = "CONFIG SET broker/ max.decompressed.message.bytes=5000000"
+    assert do(cluster, line)["warning"] == "brokers before 4.4 ignore max.decompressed.message.bytes"
+    cluster.write(FeatureLevelRecord(METADATA_VERSION, 31))
+    assert "warning" not in do(cluster, line)
+
+
+def test_the_lag_of_remote_copies_must_fit_the_retention(cluster):
+    assert "whose default is 7 days" in do(cluster, "CONFIG SET broker/ log.remote.copy.lag.ms=700000000")["warning"]
+    with pytest.raises(RefusedError, match=r"must not be more than log\.retention\.ms"):
+        do(cluster, "CONFIG SET broker/ log.retention.ms=699999999")
+    do(cluster, "CONFIG SET broker/ log.retention.ms=700000000")
+    do(cluster, "CONFIG SET broker/ log.retention.ms=-1")

@@ -9,6 +9,7 @@ from yakt.metadata import commands as c
 from yakt.metadata import config_keys
 from yakt.metadata import records as r
 from yakt.metadata.entities import Entity
+from yakt.metadata.rows import TOPIC_CONFIG
 
 TOPIC = Entity("topic", "t")
 METRICS = Entity("client-metrics", "m")
@@ -33,6 +34,12 @@ GOOD = [
     ("follower.replication.throttled.replicas", "0:1,12:3"),
     ("leader.replication.throttled.replicas", "*"),
     ("leader.replication.throttled.replicas", ""),
+    ("leader.replication.throttled.replicas", "0:101,"),
+    ("compression.type", " gzip "),
+    ("max.decompressed.message.bytes", "1000"),
+    ("errors.deadletterqueue.group.enable", "true"),
+    ("remote.copy.lag.bytes", "1000"),
+    ("remote.copy.lag.ms", "-1"),
     ("local.retention.ms", "-2"),
     ("message.timestamp.type", "LogAppendTime"),
     ("min.cleanable.dirty.ratio", "0.25"),
@@ -192,3 +199,25 @@ def test_a_resource_has_a_bounded_number_of_keys(cluster: Cluster) -> None:
     with pytest.raises(RefusedError) as refused:
         cluster.do(c.SetConfigs(Entity("broker", ""), values))
     assert refused.value.code == "POLICY_VIOLATION"
+
+
+@pytest.mark.parametrize(
+    ("value", "is_warned"),
+    [("0:7,", False), (",", False), (" * ", False), (",0:7", True), ("0:7,,1:7", True), ("0:7, ,", True), ("*,", True)],
+)
+def test_empty_items_of_a_throttle_get_a_warning_where_brokers_cannot_read_them(cluster, value, is_warned):
+    reply = cluster.do(c.SetConfigs(TOPIC, (("leader.replication.throttled.replicas", value),)))
+    assert ("remove the extra commas" in reply.get("warning", "")) == is_warned
+
+
+@pytest.mark.parametrize(
+    ("key", "before", "appended", "after"),
+    [
+        ("cleanup.policy", "delete", "compact,", "delete,compact"),
+        ("follower.replication.throttled.replicas", "0:7,", "1:7,1:7", "0:7,1:7"),
+    ],
+)
+def test_appending_drops_empty_and_repeated_items(cluster, key, before, appended, after):
+    cluster.do(c.SetConfigs(TOPIC, ((key, before),)))
+    cluster.do(c.AlterConfigs(TOPIC, (c.ConfigChange(key, "append", appended),)))
+    assert cluster.image.config(TOPIC_CONFIG, "t", key) == after

@@ -21,8 +21,9 @@ from yakt.metadata.broker_configs import (
     why_ignored,
     why_unusable,
 )
-from yakt.metadata.broker_keys import BROKER_SYNONYMS, DYNAMIC_KEYS, NEW_IN_4, REMOVED_IN_4, Scope
+from yakt.metadata.broker_keys import BROKER_SYNONYMS, DYNAMIC_KEYS, NEW_IN_4, NEW_IN_4_4, REMOVED_IN_4, Scope
 from yakt.metadata.config_keys import TOPIC_KEYS, invalid_value
+from yakt.metadata.features import KAFKA_4_4_LEVEL
 from yakt.metadata.reasons import Reason, ReasonCode
 from yakt.metadata.rows import BROKER_CONFIG
 
@@ -104,8 +105,13 @@ def _check_value(state: State, key: str, value: str) -> Iterator[str]:
     if wrong := why_unusable(key, value):
         if _why_unusable_here(state, key, value):
             raise errors.invalid_config(key[:200], invalid_value(key[:200], value, wrong))
-        yield f"only brokers of 3.9 can use this value of {key[:200]}, and later ones ignore it ({wrong})"
-    if key in NEW_IN_4 and state.metadata_version < KAFKA_4_LEVEL:
+        if _is_only_warned(state, key):
+            yield f"brokers of 4.4 and later cannot use this value of {key[:200]} ({wrong}): set a valid one"
+        else:
+            yield f"only brokers of 3.9 can use this value of {key[:200]}, and later ones ignore it ({wrong})"
+    if key in NEW_IN_4_4 and state.metadata_version < KAFKA_4_4_LEVEL:
+        yield f"brokers before 4.4 ignore {key}"
+    elif key in NEW_IN_4 and state.metadata_version < KAFKA_4_LEVEL:
         yield f"brokers of 3.9 ignore {key} at run time"
     if key in REMOVED_IN_4:
         yield f"brokers of 4.0 and later ignore {key}"
@@ -118,7 +124,15 @@ def _check_value(state: State, key: str, value: str) -> Iterator[str]:
 
 def _why_unusable_here(state: State, key: str, value: str) -> str | None:
     """What is wrong with a value for every release whose brokers can join this cluster."""
+    if _is_only_warned(state, key):
+        return None
     return why_unusable(key, value, in_3_9=state.metadata_version < KAFKA_4_LEVEL)
+
+
+def _is_only_warned(state: State, key: str) -> bool:
+    """Whether the key is new in Kafka 4.4 while older brokers, for which any value is harmless, can still join."""
+    name = key.split(".", 3)[-1] if key.startswith("listener.name.") else key
+    return name in NEW_IN_4_4 and state.metadata_version < KAFKA_4_4_LEVEL
 
 
 def _warn_of_threads(key: str, old: Mapping[str, str], new: Mapping[str, str]) -> str | None:
@@ -144,8 +158,9 @@ def _depends_on_files(given: Mapping[str, str | None], configs: Mapping[str, str
         yield "max.connections.per.ip=0 needs max.connections.per.ip.overrides, and locks out all other hosts"
     if not RELATED_KEYS.isdisjoint(given) and "log.retention.ms" not in configs:
         with_default = {**configs, "log.retention.ms": TOPIC_KEYS["retention.ms"].default}
-        if any(conflict.other_key == "log.retention.ms" for conflict in conflicts(with_default)):
-            yield "log.local.retention.ms must not be more than log.retention.ms, whose default is 7 days"
+        for conflict in conflicts(with_default):
+            if conflict.other_key == "log.retention.ms":
+                yield f"{conflict.key} must not be more than log.retention.ms, whose default is 7 days"
 
 
 def _conflicts_after(state: State, name: str, configs: Mapping[str, str]) -> Iterator[Conflict]:

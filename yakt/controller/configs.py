@@ -60,10 +60,11 @@ def _new_value(noun: str, change: ConfigChange, before: str | None) -> str | Non
         raise errors.invalid_config(
             change.key, f"Can't {change.operation.upper()} to key {change.key} because its type is not LIST."
         )
-    parts = config_keys.split_list(default if before is None else before)
-    given = config_keys.split_list(change.value)
+    # Like Kafka, drop the empty items of the old value, and those at the end of the given one.
+    parts = [part for part in config_keys.split_list(default if before is None else before) if part]
+    given = config_keys.split_list(change.value.rstrip(","))
     if change.operation == "append":
-        parts += [part for part in given if part not in parts]
+        parts += [part for part in dict.fromkeys(given) if part not in parts]
     else:
         parts = [part for part in parts if part not in given]
     return ",".join(parts)
@@ -129,7 +130,22 @@ def _change(
         records += eligible_leaders.records_after_change(state, resource)
     if not config_warnings.RISKY_KEYS.isdisjoint(given):
         warnings = config_warnings.risks(state, resource, given, before) + warnings
+    if resource_type == TOPIC_CONFIG:
+        warnings += (
+            f"brokers cannot read the empty items of {key}, so this throttle does not apply: remove the extra commas"
+            for key in _THROTTLED_REPLICAS
+            if key in given and _is_unreadable_throttle(given[key] or "")
+        )
     return Decision(records, {"warning": _joined(warnings)} if warnings else {})
+
+
+def _is_unreadable_throttle(value: str) -> bool:
+    """Whether a valid list of throttled replicas makes brokers fail when they apply it (`TopicConfigHandler`).
+
+    Kafka accepts empty items anywhere, but its brokers skip only those after the last replica.
+    """
+    text = value.strip(config_keys.JAVA_BLANKS)
+    return text != "*" and not {"", "*"}.isdisjoint(config_keys.split_list(text.rstrip(",")))
 
 
 def _joined(warnings: list[str]) -> str:

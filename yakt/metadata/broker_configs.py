@@ -99,8 +99,13 @@ class Conflict(NamedTuple):
 
 
 _LOCAL_RETENTION = [(f"log.local.retention.{unit}", f"log.retention.{unit}") for unit in ("ms", "bytes")]
+_COPY_LAGS = [
+    (f"log.remote.copy.lag.{unit}", f"log.{retention}.{unit}")
+    for unit in ("ms", "bytes")
+    for retention in ("local.retention", "retention")
+]
 _CLEANER = ("log.cleaner.threads", "log.cleaner.dedupe.buffer.size")
-RELATED_KEYS = frozenset().union(*_LOCAL_RETENTION, _CLEANER)
+RELATED_KEYS = frozenset().union(*_LOCAL_RETENTION, *_COPY_LAGS, _CLEANER)
 """The keys that `conflicts` looks at."""
 
 
@@ -114,5 +119,8 @@ def conflicts(configs: Mapping[str, str]) -> Iterator[Conflict]:
     for keys in _LOCAL_RETENTION:
         if (values := both(keys)) and values[1] >= 0 and (values[0] == -1 or values[0] > values[1]):
             yield Conflict(*keys, "{} must not be unlimited or more than {}".format(*keys))
+    for keys in _COPY_LAGS:
+        if (values := both(keys)) and 0 <= values[1] < values[0]:
+            yield Conflict(*keys, "{} must not be more than {}".format(*keys))
     if (values := both(_CLEANER)) and values[1] // values[0] <= 2**20:
         yield Conflict(*_CLEANER, "each of the {} needs more than 1 MiB of {}".format(*_CLEANER))

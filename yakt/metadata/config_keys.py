@@ -1,7 +1,7 @@
 """The configs of topics, groups and client metrics that Kafka knows: their types, defaults and rules.
 
 The rules and the texts of the errors are those of Kafka's `LogConfig`, `GroupConfig`, `ClientMetricsConfigs` and
-`ConfigDef` in 4.3.1. Values are stored as they were given: Kafka trims numbers, and accepts booleans in any case.
+`ConfigDef` in 4.4.0. Values are stored as they were given: Kafka trims them, and accepts booleans in any case.
 
 The rules are the same whatever release the brokers have and whatever the metadata.version is, as in Kafka: a broker
 ignores configs of topics that it does not know. Three that only brokers of 3.9 know are accepted too.
@@ -28,6 +28,8 @@ VALUE_SIZE_MAX = 32_767
 CORDONED_LOG_DIRS = "cordoned.log.dirs"
 LONG_MAX = 2**63 - 1
 INT_MAX = 2**31 - 1
+RECORD_SIZE_MAX = INT_MAX - 8
+"""Bytes. The largest array that Java allocates, and the default of max.decompressed.message.bytes."""
 
 JAVA_BLANKS = "".join(map(chr, range(33)))
 """What Java's `String.trim` removes. `str.strip` removes more, and a broker cannot read the number that is left."""
@@ -101,7 +103,7 @@ def boolean(value: str) -> str | None:
 
 def one_of(*allowed: str) -> Check:
     def check(value: str) -> str | None:
-        return None if value in allowed else f"String must be one of: {', '.join(allowed)}"
+        return None if value.strip(JAVA_BLANKS) in allowed else f"String must be one of: {', '.join(allowed)}"
 
     return check
 
@@ -126,8 +128,8 @@ def _gzip_level(value: str) -> str | None:
 
 
 def _throttled_replicas(value: str) -> str | None:
-    text = value.strip()
-    if text in ("", "*") or all(re.fullmatch(r"[0-9]+:[0-9]+", part) for part in split_list(text)):
+    parts = [part for part in split_list(value.strip()) if part]
+    if parts == ["*"] or all(re.fullmatch(r"[0-9]+:[0-9]+", part) for part in parts):
         return None
     return "must be the literal '*' or a list of replicas in the following format: [partitionId]:[brokerId],…"
 
@@ -135,9 +137,19 @@ def _throttled_replicas(value: str) -> str | None:
 def _share_offset_reset(value: str) -> str | None:
     # The format of java.time.Duration.parse, without negative durations, and those of more than 10^14 days.
     duration = r"by_duration:\+?(?i:P(?=.)(\d{1,14}D)?(T(?=.)(\d{1,14}H)?(\d{1,14}M)?(\d{1,14}([.,]\d{0,9})?S)?)?)"
-    if value in ("earliest", "latest") or re.fullmatch(duration, value, re.ASCII):
+    text = value.strip(JAVA_BLANKS)
+    if text in ("earliest", "latest") or re.fullmatch(duration, text, re.ASCII):
         return None
     return "The value must be either 'earliest', 'latest' or of the format 'by_duration:<PnDTnHnMn.nS>'."
+
+
+def _dead_letter_topic(value: str) -> str | None:
+    return "DLQ topic name must not start with '__'" if value.strip(JAVA_BLANKS).startswith("__") else None
+
+
+def _distinct_tags(value: str) -> str | None:
+    tags = split_list(value)
+    return "must not contain duplicate tag keys" if len(set(tags)) < len(tags) else no_empty_part(value)
 
 
 def any_text(_value: str) -> str | None:
@@ -165,6 +177,7 @@ TOPIC_KEYS = _keys(
     K("compression.lz4.level", "9", int_from(1, 17)),
     K("compression.zstd.level", "3", int_from(-131072, 22)),
     K("delete.retention.ms", "86400000", long_from(0)),
+    K("errors.deadletterqueue.group.enable", "false", boolean),
     K("file.delete.delay.ms", "60000", long_from(0)),
     K("flush.messages", str(LONG_MAX), long_from(1)),
     K("flush.ms", str(LONG_MAX), long_from(0)),
@@ -174,6 +187,7 @@ TOPIC_KEYS = _keys(
     K("local.retention.bytes", "-2", long_from(-2)),
     K("local.retention.ms", "-2", long_from(-2)),
     K("max.compaction.lag.ms", str(LONG_MAX), long_from(1)),
+    K("max.decompressed.message.bytes", str(RECORD_SIZE_MAX), int_from(1, RECORD_SIZE_MAX)),
     K("max.message.bytes", "1048588", int_from(0)),
     K("message.timestamp.after.max.ms", "3600000", long_from(0)),
     K("message.timestamp.before.max.ms", str(LONG_MAX), long_from(0)),
@@ -182,6 +196,8 @@ TOPIC_KEYS = _keys(
     K("min.compaction.lag.ms", "0", long_from(0)),
     K("min.insync.replicas", "1", int_from(1)),
     K("preallocate", "false", boolean),
+    K("remote.copy.lag.bytes", "-1", long_from(-1)),
+    K("remote.copy.lag.ms", "0", long_from(-1)),
     K("remote.log.copy.disable", "false", boolean),
     K("remote.log.delete.on.disable", "false", boolean),
     K("remote.storage.enable", "false", boolean),
@@ -259,6 +275,16 @@ GROUP_KEYS = _keys(
     K("streams.assignment.interval.ms", "1000", int_from(0, 15_000)),
     K("streams.initial.rebalance.delay.ms", "3000", int_from(0)),
     K("streams.num.standby.replicas", "0", int_from(0, 2)),
+    K("streams.assignor.name", "sticky", one_of("sticky")),
+    K("streams.rack.aware.assignment.tags", "", _distinct_tags, is_list=True),
+    K("errors.deadletterqueue.topic.name", "", _dead_letter_topic),
+    K("errors.deadletterqueue.copy.record.enable", "false", boolean),
+    K("consumer.assignor.offload.enable", "true", boolean, is_shown=False),
+    K("share.assignor.offload.enable", "true", boolean, is_shown=False),
+    K("streams.assignor.offload.enable", "true", boolean, is_shown=False),
+    K("streams.acceptable.recovery.lag", "10000", long_from(0), is_shown=False),
+    K("streams.num.warmup.replicas", "2", int_from(0, 20), is_shown=False),
+    K("streams.task.offset.interval.ms", "60000", int_from(15_000), is_shown=False),
 )
 
 KNOWN_KEYS: Mapping[str, Mapping[str, ConfigKey]] = {
@@ -397,6 +423,8 @@ _TIERED_STORAGE = {
     "cleanup.policy",
     "remote.storage.enable",
     "remote.log.copy.disable",
+    "remote.copy.lag.bytes",
+    "remote.copy.lag.ms",
     *_RETENTION,
     *(f"local.{name}" for name in _RETENTION),
 }
@@ -431,6 +459,7 @@ def _check_tiered_storage(
         raise errors.invalid_config("cleanup.policy", why)
     for name in _RETENTION:
         _check_local_retention(after, name, f"local.{name}")
+        _check_copy_lag(after, name, f"local.{name}", name.replace("retention", "remote.copy.lag"))
 
 
 def _is_on(configs: Mapping[str, str], name: str) -> bool:
@@ -455,6 +484,15 @@ def _check_local_retention(after: Mapping[str, str], name: str, local_name: str)
             f"When `remote.log.copy.disable` is set to true, the `{local_name}` and `{name}` must be set to the "
             "identical value because there will be no more logs copied to the remote storage.",
         )
+
+
+def _check_copy_lag(after: Mapping[str, str], name: str, local_name: str, lag_name: str) -> None:
+    """A segment has to be copied to remote storage before the local retention would delete it."""
+    total, local, lag = (_number(TOPIC_KEYS, after, key) for key in (name, local_name, lag_name))
+    kept = total if local == -2 else local
+    if 0 <= kept < lag:
+        wrong = f"Value must not exceed {local_name} (effective value: {kept})"
+        raise errors.invalid_config(lag_name, invalid_value(lag_name, str(lag), wrong))
 
 
 _SESSIONS = [

@@ -75,8 +75,8 @@ class Twins:
         return fenced[0], fenced[1]
 
 
-FEATURES = (("metadata.version", 1, 30), ("kraft.version", 0, 1), ("group.version", 0, 1),
-            ("transaction.version", 0, 2), ("eligible.leader.replicas.version", 0, 1), ("share.version", 0, 1),
+FEATURES = (("metadata.version", 1, 33), ("kraft.version", 0, 1), ("group.version", 0, 1),
+            ("transaction.version", 0, 2), ("eligible.leader.replicas.version", 0, 1), ("share.version", 0, 2),
             ("streams.version", 0, 1))  # fmt: skip
 
 

@@ -9,10 +9,15 @@ import pytest
 from tests.controller.cluster import Cluster
 from tests.kafka.lab.cluster import WAIT_S, running_cluster
 from tests.kafka.lab.releases import NEWEST, OLDEST
+from tests.lab.broker.records import encoded, gzipped
+from tests.lab.broker.wire import eventually
 from yakt.controller.broker_configs import check_change
 from yakt.errors import RefusedError
 from yakt.kafka import apis, codec
+from yakt.kafka.error_codes import ErrorCode
 from yakt.kafka.messages import configs as wire
+from yakt.lab.broker.apis import PRODUCE
+from yakt.lab.broker.messages import logs
 from yakt.metadata.broker_configs import conflicts, why_ignored, why_unusable
 from yakt.metadata.broker_keys import DYNAMIC_KEYS, HARMLESS_KEYS, NEW_IN_4, REMOVED_IN_4, Scope
 from yakt.metadata.config_keys import CORDONED_LOG_DIRS
@@ -103,9 +108,10 @@ def values_for(name):
 def test_the_table_has_the_keys_that_the_broker_can_change(alone):
     configs = described(alone)
     dynamic = {name for name, config in configs.items() if not config.read_only}
-    # Kafka 3.9 changes advertised.listeners only with ZooKeeper. The rates of throttles are described only once set.
+    # Kafka 3.9 changes advertised.listeners only with ZooKeeper. Throttles and internal configs are hidden until set.
     assert dynamic - {"advertised.listeners"} == {name for name in keys_of(alone) if name in configs}
-    assert all("throttled.rate" in name or "alter.log.dirs" in name for name in keys_of(alone).keys() - configs.keys())
+    hidden = ("throttled.rate", "alter.log.dirs", "assignor.offload.enable")
+    assert all(any(word in name for word in hidden) for name in keys_of(alone).keys() - configs.keys())
     assert {name for name, config in configs.items() if config.config_type == PASSWORD}.isdisjoint(HARMLESS_KEYS)
     lists = {name for name, key in keys_of(alone).items() if key.list_default is not None}
     assert lists - {"listeners"} == {name for name in dynamic if configs[name].config_type == LIST} - {"listeners"}
@@ -156,6 +162,12 @@ PAIRS = [
         for unit in ("ms", "bytes")
         for local, total in (("5", "5"), ("6", "5"), ("-1", "5"), ("-2", "5"), ("6", "-1"))
     ),
+    *(
+        {f"log.remote.copy.lag.{unit}": lag, f"log.{retention}.{unit}": kept}
+        for unit in ("ms", "bytes")
+        for retention in ("retention", "local.retention")
+        for lag, kept in (("5", "5"), ("6", "5"), ("-1", "5"))
+    ),
     *({"log.cleaner.threads": "2", "log.cleaner.dedupe.buffer.size": str(2**21 + more)} for more in (1, 2)),
     {"log.cleaner.min.compaction.lag.ms": "6", "log.cleaner.max.compaction.lag.ms": "5"},
 ]
@@ -167,7 +179,21 @@ def test_the_broker_refuses_the_same_pairs_of_values(alone, configs):
     resource = wire.IncrementalAlterConfigsResource(BROKER_CONFIG, "", changes)
     request = wire.IncrementalAlterConfigsRequest((resource,), validate_only=True)
     (response,) = ask_broker(alone, apis.INCREMENTAL_ALTER_CONFIGS, 1, [request])
-    assert bool(response.responses[0].error_code) == any(conflicts(configs)), configs
+    known = {name: value for name, value in configs.items() if name in keys_of(alone)}
+    assert bool(response.responses[0].error_code) == any(conflicts(known)), configs
+
+
+def test_brokers_of_4_4_limit_the_size_of_a_compressed_record_and_older_ones_ignore_the_limit(alone):
+    alone.ask("TOPIC CREATE small partitions=1 config.max.decompressed.message.bytes=100 config.retention.ms=-1")
+
+    def produce(batch):
+        data = logs.ProduceTopic("small", partition_data=(logs.ProducePartition(0, batch),))
+        (response,) = ask_broker(alone, PRODUCE, 11, [logs.ProduceRequest(None, 1, 100_000, (data,))])
+        return response.responses[0].partition_responses[0].error_code
+
+    eventually(lambda: produce(encoded(bytes(200))) == 0)
+    assert produce(gzipped(bytes(93), bytes(93))) == 0
+    assert produce(gzipped(b"a", bytes(94))) == (0 if is_3_9(alone) else ErrorCode.INVALID_RECORD)
 
 
 def wait_until(holds):

@@ -1,4 +1,4 @@
-"""A controller of Kafka 4.3.1 gets the same requests, drawn at random, and gives the same answers.
+"""A controller of Kafka's newest release gets the same requests, drawn at random, and gives the same answers.
 
 Left out is what differs on purpose (docs/kafka.md, "Differences from Kafka's controllers"), and requests with several
 faults, of which either controller may name another first.
@@ -12,6 +12,7 @@ from typing import Any
 import msgspec
 import pytest
 
+from tests.kafka.lab.releases import NEWEST
 from tests.kafka.lab.tools import Tools
 from tests.kafka.lab.twins import BROKERS, Twins, running_twins
 from yakt.ids import ZERO_UUID, Uuid
@@ -39,9 +40,10 @@ CONFIG_REQUESTS, QUOTA_REQUESTS, PARTITION_REQUESTS = 300, 60, 250
 
 
 async def test_kafkas_controller_gives_the_same_answers(kafka_tools: Callable[[str], Tools], tmp_path: Path) -> None:
-    async with running_twins(kafka_tools("4.3.1"), tmp_path, has_tiered_storage=True) as twins:
+    async with running_twins(kafka_tools(NEWEST), tmp_path, has_tiered_storage=True) as twins:
         await _set_mutation_quotas(twins)  # Kafka's controller enforces them a moment later
         await _compare_configs(twins, Random(1))
+        await _compare_chosen_changes(twins)
         await _compare_partitions(twins, Random(2))
         await _compare_mutation_quotas(twins, Random(3))
         theirs, ours = load_image(twins.data), twins.server.service.image
@@ -73,6 +75,7 @@ VALUES = (
     "true", "false", "TRUE", "compact", "delete", "compact,delete", "delete,delete", "gzip", "zstd", "none",
     "producer", "CreateTime", "LogAppendTime", "0.5", "1.5", "*", "0:1", "0:1,1:2", "x", "earliest", "latest",
     "by_duration:PT1H", "by_duration:1", "read_committed", "client_id=a.*", "a,b", "a,,b", "", " 5",
+    "0:1,", ",0:1", "*,", "compact,", " gzip", "sticky", "__dlq", "a,a",
 )  # fmt: skip
 NAMES = {BROKER_CONFIG: ("", "1"), GROUP_CONFIG: ("g", "h"), CLIENT_METRICS_CONFIG: ("m", "n")}
 BROKER_KEYS = (
@@ -143,6 +146,36 @@ async def _compare_configs(twins: Twins, random: Random) -> None:
             api, version, asked = _change_configs(random, resource_type, name, settings, is_check=is_check)
             theirs, ours = [answer.responses[0] for answer in await twins.ask(api, version, asked)]
         assert ours.error_code == theirs.error_code, (number, asked, ours, theirs)
+
+
+THROTTLED = "leader.replication.throttled.replicas"
+CHOSEN_CHANGES = (
+    *([(THROTTLED, SET, value)] for value in ("0:1,", ",", "*,", "*,*", "0:1,*", ",0:1,,1:2")),
+    [(THROTTLED, APPEND, "2:3,2:3,")],
+    [(THROTTLED, SUBTRACT, "0:1,")],
+    [("cleanup.policy", SET, "delete,")],
+    [("cleanup.policy", APPEND, "compact,")],
+    [("cleanup.policy", SUBTRACT, "compact,")],
+    [("remote.copy.lag.ms", SET, "2000"), ("retention.ms", SET, "1000")],
+    [("remote.storage.enable", SET, "true")],
+    [("remote.storage.enable", SET, "true"), ("remote.copy.lag.ms", SET, "1000")],
+    [("local.retention.ms", SET, "999")],
+    [("remote.copy.lag.ms", SET, "-1"), ("local.retention.ms", SET, "0")],
+    [("remote.copy.lag.bytes", SET, "5")],
+    [("retention.bytes", SET, "4")],
+    [("retention.bytes", SET, "9"), ("local.retention.bytes", SET, "5")],
+)
+"""Changes of one topic, in this order, that random requests would seldom reach."""
+
+
+async def _compare_chosen_changes(twins: Twins) -> None:
+    await twins.ask(apis.CREATE_TOPICS, 7, wire.CreateTopicsRequest((wire.CreatableTopic("chosen", 1, 1),)))
+    for changes in CHOSEN_CHANGES:
+        configs = tuple(config_wire.IncrementalAlterConfig(*change) for change in changes)
+        resource = config_wire.IncrementalAlterConfigsResource(TOPIC_CONFIG, "chosen", configs)
+        asked = config_wire.IncrementalAlterConfigsRequest((resource,))
+        theirs, ours = [answer.responses[0] for answer in await twins.ask(apis.INCREMENTAL_ALTER_CONFIGS, 1, asked)]
+        assert ours.error_code == theirs.error_code, (changes, ours, theirs)
 
 
 # --- the quota controller_mutation_rate -------------------------------------------------------------------------------

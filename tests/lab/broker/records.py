@@ -1,5 +1,6 @@
 """Record batches as a client writes them, made and read without the code under test."""
 
+import gzip
 import struct
 from collections.abc import Sequence
 
@@ -30,6 +31,13 @@ def encoded(
     first, last = NOW_MS + times[0], NOW_MS + max(times)
     count = len(values) if count is None else count
     body = struct.pack(">hiqqqhii", attributes, len(values) - 1, first, last, *producer, count) + records
+    return struct.pack(">qiibI", 0, len(body) + 9, -1, 2, google_crc32c.value(body)) + body
+
+
+def gzipped(*values: bytes) -> bytes:
+    """A batch of these records, compressed with gzip."""
+    plain = encoded(*values, attributes=1)
+    body = plain[21:61] + gzip.compress(plain[61:])
     return struct.pack(">qiibI", 0, len(body) + 9, -1, 2, google_crc32c.value(body)) + body
 
 

@@ -2,6 +2,7 @@
 
 import struct
 from collections.abc import Iterator
+from contextlib import suppress
 from typing import NamedTuple
 
 import attrs
@@ -12,6 +13,7 @@ from yakt.errors import CodecError
 from yakt.kafka.error_codes import ErrorCode
 from yakt.lab.broker.compression import ZSTD, unpack
 from yakt.lab.broker.errors import RequestError
+from yakt.metadata.config_keys import RECORD_SIZE_MAX
 from yakt.wire.varint import encode_varint, read_varint, read_varlong
 
 NO_PRODUCER = NO_TIMESTAMP = -1
@@ -43,6 +45,8 @@ class TopicRules(NamedTuple):
     has_append_time: bool
     before_max_ms: int
     after_max_ms: int
+    record_size_max: int = RECORD_SIZE_MAX
+    """For each record of a compressed batch, once it is decompressed."""
 
 
 @attrs.frozen(eq=False)
@@ -124,6 +128,8 @@ def admit(data: bytes, rules: TopicRules, now_ms: int) -> ProducedBatch:
     batch = read_batch(data, rules.size_max)
     if batch.attributes & _APPEND_TIME:
         raise RequestError(ErrorCode.INVALID_TIMESTAMP, "A producer must not set the timestamp type LogAppendTime.")
+    if batch.codec and rules.record_size_max < RECORD_SIZE_MAX:
+        _check_record_sizes(batch, rules.record_size_max)
     earliest, latest = now_ms - rules.before_max_ms, now_ms + rules.after_max_ms
     has_limits = not rules.has_append_time and (earliest > 0 or batch.max_timestamp > latest)
     faults: list[tuple[int, str]] = []
@@ -143,6 +149,19 @@ def admit(data: bytes, rules: TopicRules, now_ms: int) -> ProducedBatch:
         stamped = attrs.evolve(batch, attributes=batch.attributes | _APPEND_TIME, max_timestamp=now_ms)
         return _sealed(stamped, data[_HEADER.size :])
     return batch
+
+
+def _check_record_sizes(batch: ProducedBatch, size_max: int) -> None:
+    """Raises RequestError for a record that is too large. Records that cannot be decompressed are not judged."""
+    position, data = 0, unpack(batch.codec, batch.data[_HEADER.size :]) or b""
+    with suppress(CodecError):
+        while position < len(data):
+            size, position = read_varint(data, position)
+            if size > size_max:
+                raise _invalid(f"A record has {size} bytes, but max.decompressed.message.bytes is {size_max}.")
+            if size < 1:
+                return
+            position += size
 
 
 def read_batch(data: bytes, size_max: int) -> ProducedBatch:

@@ -13,6 +13,7 @@ TOPIC_DEFAULTS = {
     "log.message.timestamp.before.max.ms": "message.timestamp.before.max.ms",
     "log.message.timestamp.type": "message.timestamp.type",
     "log.segment.bytes": "segment.bytes",
+    "max.decompressed.message.bytes": "max.decompressed.message.bytes",
     "message.max.bytes": "max.message.bytes",
     "unclean.leader.election.enable": "unclean.leader.election.enable",
 }

@@ -83,4 +83,5 @@ class Replicas:
             has_append_time=value("message.timestamp.type") == "LogAppendTime",
             before_max_ms=int(value("message.timestamp.before.max.ms")),
             after_max_ms=int(value("message.timestamp.after.max.ms")),
+            record_size_max=int(value("max.decompressed.message.bytes")),
         )
