@@ -1,7 +1,7 @@
 """The budget is kept. Work takes time on a virtual clock, and a task that never asks stands for a voter's fetch."""
 
 from collections import Counter
-from itertools import pairwise
+from itertools import count, cycle, pairwise
 
 import pytest
 import trio
@@ -214,3 +214,24 @@ async def test_a_newcomer_does_not_pass_those_that_wait_although_the_slice_is_un
     ticket.line_up()
     with trio.testing.assert_checkpoints():
         await budget.wait(budget.BULK)
+
+
+@pytest.mark.parametrize(("costs_ms", "overtakers_max"), [((1,), 60), ((0.1, 0.1, 5, 0.1, 1, 0.1, 0.1), 140)])
+@pytest.mark.parametrize("is_begun", [False, True])
+async def test_no_task_is_passed_over_again_and_again(clock, costs_ms, overtakers_max, is_begun) -> None:
+    """A slice has room for 20 of the 200 tasks."""
+    arrivals, served, costs = count(), [], cycle(costs_ms)
+
+    async def ask_again_and_again() -> None:
+        while len(served) < 6000:
+            number = next(arrivals)
+            ticket = budget.Ticket(budget.HEARTBEATS)
+            ticket.line_up(at_front=is_begun)
+            await ticket.wait()
+            served.append(number)
+            clock.jump(next(costs) / 1000)
+
+    async with trio.open_nursery() as nursery:
+        for _ in range(200):
+            nursery.start_soon(ask_again_and_again)
+    assert max(place - number for place, number in enumerate(served) if number > 1000) < overtakers_max

@@ -11,13 +11,20 @@ slice lasts, `wait` returns at once. Afterwards tasks stand in the line of their
 pass. So a pass takes no longer than all slices and one piece of each, and no crowd delays another kind of work:
 heartbeats never stand behind lists. Votes, the fetches of voters, syncs and replay do not ask.
 
+A line wakes a few more tasks than are likely to fit, and Trio promises no order in which it runs them. If the
+newest used up the slice, the oldest could be passed over again and again. So a task that runs before older ones leaves
+them the time that they are expected to need. A task that does not fit returns to its own place in line. If the estimate
+was too low and even the first in line did not fit, that task has its turn in the next slice, even if it is used up.
+
 Ask *after* each wait for a socket or an event. Tasks that ask before it are all woken together, and escape the budget.
 
 The budget belongs to the running event loop. Its clock is Trio's, so that a test can set it.
 """
 
 import math
-from collections import deque
+from bisect import bisect_left
+from heapq import heappop, heappush
+from itertools import count
 from typing import NamedTuple
 
 import trio
@@ -68,6 +75,8 @@ PASS_S, SCALE_MIN = 0.1, 0.25
 voter's fetch two. Passes get so long if the process is stopped in between, as by a container's limit."""
 WOKEN_MIN, WOKEN_MAX = 4, 256
 """How many tasks of a line are woken for a pass. Between these bounds, it is a quarter more than have fitted lately."""
+_FRONT = 1 << 62
+"""Subtracted from the number of a ticket that goes before all ordinary ones."""
 
 
 class Backlog(NamedTuple):
@@ -106,7 +115,7 @@ def backlogs() -> list[Backlog]:
     now, found = trio.current_time(), []
     for work in KINDS:
         line = _line_of(work)
-        since = min((ticket.since for ticket in line.tickets if ticket.task is not None), default=now)
+        since = min((ticket.since for _, ticket in line.tickets if ticket.task is not None), default=now)
         found.append(Backlog(work.name, line.count, now - since))
     return found
 
@@ -115,7 +124,7 @@ class Ticket:
     """A task's place in a line. A task that waits for an event and then for its turn can `wait` for both at once, if
     whoever sees the event calls `line_up`: thousands are then not woken only to stand in line."""
 
-    __slots__ = ("_line", "since", "task")
+    __slots__ = ("_line", "is_first", "order", "since", "task", "woken_with")
 
     def __init__(self, work: Work) -> None:
         self._line = _line_of(work)
@@ -123,25 +132,36 @@ class Ticket:
         """When it was put in line."""
         self.task: Task | None = trio.lowlevel.current_task()
         """None once the task has been cancelled."""
+        self.order = 0
+        """Its place in line: the lowest goes first."""
+        self.woken_with: list[int] = []
+        """The places of the tickets that were last woken with this one and have not run yet, sorted. They share it."""
+        self.is_first = False
+        """Whether this ticket was the first in line when it was last woken."""
 
     def line_up(self, *, at_front: bool = False) -> None:
-        """Put the task in line, once."""
+        """Put the task in line, once. `at_front`, it stands behind only those that were put there before it."""
         if self.task is not None:
             self.since = trio.current_time()
             self._line.count += 1
-            self._line.add(self, at_front)
+            self.order = next(self._line.numbers) - (_FRONT if at_front else 0)
+            self._line.add(self)
 
     async def wait(self) -> float:
         """Wait until the task has been put in line and has its turn; returns the seconds that it has stood in line."""
-        line = self._line
+        line, was_passed_over = self._line, False
         while True:
             await trio.lowlevel.wait_task_rescheduled(self._leave)
-            if line.has_time():
+            older = bisect_left(self.woken_with, self.order)
+            del self.woken_with[older]
+            if line.has_time(-math.inf if was_passed_over else older * line.turn_s):
                 line.count -= 1
+                line.turns += 1
                 line.last_task, line.woken = self.task, min(line.woken + 0.25, WOKEN_MAX)
                 return line.asked_at - self.since
             line.woken = max(line.woken - 1, WOKEN_MIN)
-            line.add(self, at_front=True)
+            was_passed_over = self.is_first and line.turns > 0
+            line.add(self)
 
     def _leave(self, _raise_cancel: RaiseCancelT) -> Abort:
         self.task = None
@@ -153,7 +173,13 @@ class _Line:
     """The slice of one kind of work, and the tasks that wait for the next."""
 
     def __init__(self, work: Work, budget: "_Budget") -> None:
-        self.tickets: deque[Ticket] = deque()
+        self.tickets: list[tuple[int, Ticket]] = []
+        """A heap, by `Ticket.order`."""
+        self.numbers = count()
+        self.turns = 0
+        """How many tasks from the line have had their turn in the last slice."""
+        self.turn_s = 0.0
+        """How long such a turn has lately taken, on average."""
         self.count = 0
         """Tasks that wait, with those that are woken and have not run yet."""
         self.woken: float = WOKEN_MAX
@@ -167,7 +193,8 @@ class _Line:
         self._slice_s = self._worked_s = 0.0
         self._rests_until = self._late_at = -math.inf
 
-    def has_time(self) -> bool:
+    def has_time(self, reserved_s: float = 0.0) -> bool:
+        """Whether more than `reserved_s` is left of the slice. If so, a piece begins."""
         budget = self._budget
         now = budget.now()
         if budget.working is not None:
@@ -176,10 +203,12 @@ class _Line:
         if self._pass != budget.passes:
             if now < self.next_slice_at:
                 return False
+            if self.turns:
+                self.turn_s, self.turns = (self.turn_s + self._worked_s / self.turns) / 2, 0
             self._pass, self._slice_s, self._worked_s = budget.passes, self._work.slice_s * budget.scale, 0.0
             if self._work.grows and self.count and now >= self._late_at:
                 self._slice_s *= min(2 + 2 * (now - self._late_at) / LATE_S, LATE_SLICES_MAX)
-        elif self._worked_s >= self._slice_s:
+        if self._worked_s + reserved_s >= self._slice_s:
             return False
         budget.working = self
         return True
@@ -193,23 +222,23 @@ class _Line:
     def next_slice_at(self) -> float:
         return min(self._rests_until, self._late_at) if self.count else self._rests_until
 
-    def add(self, ticket: Ticket, at_front: bool) -> None:
+    def add(self, ticket: Ticket) -> None:
         if not self.tickets:
             self._late_at = ticket.since + LATE_S
             self._budget.alarm.cancel()
-        if at_front:
-            self.tickets.appendleft(ticket)
-        else:
-            self.tickets.append(ticket)
+        heappush(self.tickets, (ticket.order, ticket))
 
     def wake_some(self) -> None:
-        """Wake about as many tasks as fit into the next slice. Those that do not fit come back to the front."""
-        left, first_since = self.woken, math.inf
-        while self.tickets and left > 0:
-            ticket = self.tickets.popleft()
+        """Wake about as many tasks as fit into the next slice. Those that do not fit return to their places."""
+        woken: list[int] = []
+        first_since = math.inf
+        while self.tickets and len(woken) < self.woken:
+            _, ticket = heappop(self.tickets)
             if ticket.task is not None:
                 trio.lowlevel.reschedule(ticket.task)
-                left, first_since = left - 1, min(first_since, ticket.since)
+                ticket.woken_with, ticket.is_first = woken, not woken
+                woken.append(ticket.order)
+                first_since = min(first_since, ticket.since)
         self._late_at = first_since + LATE_S
 
 
