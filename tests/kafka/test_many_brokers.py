@@ -7,7 +7,7 @@ import pytest
 import trio
 import trio.testing
 
-from tests.kafka.harness import Client, KafkaServer
+from tests.kafka.harness import Client, KafkaServer, running_quorum
 from tests.node.cluster import parse
 from tests.support.passes import crowd_of_lists, longest_pass
 from yakt import budget
@@ -305,7 +305,8 @@ async def test_heartbeats_of_starting_brokers_kept_them_from_catching_up(
         return trio.current_time() - began  # on the mock clock
 
     waits = [await waited(broker, -1) for broker in range(100, 199)]
-    assert (waits[0], waits[-1]) == (0, pytest.approx(0.392))
+    assert (waits[0], waits[10]) == (0, pytest.approx(0.04))
+    assert max(waits) == pytest.approx(0.05), "a tenth of a short heartbeat interval, after which a broker disconnects"
     assert await waited(199, 1 << 40) == 0
 
 
@@ -322,3 +323,69 @@ async def test_a_snapshot_is_named_only_to_a_broker_that_has_a_place(
         (0, snapshot.pairs["offset"], True),
         (0, -1, False),
     ]
+
+
+@pytest.mark.parametrize("needs_snapshot", [False, True], ids=["log", "snapshot"])
+@pytest.mark.parametrize("broker_is", ["new", "restarted", "sending heartbeats"])
+async def test_a_broker_that_cannot_register_without_the_log_waits_only_briefly_for_a_slot(
+    server, monkeypatch, autojump_clock, needs_snapshot, broker_is
+) -> None:
+    """A broker with only bootstrap servers exits after 60 s. One that has reached the controller can wait."""
+    await fill(server)
+    monkeypatch.setattr(places, "PLACES", 1)
+    if broker_is != "new":
+        await server.service.submit_all([parse("BROKER REGISTER 11 host=h port=1 session=600000")])
+    if needs_snapshot:
+        await server.service.submit_all([parse("SNAPSHOT CREATE wait=true")])
+    slow, broker, answers = await server.connect(), await server.connect(), []
+    began = trio.current_time()
+    while trio.current_time() - began < 60:
+        await fetch_into([], slow, 1, 0)
+        if broker_is == "sending heartbeats":
+            await server.service.submit_all([parse("BROKER HEARTBEAT 11 at=0")])
+        await fetch_into(answers, broker, 11, 0)
+        if answers[-1].records or answers[-1].snapshot_id.end_offset > 0:
+            break
+    assert trio.current_time() - began == pytest.approx(60 if broker_is == "sending heartbeats" else 11, abs=1.1)
+
+
+async def test_a_snapshot_request_is_answered_before_the_broker_gives_up(server, autojump_clock) -> None:
+    """The downloads of others would take 5 s. The pieces that the broker gets meanwhile add up to the snapshot."""
+
+    async def download_of_another() -> None:
+        await budget.wait(budget.CATCHING_UP)
+        autojump_clock.jump(0.01)
+
+    async def piece_at(position: int) -> Any:
+        asked = fetch.FetchSnapshotPartition(
+            current_leader_epoch=1,
+            snapshot_id=fetch.FetchedSnapshotId(named.end_offset, named.epoch),
+            position=position,
+        )
+        topics = (fetch.FetchSnapshotTopic(translation.METADATA_TOPIC, (asked,)),)
+        request = fetch.FetchSnapshotRequest(replica_id=11, max_bytes=1 << 20, topics=topics)
+        return (await broker.ask(apis.FETCH_SNAPSHOT, 1, request)).topics[0].partitions[0].unaligned_records
+
+    await fill(server)
+    await server.service.submit_all([parse("SNAPSHOT CREATE wait=true")])
+    broker, answers = await server.connect(), []
+    await fetch_into(answers, broker, 11, 0)
+    named = answers[0].snapshot_id
+    async with trio.open_nursery() as nursery:
+        for _ in range(500):
+            nursery.start_soon(download_of_another)
+        await trio.sleep(0.1)
+        with trio.fail_after(1.5):
+            first = await piece_at(0)
+    assert len(first) == observers.LATE_PIECE_SIZE
+    assert first + await piece_at(len(first)) == await piece_at(0)
+
+
+async def test_a_heartbeat_that_cannot_be_committed_is_answered_before_the_broker_disconnects(autojump_clock) -> None:
+    async with running_quorum(1, 2, 3) as quorum:
+        client = await quorum.servers[1].connect()
+        quorum.nursery.start_soon(register, quorum.servers[1], 11)
+        await quorum.run_until(lambda: quorum.servers[1].service.image.brokers.get(11) is not None)
+        request = brokers.BrokerHeartbeatRequest(11, quorum.servers[1].service.image.brokers.get(11).epoch, 1 << 40)
+        with trio.fail_after(1.8):  # The followers get no more messages.
+            assert (await client.ask(apis.BROKER_HEARTBEAT, 1, request)).error_code

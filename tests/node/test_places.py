@@ -86,3 +86,40 @@ async def test_clearing_frees_all_slots_and_ends_all_waits(places):
             places.clear()
             assert places.waiting == (0, 0)
     assert [await gets_slot(places, observer) for observer in "efg"] == [True, True, False]
+
+
+async def gets_to_fetch(places, observer):
+    """Ask for a broker that exits if it cannot register."""
+    with trio.move_on_after(0.01) as timeout:
+        await places.wait(observer, has_deadline=True)
+    return not timeout.cancelled_caught
+
+
+async def keep_slots_busy(places, seconds):
+    for _ in range(round(seconds)):
+        await trio.sleep(1)
+        for observer in "abc":
+            places.use(observer)
+
+
+async def test_an_overdue_observer_fetches_without_a_slot_and_keeps_its_place_in_line(places):
+    assert [await gets_to_fetch(places, observer) for observer in "de"] == [False, False]
+    await keep_slots_busy(places, module.WAIT_MAX_S)
+    assert await gets_to_fetch(places, "d")
+    places.use("d")
+    assert places.waiting[0] == 2
+    assert not await gets_slot(places, "d"), "it has registered meanwhile"
+    places.leave("a")
+    assert [await gets_slot(places, observer) for observer in "ed"] == [False, True]
+
+
+async def test_only_a_crowd_of_overdue_observers_gets_small_responses(places):
+    crowd, size = range(module.OVERDUE_FEW + 2), 1 << 20
+    assert not any([await gets_to_fetch(places, observer) for observer in crowd])
+    await keep_slots_busy(places, module.WAIT_MAX_S)
+    assert all([await gets_to_fetch(places, observer) for observer in crowd])
+    assert [places.size_for(observer, size) for observer in ("a", 0)] == [size, module.OVERDUE_SIZE_MAX]
+    places.leave("a")
+    assert [places.size_for(observer, size) for observer in (0, 1)] == [size, module.OVERDUE_SIZE_MAX]
+    places.leave(2)
+    assert places.size_for(1, size) == size

@@ -34,9 +34,13 @@ DESCRIBE_LEADER_TIMEOUT_S = 5.0
 """How long DescribeCluster waits for a leader. A tool that is told of none gives up after a minute without asking
 again."""
 HELD_HEARTBEAT_S = 0.004
-HELD_HEARTBEAT_MAX_S = 2.0
+HELD_HEARTBEAT_MAX_S = 0.05
 """A broker that is told that it has not caught up asks again after 10 ms. While many catch up, that would take most of
-the time that they need for it. So this response is held back, for each such broker and at most."""
+the time that they need for it. So this response is held back, for each such broker and at most.
+
+From Kafka 4.1 on, a broker disconnects if it has no response after one `broker.heartbeat.interval.ms`. No request says
+how long that is, so the limit is a tenth of even a short interval of 500 ms, and the time that the decision took counts
+towards it."""
 _FETCH_KEY = apis.FETCH.key.to_bytes(2)
 _READS_THAT_WAIT = (apis.FETCH, apis.FETCH_SNAPSHOT, apis.DESCRIBE_CLUSTER)
 
@@ -177,22 +181,23 @@ class Dispatcher:
         response = HANDLERS[header.api.key](body, context)
         if not isinstance(response, Plan):
             return response
+        began = trio.current_time()
         try:
             response = await self._carry_out(response, context)
         except NotLeaderError as exc:
             return error_response(header.api, response, exc)
         if header.api is apis.BROKER_HEARTBEAT and not response.error_code:
-            await self._hold_heartbeat(is_caught_up=response.is_caught_up)
+            await self._hold_heartbeat(began, is_caught_up=response.is_caught_up)
         return response
 
-    async def _hold_heartbeat(self, *, is_caught_up: bool) -> None:
+    async def _hold_heartbeat(self, began: float, *, is_caught_up: bool) -> None:
         """See HELD_HEARTBEAT_S."""
         catching_up = self._settings.catching_up
         if is_caught_up:
             catching_up.discard(self)
         else:
             catching_up.add(self)
-            await trio.sleep(min((len(catching_up) - 1) * HELD_HEARTBEAT_S, HELD_HEARTBEAT_MAX_S))
+            await trio.sleep_until(began + min((len(catching_up) - 1) * HELD_HEARTBEAT_S, HELD_HEARTBEAT_MAX_S))
 
     def _refuse(self, header: Header, body: Any, caller: Caller, denied: RefusedError) -> Any:
         """The response to a request that the caller may not send."""

@@ -23,9 +23,9 @@ from yakt.metadata.request import MutationQuota, Options, Request
 P = ParamSpec("P")
 T = TypeVar("T")
 
-BROKER_TIMEOUT_MS = 2000
-"""The timeout of registrations and heartbeats. A broker gives up on them after half of its session (4.5 s by default),
-so it should hear earlier that this node has not become the active controller yet."""
+BROKER_TIMEOUT_MS = 1500
+"""The timeout of registrations and heartbeats. From Kafka 4.1 on, a broker disconnects after one heartbeat interval
+(2 s by default), so it should hear earlier that this node has not become the active controller yet."""
 DEFAULT_TIMEOUT_MS = 30_000
 """The timeout of requests that have no field for one."""
 TIMEOUT_MAX_MS = 60_000

@@ -25,7 +25,7 @@ from yakt.errors import RefusedError
 from yakt.ids import NEVER
 from yakt.node.interface import SharedResult
 from yakt.node.leadership import Leadership
-from yakt.node.places import PLACES, Places
+from yakt.node.places import PLACES, WAIT_MAX_S, Places
 from yakt.node.replica.driver import Driver
 from yakt.node.shared_responses import Request, SharedResponses
 from yakt.raft.events import ObserverId, Received
@@ -43,6 +43,8 @@ BEHIND_WAIT_S = 1.0
 """The longest that a fetch waits for its turn to catch up. Kafka's brokers give up after 2 s."""
 CROWD_SIZE_MAX = 256 * 1024
 """Bytes in a response to an observer without a place, unless one batch is larger, if many may get one at a time."""
+LATE_PIECE_SIZE = 4096
+"""Bytes of a snapshot for a broker that has not had its turn within BEHIND_WAIT_S. The broker asks for the rest."""
 SEARCH_PAUSE_S = 0.02
 """Between two searches for parked fetches whose time is over, so that one search finds many."""
 KEPT_S = 5.0
@@ -148,11 +150,28 @@ class Observers:
         core = self._driver.core
         with trio.move_on_after(NEVER if request.replica is None else BEHIND_WAIT_S):
             if request.replica is not None:
-                await self.places.wait(observer)
+                await self._wait_for_place(observer, request.replica.id)
             await budget.wait(budget.CATCHING_UP)
-            return self.behind.get(request, core, CROWD_SIZE_MAX if request.replica is None else request.max_bytes)
+            size_max = CROWD_SIZE_MAX if request.replica is None else self.places.size_for(observer, request.max_bytes)
+            return self.behind.get(request, core, size_max)
         await budget.wait(budget.FETCHES, is_begun=True)
         return self.current.get_empty(request, core)
+
+    async def _wait_for_place(self, observer: "LogObserver", broker_id: int) -> None:
+        await self.places.wait(observer, has_deadline=not self._has_reached_controller(broker_id))
+
+    def _has_reached_controller(self, broker_id: int) -> bool:
+        """Whether the broker has registered or sent a heartbeat within WAIT_MAX_S.
+
+        A registration in the image does not say so: it may be that of the broker's previous process. But the last
+        heartbeat of that process is older than the wait of this one.
+        """
+        active = self._driver.loader.active
+        row = None if active is None else active.image.brokers.get(broker_id)
+        if active is None or row is None or (session := active.sessions.get(row.id, row.epoch)) is None:
+            return False
+        left_s = active.sessions.left_s(row.id, row.epoch, self._driver.environment.now())
+        return left_s > 0 and session.length_s - left_s < WAIT_MAX_S
 
     async def _redirect(self, observer: "LogObserver", request: FetchRequest) -> SharedResult[FetchResponse]:
         """Name the leader, the point where the logs diverge, or a snapshot. The last of these needs a place."""
@@ -162,7 +181,7 @@ class Observers:
         if request.replica is not None and response.snapshot_id is not None:
             observer.was_current = False
             with trio.move_on_after(BEHIND_WAIT_S) as waiting:
-                await self.places.wait(observer)
+                await self._wait_for_place(observer, request.replica.id)
             await budget.wait(budget.FETCHES, is_begun=True)
             response = cast(FetchResponse, self._ask_core(request))  # The leader or the snapshot may be another by now.
             if waiting.cancelled_caught and response.snapshot_id is not None:
@@ -176,8 +195,11 @@ class Observers:
         """See `Observer.fetch_snapshot`."""
         if request.replica is not None:
             self.places.use(observer)
-        await budget.wait(budget.CATCHING_UP)
-        return self.behind.get(request, self._driver.core, request.max_bytes)
+        with trio.move_on_after(NEVER if request.replica is None else BEHIND_WAIT_S):
+            await budget.wait(budget.CATCHING_UP)
+            return self.behind.get(request, self._driver.core, self.places.size_for(observer, request.max_bytes))
+        await budget.wait(budget.FETCHES, is_begun=True)
+        return self.behind.get(request, self._driver.core, LATE_PIECE_SIZE)
 
     def _release_all(self) -> None:
         parked, self.parked = self.parked, []

@@ -39,7 +39,7 @@ class SharedResponses:
         if isinstance(request, FetchRequest):
             key: Hashable = (request.epoch, request.fetch_offset, size_max)
         else:
-            key = replace(request, replica=None)
+            key = replace(request, replica=None, max_bytes=size_max)
         kept = self._kept.get(key) if committed is not None and request.epoch == core.epoch else None
         earlier = None if kept is None else kept[0].message
         if isinstance(earlier, FetchResponse) and earlier.high_watermark != committed:
