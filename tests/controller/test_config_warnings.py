@@ -47,7 +47,7 @@ def warning_of(cluster, lines):
         ("SET topic/t unclean.leader.election.enable=TRUE", "loses acknowledged records"),
         ("SET broker/ unclean.leader.election.enable=true", "loses acknowledged records"),
         ("SET topic/t min.insync.replicas=3", "the replication factor of t, which is 2"),
-        ("SET broker/ min.insync.replicas=3", "the replication factor of t, which is 2"),
+        ("SET broker/ min.insync.replicas=3", "the replication factor of a topic, which is 2"),
         ("SET topic/t min.insync.replicas=2; SET topic/t min.insync.replicas=1", "a single replica"),
     ],
 )

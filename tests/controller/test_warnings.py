@@ -13,6 +13,7 @@ from yakt.lab.swarm.machine import Stage
 from yakt.metadata import commands as c
 from yakt.metadata import records as r
 from yakt.metadata.request import Request
+from yakt.queries.explain.offline import unclean_candidates
 
 
 def command_of(cluster, line):
@@ -188,3 +189,28 @@ def test_deleting_ones_own_last_password_warns():
     run(cluster, *(f"SCRAM SET ann password=pw mechanism=SCRAM-SHA-{bits}" for bits in (256, 512)))
     assert run(cluster, "SCRAM DELETE ann mechanism=SCRAM-SHA-256", principal="User:ann") == ""
     assert "your own last password" in run(cluster, "SCRAM DELETE ann", principal="User:ann")
+
+
+def test_a_denial_is_judged_by_its_host():
+    cluster = brokers()
+    cluster.write(r.FeatureLevelRecord("metadata.version", 32))
+    deny = "ACL ADD cluster/ principal=User:* operation=ALL permission=DENY host="
+    assert cluster.do(command_of(cluster, deny + "203.0.113.9"))["warning"].startswith("If a broker")
+    assert "overrides every ALLOW" in cluster.do(command_of(cluster, deny + "0.0.0.0/0"))["warning"]
+
+
+def test_brokers_by_hand_are_no_processes_under_another_cluster_id():
+    """A backup is tested under another id."""
+    cluster = brokers("hand")
+    cluster.settings = attrs.evolve(cluster.settings, cluster_id="other")
+    cluster.lead()
+    assert "warning" not in cluster.do(c.HeartbeatBroker(11))
+
+
+def test_a_broker_by_hand_in_the_place_of_a_process_is_warned_of_and_never_suggested_as_a_leader():
+    cluster = brokers("simulated")
+    run(cluster, "BROKER FENCE 12", "BROKER UNREGISTER 13", "BROKER REGISTER 13 host=h port=1")
+    assert "broker 13 has none" in cluster.do(c.HeartbeatBroker(13))["warning"]
+    run(cluster, "BROKER FENCE 11")
+    assert partition(cluster).leader == r.NO_LEADER
+    assert unclean_candidates(cluster.image, partition(cluster)) == []

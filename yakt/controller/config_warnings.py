@@ -147,8 +147,9 @@ def _min_insync_replicas(change: _Change, key: str) -> str | None:
         if row is None or new <= (factor := len(row.replicas) - len(row.adding)):
             continue
         if change.topic or state.config(TOPIC_CONFIG, name, key) is None:
+            # Whoever may change the brokers' configs may not be allowed to know the topics.
             return (
-                f"{key}={new} is more than the replication factor of {name}, which is {factor}: "
+                f"{key}={new} is more than the replication factor of {change.topic or 'a topic'}, which is {factor}: "
                 "writes with acks=all are refused as soon as one replica is out of sync"
             )
     return None

@@ -135,16 +135,16 @@ _directory_by_hand = lru_cache(maxsize=4096)(directory_of_broker)
 
 def _is_kafka(row: BrokerRow, context: DecisionContext) -> bool:
     """Whether a Kafka process has made this registration, and not BROKER REGISTER."""
-    return row.directories != (_directory_by_hand(context.settings.cluster_id, row.id),)
+    return _is_process(row, context) and row.directories != (_directory_by_hand(context.settings.cluster_id, row.id),)
 
 
 def _has_kafka(state: State, context: DecisionContext) -> bool:
     return any(_is_kafka(row, context) for row in state.brokers.rows())
 
 
-def _is_process(row: BrokerRow, context: DecisionContext) -> bool:
+def _is_process(row: BrokerRow, _context: DecisionContext) -> bool:
     """Whether the broker is a process or a simulated one, and was not registered by hand."""
-    return not is_by_hand(row.incarnation) or _is_kafka(row, context)
+    return not is_by_hand(row.incarnation)
 
 
 def _register(state: State, command: c.RegisterBroker, context: DecisionContext, _: Decision) -> Iterator[str]:
@@ -180,7 +180,14 @@ def of_heartbeat(row: BrokerRow, command: c.HeartbeatBroker, context: DecisionCo
 def _heartbeat(state: State, command: c.HeartbeatBroker, context: DecisionContext, decision: Decision) -> Iterator[str]:
     if command.epoch is None and (command.fence or command.shutdown):
         _warn_of_harm_later(state, context, decision)
-    return of_heartbeat(find_broker(state, command.id), command, context)
+    row = find_broker(state, command.id)
+    yield from of_heartbeat(row, command, context)
+    is_unfenced = row.fenced and not (command.fence or command.shutdown)
+    if is_unfenced and not _is_process(row, context) and any(_is_process(one, context) for one in state.brokers.rows()):
+        yield (
+            f"This cluster has broker processes, and broker {row.id} has none: partitions that it then leads cannot be "
+            f"used. BROKER UNREGISTER {row.id} removes it."
+        )
 
 
 def _change(state: State, command: c.ChangeBroker, context: DecisionContext, decision: Decision) -> Iterator[str]:
@@ -375,10 +382,13 @@ def _is_about_brokers(acl: AccessControlEntryRecord) -> bool:
 def _add_acls(_state: State, _command: c.AddAcls, _context: DecisionContext, decision: Decision) -> Iterator[str]:
     added = (record for record in _records(decision) if isinstance(record, AccessControlEntryRecord))
     denials = [acl for acl in added if acl.permission_type != acls.ALLOW and acl.principal == acls.EVERYBODY]
-    if any(acl.host == acls.WILDCARD for acl in denials):
+    everywhere = [acl for acl in denials if acl.host == acls.WILDCARD or acl.host.endswith("/0")]
+    if everywhere:
         yield "A DENY for User:* overrides every ALLOW, also those of single users: only super users are exempt."
-    if any(map(_is_about_brokers, denials)):
+    if any(map(_is_about_brokers, everywhere)):
         yield "Brokers that are not super users lose CLUSTER_ACTION, and are fenced."
+    elif any(map(_is_about_brokers, denials)):
+        yield "If a broker that is no super user connects from that host, it loses CLUSTER_ACTION, and is fenced."
 
 
 def _delete_acls(state: State, _command: c.DeleteAcls, _context: DecisionContext, decision: Decision) -> Iterator[str]:

@@ -8,16 +8,28 @@ from yakt.metadata.records import NO_LEADER
 from yakt.metadata.rows import PartitionRow
 from yakt.queries.explain.advice import Advice, Finding, Lookup, Suggestion, duration
 from yakt.queries.explain.context import ExplainContext
-from yakt.queries.explain.replicas import DIRECTORY_OFFLINE, is_available, registering, troubles, unfencing
+from yakt.queries.explain.replicas import (
+    DIRECTORY_OFFLINE,
+    is_available,
+    may_be_revived_by_hand,
+    registering,
+    troubles,
+    unfencing,
+    was_registered_by_hand,
+)
 from yakt.queries.in_words import brokers
 from yakt.queries.isr_history import Departure
 
 
 def unclean_candidates(state: MetadataImage, row: PartitionRow) -> list[int]:
-    """The replicas that only an unclean election could make the leader of an offline partition, in their order."""
+    """The replicas that only an unclean election could make the leader of an offline partition, in their order.
+
+    A broker that was registered by hand in the place of a process is left out, because it could serve no client.
+    """
     if row.leader != NO_LEADER:
         return []
-    return [one for one in row.replicas if one not in row.isr + row.elr and is_available(state, row, one)]
+    available = (one for one in row.replicas if one not in row.isr + row.elr and is_available(state, row, one))
+    return [one for one in available if not was_registered_by_hand(state, one) or may_be_revived_by_hand(state, one)]
 
 
 def explain_offline(state: MetadataImage, context: ExplainContext, row: PartitionRow) -> Iterator[Advice]:
