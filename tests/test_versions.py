@@ -31,6 +31,21 @@ TESTS = (
     "tests/client/shell/test_shell.py",
     "tests/config/test_file.py",
 )
+SENSITIVE_TO_PYTHON = (
+    # OpenSSL: how connections end, and which certificates are refused.
+    "tests/net",
+    "tests/client/test_tls.py",
+    "tests/lab/dev/test_run.py",
+    "tests/line/port/test_close_notify.py",
+    "tests/line/port/test_handshakes.py",
+    "tests/server/test_tls.py::test_each_listener_ends_with_close_notify",
+    # The errors of `json` and `pathlib`, and the functions that a build of `os` may lack.
+    "tests/http/test_fields.py",
+    "tests/line/test_words.py::test_bad_syntax_says_where",
+    "tests/server/test_own_file.py::test_a_node_keeps_running_while_the_directory_of_its_file_is_unreadable",
+    "tests/lab/dev/test_processes.py::test_no_node_outlives_a_killed_dev",
+)
+"""Only the newest Python runs these too. If `PYTHON=… tools/test` fails with a new Python, add a test that failed."""
 NEWEST_PYTHON = next(filter(None, (shutil.which(f"python3.{n}") for n in range(30, sys.version_info[1], -1))), None)
 SHOW_WARNINGS = """
 import pathlib, sys, warnings
@@ -53,7 +68,7 @@ def run(*command: str | Path) -> subprocess.CompletedProcess[str]:
     )  # fmt: skip
 
 
-def check_environment(python: str, requirements: list[str], directory: Path) -> None:
+def check_environment(python: str, requirements: list[str], tests: tuple[str, ...], directory: Path) -> None:
     venv = directory / "venv"
     made = run(python, "-m", "venv", venv)
     assert made.returncode == 0, made.stdout
@@ -62,10 +77,14 @@ def check_environment(python: str, requirements: list[str], directory: Path) -> 
         pytest.skip("pip cannot reach a package index")
     assert installed.returncode == 0, installed.stdout
     [packages] = venv.glob("lib/python3.*/site-packages")
+    # Up to Python 3.11, a venv comes with setuptools. That would hide a dependency that needs it without declaring it.
+    if (packages / "pkg_resources").is_dir():
+        removed = run(venv / "bin" / "pip", "uninstall", "--yes", "setuptools")
+        assert removed.returncode == 0, removed.stdout
     (packages / "show_warnings.py").write_text(SHOW_WARNINGS)
     (packages / "checkout.pth").write_text(f"{ROOT}\nimport show_warnings\n")
     options = ("-q", "-p", "no:cacheprovider", f"--basetemp={directory / 'tests'}")
-    tested = run(venv / "bin" / "python", "-m", "pytest", *options, *TESTS)
+    tested = run(venv / "bin" / "python", "-m", "pytest", *options, *tests)
     assert tested.returncode == 0, tested.stdout
     assert [path.read_text() for path in venv.glob("warnings.txt")] == []
     assert [path for path in directory.glob("tests/**/node*.log") if "Traceback" in path.read_text()] == []
@@ -75,9 +94,9 @@ def test_the_lowest_versions_of_the_dependencies(tmp_path: Path) -> None:
     """No node started with msgspec 0.18.0, and with Trio 0.25 streamed HTTP responses ended in a TypeError."""
     lowest = [re.sub(r">=([\d.]+)", r"==\1", requirement) for requirement in REQUIREMENTS]
     assert all("==" in requirement for requirement in lowest), "each requirement needs a lower bound"
-    check_environment(sys.executable, lowest, tmp_path)
+    check_environment(sys.executable, lowest, TESTS, tmp_path)
 
 
 @pytest.mark.skipif(NEWEST_PYTHON is None, reason="PATH has no newer Python than this one")
 def test_the_newest_python_with_the_newest_dependencies(tmp_path: Path) -> None:
-    check_environment(str(NEWEST_PYTHON), REQUIREMENTS, tmp_path)
+    check_environment(str(NEWEST_PYTHON), REQUIREMENTS, TESTS + SENSITIVE_TO_PYTHON, tmp_path)
