@@ -216,10 +216,11 @@ async def test_a_newcomer_does_not_pass_those_that_wait_although_the_slice_is_un
         await budget.wait(budget.BULK)
 
 
-@pytest.mark.parametrize(("costs_ms", "overtakers_max"), [((1,), 60), ((0.1, 0.1, 5, 0.1, 1, 0.1, 0.1), 140)])
+@pytest.mark.parametrize(("costs_ms", "overtakers_max"), [((1,), 100), ((0.1, 0.1, 5, 0.1, 1, 0.1, 0.1), 140)])
 @pytest.mark.parametrize("is_begun", [False, True])
 async def test_no_task_is_passed_over_again_and_again(clock, costs_ms, overtakers_max, is_begun) -> None:
-    """A slice has room for 20 of the 200 tasks."""
+    """A slice has room for 20 of the 200 tasks. A task that does not fit can miss the next pass too, if the tasks for
+    that pass are woken already. That can happen twice: once at the end of those woken, and once as the first."""
     arrivals, served, costs = count(), [], cycle(costs_ms)
 
     async def ask_again_and_again() -> None:
