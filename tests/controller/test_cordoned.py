@@ -6,9 +6,11 @@ from tests.controller.cluster import Cluster
 from yakt.errors import RefusedError
 from yakt.ids import Uuid
 from yakt.metadata import commands as c
+from yakt.metadata import queries as q
 from yakt.metadata import records as r
 from yakt.metadata.entities import Entity
 from yakt.metadata.features import METADATA_VERSION
+from yakt.queries.answer import answer
 
 D1, D2 = Uuid(b"\1" * 16), Uuid(b"\2" * 16)
 CONFIG = "cordoned.log.dirs"
@@ -50,6 +52,18 @@ def test_a_heartbeat_cordons_and_uncordons(cluster: Cluster) -> None:
     assert cordoned(cluster) == (D1,)
     cluster.do(c.HeartbeatBroker(11, cordoned=()))
     assert cordoned(cluster) == ()
+
+
+@pytest.mark.parametrize("query", [q.ListBrokers(match="11"), q.ShowBroker(11, counts=True)])
+def test_the_row_of_a_broker_shows_its_cordons(cluster: Cluster, query) -> None:
+    def shown(*directories):
+        cluster.do(c.HeartbeatBroker(11, cordoned=directories))
+        [row] = answer(cluster.image, query).rows
+        return {key: value for key, value in row.pairs.items() if "cordon" in key}
+
+    assert shown(D1) == {"cordoned": False, "cordoned_dirs": 1}
+    assert shown(D1, D2) == {"cordoned": True, "cordoned_dirs": 2}
+    assert shown() == {}
 
 
 def test_brokers_without_a_free_directory_get_no_new_replicas(cluster: Cluster) -> None:

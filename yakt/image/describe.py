@@ -30,8 +30,9 @@ from yakt.metadata.scram import SCRAM_MECHANISMS
 
 
 def broker(row: BrokerRow) -> Pairs:
+    """The keys about cordons are left out unless a log directory is cordoned."""
     point = row.end_points[0] if row.end_points else None
-    return {
+    pairs: Pairs = {
         "id": row.id,
         "epoch": row.epoch,
         "host": point.host if point else None,
@@ -43,6 +44,10 @@ def broker(row: BrokerRow) -> Pairs:
         "protocol": row.protocol_name,
         "changes": row.changes,
     }
+    if row.cordoned:
+        pairs["cordoned"] = row.is_cordoned
+        pairs["cordoned_dirs"] = len(row.cordoned)
+    return pairs
 
 
 def closed_broker(row: ClosedBroker) -> Pairs:

@@ -94,6 +94,11 @@ def _broker(broker_id: int, old: BrokerRow | None, row: BrokerRow | None) -> str
     if old.directories != row.directories:
         count = len(row.directories)
         return f"broker {broker_id} now has {count} log director{'y' if count == 1 else 'ies'} online"
+    if old.cordoned != row.cordoned:
+        if row.is_cordoned:
+            return f"broker {broker_id} is cordoned, and gets no new replicas"
+        count = len(row.cordoned)
+        return f"broker {broker_id} now has {count or 'no'} cordoned log director{'y' if count == 1 else 'ies'}"
     return f"broker {broker_id} is now at {address}, in {f'rack {row.rack}' if row.rack else 'no rack'}"
 
 

@@ -13,6 +13,10 @@ _COUNTS = Option(
     text="true: with the numbers of its partitions, as leads=, replicas= and out_of_sync=; "
     "being_added= counts those out of sync that a reassignment adds, if any",
 )
+_CORDONS = (
+    "If log directories of a broker are cordoned (cordoned.log.dirs), its row has their number as cordoned_dirs=.",
+    "It then has cordoned= too: true if all of them are, so that the broker gets no new replicas.",
+)
 
 BROKERS = (
     CommandSpec(
@@ -124,6 +128,7 @@ BROKERS = (
         paged=True,
         rows=("broker",),
         reply=("count", "offset"),
+        notes=_CORDONS,
     ),
     CommandSpec(
         name="BROKER SHOW",
@@ -134,5 +139,6 @@ BROKERS = (
         options=(_COUNTS, FULL),
         rows=("broker",),
         reply=("offset",),
+        notes=_CORDONS,
     ),
 )
