@@ -52,6 +52,9 @@ _GROUPS: Mapping[str, Mapping[str, Subcommand]] = {
             "yakt.cli.completion", "print a script that completes yakt commands in bash, zsh or fish"
         ),
     },
+    "Move replicas between brokers": {
+        "reassign": Subcommand("yakt.ops.reassign.command", "drain, fill and balance the brokers of any Kafka cluster"),
+    },
     "Back up and repair": {
         "snapshot": Subcommand(
             "yakt.ops.backup.command", "save a running cluster's metadata in a file, check it, or restore it"

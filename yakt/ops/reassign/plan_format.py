@@ -1,0 +1,196 @@
+"""The text of a plan: the JSON of kafka-reassign-partitions.sh, with keys of our own, which Kafka's tool ignores.
+
+`cluster`, `drain`, `was` and `topic_id` come from the planner. `throttles` is written by the executor, and is present
+only while a throttle of ours may be set in the cluster. This module knows nothing of files.
+"""
+
+import codecs
+import json
+import re
+from collections.abc import Iterable, Mapping, Sequence
+from typing import Annotated, NamedTuple
+
+import msgspec
+
+from yakt.errors import RefusedError
+from yakt.ids import parse_uuid
+from yakt.metadata.printable import printable
+from yakt.metadata.topic_names import check_name
+from yakt.ops.reassign.model import Entry, Plan
+
+_Id = Annotated[int, msgspec.Meta(ge=0, le=2**31 - 1)]
+_SHAPE = '{"version": 1, "partitions": [{"topic": "logs", "partition": 0, "replicas": [1, 2]}]}'
+_BYTE_ORDER_MARKS = {
+    codecs.BOM_UTF8: "utf-8-sig",
+    codecs.BOM_UTF32_LE: "utf-32",
+    codecs.BOM_UTF16_LE: "utf-16",
+    codecs.BOM_UTF16_BE: "utf-16",
+}
+
+
+class RateRecord(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
+    """The throttle rates that a broker had before ours, where None means that it had none of its own."""
+
+    broker: _Id
+    ours: tuple[int, ...]
+    """Every rate that an executor of this plan may have set, in bytes per second."""
+    leader_was: str | None
+    follower_was: str | None
+
+
+class ListRecord(msgspec.Struct, frozen=True, forbid_unknown_fields=True, gc=False):
+    """The brokers that we may have added for one partition to its topic's lists of throttled replicas."""
+
+    topic: str
+    partition: _Id
+    leader: tuple[_Id, ...]
+    follower: tuple[_Id, ...]
+
+
+class Throttles(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
+    """What has to be undone in the cluster. A change is recorded before it is made, so it may never have happened."""
+
+    rates: tuple[RateRecord, ...] = ()
+    lists: tuple[ListRecord, ...] = ()
+
+    def __bool__(self) -> bool:
+        return bool(self.rates or self.lists)
+
+
+class Document(NamedTuple):
+    """A decoded and validated file."""
+
+    plan: Plan
+    throttles: Throttles
+    named_directory: str | None
+    """The first partition whose `log_dirs` has something other than "any", as `topic:partition`."""
+
+
+class _Row(msgspec.Struct, gc=False):
+    topic: str
+    partition: _Id
+    replicas: tuple[_Id, ...]
+    was: tuple[_Id, ...] | None = None
+    topic_id: str | None = None
+    log_dirs: tuple[str, ...] | None = None
+
+
+class _File(msgspec.Struct):
+    partitions: list[_Row]
+    version: int = 1
+    cluster: str | None = None
+    drain: tuple[_Id, ...] = ()
+    throttles: Throttles = Throttles()
+
+
+def as_utf8(data: bytes) -> bytes:
+    """The text without a byte order mark, also if Windows PowerShell wrote it as UTF-16. Raises ValueError."""
+    for mark, encoding in _BYTE_ORDER_MARKS.items():
+        if data.startswith(mark):
+            return data.decode(encoding).encode()
+    return data
+
+
+def decode(text: bytes) -> Document:
+    """Decode and validate UTF-8 text. Raises ValueError, whose message says what is wrong and where."""
+    try:
+        file = msgspec.json.decode(text, type=_File)
+    except msgspec.ValidationError as exc:
+        raise ValueError(f"{printable(str(exc))}; a plan looks like {_SHAPE}") from None
+    except msgspec.DecodeError as exc:
+        raise ValueError(_syntax_error(text, exc)) from None
+    except UnicodeDecodeError:
+        raise ValueError("the text is not in UTF-8") from None
+    except RecursionError:
+        raise ValueError("the JSON is nested too deeply") from None
+    if file.version != 1:
+        raise ValueError(f'"version" is {file.version}, but only version 1 is known')
+    _check_rows(file.partitions)
+    entries = [Entry(row.topic, row.partition, row.replicas, row.was, row.topic_id) for row in file.partitions]
+    named = (row for row in file.partitions if row.log_dirs and row.log_dirs.count("any") < len(row.log_dirs))
+    directory = next((f"{row.topic}:{row.partition}" for row in named), None)
+    return Document(Plan(entries, file.drain, file.cluster), file.throttles, directory)
+
+
+def _syntax_error(text: bytes, error: msgspec.DecodeError) -> str:
+    if not text.strip():
+        return "the file is empty"
+    if b"Proposed partition reassignment configuration" in text:
+        return (
+            "the file has the headings that kafka-reassign-partitions.sh --generate prints; keep only the one line of "
+            "JSON that you mean"
+        )
+    found = re.search(r"\(byte (\d+)\)", str(error))
+    line = text.count(b"\n", 0, int(found[1]) if found else len(text)) + 1
+    return f"line {line}: {error}"
+
+
+def _check_rows(rows: Sequence[_Row]) -> None:
+    seen: dict[str, set[int]] = {}
+    for row in rows:
+        numbers = seen.get(row.topic)
+        if numbers is None:
+            try:
+                check_name(row.topic)
+            except RefusedError as exc:
+                raise ValueError(printable(exc.message)) from None
+            numbers = seen[row.topic] = set()
+        fault = None
+        if row.partition in numbers:
+            fault = "is listed twice"
+        elif not row.replicas or len(set(row.replicas)) < len(row.replicas):
+            fault = f'needs one or more different brokers as "replicas", but has {list(row.replicas)}'
+        elif row.was is not None and (not row.was or len(set(row.was)) < len(row.was)):
+            fault = f'needs one or more different brokers as "was", but has {list(row.was)}'
+        elif row.log_dirs is not None and len(row.log_dirs) != len(row.replicas):
+            fault = f'has {len(row.replicas)} "replicas", but {len(row.log_dirs)} "log_dirs"'
+        if fault is not None:
+            raise ValueError(f"partition {row.topic}:{row.partition} {fault}")
+        numbers.add(row.partition)
+    for topic_id in {row.topic_id for row in rows}:
+        if topic_id is not None:
+            try:
+                parse_uuid(topic_id)
+            except ValueError:
+                raise ValueError(f'"topic_id" {topic_id[:40]!r} is not an id of 22 characters') from None
+
+
+def fields_of_plan(plan: Plan) -> dict[str, bytes]:
+    """The keys of a new file, each with its value as JSON."""
+    fields = {"version": b"1"}
+    if plan.cluster_id is not None:
+        fields["cluster"] = msgspec.json.encode(plan.cluster_id)
+    return fields | {"drain": _spaced(plan.drain), "partitions": _lines(plan.entries)}
+
+
+def fields_of_text(text: bytes) -> dict[str, bytes]:
+    """The keys of a valid file, including unknown ones, each with its value as it was written. Omits `throttles`."""
+    fields = msgspec.json.decode(text, type=dict[str, msgspec.Raw])
+    return {key: bytes(value) for key, value in fields.items() if key != "throttles"}
+
+
+def amended(fields: Mapping[str, bytes], plan: Plan) -> dict[str, bytes]:
+    """The fields with the `cluster`, `was` and `topic_id` of a plan that has the same entries. Other keys stay."""
+    rows = msgspec.json.decode(fields["partitions"], type=list[dict[str, msgspec.Raw]])
+    merged = (row | msgspec.to_builtins(entry) for row, entry in zip(rows, plan.entries, strict=True))
+    others = {key: value for key, value in fields.items() if key != "partitions"}
+    return others | {"cluster": msgspec.json.encode(plan.cluster_id), "partitions": _lines(merged)}
+
+
+def encode(fields: Mapping[str, bytes], throttles: Throttles) -> bytes:
+    """The text of a file. The throttles come before the partitions, where a reader sees them."""
+    values = {key: value for key, value in fields.items() if key != "partitions"}
+    if throttles:
+        values["throttles"] = b'{"rates": %b, "lists": %b}' % (_lines(throttles.rates), _lines(throttles.lists))
+    values["partitions"] = fields["partitions"]
+    return b"{%b}\n" % b", ".join(b"%b: %b" % (json.dumps(key).encode(), value) for key, value in values.items())
+
+
+def _lines(values: Iterable[object]) -> bytes:
+    """A JSON array with one value on each line, so that grep and diff work on it."""
+    lines = b",\n".join(map(_spaced, values))
+    return b"[\n%b\n]" % lines if lines else b"[]"
+
+
+def _spaced(value: object) -> bytes:
+    return msgspec.json.format(msgspec.json.encode(value), indent=0)
