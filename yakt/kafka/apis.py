@@ -7,7 +7,18 @@ from typing import Any
 
 import attrs
 
-from yakt.kafka.messages import brokers, cluster, configs, connections, fetch, security, tokens, topics, voters
+from yakt.kafka.messages import (
+    brokers,
+    cluster,
+    configs,
+    connections,
+    fetch,
+    replicas,
+    security,
+    tokens,
+    topics,
+    voters,
+)
 from yakt.wire.codec import Codec, codec_of
 from yakt.wire.schema import Struct, schema_of
 
@@ -118,6 +129,10 @@ ADD_RAFT_VOTER = _api(80, "AddRaftVoter", 0, 1, 0, voters, is_forwardable=True)
 REMOVE_RAFT_VOTER = _api(81, "RemoveRaftVoter", 0, 0, 0, voters, is_forwardable=True)
 UPDATE_RAFT_VOTER = _api(82, "UpdateRaftVoter", 0, 0, 0, voters)
 UNREGISTER_CONTROLLER = _api(94, "UnregisterController", 0, 0, 0, cluster, is_forwardable=True)
+
+# Only brokers answer these two, so they are not in `APIS`.
+METADATA = Api(3, "Metadata", 0, 13, 9, replicas)
+DESCRIBE_LOG_DIRS = Api(35, "DescribeLogDirs", 1, 5, 2, replicas)
 
 BEFORE_LOGIN = (API_VERSIONS, SASL_HANDSHAKE, SASL_AUTHENTICATE)
 """What a client may ask before it has said who it is."""

@@ -1,4 +1,4 @@
-"""A connection to one of Kafka's controllers: TLS, versions, the login, and one request at a time."""
+"""A connection to one of Kafka's controllers or brokers: TLS, versions, the login, and one request at a time."""
 
 import hmac
 import secrets
@@ -6,7 +6,7 @@ import ssl
 from collections.abc import AsyncIterator, Callable
 from contextlib import asynccontextmanager, closing
 from math import inf
-from typing import Any
+from typing import Any, Literal
 
 import attrs
 import trio
@@ -52,7 +52,10 @@ class ClientSettings:
     sendable: tuple[Api, ...] = READING
     """All that this client ever sends."""
     silence_s: float = 8.0
-    """How long a controller may take to accept a connection, and to send the next bytes of a response."""
+    """How long the server may take to accept a connection, and to send the next bytes of a response."""
+    role: Literal["controller", "broker"] = "controller"
+    """What is expected at the other end. A listener of the other kind is refused."""
+    response_size_max: int = RESPONSE_SIZE_MAX
 
     @property
     def protocol(self) -> str:
@@ -61,14 +64,14 @@ class ClientSettings:
 
 
 class KafkaError(YaktError):
-    """A controller cannot be used now. The message names it, and says what to do."""
+    """A controller or broker cannot be used now. The message names it, and says what to do."""
 
 
 class UnreachedError(KafkaError):
     """There is no connection. `is_refused`: the host has said that nothing listens at the address."""
 
-    def __init__(self, address: Address, reason: str, *, is_refused: bool) -> None:
-        super().__init__(f"{address} cannot be reached ({reason}): check that a controller listens there")
+    def __init__(self, address: Address, reason: str, *, is_refused: bool, role: str = "controller") -> None:
+        super().__init__(f"{address} cannot be reached ({reason}): check that a {role} listens there")
         self.reason, self.is_refused = reason, is_refused
 
 
@@ -86,7 +89,7 @@ class Connection:
         self._stream: trio.abc.Stream = stream
         if settings.tls is not None:
             self._stream = trio.SSLStream(stream, settings.tls, server_hostname=address.host, https_compatible=True)
-        self._frames = FrameDecoder(RESPONSE_SIZE_MAX)
+        self._frames = FrameDecoder(settings.response_size_max)
         self._correlation = 0
         self._log_in_at = inf
         """When to log in again, because the server ends logins after a time (KIP-368)."""
@@ -145,7 +148,7 @@ class Connection:
     @property
     def _advice(self) -> str:
         return (
-            f"check that a controller listens there, with {self.settings.protocol}; security.protocol in "
+            f"check that a {self.settings.role} listens there, with {self.settings.protocol}; security.protocol in "
             "--command-config chooses another"
         )
 
@@ -169,7 +172,9 @@ class Connection:
             one = theirs.get(api.key)
             if one is not None and one.min_version <= api.max_version and api.min_version <= one.max_version:
                 self._versions.setdefault(api.key, min(one.max_version, api.max_version))
-        if not self.offers(apis.FETCH_SNAPSHOT):
+        if self.settings.role == "broker" and apis.DESCRIBE_LOG_DIRS.key not in theirs:
+            raise KafkaRefusalError(f"{self.address} is a controller's listener: name the address of a broker")
+        if self.settings.role == "controller" and not self.offers(apis.FETCH_SNAPSHOT):
             raise KafkaRefusalError(
                 f"{self.address} is a broker's listener, which does not serve the metadata log: name the port of the "
                 "listener in controller.listener.names"
@@ -220,7 +225,7 @@ async def open_connection(address: Address, settings: ClientSettings) -> Connect
     except (OSError, UnicodeError, trio.TooSlowError) as exc:
         reason = connect_error(exc).strerror if isinstance(exc, OSError) else "no answer"
         is_refused = isinstance(exc, OSError) and isinstance(connect_error(exc), ConnectionRefusedError)
-        raise UnreachedError(address, str(reason), is_refused=is_refused) from None
+        raise UnreachedError(address, str(reason), is_refused=is_refused, role=settings.role) from None
     try:
         connection = Connection(stream, address, settings)
         await connection.greet()

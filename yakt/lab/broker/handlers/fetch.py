@@ -180,11 +180,13 @@ def describe_log_dirs(request: logs.DescribeLogDirsRequest, call: Call) -> logs.
         if request.topics is None or (row.topic, row.partition) in wanted:
             size = replicas.partitions[row.key].logs[call.broker_id].size
             topics[row.topic].append(logs.DescribeLogDirsPartition(row.partition, size))
+    registration = call.image.brokers.get(call.broker_id)
     directory = logs.DescribeLogDirsResult(
         log_dir=log_directory(call.broker_id),
         topics=tuple(logs.DescribeLogDirsTopic(name, tuple(partitions)) for name, partitions in topics.items()),
         total_bytes=replicas.memory.limit,
         usable_bytes=replicas.memory.limit - replicas.memory.used,
+        is_cordoned=registration is not None and registration.is_cordoned,
     )
     return logs.DescribeLogDirsResponse(results=(directory,))
 

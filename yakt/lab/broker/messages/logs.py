@@ -1,10 +1,19 @@
-"""Produce, ListOffsets, OffsetForLeaderEpoch, DeleteRecords, InitProducerId and DescribeLogDirs."""
+"""Produce, ListOffsets, OffsetForLeaderEpoch, DeleteRecords and InitProducerId.
+
+The messages of DescribeLogDirs can be imported from here too.
+"""
 
 from typing import Annotated
 
 import msgspec
 
 from yakt.ids import ZERO_UUID, Uuid
+from yakt.kafka.messages.replicas import DescribableLogDirTopic as DescribableLogDirTopic
+from yakt.kafka.messages.replicas import DescribeLogDirsPartition as DescribeLogDirsPartition
+from yakt.kafka.messages.replicas import DescribeLogDirsRequest as DescribeLogDirsRequest
+from yakt.kafka.messages.replicas import DescribeLogDirsResponse as DescribeLogDirsResponse
+from yakt.kafka.messages.replicas import DescribeLogDirsResult as DescribeLogDirsResult
+from yakt.kafka.messages.replicas import DescribeLogDirsTopic as DescribeLogDirsTopic
 from yakt.wire.schema import Int8, Int16, Int32, Int64, wire
 
 
@@ -178,39 +187,3 @@ class InitProducerIdResponse(msgspec.Struct, frozen=True, gc=False):
     error_code: Int16 = 0
     producer_id: Int64 = -1
     producer_epoch: Int16 = 0
-
-
-class DescribableLogDirTopic(msgspec.Struct, frozen=True, gc=False):
-    topic: str = ""
-    partitions: tuple[Int32, ...] = ()
-
-
-class DescribeLogDirsRequest(msgspec.Struct, frozen=True, gc=False):
-    topics: tuple[DescribableLogDirTopic, ...] | None = ()
-
-
-class DescribeLogDirsPartition(msgspec.Struct, frozen=True, gc=False):
-    partition_index: Int32 = 0
-    partition_size: Int64 = 0
-    offset_lag: Int64 = 0
-    is_future_key: bool = False
-
-
-class DescribeLogDirsTopic(msgspec.Struct, frozen=True, gc=False):
-    name: str = ""
-    partitions: tuple[DescribeLogDirsPartition, ...] = ()
-
-
-class DescribeLogDirsResult(msgspec.Struct, frozen=True, gc=False):
-    error_code: Int16 = 0
-    log_dir: str = ""
-    topics: tuple[DescribeLogDirsTopic, ...] = ()
-    total_bytes: Annotated[Int64, wire(since=4)] = -1
-    usable_bytes: Annotated[Int64, wire(since=4)] = -1
-    is_cordoned: Annotated[bool, wire(since=5)] = False
-
-
-class DescribeLogDirsResponse(msgspec.Struct, frozen=True, gc=False):
-    throttle_time_ms: Int32 = 0
-    error_code: Annotated[Int16, wire(since=3)] = 0
-    results: tuple[DescribeLogDirsResult, ...] = ()

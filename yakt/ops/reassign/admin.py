@@ -1,0 +1,408 @@
+"""The requests that `yakt reassign` sends to Kafka's brokers, with plain values in place of Kafka's messages.
+
+A request that any broker can answer is repeated, at other brokers too, until it is answered or `ContactLost` is raised.
+All of them are safe to repeat. What Kafka refuses for one partition or resource is returned as a `Failure`; what it
+refuses as a whole raises RefusedError. A request for one particular broker is not waited for if that broker is down:
+its result is a `Failure` whose `is_transient` is true.
+
+Brokers answer reads from their own copy of the metadata, so a read may not yet show a change that was just made.
+Only `list_reassignments` is answered by the controller.
+"""
+
+from collections import defaultdict
+from collections.abc import Awaitable, Callable, Collection, Iterable, Iterator, Mapping, Sequence
+from enum import IntEnum
+from typing import Any, NamedTuple, TypeVar
+
+import msgspec
+import trio
+
+from yakt.errors import RefusedError
+from yakt.ids import ZERO_UUID, format_uuid
+from yakt.image.effective_configs import ConfigSource
+from yakt.kafka import apis
+from yakt.kafka.apis import Api
+from yakt.kafka.client import KafkaError
+from yakt.kafka.error_codes import ErrorCode
+from yakt.kafka.messages import cluster, configs, replicas, topics
+from yakt.metadata.printable import printable
+from yakt.metadata.rows import BROKER_CONFIG, TOPIC_CONFIG
+from yakt.ops.reassign.broker_links import METADATA, BrokerLinks
+from yakt.ops.reassign.broker_links import ContactLost as ContactLost
+from yakt.ops.reassign.broker_links import Unreachable as Unreachable
+from yakt.ops.reassign.model import Broker, Replicas
+
+PartitionName = tuple[str, int]
+"""A topic's name and a partition's number."""
+
+TIMEOUT_MS = 10_000
+"""How long the controller may take. This is less than `SILENCE_S`, so that its own answer comes first."""
+PARTITIONS_MAX, RESOURCES_MAX, TOPICS_MAX = 1000, 200, 10_000
+"""The most that one request names. A controller refuses a request that would write more than 10,000 records."""
+BROKERS_AT_ONCE = 32
+PREFERRED_ELECTION = 0
+_TRANSIENT = (ErrorCode.REQUEST_TIMED_OUT, ErrorCode.NOT_CONTROLLER, ErrorCode.BROKER_NOT_AVAILABLE)
+_NO_SUCH_TOPIC = (ErrorCode.UNKNOWN_TOPIC_OR_PARTITION, ErrorCode.INVALID_TOPIC_EXCEPTION)
+
+_T = TypeVar("_T")
+
+
+class Failure(NamedTuple):
+    """Why a part of a request was not carried out. `code` is one of Kafka's `ErrorCode`."""
+
+    code: int
+    message: str = ""
+
+    @property
+    def name(self) -> str:
+        """Kafka's name of the error."""
+        return next((known.name for known in ErrorCode if known == self.code), f"ERROR_{self.code}")
+
+    @property
+    def is_transient(self) -> bool:
+        """Whether the same request may succeed later. A change that failed in this way may have been made anyway."""
+        return self.code in _TRANSIENT
+
+    def __str__(self) -> str:
+        return f"{self.name} ({self.message})" if self.message else self.name
+
+
+class PartitionState(msgspec.Struct, frozen=True, gc=False):
+    """`leader` is -1 if there is none. During a reassignment, `replicas` has both the old and the new brokers."""
+
+    leader: int
+    replicas: Replicas
+    isr: Replicas
+
+
+class TopicState(NamedTuple):
+    """A topic's id in Kafka's base64 form, and its partitions by number."""
+
+    id: str | None
+    partitions: Mapping[int, PartitionState]
+
+
+class Metadata(NamedTuple):
+    """`brokers` has only the live ones. A topic that does not exist is missing from `topics`."""
+
+    cluster_id: str | None
+    brokers: Mapping[int, Broker]
+    topics: Mapping[str, TopicState]
+
+
+class Reassignment(NamedTuple):
+    """A reassignment in progress. `replicas` includes those that are being added and removed."""
+
+    replicas: Replicas
+    adding: Replicas
+    removing: Replicas
+
+    @property
+    def target(self) -> Replicas:
+        """The replicas once the reassignment is complete."""
+        return tuple(one for one in self.replicas if one not in self.removing)
+
+
+class Resource(NamedTuple):
+    """A topic or a broker, as the owner of configs."""
+
+    kind: int
+    name: str
+
+    @classmethod
+    def topic(cls, name: str) -> "Resource":
+        return cls(TOPIC_CONFIG, name)
+
+    @classmethod
+    def broker(cls, broker_id: int) -> "Resource":
+        return cls(BROKER_CONFIG, str(broker_id))
+
+
+class Config(NamedTuple):
+    """The value in force. `is_own`: it is set on this very topic or broker, and is not a default of any kind."""
+
+    value: str | None
+    is_own: bool
+
+
+class Operation(IntEnum):
+    """How a config is changed. APPEND and SUBTRACT take list entries separated by commas."""
+
+    SET = 0
+    DELETE = 1
+    APPEND = 2
+    SUBTRACT = 3
+
+
+class ConfigChange(NamedTuple):
+    """One change of a config. Kafka allows one change for each key of a resource in a request."""
+
+    key: str
+    operation: Operation
+    value: str | None = None
+
+
+class LogDir(NamedTuple):
+    """An online log directory of a broker, with the bytes of the replicas that were asked for."""
+
+    path: str
+    sizes: Mapping[PartitionName, int]
+    usable_bytes: int | None
+    is_cordoned: bool
+
+
+class Admin:
+    """The administrative requests for one cluster. `cluster_arguments.open_admin` makes one."""
+
+    def __init__(self, links: BrokerLinks) -> None:
+        self._links = links
+
+    @property
+    def cluster_id(self) -> str | None:
+        """The id of the cluster. Brokers of any other cluster are never asked."""
+        return self._links.cluster_id
+
+    async def metadata(self, names: Collection[str] | None = None) -> Metadata:
+        """The live brokers, and these topics, or all that the user may describe. No topic is ever created."""
+        requests: list[tuple[replicas.MetadataRequestTopic, ...] | None] = [None]
+        if names is not None:
+            named = [replicas.MetadataRequestTopic(name=name) for name in names]
+            requests = [*_chunks(named, TOPICS_MAX)] or [()]
+        found: dict[str, TopicState] = {}
+        brokers: dict[int, Broker] = {}
+        for asked in requests:
+            request = replicas.MetadataRequest(asked, allow_auto_topic_creation=False)
+            response: replicas.MetadataResponse = await self._links.ask_any(METADATA, request, _trouble_of_metadata)
+            for topic in response.topics:
+                if topic.error_code in _NO_SUCH_TOPIC:
+                    continue
+                if topic.error_code:
+                    raise _refusal(f"Metadata for topic {topic.name}", Failure(topic.error_code))
+                found[topic.name or ""] = _topic_state(topic)
+            brokers = {one.node_id: Broker(one.node_id, one.rack or None) for one in response.brokers}
+        return Metadata(self.cluster_id, brokers, found)
+
+    async def registered_brokers(self) -> dict[int, Broker]:
+        """The brokers, without their cordons. Only Kafka 4.0 and later list the fenced ones too."""
+        request = cluster.DescribeClusterRequest(include_fenced_brokers=True)
+        response: cluster.DescribeClusterResponse = await self._ask(apis.DESCRIBE_CLUSTER, request)
+        return {one.broker_id: Broker(one.broker_id, one.rack or None, one.is_fenced) for one in response.brokers}
+
+    async def list_reassignments(self) -> dict[PartitionName, Reassignment]:
+        """All reassignments in progress."""
+        request = topics.ListPartitionReassignmentsRequest(TIMEOUT_MS)
+        response: topics.ListPartitionReassignmentsResponse = await self._ask(
+            apis.LIST_PARTITION_REASSIGNMENTS, request
+        )
+        return {
+            (topic.name, one.partition_index): Reassignment(one.replicas, one.adding_replicas, one.removing_replicas)
+            for topic in response.topics
+            for one in topic.partitions
+        }
+
+    async def alter_reassignments(
+        self, targets: Mapping[PartitionName, Replicas | None], *, allow_replication_factor_change: bool = False
+    ) -> dict[PartitionName, Failure]:
+        """Start reassignments, or cancel those whose target is None. Returns the partitions that were refused.
+
+        Brokers before Kafka 4.1 do not know `allow_replication_factor_change`, and always allow it.
+        """
+        failures = {}
+        for chunk in _chunks(list(targets), PARTITIONS_MAX):
+            asked = tuple(
+                topics.ReassignableTopic(name, tuple(topics.ReassignablePartition(n, targets[name, n]) for n in ns))
+                for name, ns in _by_topic(chunk)
+            )
+            request = topics.AlterPartitionReassignmentsRequest(TIMEOUT_MS, allow_replication_factor_change, asked)
+            response: topics.AlterPartitionReassignmentsResponse = await self._ask(
+                apis.ALTER_PARTITION_REASSIGNMENTS, request
+            )
+            for topic in response.responses:
+                for one in topic.partitions:
+                    if one.error_code:
+                        failures[topic.name, one.partition_index] = _failure(one)
+        return failures
+
+    async def elect_preferred(self, partitions: Iterable[PartitionName]) -> dict[PartitionName, Failure]:
+        """Make the first replica the leader. Returns the partitions for which it does not lead afterwards."""
+        failures = {}
+        for chunk in _chunks(list(partitions), PARTITIONS_MAX):
+            asked = tuple(topics.ElectLeadersTopicPartitions(*one) for one in _by_topic(chunk))
+            request = topics.ElectLeadersRequest(PREFERRED_ELECTION, asked, TIMEOUT_MS)
+            response: topics.ElectLeadersResponse = await self._ask(apis.ELECT_LEADERS, request)
+            for topic in response.replica_election_results:
+                for one in topic.partition_result:
+                    if one.error_code not in (ErrorCode.NONE, ErrorCode.ELECTION_NOT_NEEDED):
+                        failures[topic.topic, one.partition_id] = _failure(one)
+        return failures
+
+    async def describe_configs(
+        self, resources: Iterable[Resource], keys: Sequence[str]
+    ) -> dict[Resource, dict[str, Config] | Failure]:
+        """These configs of each resource. A key that has neither a value nor a default may be missing."""
+
+        def request_for(chunk: Sequence[Resource]) -> configs.DescribeConfigsRequest:
+            return configs.DescribeConfigsRequest(
+                tuple(configs.DescribeConfigsResource(*resource, tuple(keys)) for resource in chunk)
+            )
+
+        results = await self._ask_owners(apis.DESCRIBE_CONFIGS, resources, request_for, lambda got: got.results)
+        return {
+            resource: result if isinstance(result, Failure) else _configs_of(result)
+            for resource, result in results.items()
+        }
+
+    async def alter_configs(self, changes: Mapping[Resource, Sequence[ConfigChange]]) -> dict[Resource, Failure]:
+        """Change configs, and leave all others as they are. Returns the resources that were refused."""
+
+        def resource_for(resource: Resource) -> configs.IncrementalAlterConfigsResource:
+            own = (configs.IncrementalAlterConfig(key, int(how), value) for key, how, value in changes[resource])
+            return configs.IncrementalAlterConfigsResource(*resource, tuple(own))
+
+        def request_for(chunk: Sequence[Resource]) -> configs.IncrementalAlterConfigsRequest:
+            return configs.IncrementalAlterConfigsRequest(tuple(map(resource_for, chunk)))
+
+        results = await self._ask_owners(
+            apis.INCREMENTAL_ALTER_CONFIGS, changes, request_for, lambda got: got.responses
+        )
+        return {resource: result for resource, result in results.items() if isinstance(result, Failure)}
+
+    async def describe_log_dirs(
+        self, wanted: Mapping[int, Iterable[PartitionName] | None]
+    ) -> dict[int, list[LogDir] | Failure]:
+        """The online log directories of each broker, with the sizes of these partitions, or with None of all."""
+
+        async def describe(broker_id: int) -> list[LogDir] | Failure:
+            names = wanted[broker_id]
+            asked = None if names is None else tuple(replicas.DescribableLogDirTopic(*one) for one in _by_topic(names))
+            if asked is not None and len(asked) > TOPICS_MAX:
+                asked = None
+            response = await self._ask_broker(broker_id, apis.DESCRIBE_LOG_DIRS, replicas.DescribeLogDirsRequest(asked))
+            if isinstance(response, Failure):
+                return response
+            if response.error_code:
+                return Failure(response.error_code)
+            return [_log_dir(result) for result in response.results if not result.error_code]
+
+        return await _for_each_broker(wanted, describe)
+
+    async def _ask(self, api: Api, request: Any) -> Any:
+        """The response of any broker, for an API whose responses have an error code for the whole request."""
+        response = await self._links.ask_any(api, request, lambda got: _trouble_of((got,)))
+        if response.error_code:
+            raise _refusal(api.name, _failure(response))
+        return response
+
+    async def _ask_broker(self, broker_id: int, api: Api, request: Any) -> Any:
+        try:
+            return await self._links.ask_broker(broker_id, api, request)
+        except KafkaError as exc:
+            return Failure(ErrorCode.BROKER_NOT_AVAILABLE, str(exc))
+
+    async def _ask_owners(
+        self,
+        api: Api,
+        resources: Iterable[Resource],
+        request_for: Callable[[Sequence[Resource]], Any],
+        results_of: Callable[[Any], Sequence[Any]],
+    ) -> dict[Resource, Any]:
+        """Kafka's result for each resource, or a Failure. Only a broker itself answers for its own configs."""
+        found: dict[Resource, Any] = dict.fromkeys(
+            resources, Failure(ErrorCode.UNKNOWN_SERVER_ERROR, "the response does not mention it")
+        )
+
+        def take(response: Any) -> None:
+            for result in results_of(response):
+                found[Resource(result.resource_type, result.resource_name)] = (
+                    _failure(result) if result.error_code else result
+                )
+
+        async def ask_itself(broker_id: int) -> None:
+            resource = Resource.broker(broker_id)
+            response = await self._ask_broker(broker_id, api, request_for((resource,)))
+            if isinstance(response, Failure):
+                found[resource] = response
+            else:
+                take(response)
+
+        for chunk in _chunks([one for one in found if one.kind != BROKER_CONFIG], RESOURCES_MAX):
+            take(await self._links.ask_any(api, request_for(chunk), lambda got: _trouble_of(results_of(got))))
+        await _for_each_broker([int(one.name) for one in found if one.kind == BROKER_CONFIG], ask_itself)
+        return found
+
+
+async def _for_each_broker(ids: Iterable[int], work: Callable[[int], Awaitable[_T]]) -> dict[int, _T]:
+    """Brokers are asked at the same time, so that several silent ones cost one timeout."""
+    results: dict[int, _T] = {}
+    limiter = trio.CapacityLimiter(BROKERS_AT_ONCE)
+
+    async def one(broker_id: int) -> None:
+        async with limiter:
+            results[broker_id] = await work(broker_id)
+
+    try:
+        async with trio.open_nursery() as nursery:
+            for broker_id in ids:
+                nursery.start_soon(one, broker_id)
+    except* KeyboardInterrupt:
+        raise KeyboardInterrupt from None  # The command line expects it bare, not in a group.
+    return results
+
+
+def _chunks(items: Sequence[_T], size: int) -> Iterator[tuple[_T, ...]]:
+    return (tuple(items[start : start + size]) for start in range(0, len(items), size))
+
+
+def _by_topic(partitions: Iterable[PartitionName]) -> list[tuple[str, tuple[int, ...]]]:
+    numbers = defaultdict(list)
+    for name, number in partitions:
+        numbers[name].append(number)
+    return [(name, tuple(own)) for name, own in numbers.items()]
+
+
+def _failure(result: Any) -> Failure:
+    return Failure(result.error_code, printable((getattr(result, "error_message", None) or "")[:500]))
+
+
+def _trouble_of(results: Iterable[Any]) -> str | None:
+    return next((str(_failure(result)) for result in results if result.error_code in _TRANSIENT), None)
+
+
+def _trouble_of_metadata(response: replicas.MetadataResponse) -> str | None:
+    """A broker that has just started knows no brokers and no topics yet. That must not look like an empty cluster."""
+    if response.error_code:
+        return str(Failure(response.error_code))
+    return None if response.brokers else "that no broker is alive"
+
+
+def _refusal(what: str, failure: Failure) -> RefusedError:
+    advice = ""
+    if failure.name.endswith("AUTHORIZATION_FAILED"):
+        advice = "; give --command-config a user whose ACLs allow it"
+    return RefusedError(failure.name, f"Kafka has refused {what}: {failure}{advice}", kafka=failure.code)
+
+
+def _topic_state(topic: replicas.MetadataResponseTopic) -> TopicState:
+    return TopicState(
+        None if topic.topic_id == ZERO_UUID else format_uuid(topic.topic_id),
+        {
+            one.partition_index: PartitionState(one.leader_id, one.replica_nodes, one.isr_nodes)
+            for one in topic.partitions
+        },
+    )
+
+
+def _configs_of(result: configs.DescribeConfigsResult) -> dict[str, Config]:
+    own = ConfigSource.BROKER if result.resource_type == BROKER_CONFIG else ConfigSource.TOPIC
+    return {one.name: Config(one.value, one.config_source == own) for one in result.configs}
+
+
+def _log_dir(result: replicas.DescribeLogDirsResult) -> LogDir:
+    """A future replica is a second copy that is on its way to another disk of the same broker, and is left out."""
+    sizes = {
+        (topic.name, one.partition_index): one.partition_size
+        for topic in result.topics
+        for one in topic.partitions
+        if not one.is_future_key
+    }
+    return LogDir(result.log_dir, sizes, result.usable_bytes if result.usable_bytes >= 0 else None, result.is_cordoned)

@@ -1,0 +1,189 @@
+"""The connections to the brokers of one cluster: which broker is asked, and what happens if it does not answer."""
+
+from collections.abc import Callable, Mapping, Sequence
+from typing import Any
+
+import attrs
+import trio
+
+from yakt.client.exit_status import NOT_REACHED, UNKNOWN
+from yakt.errors import YaktError
+from yakt.kafka import apis
+from yakt.kafka.apis import Api
+from yakt.kafka.client import ClientSettings, Connection, KafkaError, KafkaRefusalError, open_connection
+from yakt.kafka.messages.replicas import MetadataRequest, MetadataResponse
+from yakt.metadata.printable import printable
+from yakt.net.address import Address
+
+SENDABLE = (
+    *apis.BEFORE_LOGIN,
+    attrs.evolve(apis.METADATA, min_version=4),  # Earlier versions cannot forbid the creation of topics.
+    apis.DESCRIBE_CLUSTER,
+    apis.DESCRIBE_LOG_DIRS,
+    apis.DESCRIBE_CONFIGS,
+    apis.INCREMENTAL_ALTER_CONFIGS,
+    apis.LIST_PARTITION_REASSIGNMENTS,
+    apis.ALTER_PARTITION_REASSIGNMENTS,
+    apis.ELECT_LEADERS,
+)
+METADATA = SENDABLE[len(apis.BEFORE_LOGIN)]
+SILENCE_S = 15.0
+"""How long a broker may take to accept a connection, and to send the next bytes of a response."""
+PATIENCE_S = 60.0
+"""How long a request is repeated, at one broker after another, before contact counts as lost."""
+PAUSE_MIN_S, PAUSE_MAX_S = 0.1, 2.0
+RESPONSE_SIZE_MAX = 256 << 20
+"""Metadata needs about 42 bytes for a partition with three replicas."""
+REASONS_MAX = 3
+
+
+class Unreachable(YaktError):  # noqa: N818
+    """No broker or node was reached, so nothing was changed."""
+
+    exit_status = NOT_REACHED
+
+
+class ContactLost(YaktError):  # noqa: N818
+    """The cluster has stopped answering. The last request may or may not have been carried out."""
+
+    exit_status = UNKNOWN
+
+
+class BrokerLinks:
+    """At most one connection for each address. Tasks may share this object; requests to one broker take turns.
+
+    Every new connection is first asked for its cluster's id. An address that leads to another cluster, because of a
+    typing mistake or because it was given to another machine, therefore never gets a request that changes something.
+    """
+
+    def __init__(
+        self,
+        bootstrap: Sequence[Address],
+        settings: ClientSettings,
+        cluster_id: str | None = None,
+        patience_s: float = PATIENCE_S,
+    ) -> None:
+        self.cluster_id = cluster_id
+        self._bootstrap = tuple(bootstrap)
+        self._settings = attrs.evolve(
+            settings,
+            client_id="yakt-reassign",
+            sendable=SENDABLE,
+            role="broker",
+            silence_s=SILENCE_S,
+            response_size_max=RESPONSE_SIZE_MAX,
+        )
+        self._patience_s = patience_s
+        self._addresses: Mapping[int, Address] = {}
+        """The addresses of the brokers that the last Metadata response has listed."""
+        self._current = self._bootstrap[0]
+        """Where requests go that any broker can answer. Staying with one broker keeps answers from going back in
+        time, because each broker applies the metadata log at its own pace."""
+        self._connections: dict[Address, Connection] = {}
+        self._locks: dict[Address, trio.Lock] = {}
+
+    def close(self) -> None:
+        """End all connections."""
+        while self._connections:
+            self._connections.popitem()[1].close()
+
+    async def connect(self) -> None:
+        """Reach one of the bootstrap addresses, each of which is tried once.
+
+        Raises Unreachable, or KafkaRefusalError if the trouble is a setting, such as a wrong password.
+        """
+        errors = []
+        for address in self._bootstrap:
+            try:
+                await self._ask_at(address, METADATA, _ONLY_BROKERS)
+            except KafkaError as exc:
+                errors.append(exc)
+            else:
+                self._current = address
+                return
+        for error in errors:
+            if isinstance(error, KafkaRefusalError):
+                raise error
+        raise Unreachable(f"no broker was reached: {_some([str(error) for error in errors])}")
+
+    async def ask_any(self, api: Api, request: Any, trouble_of: Callable[[Any], str | None]) -> Any:
+        """The response of the first broker that can answer. The request must be safe to repeat. Raises ContactLost.
+
+        `trouble_of` says why a response is of no use yet, for example because the controller is being elected.
+        """
+        reasons: dict[Address, str] = {}
+        pause_s = PAUSE_MIN_S
+        deadline = trio.current_time() + self._patience_s
+        while True:
+            for address in dict.fromkeys((self._current, *self._addresses.values(), *self._bootstrap)):
+                try:
+                    response = await self._ask_at(address, api, request)
+                except KafkaError as exc:
+                    reasons[address] = str(exc)
+                else:
+                    if (trouble := trouble_of(response)) is None:
+                        self._current = address
+                        return response
+                    reasons[address] = f"{address} answers {trouble}"
+                if trio.current_time() >= deadline:
+                    raise ContactLost(
+                        f"no broker has answered {api.name} for {self._patience_s:g} s: {_some([*reasons.values()])}"
+                    )
+            await trio.sleep(pause_s)
+            pause_s = min(2 * pause_s, PAUSE_MAX_S)
+
+    async def ask_broker(self, broker_id: int, api: Api, request: Any) -> Any:
+        """The response of this very broker. The request must be safe to repeat. Raises KafkaError."""
+        address = self._addresses.get(broker_id)
+        if address is None:
+            raise KafkaError(f"broker {broker_id} is fenced or not registered")
+        return await self._ask_at(address, api, request)
+
+    async def _ask_at(self, address: Address, api: Api, request: Any) -> Any:
+        async with self._locks.setdefault(address, trio.Lock()):
+            # A kept connection may have been closed since its last use, because the broker has restarted or found it
+            # idle. That fails at once and says nothing about the broker now, so a new connection gets a second try.
+            if (kept := self._connections.pop(address, None)) is not None:
+                began = trio.current_time()
+                try:
+                    return await self._ask_on(kept, api, request)
+                except KafkaError:
+                    if trio.current_time() - began >= SILENCE_S:
+                        raise
+            return await self._ask_on(await self._open(address), api, request)
+
+    async def _ask_on(self, connection: Connection, api: Api, request: Any) -> Any:
+        """The connection is kept only if the request succeeds."""
+        try:
+            response = await connection.ask(api, request)
+        except BaseException:
+            connection.close()
+            raise
+        self._connections[connection.address] = connection
+        if isinstance(response, MetadataResponse) and response.brokers:
+            self._addresses = {one.node_id: Address(one.host, one.port) for one in response.brokers}
+        return response
+
+    async def _open(self, address: Address) -> Connection:
+        connection = await open_connection(address, self._settings)
+        try:
+            found = (await connection.ask(METADATA, _ONLY_BROKERS)).cluster_id
+            if self.cluster_id is None:
+                self.cluster_id = found
+            elif found != self.cluster_id:
+                raise KafkaRefusalError(
+                    f"{address} is a broker of cluster {printable(str(found))}, not of {printable(self.cluster_id)}: "
+                    "name the right brokers with --bootstrap-server"
+                )
+        except BaseException:
+            connection.close()
+            raise
+        return connection
+
+
+_ONLY_BROKERS = MetadataRequest((), allow_auto_topic_creation=False)
+
+
+def _some(reasons: Sequence[str]) -> str:
+    more = len(reasons) - REASONS_MAX
+    return "; ".join(reasons[:REASONS_MAX]) + (f"; and {more} more" if more > 0 else "")

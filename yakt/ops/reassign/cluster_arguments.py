@@ -1,0 +1,122 @@
+"""The options that name a cluster, and the clients that are made from them."""
+
+import argparse
+from collections.abc import AsyncIterator, Iterator
+from contextlib import asynccontextmanager, closing, contextmanager
+from pathlib import Path
+from typing import Any
+
+from yakt.client.blocking_client import BlockingClient
+from yakt.client.exit_status import USAGE
+from yakt.client.login import ask_login
+from yakt.client.replies import ReplyRow
+from yakt.client.servers import find_servers, parse_addresses
+from yakt.client.tls import add_tls_options
+from yakt.config.arguments import parsed_by
+from yakt.errors import NotReachedError, YaktError
+from yakt.kafka.client import ClientSettings
+from yakt.metadata.properties import ROWS_MAX
+from yakt.metadata.rows import PROTOCOLS
+from yakt.net.address import Address
+from yakt.ops.follow.client_settings import load_client_settings
+from yakt.ops.reassign.admin import Admin
+from yakt.ops.reassign.broker_links import BrokerLinks, Unreachable
+
+
+class UsageError(YaktError):
+    """An option, or the environment variable that stands for it, cannot be used."""
+
+    exit_status = USAGE
+
+
+def add_cluster_arguments(parser: argparse.ArgumentParser) -> None:
+    """Declare `--bootstrap-server` and `--command-config`, and `--server` with its login and TLS options."""
+    either = parser.add_mutually_exclusive_group()
+    either.add_argument(
+        "--bootstrap-server",
+        type=parsed_by(parse_addresses),
+        metavar="HOST:PORT[,…]",
+        help="brokers of any Kafka cluster",
+    )
+    either.add_argument(
+        "--server",
+        default="",
+        metavar="HOST:PORT[,…]",
+        help="without --bootstrap-server, the nodes or the yakt follow to ask (default: those of $YAKT_SERVER, else "
+        "127.0.0.1:7201 to 7203)",
+    )
+    parser.add_argument(
+        "--command-config",
+        type=Path,
+        metavar="FILE",
+        help="the properties of Kafka's tools, for TLS and SASL towards the brokers",
+    )
+    parser.add_argument(
+        "--user",
+        default="",
+        help="log in to --server as this user (default: $YAKT_USER); the password is $YAKT_PASSWORD, or asked for",
+    )
+    add_tls_options(parser)
+
+
+@asynccontextmanager
+async def open_admin(arguments: argparse.Namespace) -> AsyncIterator[Admin]:
+    """An Admin that has reached a broker. Raises Unreachable, UsageError, or another YaktError for a refusal."""
+    path = arguments.command_config
+    settings = ClientSettings() if path is None else load_client_settings(path)
+    if arguments.bootstrap_server:
+        links = BrokerLinks(arguments.bootstrap_server, settings)
+    else:
+        links = _links_from_node(arguments, settings)  # This blocks, but there is nothing else to do meanwhile.
+    with closing(links):
+        await links.connect()
+        yield Admin(links)
+
+
+@contextmanager
+def open_node(arguments: argparse.Namespace) -> Iterator[BlockingClient]:
+    """A client of `--server`. Raises UsageError, and Unreachable if a request within the block reaches no node."""
+    try:
+        user, password = ask_login(arguments.user) or (None, None)
+        client = BlockingClient(
+            find_servers(arguments.server),
+            ca=arguments.ca,
+            cert=arguments.cert,
+            key=arguments.key,
+            user=user,
+            password=password,
+        )
+    except ValueError as exc:
+        raise UsageError(str(exc)) from None
+    with client:
+        try:
+            yield client
+        except NotReachedError as exc:
+            raise Unreachable(f"{exc}; to ask Kafka's brokers instead, give --bootstrap-server HOST:PORT") from None
+
+
+def all_rows(client: BlockingClient, command: str, **keys: Any) -> Iterator[ReplyRow]:
+    """The rows of all pages of a list."""
+    while True:
+        reply = client.ask(command, limit=ROWS_MAX, **keys)
+        yield from reply.rows
+        keys["after"] = reply.pairs.get("next")
+        if keys["after"] is None:
+            return
+
+
+def _links_from_node(arguments: argparse.Namespace, settings: ClientSettings) -> BrokerLinks:
+    """A node lists the first listener of each broker."""
+    with open_node(arguments) as client:
+        cluster_id = client.ask("STATUS").optional("cluster", str)
+        rows = [row for row in all_rows(client, "BROKER LIST", fenced=False) if row.pairs["host"] is not None]
+    if not rows:
+        raise Unreachable("no broker was reached, because none is alive: yakt broker list shows them")
+    protocols = {row.value("protocol", str) for row in rows}
+    if settings.protocol not in protocols and protocols <= set(PROTOCOLS):
+        raise YaktError(
+            f"the first listener of the brokers uses {min(protocols)}, not {settings.protocol}: give --command-config "
+            "a file with that security.protocol, or name another listener with --bootstrap-server"
+        )
+    addresses = [Address(row.value("host", str), row.value("port", int)) for row in rows]
+    return BrokerLinks(addresses, settings, cluster_id)
