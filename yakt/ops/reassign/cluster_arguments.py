@@ -16,7 +16,6 @@ from yakt.config.arguments import parsed_by
 from yakt.errors import NotReachedError, YaktError
 from yakt.kafka.client import ClientSettings
 from yakt.metadata.properties import ROWS_MAX
-from yakt.metadata.rows import PROTOCOLS
 from yakt.net.address import Address
 from yakt.ops.follow.client_settings import load_client_settings
 from yakt.ops.reassign.admin import Admin
@@ -69,7 +68,14 @@ async def open_admin(arguments: argparse.Namespace) -> AsyncIterator[Admin]:
     else:
         links = _links_from_node(arguments, settings)  # This blocks, but there is nothing else to do meanwhile.
     with closing(links):
-        await links.connect()
+        try:
+            await links.connect()
+        except Unreachable as exc:
+            if arguments.bootstrap_server:
+                raise
+            raise Unreachable(
+                f"{exc}. These are the brokers' first listeners; --bootstrap-server names others"
+            ) from None
         yield Admin(links)
 
 
@@ -112,11 +118,5 @@ def _links_from_node(arguments: argparse.Namespace, settings: ClientSettings) ->
         rows = [row for row in all_rows(client, "BROKER LIST", fenced=False) if row.pairs["host"] is not None]
     if not rows:
         raise Unreachable("no broker was reached, because none is alive: yakt broker list shows them")
-    protocols = {row.value("protocol", str) for row in rows}
-    if settings.protocol not in protocols and protocols <= set(PROTOCOLS):
-        raise YaktError(
-            f"the first listener of the brokers uses {min(protocols)}, not {settings.protocol}: give --command-config "
-            "a file with that security.protocol, or name another listener with --bootstrap-server"
-        )
     addresses = [Address(row.value("host", str), row.value("port", int)) for row in rows]
     return BrokerLinks(addresses, settings, cluster_id)

@@ -1,0 +1,217 @@
+"""Reads where the replicas are now: from brokers, from a node or a `yakt follow`, or from metadata files.
+
+No source has to be exact to the moment. Each entry of a plan records the replicas that its partition had, and `apply`
+skips an entry whose partition has changed since. What does harm is a source that leaves topics out, because a drain
+then misses their replicas. Each source therefore looks for signs of that, and warns or refuses.
+"""
+
+import argparse
+import gc
+from collections import defaultdict
+from collections.abc import Iterable, Iterator, Mapping, Sequence
+from contextlib import ExitStack, contextmanager
+from itertools import groupby
+from pathlib import Path
+from typing import Any, cast
+
+import trio
+
+from yakt.client.blocking_client import BlockingClient
+from yakt.client.output import complain
+from yakt.errors import YaktError
+from yakt.ids import format_uuid
+from yakt.image.image import MetadataImage
+from yakt.logfiles.findings import doubts_about
+from yakt.logfiles.state import open_state
+from yakt.metadata.printable import printable
+from yakt.ops.reassign.admin import Admin, Failure, PartitionName
+from yakt.ops.reassign.cluster_arguments import all_rows, open_admin, open_node
+from yakt.ops.reassign.model import Assignment, Broker, Entry, Topic
+
+BROKERS_AT_ONCE = 8
+"""How many brokers list all their replicas at the same time. This bounds the memory for their responses."""
+NAMES_MAX = 5
+
+
+def assignment_of_cluster(arguments: argparse.Namespace) -> Assignment:
+    """Ask the brokers of `--bootstrap-server`, or else `--server`. Raises as `open_admin` does, and ContactLost.
+
+    A broker that has replicas can be missing from the result: it may be unregistered, and brokers before Kafka 4.0 do
+    not list fenced brokers.
+    """
+    with _without_collections():
+        if arguments.bootstrap_server:
+            return trio.run(_ask_brokers, arguments)
+        with open_node(arguments) as client:
+            return _ask_node(client)
+
+
+def assignment_of_files(path: Path) -> Assignment:
+    """Read anything that `yakt open` reads. Raises YaktError if more than the end of the log is missing."""
+    with _without_collections(), ExitStack() as closing:
+        opened = open_state(path, closing)
+        findings = (*opened.findings, *doubts_about(opened.image))
+        for finding in findings:
+            if finding.harm == "incomplete" and not finding.is_at_end:
+                raise YaktError(
+                    f"a plan from these files could miss partitions: {printable(finding.text)}. Use another copy, or "
+                    "ask the brokers with --bootstrap-server"
+                )
+        for finding in findings:
+            if finding.harm != "none":
+                _warn(finding.text)
+        return _assignment_of_image(opened.image, opened.files.cluster_id)
+
+
+def sizes_of(arguments: argparse.Namespace, entries: Sequence[Entry]) -> Mapping[PartitionName, int] | None:
+    """The bytes of these partitions, or None unless brokers are the source and tell them.
+
+    A partition's size is that of its largest replica. One whose brokers are all down is missing from the result.
+    """
+    if not arguments.bootstrap_server:
+        return None
+    with _without_collections():
+        return trio.run(_ask_sizes, arguments, entries) if entries else {}
+
+
+# --- brokers
+
+
+async def _ask_brokers(arguments: argparse.Namespace) -> Assignment:
+    async with open_admin(arguments) as admin:
+        moving = defaultdict(set)
+        for name, number in await admin.list_reassignments():
+            moving[name].add(number)
+        registered = await admin.registered_brokers()
+        cordoned, stored = await _inspect_disks(admin, [one.id for one in registered.values() if not one.is_fenced])
+        metadata = await admin.metadata()
+    # Metadata silently leaves out the topics that the user may not describe, but DescribeLogDirs does not.
+    if hidden := stored - metadata.topics.keys():
+        _warn(
+            f"the plan leaves out topics that the brokers store but do not describe ({_some(sorted(hidden))}): unless "
+            "they were just deleted, give --command-config a user who may describe all topics"
+        )
+    brokers = [one._replace(is_cordoned=one.id in cordoned) for one in (registered | dict(metadata.brokers)).values()]
+    topics = [
+        Topic(
+            name,
+            {number: state.replicas for number, state in topic.partitions.items() if state.replicas},
+            topic.id,
+            frozenset(moving.get(name, ())),
+        )
+        for name, topic in sorted(metadata.topics.items())
+    ]
+    return Assignment(sorted(brokers), topics, metadata.cluster_id)
+
+
+async def _inspect_disks(admin: Admin, broker_ids: Sequence[int]) -> tuple[set[int], set[str]]:
+    """The brokers whose log directories are all cordoned, and the topics of which any broker has a replica."""
+    cordoned: set[int] = set()
+    stored: set[str] = set()
+    failures: dict[int, Failure] = {}
+    for start in range(0, len(broker_ids), BROKERS_AT_ONCE):
+        found = await admin.describe_log_dirs(dict.fromkeys(broker_ids[start : start + BROKERS_AT_ONCE]))
+        for broker_id, directories in found.items():
+            if isinstance(directories, Failure):
+                failures[broker_id] = directories
+                continue
+            if directories and all(directory.is_cordoned for directory in directories):
+                cordoned.add(broker_id)
+            stored.update(name for directory in directories for name, _ in directory.sizes)
+    if failures:
+        _warn(
+            f"the log directories of brokers {_some(sorted(failures))} are unknown, so they count as not cordoned: "
+            f"{failures[min(failures)]}"
+        )
+    return cordoned, stored
+
+
+async def _ask_sizes(arguments: argparse.Namespace, entries: Sequence[Entry]) -> dict[PartitionName, int] | None:
+    wanted: defaultdict[int, list[PartitionName]] = defaultdict(list)
+    for entry in entries:
+        name = entry.topic, entry.partition
+        for broker_id in entry.was or entry.replicas:
+            wanted[broker_id].append(name)
+    async with open_admin(arguments) as admin:
+        found = await admin.describe_log_dirs(wanted)
+    answers = [directories for directories in found.values() if not isinstance(directories, Failure)]
+    sizes: dict[PartitionName, int] = {}
+    for directories in answers:
+        for directory in directories:
+            for name, size in directory.sizes.items():
+                sizes[name] = max(size, sizes.get(name, 0))
+    return sizes if answers else None
+
+
+# --- a node, or a follower
+
+
+def _ask_node(client: BlockingClient) -> Assignment:
+    cluster_id = client.ask("STATUS").optional("cluster", str)
+    _, replicas_before = _brokers_of_node(client)
+    rows = (cast(Mapping[str, Any], row.pairs) for row in all_rows(client, "PARTITION LIST", full=True))
+    topics: dict[str, Topic] = {}
+    # If a topic is deleted and created again between two pages, its last id stands.
+    for (name, topic_id), group in groupby(rows, lambda row: (row["topic"], row["topic_id"])):
+        partitions, moving = {}, set()
+        for row in group:
+            partitions[row["partition"]] = tuple(row["replicas"])
+            if row["adding"] or row["removing"]:
+                moving.add(row["partition"])
+        topics[name] = Topic(name, partitions, topic_id, frozenset(moving))
+    brokers, replicas_after = _brokers_of_node(client)
+    # A node lists only the topics that the user may describe, but its counts for each broker include all topics.
+    listed = sum(sum(map(len, topic.partitions.values())) for topic in topics.values())
+    if (hidden := min(replicas_before, replicas_after) - listed) > 0:
+        _warn(f"the plan leaves out {hidden} replicas that were not listed: use a --user who may describe all topics")
+    return Assignment(brokers, list(topics.values()), cluster_id)
+
+
+def _brokers_of_node(client: BlockingClient) -> tuple[list[Broker], int]:
+    """The brokers, and how many replicas they have together. One that is shutting down counts as fenced."""
+    rows = list(all_rows(client, "BROKER LIST", counts=True))
+    brokers = [
+        Broker(
+            row.value("id", int),
+            row.optional("rack", str) or None,
+            is_fenced=row.value("status", str) != "ALIVE",
+            is_cordoned=bool(row.optional("cordoned", bool)),
+        )
+        for row in rows
+    ]
+    return brokers, sum(row.optional("replicas", int) or 0 for row in rows)
+
+
+# --- files
+
+
+def _assignment_of_image(image: MetadataImage, cluster_id: str | None) -> Assignment:
+    brokers = [Broker(row.id, row.rack or None, not row.active, row.is_cordoned) for row in image.brokers.rows()]
+    topics = []
+    for topic in sorted(image.topics.rows(), key=lambda row: row.name):
+        rows = [row for row in image.partitions_of(topic) if not row.is_deleted]
+        moving = frozenset(row.partition for row in rows if row.adding or row.removing)
+        topics.append(Topic(topic.name, {row.partition: row.replicas for row in rows}, format_uuid(topic.id), moving))
+    return Assignment(sorted(brokers), topics, cluster_id or None)
+
+
+@contextmanager
+def _without_collections() -> Iterator[None]:
+    """Nearly all objects that are made here stay, and the garbage collector would go through them again and again."""
+    was_enabled = gc.isenabled()
+    gc.disable()
+    try:
+        yield
+    finally:
+        if was_enabled:
+            gc.enable()
+
+
+def _some(names: Iterable[object]) -> str:
+    words = [str(name) for name in names]
+    more = len(words) - NAMES_MAX
+    return ", ".join(words[:NAMES_MAX]) + (f" and {more} more" if more > 0 else "")
+
+
+def _warn(text: str) -> None:
+    complain(f"yakt: warning: {printable(text)}")
