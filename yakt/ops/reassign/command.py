@@ -1,10 +1,10 @@
 """`yakt reassign`: chooses the verb. The module of each verb declares its arguments and sets `run`."""
 
 import argparse
-from collections.abc import Callable
-from typing import Any
 
-_VERBS: tuple[Callable[[Any], None], ...] = ()
+from yakt.ops.reassign import apply_command, cancel_command
+
+_VERBS = (apply_command.add_verb, cancel_command.add_verb)
 
 
 def add_arguments(parser: argparse.ArgumentParser) -> None:

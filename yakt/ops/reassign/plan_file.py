@@ -146,7 +146,7 @@ def _lock(path: Path, target: Path) -> BinaryIO:
             raise PlanFileError(f"{path} is not a regular file, which a plan must be, because apply writes to it")
         with contextlib.ExitStack() as on_failure:
             # NFS grants an exclusive lock only on a file that is open for writing.
-            file = on_failure.enter_context(open(target, "r+b") if os.access(target, os.W_OK) else open(target, "rb"))
+            file = on_failure.enter_context(open(target, "r+b" if os.access(target, os.W_OK) else "rb"))
             try:
                 fcntl.flock(file, fcntl.LOCK_EX | fcntl.LOCK_NB)
             except BlockingIOError:

@@ -1,0 +1,58 @@
+"""`yakt reassign cancel`: end our running moves, restore the order of their replicas, and remove our throttles."""
+
+import trio
+
+from yakt.client.exit_status import DONE, TROUBLE
+from yakt.kafka.error_codes import ErrorCode
+from yakt.ops.reassign.admin import Admin, PartitionName
+from yakt.ops.reassign.executor.applying import FIRST_PAUSE_S, ROUND_S, observe
+from yakt.ops.reassign.executor.cancellation import undoing
+from yakt.ops.reassign.executor.refusals import check_cluster
+from yakt.ops.reassign.executor.report import Report
+from yakt.ops.reassign.executor.schedule import SETTLE_S
+from yakt.ops.reassign.executor.states import completed, name_of, row_about
+from yakt.ops.reassign.executor.throttler import Throttler
+from yakt.ops.reassign.plan_file import LockedPlan
+
+_UNSAFE = (
+    "the move goes on, because none of its old replicas is in sync, and cancelling it would lose records: run cancel "
+    "again when one is, or when the move has finished"
+)
+
+
+async def cancel(admin: Admin, file: LockedPlan, report: Report) -> int:
+    """Cancel the plan, and return the exit status. It is safe to kill this and run it again. Raises YaktError."""
+    check_cluster(file.plan, admin.cluster_id)
+    topics = {entry.topic for entry in file.plan.entries}
+    seen = await observe(admin, topics)
+    entries = completed(file.plan, seen).entries
+    cancelled: set[PartitionName] = set()
+    refused: dict[PartitionName, str] = {}
+    pause, deadline = FIRST_PAUSE_S, trio.current_time() + SETTLE_S
+    while True:
+        todo = undoing(entries, seen)
+        targets = {name_of(entry): None for entry in todo.cancel} | {name_of(one): one.was for one in todo.reorder}
+        targets = {name: target for name, target in targets.items() if name not in refused}
+        failures = await admin.alter_reassignments(targets)
+        cancelled.update(name for name, target in targets.items() if target is None and name not in failures)
+        for name, failure in failures.items():
+            if not failure.is_transient and failure.code != ErrorCode.NO_REASSIGNMENT_IN_PROGRESS:
+                refused[name] = str(failure)
+        if not (targets or todo.settling):
+            break
+        is_late = trio.current_time() >= deadline
+        await trio.sleep(pause)
+        pause, seen = min(pause * 2, ROUND_S), await observe(admin, topics)
+        if is_late:
+            todo = undoing(entries, seen)
+            break
+    rows = [row_about("skipped", entry, _UNSAFE) for entry in todo.unsafe]
+    for what, failed in ("the move was not cancelled", todo.cancel), ("the order was not restored", todo.reorder):
+        rows += [row_about("skipped", one, f"{what}: {refused.get(name_of(one), 'timed out')}") for one in failed]
+    skipped = len(rows)
+    # A move that goes on would copy at full speed without its throttle, so then all of ours are left for the next run.
+    if not todo.unsafe and not todo.cancel:
+        rows += await Throttler(admin, file, None).remove_all()
+    report.rows(rows)
+    report.end({"cancelled": len(cancelled), "done": todo.done, "skipped": skipped})
+    return TROUBLE if rows else DONE

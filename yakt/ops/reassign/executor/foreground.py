@@ -1,0 +1,101 @@
+"""What `apply` and `cancel` share as commands: the lock, the connection, Ctrl-C, and the exit status after an error."""
+
+import argparse
+import shlex
+import signal
+from collections.abc import Awaitable, Callable
+from contextlib import closing
+from pathlib import Path
+
+import trio
+
+from yakt.client.exit_status import DONE, NOT_REACHED, REFUSED, TROUBLE, UNKNOWN, USAGE
+from yakt.client.output import complain
+from yakt.errors import YaktError
+from yakt.metadata.printable import printable
+from yakt.ops.reassign.admin import Admin, ContactLost, Unreachable
+from yakt.ops.reassign.cluster_arguments import UsageError, add_cluster_arguments, open_admin
+from yakt.ops.reassign.executor.report import Report
+from yakt.ops.reassign.plan_file import LockedPlan
+
+Work = Callable[[Admin, LockedPlan, Report], Awaitable[int]]
+_STATUSES = ((Unreachable, NOT_REACHED), (ContactLost, UNKNOWN), (UsageError, USAGE))
+
+
+def add_common_arguments(parser: argparse.ArgumentParser) -> None:
+    """Declare the file, the cluster and `--json`."""
+    parser.add_argument(
+        "file", type=Path, metavar="FILE", help="a plan of yakt reassign plan or of kafka-reassign-partitions.sh"
+    )
+    add_cluster_arguments(parser)
+    parser.add_argument("--json", action="store_true", help="print one JSON object for each line")
+
+
+def run_in_foreground(
+    arguments: argparse.Namespace, work: Work, check: Callable[[LockedPlan], None] = lambda _: None
+) -> int:
+    """Lock and `check` the file, connect, and do the work. Returns the exit status, or raises KeyboardInterrupt."""
+    report = Report(as_json=arguments.json)
+    with closing(LockedPlan(arguments.file)) as file:
+        check(file)
+        outcome = trio.run(_connect_and_work, arguments, file, report, work)
+    report.clear()
+    if isinstance(outcome, signal.Signals):
+        complain(f"yakt: interrupted; moves that are running go on. {_advice(arguments, file)}")
+        if outcome == signal.SIGINT:
+            raise KeyboardInterrupt
+        return 128 + outcome
+    if isinstance(outcome, YaktError):
+        complain(f"yakt: {outcome}")
+        if file.throttles or isinstance(outcome, ContactLost):
+            complain(_advice(arguments, file))
+        return next((status for kind, status in _STATUSES if isinstance(outcome, kind)), REFUSED)
+    if report.output.failure is not None:
+        complain(f"yakt: the output could not be written: {report.output.failure.strerror}")
+        return TROUBLE if outcome == DONE else outcome
+    return outcome
+
+
+async def _connect_and_work(
+    arguments: argparse.Namespace, file: LockedPlan, report: Report, work: Work
+) -> int | YaktError:
+    """The exit status, the error, or the signal that has ended the work."""
+    outcome: int | YaktError = REFUSED
+
+    async def work_to_the_end(admin: Admin) -> None:
+        nonlocal outcome
+        try:
+            outcome = await work(admin, file, report)
+        except YaktError as exc:
+            outcome = exc
+        nursery.cancel_scope.cancel()
+
+    try:
+        async with open_admin(arguments) as admin:
+            # SIGHUP is left alone, so that nohup works. Dying of any signal is safe; these two also get advice.
+            with trio.open_signal_receiver(signal.SIGINT, signal.SIGTERM) as signals:
+                async with trio.open_nursery() as nursery:
+                    nursery.start_soon(work_to_the_end, admin)
+                    outcome = signal.Signals(await anext(signals))
+                    nursery.cancel_scope.cancel()
+    except YaktError as exc:
+        return exc
+    return outcome
+
+
+def _advice(arguments: argparse.Namespace, file: LockedPlan) -> str:
+    """How to go on, as commands that can be pasted."""
+    words = [str(file.path)]
+    if arguments.bootstrap_server:
+        words += ["--bootstrap-server", ",".join(map(str, arguments.bootstrap_server))]
+    for option in ("server", "command_config", "user", "ca", "cert", "key"):
+        if value := getattr(arguments, option):
+            words += [f"--{option.replace('_', '-')}", str(value)]
+    common = printable(shlex.join(words))
+    lines = [
+        f"The throttles that {file.path} records stay until you go on." if file.throttles else "No throttle is set."
+    ]
+    if arguments.verb == "apply":
+        options = f"--throttle {arguments.throttle.text} --per-broker {arguments.per_broker}"
+        lines.append(f"To resume: yakt reassign apply {common} {options}")
+    return "\n".join([*lines, f"To cancel: yakt reassign cancel {common}"])
