@@ -107,6 +107,10 @@ class Connection:
         """Whether both sides know a version of this API."""
         return api.key in self._versions
 
+    def version_of(self, api: Api) -> int:
+        """The version in which an API that is offered is sent."""
+        return self._versions[api.key]
+
     async def ask(self, api: Api, body: Any) -> Any:
         """The response, in the newest version that both sides know. Raises KafkaError."""
         assert api in self.settings.sendable, f"{self.settings.client_id} never sends {api.name}"

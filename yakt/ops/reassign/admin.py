@@ -41,6 +41,8 @@ PARTITIONS_MAX, RESOURCES_MAX, TOPICS_MAX = 1000, 200, 10_000
 """The most that one request names. A controller refuses a request that would write more than 10,000 records."""
 BROKERS_AT_ONCE = 32
 PREFERRED_ELECTION = 0
+FENCED_BROKERS_SINCE = 2
+"""The first version of DescribeCluster that can list fenced brokers (KIP-1073)."""
 _TRANSIENT = (ErrorCode.REQUEST_TIMED_OUT, ErrorCode.NOT_CONTROLLER, ErrorCode.BROKER_NOT_AVAILABLE)
 _NO_SUCH_TOPIC = (ErrorCode.UNKNOWN_TOPIC_OR_PARTITION, ErrorCode.INVALID_TOPIC_EXCEPTION)
 
@@ -156,6 +158,8 @@ class Admin:
 
     def __init__(self, links: BrokerLinks) -> None:
         self._links = links
+        self.has_listed_fenced = False
+        """Whether the last result of `registered_brokers` came from a broker that lists fenced brokers."""
 
     @property
     def cluster_id(self) -> str | None:
@@ -186,6 +190,7 @@ class Admin:
         """The brokers, without their cordons. Only Kafka 4.0 and later list the fenced ones too."""
         request = cluster.DescribeClusterRequest(include_fenced_brokers=True)
         response: cluster.DescribeClusterResponse = await self._ask(apis.DESCRIBE_CLUSTER, request)
+        self.has_listed_fenced = self._links.last_version_of(apis.DESCRIBE_CLUSTER) >= FENCED_BROKERS_SINCE
         return {one.broker_id: Broker(one.broker_id, one.rack or None, one.is_fenced) for one in response.brokers}
 
     async def list_reassignments(self) -> dict[PartitionName, Reassignment]:

@@ -132,6 +132,10 @@ class BrokerLinks:
             await trio.sleep(pause_s)
             pause_s = min(2 * pause_s, PAUSE_MAX_S)
 
+    def last_version_of(self, api: Api) -> int:
+        """The version in which `ask_any` has just been answered."""
+        return self._connections[self._current].version_of(api)
+
     async def ask_broker(self, broker_id: int, api: Api, request: Any) -> Any:
         """The response of this very broker. The request must be safe to repeat. Raises KafkaError."""
         address = self._addresses.get(broker_id)

@@ -36,8 +36,8 @@ NAMES_MAX = 5
 def assignment_of_cluster(arguments: argparse.Namespace) -> Assignment:
     """Ask the brokers of `--bootstrap-server`, or else `--server`. Raises as `open_admin` does, and ContactLost.
 
-    A broker that has replicas can be missing from the result: it may be unregistered, and brokers before Kafka 4.0 do
-    not list fenced brokers.
+    A broker that has replicas can be missing from the result: it may be unregistered, or Kafka may be too old to tell
+    its rack while it is fenced.
     """
     with _without_collections():
         if arguments.bootstrap_server:
@@ -101,7 +101,20 @@ async def _ask_brokers(arguments: argparse.Namespace) -> Assignment:
         )
         for name, topic in sorted(metadata.topics.items())
     ]
+    if not admin.has_listed_fenced:
+        brokers += _presumably_fenced(brokers, topics)
     return Assignment(sorted(brokers), topics, metadata.cluster_id)
+
+
+def _presumably_fenced(listed: Sequence[Broker], topics: Sequence[Topic]) -> list[Broker]:
+    """Before Kafka 4.0, only its replicas show that a fenced broker exists, and nothing shows its rack.
+
+    Where racks count, such a broker is left out. The planner then asks the operator to start or to drain it.
+    """
+    if any(one.rack for one in listed):
+        return []
+    holders = {one for topic in topics for replicas in topic.partitions.values() for one in replicas}
+    return [Broker(one, is_fenced=True) for one in holders.difference(one.id for one in listed)]
 
 
 async def _inspect_disks(admin: Admin, broker_ids: Sequence[int]) -> tuple[set[int], set[str]]:
