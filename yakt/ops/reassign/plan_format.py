@@ -121,8 +121,9 @@ def _syntax_error(text: bytes, error: msgspec.DecodeError) -> str:
             "JSON that you mean"
         )
     found = re.search(r"\(byte (\d+)\)", str(error))
-    line = text.count(b"\n", 0, int(found[1]) if found else len(text)) + 1
-    return f"line {line}: {error}"
+    place = int(found[1]) if found else len(text)
+    line, rest = text.count(b"\n", 0, place) + 1, text[place : place + 20].decode(errors="replace")
+    return f"line {line}: {error}" + (f", at {rest!r}" if rest else "")
 
 
 def _check_rows(rows: Sequence[_Row]) -> None:

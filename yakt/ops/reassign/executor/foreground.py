@@ -93,7 +93,9 @@ def _advice(arguments: argparse.Namespace, file: LockedPlan) -> str:
             words += [f"--{option.replace('_', '-')}", str(value)]
     common = printable(shlex.join(words))
     lines = [
-        f"The throttles that {file.path} records stay until you go on." if file.throttles else "No throttle is set."
+        f"The throttles that {file.path} records stay until you go on."
+        if file.throttles
+        else "No throttle of ours is set."
     ]
     if arguments.verb == "apply":
         options = f"--throttle {arguments.throttle.text} --per-broker {arguments.per_broker}"

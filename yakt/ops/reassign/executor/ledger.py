@@ -51,6 +51,8 @@ class Ledger:
             self._lists.setdefault(record.topic, {})[record.partition] = record
         self._reserved: dict[PartitionName, ListRecord] = {}
         """List entries that are in the file, but were never sent."""
+        self._removed: dict[PartitionName, ListRecord] = {}
+        """List entries that this run has removed. A lagging broker may still show them."""
         self._rated: set[int] = set()
         """The brokers whose rates this run has set. They are not set again, so an operator may change them."""
         self._restored: set[int] = set()
@@ -80,7 +82,7 @@ class Ledger:
         lists = {one.name: _lists_of(found) for one, found in configs.items() if not isinstance(found, Failure)}
         for entry in entries:
             if entry.topic in lists and entry.partition not in self._lists.get(entry.topic, ()):
-                record = _missing(entry, lists[entry.topic])
+                record = _missing(entry, lists[entry.topic], self._removed.get(name_of(entry)))
                 if record.leader or record.follower:
                     self._reserved[name_of(entry)] = record
         self.must_record = True
@@ -89,6 +91,10 @@ class Ledger:
         """At the end of a run, drop the records of what was never sent, and of what Kafka has agreed to restore."""
         self._reserved = {}
         self._rates = {broker: record for broker, record in self._rates.items() if broker not in self._restored}
+
+    def cleaned_topics(self) -> set[Resource]:
+        """The topics from which this run has removed list entries."""
+        return {Resource.topic(topic) for topic, _ in self._removed}
 
     def due(self, moves: Collection[Entry], live: Collection[int]) -> list[Resource]:
         """The brokers and topics that need a change, if exactly these moves are to be throttled."""
@@ -187,12 +193,8 @@ class Ledger:
     def _add(self, topic: str, entries: Sequence[Entry], lists: _Lists) -> list[ConfigChange]:
         records = []
         for entry in entries:
-            record = _missing(entry, lists)
             old = self._lists.get(topic, {}).get(entry.partition)
-            if old is not None:
-                record = ListRecord(
-                    topic, entry.partition, _union(old.leader, record.leader), _union(old.follower, record.follower)
-                )
+            record = _missing(entry, lists, old or self._removed.get(name_of(entry)))
             in_file = old or self._reserved.pop(name_of(entry), None) or ListRecord(topic, entry.partition, (), ())
             self.must_record |= record != in_file
             if record.leader or record.follower:
@@ -229,10 +231,20 @@ class Ledger:
 
     def _drop(self, topic: str, numbers: Iterable[int]) -> None:
         for number in numbers:
-            del self._lists[topic][number]
+            self._removed[topic, number] = self._lists[topic].pop(number)
             self._listed.discard((topic, number))
         if not self._lists.get(topic):
             self._lists.pop(topic, None)
+
+
+def empty_lists(configs: Configs) -> Changes:
+    """Delete lists that are set but empty. SUBTRACT leaves one if a broker still showed entries that were gone."""
+    changes = {
+        resource: [ConfigChange(key, Operation.DELETE) for key in LIST_KEYS if found.get(key) == Config("", True)]
+        for resource, found in configs.items()
+        if not isinstance(found, Failure)
+    }
+    return {resource: own for resource, own in changes.items() if own}
 
 
 def _lists_of(found: Mapping[str, Config]) -> _Lists:
@@ -240,12 +252,14 @@ def _lists_of(found: Mapping[str, Config]) -> _Lists:
     return leader, follower
 
 
-def _missing(entry: Entry, lists: _Lists) -> ListRecord:
-    """The list entries that a move needs and does not have. Any of the old replicas may lead while it runs."""
+def _missing(entry: Entry, lists: _Lists, ours: ListRecord | None) -> ListRecord:
+    """The list entries that a move needs and nobody else has set. Any of the old replicas may lead while it runs."""
     leader, follower = (
         () if "*" in present else tuple(broker for broker in brokers if f"{entry.partition}:{broker}" not in present)
         for brokers, present in zip((entry.was or (), new_brokers(entry)), lists, strict=True)
     )
+    if ours is not None:
+        leader, follower = _union(ours.leader, leader), _union(ours.follower, follower)
     return ListRecord(entry.topic, entry.partition, leader, follower)
 
 

@@ -78,6 +78,8 @@ class Meter:
         least, since = self._least_lags.setdefault(name, (lag, now))
         if lag < least or least == 0 < lag:
             self._least_lags[name] = lag, now
+        elif now - since >= STALL_S and not lag:
+            return "no lag can be seen, but the move has not finished for a minute: see the logs of its new brokers"
         elif now - since >= STALL_S:
             return (
                 "its lag has not shrunk for a minute: the throttle may be below the topic's inflow; if so, run apply "

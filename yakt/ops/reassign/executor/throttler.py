@@ -7,7 +7,7 @@ import trio
 from yakt.kafka.error_codes import ErrorCode
 from yakt.metadata.answers import Row
 from yakt.ops.reassign.admin import Admin, Resource
-from yakt.ops.reassign.executor.ledger import LIST_KEYS, RATE_KEYS, Ledger
+from yakt.ops.reassign.executor.ledger import LIST_KEYS, RATE_KEYS, Ledger, empty_lists
 from yakt.ops.reassign.model import Entry
 from yakt.ops.reassign.plan_file import LockedPlan
 
@@ -60,6 +60,8 @@ class Throttler:
             await trio.sleep(REMOVAL_PAUSE_S * attempt)
             await self.throttle_only((), live)
         self.close()
+        cleaned = await self._admin.describe_configs(self.ledger.cleaned_topics(), LIST_KEYS)
+        await self._admin.alter_configs(empty_lists(cleaned))  # An empty list throttles nothing, so this may fail.
         return self._remaining(live)
 
     def close(self) -> None:
