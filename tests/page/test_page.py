@@ -149,6 +149,25 @@ def test_a_reassignment_is_no_problem_and_a_deleted_partition_is_one(cluster: No
     cluster.leader().lines("TOPIC DELETE moving", "BROKER UNREGISTER 16")
 
 
+def test_reassignments_are_shown_while_they_are_in_progress(cluster: Nodes, show: Any) -> None:
+    page = show(cluster[0], viewport={"width": 390, "height": 900})
+    expect(page.locator("#topics tbody tr").first).to_be_visible()
+    expect(page.locator("#moves")).to_be_hidden()
+    said = cluster.leader().lines(
+        "BROKER REGISTER 17 host=b17 port=9092 session=3600000 alive=true",
+        f"TOPIC CREATE drained assignment=[{','.join(['[11,12]'] * 21)}]",
+        *(f"PARTITION REASSIGN drained:{number} replicas=[12,17]" for number in range(21)),
+    )
+    assert {line["_"] for line in said} == {"ok"}, said
+    expect(page.locator("#moves caption")).to_have_text("21 partitions being moved, of which these are the first 20.")
+    cells = page.locator("#moves tbody tr").first.locator("th, td")
+    expect(cells).to_have_text(["drained:0", "12, 11", "12, 17", "broker 17"])
+    assert page.evaluate("() => document.documentElement.scrollWidth - innerWidth") <= 0
+    cluster.leader().lines(*(f"PARTITION CANCEL drained:{number}" for number in range(21)))
+    expect(page.locator("#moves")).to_be_hidden()
+    cluster.leader().lines("TOPIC DELETE drained", "BROKER UNREGISTER 17")
+
+
 def test_a_link_to_the_page_cannot_run_a_command(cluster: Nodes, show: Any) -> None:
     assert cluster.leader().lines("TOPIC CREATE linked")[-1]["_"] == "ok"
     page = show(cluster[0], "/#broker/11%0ATOPIC%20DELETE%20linked%0A%23")

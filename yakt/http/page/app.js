@@ -10,7 +10,7 @@ import { start } from "./live.js";
 import { followAddress } from "./moment.js";
 import { changed, onChange, state } from "./state.js";
 import { drawTimeline } from "./timeline.js";
-import { brokersView, pastView, problemsView, quorumView, servedView, topicsView, verdictView } from "./views.js";
+import { brokersView, movesView, pastView, problemsView, quorumView, servedView, topicsView, verdictView } from "./views.js";
 
 const byId = (id) => document.getElementById(id);
 const body = (id) => byId(id).querySelector(".body");
@@ -34,6 +34,8 @@ function draw() {
     document.title = `${state.past === null ? "" : "In the past: "}${title} · YAKt ${status.cluster ?? ""}`;
   }
   patch(body("problems"), problemsView(state));
+  byId("moves").hidden = !state.moves.length;
+  patch(body("moves"), movesView(state));
   patch(body("quorum"), quorumView(state));
   patch(body("topics"), topicsView(state, (next) => turn(state.topics, next)));
   patch(body("brokers"), brokersView(state, (next) => turn(state.brokers, next)));

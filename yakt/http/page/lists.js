@@ -7,6 +7,7 @@ import { onTravel, settle } from "./moment.js";
 import { changed, state } from "./state.js";
 
 const PROBLEMS = 100; // of each kind, from which the page tells what each broker has caused
+const MOVES = 20;
 export const TILES = 1000;
 
 let shownOffset = -1; // the offset of the state that the lists show
@@ -21,6 +22,7 @@ function wanted(when) {
     [`PARTITION LIST below-min-isr=true limit=${PROBLEMS} ${when}`, (reply) => (state.problems.below = reply)],
     [`PARTITION LIST under-replicated=true limit=${PROBLEMS} ${when}`, (reply) => (state.problems.under = reply)],
     [`BROKER LIST fenced=true counts=true limit=${PROBLEMS} ${when}`, (reply) => (state.problems.fenced = reply)],
+    [`PARTITION LIST reassigning=true limit=${MOVES} ${when}`, (reply) => (state.moves = reply.ok ? reply.rows : [])],
     [`BROKER LIST counts=true limit=${TILES} ${when}`, (reply) => (state.tiles = reply.ok ? reply.rows : state.tiles)],
     [
       `BROKER LIST counts=true limit=${PAGE} ${brokers.fenced ? "fenced=true " : ""}${paging(brokers)}${when}`,

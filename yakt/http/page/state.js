@@ -16,6 +16,7 @@ export const state = {
   pastFeed: { groups: [] }, // the same, up to the moment that is shown
   isFeedPaused: false,
   problems: { leaderless: null, below: null, under: null, fenced: null },
+  moves: [], // the first of the partitions that are being reassigned
   tiles: null, // every broker, for the tiles and as the causes of problems
   brokers: { rows: null, search: "", after: [], next: null, fenced: false },
   topics: { rows: null, search: "", after: [], next: null, problems: false },

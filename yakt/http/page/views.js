@@ -3,7 +3,7 @@
 import { causes, isLagging } from "./causes.js";
 import { h, icon } from "./dom.js";
 import { TILES } from "./lists.js";
-import { link, momentLink, pager, partitionTable, sign, tile, topicCondition } from "./parts.js";
+import { link, momentLink, pager, partitionTable, sign, table, tile, topicCondition } from "./parts.js";
 import { brokerStatus, duration, fault, isSilent, many, moment, number, present, replacement, sentence, silence, verdict } from "./words.js";
 
 const BROKERS_MAX = 6; // that the problems describe; the others are only named
@@ -105,6 +105,27 @@ function foldedPartitions({ id, partitions }) {
     partitionTable(rows, "partitions", ["The worst first. ", link("broker", id, `All partitions of broker ${id}`)]));
 }
 
+// --- reassignments
+
+/** The controller knows which replicas a move waits for, but not how many bytes are left. */
+export function movesView({ moves, summary }) {
+  if (!moves.length) return [];
+  const total = Math.max(summary?.reassigning ?? 0, moves.length);
+  const caption = `${many(total, "partition")} being moved${total > moves.length ? `, of which these are the first ${moves.length}` : ""}.`;
+  return table("moves", caption, ["Partition", "From", "To", "Waits for"], moves.map((row) => {
+    const name = `${row.topic}:${row.partition}`;
+    const without = (ids) => row.replicas.filter((id) => !ids.includes(id));
+    return [name, [link("partition", name), without(row.adding).join(", "), without(row.removing).join(", "), awaited(row, without(row.removing))]];
+  }));
+}
+
+function awaited({ leader, isr }, target) {
+  if (leader === -1) return sign("bad", "a leader");
+  const behind = target.filter((id) => !isr.includes(id));
+  if (!behind.length) return sign("move", "the next change of the ISR");
+  return sign("move", h("span", {}, behind.length === 1 ? "broker " : "brokers ", behind.map((id, place) => [place ? ", " : "", link("broker", id)])));
+}
+
 // --- quorum
 
 export function quorumView(state) {
@@ -173,7 +194,7 @@ export function brokersView(state, turn) {
       h("thead", {}, h("tr", {}, h("th", { scope: "col" }, "Broker"), h("th", { scope: "col" }, "State"), h("th", { scope: "col", class: "n" }, "Leads"), h("th", { scope: "col", class: "n" }, "Replicas"), h("th", { scope: "col", class: "n less" }, "Out of sync"), h("th", { scope: "col", class: "less" }, "Rack"), h("th", { scope: "col", class: "less" }, "Address"))),
       h("tbody", {}, brokers.rows.map((row) => {
         const [level, word] = brokerStatus(row);
-        return h("tr", { key: row.id }, h("th", { scope: "row" }, link("broker", row.id, `Broker ${row.id}`)), h("td", {}, sign(level, word)), h("td", { class: "n" }, number(row.leads)), h("td", { class: "n" }, number(row.replicas)), h("td", { class: "n less" }, number(row.out_of_sync)), h("td", { class: "less name" }, row.rack ?? "–"), h("td", { class: "less mono name" }, row.host ? `${row.host}:${row.port}` : "–"));
+        return h("tr", { key: row.id }, h("th", { scope: "row" }, link("broker", row.id, `Broker ${row.id}`)), h("td", {}, sign(level, row.cordoned ? `${word}, cordoned` : word)), h("td", { class: "n" }, number(row.leads)), h("td", { class: "n" }, number(row.replicas)), h("td", { class: "n less" }, number(row.out_of_sync)), h("td", { class: "less name" }, row.rack ?? "–"), h("td", { class: "less mono name" }, row.host ? `${row.host}:${row.port}` : "–"));
       })))),
     pager(brokers, "brokers", brokers.search || brokers.fenced ? null : summary.brokers, turn),
   ];
