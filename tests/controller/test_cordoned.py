@@ -11,6 +11,7 @@ from yakt.metadata import records as r
 from yakt.metadata.entities import Entity
 from yakt.metadata.features import METADATA_VERSION
 from yakt.queries.answer import answer
+from yakt.queries.in_words import in_words
 
 D1, D2 = Uuid(b"\1" * 16), Uuid(b"\2" * 16)
 CONFIG = "cordoned.log.dirs"
@@ -139,3 +140,14 @@ def test_an_assignment_to_a_cordoned_broker_warns_at_level_30_and_is_refused_fro
         cluster.do(command)
     assert refused.value.kafka == 39
     cluster.do(c.ReassignPartition("t", 0, (12,)))  # Draining the broker still works.
+
+
+def test_the_history_says_what_was_cordoned(cluster: Cluster) -> None:
+    cluster.told.clear()
+    for directories in ((D1,), (D1, D2), ()):
+        cluster.do(c.HeartbeatBroker(11, cordoned=directories))
+    assert [in_words(change) for change in cluster.told] == [
+        "broker 11 now has 1 cordoned log directory",
+        "broker 11 is cordoned, and gets no new replicas",
+        "broker 11 now has no cordoned log directories",
+    ]

@@ -231,8 +231,8 @@ def _left_behind(broker_id: int, replicas: int, only: int) -> Iterator[str]:
     if replicas:
         yield (
             f"Broker {broker_id} still has {_many(replicas, 'replica')}, and unregistering moves none. "
-            f"PARTITION LIST broker={broker_id} lists the partitions: move each with PARTITION REASSIGN, or start the "
-            "broker again."
+            f"PARTITION LIST broker={broker_id} lists the partitions: move each with PARTITION REASSIGN, or all with "
+            f"`yakt reassign plan FILE --drain {broker_id}` and `yakt reassign apply`, or start the broker again."
         )
     if only:
         yield f"For {_many(only, 'partition')}, no other replica is known to have all records: keep the broker's disks."

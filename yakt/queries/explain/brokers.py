@@ -9,6 +9,7 @@ from yakt.metadata.printable import printable
 from yakt.metadata.rows import BrokerRow, PartitionRow
 from yakt.queries.explain.advice import Advice, Finding, Lookup, duration
 from yakt.queries.explain.context import ExplainContext, RefusedBroker
+from yakt.queries.explain.reassigning import balancing, draining
 from yakt.queries.explain.replicas import lost_epoch, may_be_revived_by_hand, registering, unfencing
 
 NAMES_MAX = 5
@@ -44,7 +45,7 @@ def explain_broker(state: MetadataImage, context: ExplainContext, broker_id: int
         advice += registering(state, context, broker_id)
     if holds_replicas and not may_be_revived_by_hand(state, broker_id):
         advice += [
-            Finding("If it is gone for good, reassign its replicas. EXPLAIN of each partition has the command."),
+            *_gone_for_good(state, context, broker_id),
             Lookup(f"PARTITION LIST broker={broker_id}"),
         ]
     return advice
@@ -89,9 +90,32 @@ def _registered(
     if context.takes_writes and context.at is None:  # Sessions are not in the log.
         yield _session(context, row)
     yield from _replicas(state, context, row.id)
+    if not may_be_revived_by_hand(state, row.id):
+        yield from _moving_replicas(state, context, row)
     if not row.fenced:
         yield Lookup(f"PARTITION LIST broker={row.id}")
     yield Lookup(f"HISTORY broker/{row.id} say=true")
+
+
+def _moving_replicas(state: MetadataImage, context: ExplainContext, row: BrokerRow) -> Iterator[Advice]:
+    """The cases in which an operator probably wants to drain or to fill a registered broker."""
+    table = state.partition_table
+    if not table.count_of(row.id):
+        # With fewer partitions than brokers, some brokers may stay empty however the replicas are spread.
+        if row.active and not row.is_cordoned and table.counts.existing >= len(state.brokers):
+            yield from balancing(context, "Replicas do not move to a new broker by themselves. To give it its share")
+    elif row.fenced:
+        yield from _gone_for_good(state, context, row.id)
+    elif row.is_cordoned:
+        yield from draining(context, [row.id], "A cordon moves no replica. To empty the broker")
+
+
+def _gone_for_good(state: MetadataImage, context: ExplainContext, broker_id: int) -> Iterator[Advice]:
+    advice = list(draining(context, [broker_id], "If it is gone for good, reassign its replicas. To move them all"))
+    yield from advice
+    offline = (row for rows in state.partition_table.counts.leaderless.values() for row in rows.values())
+    if advice and any(broker_id in row.replicas for row in offline):
+        yield Finding("A partition without a leader cannot be copied, so keep the broker's disks until each has one.")
 
 
 def _session(context: ExplainContext, row: BrokerRow) -> Finding:

@@ -15,6 +15,7 @@ from yakt.queries import what_if
 from yakt.queries.explain.advice import Advice, Finding, Lookup, Suggestion, duration, id_list
 from yakt.queries.explain.context import ExplainContext
 from yakt.queries.explain.offline import election_tool, explain_offline, unflushed
+from yakt.queries.explain.reassigning import draining
 from yakt.queries.explain.replicas import (
     DIRECTORY_OFFLINE,
     is_available,
@@ -176,6 +177,8 @@ def _unavailable(
     gone = [one for one in out if state.brokers.get(one) is None]
     if gone and not row.adding and not row.removing and not all(may_be_revived_by_hand(state, one) for one in gone):
         yield from _replacing(state, context, row, gone)
+        if any(state.partition_table.count_of(one) > 1 for one in gone):
+            yield from draining(context, gone, f"To move the replicas of all partitions off {brokers(gone)}")
 
 
 def _replacing(
