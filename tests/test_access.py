@@ -90,6 +90,7 @@ COMMAND_ROWS: Mapping[str, tuple[str, str]] = {
     "PARTITION REASSIGN": ("t:0 replicas=[1]", "ALTER cluster/"),
     "PARTITION CANCEL": ("t:0", "ALTER cluster/"),
     "PARTITION LEADER": ("t:0", "ALTER cluster/"),
+    "PARTITION ELECT": ("topic=t", "ALTER cluster/"),
     "PARTITION ISR": ("t:0 broker=1 epoch=1 leader-epoch=0 isr=[1]", "CLUSTER_ACTION cluster/"),
     "PARTITION LIST": ("", KNOWN),
     "CONFIG SET": ("topic/t retention.ms=1", "ALTER_CONFIGS topic/t"),

@@ -140,6 +140,41 @@ async def test_a_cluster_of_two_releases_works_and_is_upgraded_node_by_node(
         assert "Traceback" not in node.log_path.read_text()
 
 
+async def test_preferred_leaders_are_elected_while_nodes_of_the_last_release_vote(
+    tmp_path: Path, tmp_path_factory: pytest.TempPathFactory
+) -> None:
+    """That release lacks PARTITION ELECT, but replays its records, which are more than one operation may have."""
+    last = check_out("02bb32f6", tmp_path_factory.mktemp("last"))
+    configs = [steady(config) for config in dev_configs(tmp_path, nodes=3, base_port=0)]
+    async with cluster_of_releases(configs, tmp_path, {1: last, 2: SOURCES, 3: SOURCES}) as cluster:
+        await start(cluster, 1, 2, 3)
+        old, _, follower = cluster.nodes.values()
+        for number in (11, 12):
+            await ok(old, f"BROKER REGISTER {number} host=h port=9092 {SESSION} alive=true timeout=60000")
+        for topic in ("t", "u"):
+            await ok(old, f"TOPIC CREATE {topic} assignment=[{','.join(['[11,12]'] * 5001)}] timeout=60000")
+            names = [f"{topic}:{number}" for number in range(5001)]
+            async with await TrioConnection.open(old.line_address) as connection:
+                for first in range(0, len(names), 500):
+                    some, answered = names[first : first + 500], 0
+                    await connection.send(*(f"PARTITION LEADER {name} to=12 timeout=60000" for name in some))
+                    while answered < len(some):
+                        answered += len(await connection.receive_lines())
+        line = "PARTITION ELECT request=once timeout=60000"
+        await transfer(cluster, 1)
+        assert "UNKNOWN_COMMAND" in str((await ask(old, line))[1])
+        assert "its release does not have this command" in (await ask(follower, line))[1].pairs["msg"]
+        await transfer(cluster, 2)
+        rows, checked = await ask(follower, "PARTITION ELECT check=true timeout=60000")
+        assert (len(rows), checked.pairs["elected"]) == (100, 10_002)
+        elected = (await ok(follower, line)).pairs
+        assert (elected["elected"], elected["remaining"]) == (10_002, 0)
+        assert (await ok(follower, line)).pairs == elected
+        assert (await ok(follower, "SUMMARY timeout=60000")).pairs["not_preferred"] == 0
+        assert (await ask(old, "PARTITION LIST leader=12 timeout=60000"))[0] == []
+    assert len({image_hash(one, configs[0].node.data) for one in (last, SOURCES)}) == 1
+
+
 LISTS = ("TOPIC LIST", "BROKER LIST", "ACL LIST", "QUOTA LIST", "SCRAM LIST", "CONFIG GET topic/kept")
 
 

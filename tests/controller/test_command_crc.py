@@ -51,6 +51,7 @@ CRCS = [
     (c.ReassignPartition("t", 0, (2, 1)), 0xB71737AF),
     (c.CancelReassignment("t", 0), 0x65301F0B),
     (c.ElectLeader("t", 0, True, 2), 0x3572D016),
+    (c.ElectPreferredLeaders("t", 2, 10), 0x23CE7F99),
     (c.AssignDirectories(1, 5, ((UUID_1, UUID_2, 0),)), 0xE01B5732),
     (c.AlterIsr("t", 0, 1, 5, 0, (1, 2), 3), 0xC8A27179),
     (c.AlterPartitions(1, 5, (c.IsrChange(UUID_1, 0, 1, 2, ((1, -1), (2, 9)), 0),)), 0xE7377DB4),

@@ -25,6 +25,7 @@ COMMANDS: list[c.Command] = [
     c.AddPartitions("t", 5),
     c.ElectLeader("t", 0),
     c.ElectLeader("t", 0, unclean=True),
+    c.ElectPreferredLeaders(),
     c.ReassignPartition("t", 0, (2,)),
     c.ReassignPartition("t", 0, (2, 1)),
     c.CancelReassignment("t", 0),

@@ -8,6 +8,7 @@ from pathlib import Path
 
 import pytest
 
+from tests.http.nodes import open_nodes
 from yakt.lab.dev.cluster import open_cluster
 from yakt.lab.dev.configs import dev_configs
 from yakt.lab.dev.secure import secured
@@ -38,3 +39,21 @@ async def test_the_dashboard_and_the_alerts_ask_for_metrics_that_exist(tmp_path:
         assert len(asked) > 10
         # A healthy voter has no samples of these two. tests/ops/follow and test_failures.py ask for them.
         assert asked - {"yakt_follow_last_fetch_seconds", "yakt_health_codes"} <= served, file
+
+
+@pytest.mark.processes
+def test_moved_leaders_and_reassignments_are_counted(tmp_path):
+    with open_nodes(tmp_path, count=1) as nodes:
+        leader = nodes.leader()
+        leader.lines(
+            *(f"BROKER REGISTER {number} host=h port=1 session=600000 alive=true" for number in (7801, 7802, 7803)),
+            "TOPIC CREATE counted assignment=[[7801,7802],[7801,7802],[7801,7802]]",
+            "PARTITION LEADER counted:0 to=7802",
+            "PARTITION LEADER counted:1 to=7802",
+            "PARTITION REASSIGN counted:2 replicas=[7801,7803]",
+        )
+        page = leader.get("/metrics").body
+        assert "\nyakt_partitions_not_preferred 2.0\n" in page
+        assert "\nyakt_partitions_reassigning 1.0\n" in page
+        leader.lines("PARTITION ELECT")
+        assert "\nyakt_partitions_not_preferred 0.0\n" in leader.get("/metrics").body

@@ -182,6 +182,7 @@ def test_a_summary_counts_what_is_there_and_what_is_wrong(cluster: Cluster) -> N
         "under_replicated": 2,
         "below_min_isr": 0,
         "deleted_partitions": 0,
+        "not_preferred": 1,
         "reassigning": 0,
         "offset": cluster.image.end_offset,
         "epoch": cluster.epoch,

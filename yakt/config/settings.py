@@ -32,6 +32,7 @@ class Form:
 
 _ClusterId: TypeAlias = Annotated[str, Form(r"[A-Za-z0-9_-]{1,22}", "1 to 22 characters of A-Z, a-z, 0-9, _ and -")]
 _Milliseconds: TypeAlias = Annotated[int, Between(100, 2**63 - 1, "ms")]
+_LongMilliseconds: TypeAlias = Annotated[int, Between(1000, 2**63 - 1, "ms")]
 _Bytes: TypeAlias = Annotated[int, Between(4096, 2**63 - 1, "bytes")]
 _SegmentBytes: TypeAlias = Annotated[int, Between(4096, 2**31 - 1, "bytes")]  # Kafka counts within a segment in 32 bits
 _Count: TypeAlias = Annotated[int, Between(1, 1_000_000)]
@@ -145,6 +146,8 @@ class ControllerConfig:
     """Kafka's delete.topic.enable."""
     super_users: tuple[_Principal, ...] = ()
     """Principals that may do everything. If there are any, ACLs decide what others may do."""
+    leader_rebalance_interval_ms: _LongMilliseconds = 300_000
+    """Kafka's leader.imbalance.check.interval.seconds, in ms."""
 
 
 @attrs.frozen

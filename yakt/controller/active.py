@@ -53,6 +53,8 @@ from yakt.metadata.settings import ControllerSettings
 
 SLICE_RECORDS = SLICE_CHANGES // 2
 """An operation with more records than this is carried out in slices."""
+BULK_RECORDS_SHOWN = 100
+"""Records that `check=true` shows of a bulk decision. They are encoded, replayed and described in one piece."""
 IDLE_S = 0.5
 """After so long without a record, a NoOpRecord is written (Kafka's metadata.max.idle.interval.ms) …"""
 OBSERVED_S = 1.0
@@ -250,7 +252,9 @@ class ActiveController:
 
     def _check(self, decision: Decision, records: list[Record]) -> CommandOutcome:
         """Answer a command with `check=true`: what would be written, and whether it would fit. Nothing is written."""
-        level = self.delta.metadata_version
+        level, count = self.delta.metadata_version, len(records)
+        if decision.is_bulk:
+            records = records[:BULK_RECORDS_SHOWN]
         try:
             values = [codec.encode(record, level) for record in records]
             self.delta.replay(self._context.next_offset, records, values)
@@ -264,8 +268,10 @@ class ActiveController:
             Row("record", {"kind": codec.kind_of(record), "fields": cast(Pairs, codec.shown_record(record))})
             for record in records
         ]
-        pairs: Pairs = {"check": True, "records": len(records)}
-        if decision.quorum is not None:
+        pairs: Pairs = {"check": True, "records": count}
+        if len(records) < count:
+            pairs["cut"] = ["rows"]
+        if decision.quorum is not None or decision.is_bulk:
             pairs |= decision.pairs
         elif "warning" in decision.pairs:
             pairs["warning"] = decision.pairs["warning"]

@@ -131,7 +131,8 @@ class Decision(msgspec.Struct, gc=False):
     that more records than one operation may have can be written as several, each of which leaves a valid state.
     `quorum` are records that the core is to write right after the others. `implied` counts the
     partitions that the records delete. `pairs` are complete only once all slices have been read: a `warning` may
-    depend on the records.
+    depend on the records. `is_bulk` says that the records are alike and may be very many, and that `pairs` count them:
+    `check=true` then answers with the pairs, and shows only the first records.
     """
 
     records: list[Record] | Slices
@@ -141,6 +142,7 @@ class Decision(msgspec.Struct, gc=False):
     rows: Sequence[Row] = ()
     quorum: QuorumRecords | None = None
     implied: int = 0
+    is_bulk: bool = False
 
     @property
     def slices(self) -> Slices:

@@ -8,6 +8,7 @@ import math
 from collections.abc import Callable
 
 from yakt.controller.partition_change import ANY_LEADER, ElectionType, PartitionChangeBuilder
+from yakt.controller.preferred_leaders import elect_one
 from yakt.ids import Instant
 from yakt.image.effective_configs import is_unclean_election_allowed
 from yakt.image.partition_table import LEADERLESS, NOT_PREFERRED
@@ -72,8 +73,7 @@ def _elect_preferred(
 ) -> PartitionChangeRecord | None:
     if row.leader in (NO_LEADER, row.replicas[0]):
         return None
-    change = builder.build(row, ANY_LEADER, ElectionType.PREFERRED)
-    return change if change is not None and change.leader != NO_LEADER_CHANGE else None
+    return elect_one(row, builder)
 
 
 def unclean(now: Instant, settings: ControllerSettings) -> PeriodicElection:

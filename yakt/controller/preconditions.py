@@ -68,6 +68,10 @@ def _last_change(state: State, quorum: QuorumView | None, command: c.Command) ->
             | c.AlterIsr(topic=name)
         ):
             return f"topic/{name}", state.topic_changed_offset(name)
+        case c.ElectPreferredLeaders(topic=topic):
+            if topic is None:
+                raise errors.invalid_request("if-offset= needs a command about one thing: add topic=", key="if-offset")
+            return f"topic/{topic}", state.topic_changed_offset(topic)
         case (
             c.RegisterBroker(id=broker_id)
             | c.RegisterKafkaBroker(id=broker_id)

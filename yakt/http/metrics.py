@@ -236,6 +236,9 @@ class MetricsPage(Collector):
         yield _gauge("yakt_partitions_below_min_isr", text, self._below_min_isr)
         text = "Partitions that PARTITION DELETE has removed, and to which Kafka's clients still try to write."
         yield _gauge("yakt_partitions_deleted", text, counts.total_deleted)
+        text = "Partitions that are led by another replica than their preferred leader."
+        yield _gauge("yakt_partitions_not_preferred", text, counts.not_preferred)
+        yield _gauge("yakt_partitions_reassigning", "Partitions that are being reassigned.", counts.reassigning)
 
     def _listener(self) -> Iterator[Metric]:
         connections = GaugeMetricFamily("yakt_connections", "Open connections.", labels=["listener"])

@@ -36,6 +36,7 @@ class PartitionCounts:
         "leaderless",
         "led",
         "moving",
+        "not_preferred",
         "out_of_sync",
         "reassigning",
         "total_deleted",
@@ -46,6 +47,8 @@ class PartitionCounts:
 
     def __init__(self) -> None:
         self.existing = 0
+        self.not_preferred = 0
+        """Partitions that have a leader, which is not their first replica."""
         self.reassigning = 0
         self.total_deleted = 0
         self.total_leaderless = 0
@@ -91,6 +94,8 @@ class PartitionCounts:
             self.total_leaderless += 1
         else:
             self.led[row.leader] += 1
+            if row.leader != replicas[0]:
+                self.not_preferred += 1
         if len(row.isr) < len(replicas):
             self.under_replicated.setdefault(row.topic_id, {})[row.partition] = row
             if row.adding and not row.is_under_replicated:
@@ -119,6 +124,8 @@ class PartitionCounts:
             self.total_leaderless -= 1
         else:
             _decrement(self.led, row.leader)
+            if row.leader != replicas[0]:
+                self.not_preferred -= 1
         if len(row.isr) < len(replicas):
             _discard(self.under_replicated, row)
             if row.adding and not row.is_under_replicated:

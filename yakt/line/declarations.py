@@ -275,8 +275,12 @@ _CHANGES = (
             "time",
             "below_min_isr",
             "deleted_partitions",
+            "not_preferred",
         ),
-        notes=("time= is when the newest record was written, in ms; null if there is none.",),
+        notes=(
+            "time= is when the newest record was written, in ms; null if there is none.",
+            "not_preferred= counts the partitions that are led by another replica than the first: see PARTITION ELECT.",
+        ),
         examples=(Example(line="SUMMARY read=local", text="at once, from what this node has applied"),),
     ),
     CommandSpec(

@@ -186,6 +186,18 @@ class ElectLeader(msgspec.Struct, frozen=True, gc=False):
     to: int | None = None
 
 
+class ElectPreferredLeaders(msgspec.Struct, frozen=True, gc=False):
+    """PARTITION ELECT: elect the first replica of many partitions, wherever it is in sync and may lead.
+
+    `topic` selects the partitions of one topic, and `broker` those whose first replica is on that broker. At most
+    `max_elections` are held.
+    """
+
+    topic: str | None = None
+    broker: int | None = None
+    max_elections: int | None = None
+
+
 class AssignDirectories(msgspec.Struct, frozen=True, gc=False):
     """AssignReplicasToDirs (KIP-858): directory, topic id and partition of each replica that has moved.
 
@@ -419,6 +431,7 @@ Command: TypeAlias = (
     | ReassignPartition
     | CancelReassignment
     | ElectLeader
+    | ElectPreferredLeaders
     | AlterIsr
     | AlterQuota
     | DeleteQuotas

@@ -5,6 +5,9 @@ from yakt.wire.schema import STRING_SIZE_MAX
 PARTITIONS_OF_COMMAND_MAX = 10_000
 """How many partitions one command, or one CreateTopics request, may create."""
 
+ELECTIONS_MAX = 100_000
+"""Elections that one PARTITION ELECT holds. Other writes wait for it, and so many take a few seconds."""
+
 WHAT_IF_MS = 120_000
 """How long WHATIF may work, unless it has a `timeout=`. It takes some 20 µs for each replica that is away."""
 

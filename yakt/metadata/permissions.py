@@ -129,6 +129,7 @@ PERMISSIONS: Mapping[type, Permission] = {
     c.ReassignPartition: _ALTER,
     c.CancelReassignment: _ALTER,
     c.ElectLeader: _ALTER,
+    c.ElectPreferredLeaders: _ALTER,
     c.SetConfigs: _configs("ALTER_CONFIGS"),
     c.DeleteConfigs: _configs("ALTER_CONFIGS"),
     c.AlterConfigs: _configs("ALTER_CONFIGS"),

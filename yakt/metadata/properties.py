@@ -58,6 +58,7 @@ PROPERTIES: Mapping[type, Properties] = {
     c.ReassignPartition: _WRITE,
     c.CancelReassignment: _WRITE,
     c.ElectLeader: _WRITE,
+    c.ElectPreferredLeaders: msgspec.structs.replace(_WRITE, is_costly=True),
     c.AlterIsr: _WRITE,
     c.SetConfigs: _WRITE,
     c.DeleteConfigs: _WRITE,

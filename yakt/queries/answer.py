@@ -61,6 +61,7 @@ def _summary(image: MetadataImage, query: q.ShowSummary, _viewer: Viewer, min_is
             "time": image.timestamp_ms or None,
             "below_min_isr": count_below_min_isr(image, query.min_isr or min_isr),
             "deleted_partitions": counts.total_deleted,
+            "not_preferred": counts.not_preferred,
         }
     )
 

@@ -80,7 +80,11 @@ def controller_settings(config: Config) -> ControllerSettings:
         unclean_leader_election=config.controller.unclean_leader_election,
         tiered_storage=config.controller.tiered_storage,
         topic_deletion=config.controller.topic_deletion,
-        preferred_election_interval_s=300.0 if config.controller.auto_leader_rebalance else math.inf,
+        preferred_election_interval_s=(
+            config.controller.leader_rebalance_interval_ms / 1000
+            if config.controller.auto_leader_rebalance
+            else math.inf
+        ),
     )
 
 

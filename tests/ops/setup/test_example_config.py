@@ -70,6 +70,11 @@ def test_every_number_and_switch_is_a_setting_and_is_in_the_manual(translate: Tr
         assert f"`{setting}`" in manual
 
 
+def test_the_interval_of_leader_balancing_is_converted_from_seconds(translate: Translate) -> None:
+    assert "7 of the 7 properties carry over" in translate(CONTROLLER + "leader.imbalance.check.interval.seconds=30\n")
+    assert written().controller.leader_rebalance_interval_ms == 30_000
+
+
 def test_properties_are_read_as_java_does(translate: Translate) -> None:
     translate(CONTROLLER)
     plain = FILE.read_text()

@@ -11,7 +11,16 @@ from typing import Any
 import attrs
 
 from yakt.config.file import load_config
-from yakt.config.settings import AccessConfig, ClusterConfig, Config, LimitsConfig, Listener, NodeConfig, VoterAddress
+from yakt.config.settings import (
+    AccessConfig,
+    ClusterConfig,
+    Config,
+    ControllerConfig,
+    LimitsConfig,
+    Listener,
+    NodeConfig,
+    VoterAddress,
+)
 from yakt.errors import ConfigError
 from yakt.ids import NodeId
 from yakt.net.address import Address
@@ -135,6 +144,8 @@ def _format_table(name: str, table: Any, *, has_tls: bool) -> str:
             del items[key]
     if items.get("topic_deletion"):  # nodes of earlier releases know none of these keys
         del items["topic_deletion"]
+    if items.get("leader_rebalance_interval_ms") == ControllerConfig().leader_rebalance_interval_ms:
+        del items["leader_rebalance_interval_ms"]
     if not has_tls:  # it is left out where no node has it, as in the configurations of earlier releases
         items.pop("tls", None)
     return "".join([f"[{name}]\n", *(f"{key} = {_format_value(value)}\n" for key, value in items.items())])

@@ -12,8 +12,10 @@ from yakt.metadata.commands import (
     CreatePartition,
     DeletePartition,
     ElectLeader,
+    ElectPreferredLeaders,
     ReassignPartition,
 )
+from yakt.metadata.limits import ELECTIONS_MAX
 from yakt.metadata.queries import ListPartitions
 
 _TOPIC = Argument(name="topic", type=NAME, text="the name of the topic")
@@ -104,10 +106,41 @@ PARTITIONS = (
             ),
         ),
         reply=("offset", "leader"),
-        notes=("With unclean=true and without to=, any replica on an active broker is elected if there is no leader.",),
+        notes=(
+            "With unclean=true and without to=, any replica on an active broker is elected if there is no leader.",
+            "PARTITION ELECT elects the preferred leaders of many partitions.",
+        ),
         examples=(
             Example(line="PARTITION LEADER orders:0", text="the preferred leader"),
             Example(line="PARTITION LEADER orders:0 to=2 unclean=true", text="broker 2, even if it is not in sync"),
+        ),
+    ),
+    CommandSpec(
+        name="PARTITION ELECT",
+        kind="write",
+        text="Elect the preferred leaders of all partitions, or of those of a topic or a broker.",
+        command=ElectPreferredLeaders,
+        options=(
+            Option(key="topic", type=NAME, text="only partitions of this topic"),
+            Option(key="broker", type=ID, text="only partitions whose preferred leader is this broker"),
+            Option(
+                key="max",
+                type=Integer(1, ELECTIONS_MAX),
+                text=f"hold at most so many elections (default: {ELECTIONS_MAX})",
+                fields=("max_elections",),
+            ),
+        ),
+        reply=("offset", "elected", "skipped", "remaining"),
+        notes=(
+            "The preferred leader is the first replica. It is elected only if it is alive and in sync.",
+            "skipped= counts the partitions where it is not, and unavailable= names up to 20 of these brokers.",
+            "remaining= counts those that were left because of max=. Repeat the command until it is 0.",
+            "check=true gives the same counts, and shows the first 100 records.",
+        ),
+        examples=(
+            Example(line="PARTITION ELECT", text="in all partitions"),
+            Example(line="PARTITION ELECT topic=orders", text="in one topic"),
+            Example(line="PARTITION ELECT broker=1", text="after broker 1 was restarted, and is in sync again"),
         ),
     ),
     CommandSpec(

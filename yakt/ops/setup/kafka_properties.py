@@ -57,8 +57,7 @@ _ADVICE = {
     r"delegation\.token\..*": "nodes issue and renew no delegation tokens: give their users passwords first",
     r"(kafka\.)?metrics?\..*": "nodes have /metrics for Prometheus instead: add a table [http]",
     r"config\.providers.*": "nodes read no providers: write the values themselves where a line here asks for them",
-    r"leader\.imbalance\.check\.interval\.seconds|unclean\.leader\.election\.interval\.ms": "nodes do this every five "
-    "minutes; PARTITION LEADER does it at once",
+    r"unclean\.leader\.election\.interval\.ms": "nodes do this every five minutes; PARTITION LEADER does it at once",
     r"controller\.quorum\.auto\.join\.enable": "a node becomes a voter by QUORUM ADD",
     r"max\.connection.*": "nodes have limits of their own; QUOTA SET connection_creation_rate limits an address",
     r"connections\.max\.reauth\.ms": "nothing to do: a login ends when its password changes",
@@ -116,6 +115,9 @@ class Translation:
             if self._take(key):
                 number = self._number(key)
                 self.tables.setdefault(table, {})[setting] = self._limit(key, number) if key in _LIMITS else number
+        if self._take(key := "leader.imbalance.check.interval.seconds"):
+            interval_ms = min(self._number(key) * 1000, LONG_MAX)
+            self.tables.setdefault("controller", {})["leader_rebalance_interval_ms"] = interval_ms
         for key, (table, setting) in SWITCHES.items():
             if text := self._take(key).lower():
                 if text not in ("true", "false"):
