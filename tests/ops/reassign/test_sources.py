@@ -16,7 +16,8 @@ from yakt import cli
 from yakt.errors import YaktError
 from yakt.logfiles.state import load_image
 from yakt.ops.reassign import cluster_arguments, sources
-from yakt.ops.reassign.admin import Admin, Unreachable
+from yakt.ops.reassign.admin import Admin, ConfigChange, Operation, Resource, Unreachable
+from yakt.ops.reassign.cluster_arguments import open_admin
 from yakt.ops.reassign.model import Assignment, Broker, Entry
 from yakt.ops.reassign.sources import assignment_of_cluster, assignment_of_files, sizes_of
 from yakt.testing import KafkaCluster
@@ -109,6 +110,17 @@ def test_replicas_that_a_node_counts_but_does_not_list_get_a_warning(
     monkeypatch.setattr(sources, "all_rows", without_logs)
     assignment_of_cluster(arguments("--server", node_of(cluster)))
     assert "leaves out 1 replicas" in capsys.readouterr().err
+
+
+@pytest.mark.slow
+async def test_brokers_tell_their_cordons() -> None:
+    with KafkaCluster(2, timeout=WAIT_S) as cluster:
+        async with open_admin(arguments("--bootstrap-server", cluster.bootstrap_servers)) as admin:
+            cordon = [ConfigChange("cordoned.log.dirs", Operation.SET, "*")]
+            assert await admin.alter_configs({Resource.broker(12): cordon}) == {}
+        cluster.create_topic("later")  # This returns when the brokers have seen all earlier changes.
+        found = await trio.to_thread.run_sync(of_brokers, cluster)
+    assert [(broker.id, broker.is_cordoned) for broker in found.brokers] == [(11, False), (12, True)]
 
 
 @pytest.mark.slow

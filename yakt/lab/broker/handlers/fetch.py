@@ -11,6 +11,8 @@ from yakt.lab.broker.errors import RequestError
 from yakt.lab.broker.log import UNKNOWN_EPOCH, Log
 from yakt.lab.broker.messages import logs
 from yakt.lab.broker.partition import Partition
+from yakt.metadata.config_keys import CORDONED_LOG_DIRS, split_list
+from yakt.metadata.rows import BROKER_CONFIG
 
 READ_COMMITTED = 1
 """An isolation level."""
@@ -172,7 +174,10 @@ def offset_for_leader_epoch(request: logs.OffsetForLeaderEpochRequest, call: Cal
 
 
 def describe_log_dirs(request: logs.DescribeLogDirsRequest, call: Call) -> logs.DescribeLogDirsResponse:
-    """Each broker has one directory, whose size is the memory for records."""
+    """Each broker has one directory, whose size is the memory for records.
+
+    A cordon shows only here. Simulated brokers register no directories, so the controller does not learn of it.
+    """
     replicas = call.shared.replicas
     wanted = {(topic.topic, number) for topic in request.topics or () for number in topic.partitions}
     topics = defaultdict(list)
@@ -180,13 +185,13 @@ def describe_log_dirs(request: logs.DescribeLogDirsRequest, call: Call) -> logs.
         if request.topics is None or (row.topic, row.partition) in wanted:
             size = replicas.partitions[row.key].logs[call.broker_id].size
             topics[row.topic].append(logs.DescribeLogDirsPartition(row.partition, size))
-    registration = call.image.brokers.get(call.broker_id)
+    cordoned = split_list(call.image.config(BROKER_CONFIG, str(call.broker_id), CORDONED_LOG_DIRS) or "")
     directory = logs.DescribeLogDirsResult(
         log_dir=log_directory(call.broker_id),
         topics=tuple(logs.DescribeLogDirsTopic(name, tuple(partitions)) for name, partitions in topics.items()),
         total_bytes=replicas.memory.limit,
         usable_bytes=replicas.memory.limit - replicas.memory.used,
-        is_cordoned=registration is not None and registration.is_cordoned,
+        is_cordoned="*" in cordoned or log_directory(call.broker_id) in cordoned,
     )
     return logs.DescribeLogDirsResponse(results=(directory,))
 
