@@ -2,9 +2,9 @@
 
 import argparse
 
-from yakt.ops.reassign import apply_command, cancel_command
+from yakt.ops.reassign import apply_command, cancel_command, plan_command
 
-_VERBS = (apply_command.add_verb, cancel_command.add_verb)
+_VERBS = (plan_command.add_verb, apply_command.add_verb, cancel_command.add_verb)
 
 
 def add_arguments(parser: argparse.ArgumentParser) -> None:

@@ -39,6 +39,12 @@ def read_entries(path: Path) -> list[Entry]:
         return list(_decode(path, _read(path, file)).plan.entries)
 
 
+def check_is_new(path: Path) -> None:
+    """Raise PlanFileError if the file exists."""
+    if os.path.exists(path):
+        raise _exists(path)
+
+
 def create(path: Path, plan: Plan, *, overwrite: bool) -> None:
     """Write a new plan file atomically. Raises PlanFileError.
 

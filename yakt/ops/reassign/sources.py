@@ -39,7 +39,7 @@ def assignment_of_cluster(arguments: argparse.Namespace) -> Assignment:
     A broker that has replicas can be missing from the result: it may be unregistered, or Kafka may be too old to tell
     its rack while it is fenced.
     """
-    with _without_collections():
+    with without_collections():
         if arguments.bootstrap_server:
             return trio.run(_ask_brokers, arguments)
         with open_node(arguments) as client:
@@ -48,7 +48,7 @@ def assignment_of_cluster(arguments: argparse.Namespace) -> Assignment:
 
 def assignment_of_files(path: Path) -> Assignment:
     """Read anything that `yakt open` reads. Raises YaktError if more than the end of the log is missing."""
-    with _without_collections(), ExitStack() as closing:
+    with without_collections(), ExitStack() as closing:
         opened = open_state(path, closing)
         findings = (*opened.findings, *doubts_about(opened.image))
         for finding in findings:
@@ -70,7 +70,7 @@ def sizes_of(arguments: argparse.Namespace, entries: Sequence[Entry]) -> Mapping
     """
     if not arguments.bootstrap_server:
         return None
-    with _without_collections():
+    with without_collections():
         return trio.run(_ask_sizes, arguments, entries) if entries else {}
 
 
@@ -209,7 +209,7 @@ def _assignment_of_image(image: MetadataImage, cluster_id: str | None) -> Assign
 
 
 @contextmanager
-def _without_collections() -> Iterator[None]:
+def without_collections() -> Iterator[None]:
     """Nearly all objects that are made here stay, and the garbage collector would go through them again and again."""
     was_enabled = gc.isenabled()
     gc.disable()

@@ -1,0 +1,46 @@
+"""An exact solver for small cases, which shares nothing with the planner. It follows the definitions literally.
+
+For each partition it lists all sets of brokers that are permitted. It then goes through the partitions and keeps, for
+every vector of broker loads that can be reached, the lowest cost of reaching it.
+"""
+
+from collections import Counter
+from itertools import combinations
+
+
+def squares(items):
+    return sum(count**2 for count in Counter(items).values())
+
+
+def best(choices, *, evenness_first):
+    """`choices` has for each partition its permitted (brokers, cost). Returns the best (sum of squares, cost)."""
+    reached = {(): 0}
+    for options in choices:
+        following = {}
+        for taken, cost in reached.items():
+            for brokers, more in options:
+                key = tuple(sorted((*taken, *brokers)))
+                following[key] = min(following.get(key, cost + more), cost + more)
+        reached = following
+    results = [(squares(taken), cost) for taken, cost in reached.items()]
+    return min(results) if evenness_first else min(results, key=lambda result: result[::-1])
+
+
+def permitted_sets(old, brokers, goals):
+    """The sets that a partition may end with. There is none if too few brokers are allowed."""
+    rack = {one.id: None if goals.ignore_racks else one.rack for one in brokers}
+    allowed = [
+        one.id
+        for one in brokers
+        if one.id not in goals.drain and (one.id in old or not (one.is_fenced or one.id in goals.avoid))
+    ]
+    size = goals.replication or len(old)
+    spread = {frozenset(one): squares(rack[broker] for broker in one) for one in combinations(allowed, size)}
+    valid = [one for one in spread if spread[one] == min(spread.values())]
+    must_change = size != len(old) or goals.drain & set(old) or (goals.racks and frozenset(old) not in valid)
+    return valid if must_change or goals.balance else [frozenset(old)]
+
+
+def permitted_leaders(old, new, goals):
+    candidates = [one for one in new if one not in goals.demote] or list(new)
+    return [old[0]] if old[0] in candidates and not (goals.leaders or goals.balance) else candidates

@@ -1,0 +1,106 @@
+"""`yakt reassign plan` as it is typed, on an assignment in JSON."""
+
+import json
+import socket
+import sys
+
+import pytest
+
+from yakt import cli
+from yakt.ops.reassign import plan_command
+
+CURRENT = [[1, 2], [2, 3], [3, 1]]
+SOURCE = ("--from", "current.json", "--brokers", "1,2,3")
+
+
+@pytest.fixture(autouse=True)
+def current(tmp_path, monkeypatch):
+    monkeypatch.chdir(tmp_path)
+    rows = [{"topic": "t", "partition": number, "replicas": one} for number, one in enumerate(CURRENT)]
+    (tmp_path / "current.json").write_text(json.dumps({"version": 1, "partitions": rows}))
+
+
+def plan(*words):
+    try:
+        return cli.main(["reassign", "plan", *words])
+    except SystemExit as exc:
+        return exc.code
+
+
+def test_the_output_and_the_file(tmp_path, capsys):
+    assert plan("p.json", "--drain", "3", *SOURCE) == 0
+    assert capsys.readouterr() == (
+        "- broker id=1 replicas=[2,3] leads=[1,2] gets=1 gives=0\n"
+        "- broker id=2 replicas=[2,3] leads=[1,1] gets=1 gives=0\n"
+        "- broker id=3 replicas=[2,0] leads=[1,0] gets=0 gives=2\n"
+        "OK partitions=2 moves=2 leaders=1\n",
+        "",
+    )
+    assert json.loads((tmp_path / "p.json").read_text()) == {
+        "version": 1,
+        "drain": [3],
+        "partitions": [
+            {"topic": "t", "partition": 1, "replicas": [2, 1], "was": [2, 3]},
+            {"topic": "t", "partition": 2, "replicas": [1, 2], "was": [3, 1]},
+        ],
+    }
+
+
+def test_json_and_a_plan_without_moves(capsys):
+    assert plan("p.json", "--balance", "--json", *SOURCE) == 0
+    rows = [json.loads(line) for line in capsys.readouterr().out.splitlines()]
+    assert rows[0] == {"_": "broker", "id": 1, "replicas": [2, 2], "leads": [1, 1], "gets": 0, "gives": 0}
+    assert rows[3:] == [{"_": "ok", "partitions": 0, "moves": 0, "leaders": 0}]
+
+
+def test_a_terminal_gets_progress_and_a_table(capsys, monkeypatch):
+    monkeypatch.setattr(plan_command, "PROGRESS_S", 0)
+    monkeypatch.setattr(sys.stdout, "isatty", lambda: True)
+    monkeypatch.setattr(sys.stderr, "isatty", lambda: True)
+    assert plan("p.json", "--drain", "3", *SOURCE) == 0
+    out, err = capsys.readouterr()
+    assert out.splitlines()[::3] == ["broker  replicas  leads  gets  gives", "     3     2 → 0  1 → 0     0      2"]
+    assert "Placing replicas" in err
+
+
+def test_an_existing_file_is_replaced_only_on_request(tmp_path, capsys):
+    (tmp_path / "p.json").write_text("mine")
+    assert plan("p.json", "--balance", *SOURCE) == 1
+    assert "--overwrite" in capsys.readouterr().err
+    assert (tmp_path / "p.json").read_text() == "mine"
+    assert plan("p.json", "--balance", "--overwrite", *SOURCE) == 0
+
+
+@pytest.mark.parametrize(
+    ("words", "status", "told"),
+    [
+        (SOURCE, 2, "name a goal"),
+        (("--avoid", "1", *SOURCE), 2, "name a goal"),
+        (("--replication", "3", *SOURCE), 2, "needs --topics"),
+        (("--replication", "0", "--topics", "t", *SOURCE), 2, "is no replication factor"),
+        (("--drain", "broker-1", *SOURCE), 2, "'broker-1' is not the id of a broker"),
+        (("--drain", "", *SOURCE), 2, "one or more values"),
+        (("--balance", "--from", "current.json"), 2, "add --brokers"),
+        (("--balance", "--brokers", "1"), 2, "goes with --from"),
+        (("--balance", "--from", "current.json", "--brokers", "1=a,1=b"), 2, "named twice"),
+        (("--balance", "--from", "missing.json", "--brokers", "1"), 1, "missing.json cannot be read"),
+        (("--drain", "2", "--drain", "3", *SOURCE), 1, "needs 2 brokers"),
+    ],
+)
+def test_a_mistake_is_explained_and_leaves_no_file(tmp_path, capsys, words, status, told):
+    assert plan("p.json", *words) == status
+    assert told in capsys.readouterr().err
+    assert [path.name for path in tmp_path.iterdir()] == ["current.json"]
+
+
+def test_the_source_is_never_overwritten(capsys):
+    assert plan("current.json", "--balance", "--overwrite", *SOURCE) == 2
+    assert "would replace the file of --from" in capsys.readouterr().err
+
+
+@pytest.mark.parametrize("option", ["--bootstrap-server", "--server"])
+def test_a_cluster_that_is_not_reached_has_its_own_exit_status(tmp_path, option):
+    with socket.socket() as closed:
+        closed.bind(("127.0.0.1", 0))
+        assert plan("p.json", "--balance", option, f"127.0.0.1:{closed.getsockname()[1]}") == 3
+    assert not (tmp_path / "p.json").exists()

@@ -1,0 +1,243 @@
+"""`yakt reassign plan`: reads the assignment from a source, plans, writes the file, and shows the effects."""
+
+import argparse
+import sys
+import time
+from collections import defaultdict
+from collections.abc import Iterator, Sequence
+from pathlib import Path
+from typing import Any, Self
+
+from yakt.client.exit_status import DONE
+from yakt.client.output import Progress, complain
+from yakt.config.arguments import parsed_by
+from yakt.line.replies import format_end, format_row
+from yakt.metadata.answers import Answer, Pairs, Row
+from yakt.ops.reassign import plan_file, sources
+from yakt.ops.reassign.broker_links import ContactLost, Unreachable
+from yakt.ops.reassign.cluster_arguments import UsageError, add_cluster_arguments
+from yakt.ops.reassign.model import Assignment, Broker, Replicas, Topic
+from yakt.ops.reassign.planner import effects, planning
+from yakt.ops.reassign.planner.effects import Effects
+from yakt.ops.reassign.planner.goals import Goals
+
+PROGRESS_S = 0.3
+"""How long planning takes before it shows its progress, and how often that is renewed."""
+_ID_MAX = 2**31 - 1
+_REPLICATION_MAX = 2**15 - 1
+
+
+def add_verb(verbs: Any) -> None:
+    """Declare `yakt reassign plan`."""
+    parser = verbs.add_parser(
+        "plan",
+        help="write a plan with the fewest moves; the cluster is not changed",
+        description="Write a plan that reaches the goals with the fewest moves. The cluster is not changed.",
+    )
+    parser.add_argument("file", type=Path, metavar="FILE", help="where to write the plan")
+    ids: dict[str, Any] = {"type": parsed_by(_parse_ids), "action": "extend", "default": [], "metavar": "ID[,…]"}
+    add = parser.add_argument
+    add("--drain", **ids, help="goal: move all replicas off these brokers, which may be dead")
+    add("--balance", action="store_true", help="goal: even out the replicas; includes --racks and --leaders")
+    add("--racks", action="store_true", help="goal: spread each partition over as many racks as possible")
+    add("--leaders", action="store_true", help="goal: even out the preferred leaders, by reordering replicas")
+    add("--demote", **ids, help="goal: take preferred leadership from these brokers, by reordering replicas")
+    add(
+        "--replication",
+        type=parsed_by(_parse_replication),
+        metavar="N",
+        help="goal: change the replication factor of --topics",
+    )
+    add(
+        "--topics",
+        type=parsed_by(_words),
+        action="extend",
+        metavar="PATTERN[,…]",
+        help="move and count only topics that match these shell patterns (default: all, including internal ones)",
+    )
+    add("--avoid", **ids, help="give these brokers no new replicas")
+    add("--ignore-racks", action="store_true", help="plan as if no broker had a rack")
+    add("--overwrite", action="store_true", help="replace FILE if it exists")
+    add("--json", action="store_true", help="print JSON objects, one a line")
+    add(
+        "--from",
+        dest="source",
+        type=Path,
+        metavar="PATH",
+        help="instead of a cluster, read anything that yakt open reads, or with --brokers, an assignment in the JSON "
+        "of kafka-reassign-partitions.sh",
+    )
+    add(
+        "--brokers",
+        type=parsed_by(_parse_brokers),
+        metavar="ID[=RACK][,…]",
+        help="all brokers of the cluster, for an assignment in JSON",
+    )
+    add_cluster_arguments(parser)
+    parser.set_defaults(run=run, usage_error=parser.error)
+
+
+def run(arguments: argparse.Namespace) -> int:
+    """Plan, and return the exit status. Raises YaktError."""
+    goals = Goals(
+        drain=frozenset(arguments.drain),
+        balance=arguments.balance,
+        racks=arguments.racks,
+        leaders=arguments.leaders,
+        replication=arguments.replication,
+        demote=frozenset(arguments.demote),
+        topics=None if arguments.topics is None else tuple(arguments.topics),
+        avoid=frozenset(arguments.avoid),
+        ignore_racks=arguments.ignore_racks,
+    )
+    if (fault := _usage_fault(arguments, goals)) is not None:
+        arguments.usage_error(fault)
+    if not arguments.overwrite:  # Planning can take a minute, so this is checked before as well.
+        plan_file.check_is_new(arguments.file)
+    try:
+        _plan(arguments, goals)
+    except (Unreachable, ContactLost, UsageError) as exc:
+        complain(f"yakt: {exc}")
+        return exc.exit_status
+    return DONE
+
+
+def _plan(arguments: argparse.Namespace, goals: Goals) -> None:
+    with sources.without_collections():
+        assignment = _read_assignment(arguments)
+        with _PlanningProgress() as progress:
+            plan = planning.plan(assignment, goals, progress.show)
+        sizes = sources.sizes_of(arguments, plan.entries)
+        plan_file.create(arguments.file, plan, overwrite=arguments.overwrite)
+        counts = Effects(assignment, plan, sizes)
+
+    broker_ids = sorted({one.id for one in assignment.brokers} | goals.drain)
+    rows = [_row(one, counts, has_sizes=sizes is not None) for one in broker_ids]
+    end: Pairs = {"partitions": len(plan.entries), "moves": counts.gets.total(), "leaders": counts.leader_changes}
+    if sizes is not None:
+        end["bytes"] = counts.bytes.total()
+    _print(rows, end, as_json=arguments.json)
+    for text in effects.warnings(assignment, goals, plan, counts):
+        complain(f"yakt: warning: {text}")
+
+
+# --- arguments
+
+
+def _words(text: str) -> list[str]:
+    if not (words := [word for word in map(str.strip, text.split(",")) if word]):
+        raise ValueError("it needs one or more values, with commas between them")
+    return words
+
+
+def _parse_id(word: str) -> int:
+    if not (word.isascii() and word.isdigit() and len(word) <= 10 and int(word) <= _ID_MAX):
+        raise ValueError(f"{word[:40]!r} is not the id of a broker: write numbers with commas between them, as 14,15")
+    return int(word)
+
+
+def _parse_ids(text: str) -> list[int]:
+    return [_parse_id(word) for word in _words(text)]
+
+
+def _parse_brokers(text: str) -> list[Broker]:
+    brokers: dict[int, Broker] = {}
+    for word in _words(text):
+        number, _, rack = word.partition("=")
+        broker = Broker(_parse_id(number.strip()), rack.strip() or None)
+        if brokers.setdefault(broker.id, broker) != broker:
+            raise ValueError(f"broker {broker.id} is named twice, with different racks")
+    return list(brokers.values())
+
+
+def _parse_replication(text: str) -> int:
+    if not (text.isascii() and text.isdigit() and len(text) <= 5 and 1 <= int(text) <= _REPLICATION_MAX):
+        raise ValueError(f"{text[:40]!r} is no replication factor: give a number from 1 to {_REPLICATION_MAX}")
+    return int(text)
+
+
+def _usage_fault(arguments: argparse.Namespace, goals: Goals) -> str | None:
+    source = arguments.source
+    if goals.is_empty:
+        return "name a goal: --drain, --balance, --racks, --leaders, --demote or --replication"
+    if goals.replication is not None and goals.topics is None:
+        return "--replication needs --topics; --topics '*' changes all topics"
+    if goals.racks and goals.ignore_racks:
+        return "--racks and --ignore-racks contradict each other: leave one out"
+    if source is None:
+        return "--brokers goes with --from CURRENT.json; a cluster knows its brokers" if arguments.brokers else None
+    if arguments.bootstrap_server or arguments.server:
+        return "--from names the source already: leave out --bootstrap-server and --server"
+    if arguments.brokers is None and source.suffix.lower() == ".json":
+        return "an assignment in JSON does not say which brokers exist: add --brokers ID[=RACK],…"
+    if source.exists() and arguments.file.exists() and source.samefile(arguments.file):
+        return "the plan would replace the file of --from: give it another name"
+    return None
+
+
+def _read_assignment(arguments: argparse.Namespace) -> Assignment:
+    if arguments.source is None:
+        return sources.assignment_of_cluster(arguments)
+    if arguments.brokers is None:
+        return sources.assignment_of_files(arguments.source)
+    topics: defaultdict[str, dict[int, Replicas]] = defaultdict(dict)
+    for entry in plan_file.read_entries(arguments.source):
+        topics[entry.topic][entry.partition] = entry.replicas
+    return Assignment(arguments.brokers, [Topic(name, partitions) for name, partitions in topics.items()])
+
+
+# --- output
+
+
+class _PlanningProgress:
+    """Shows at a terminal that a long planning is getting on. How many steps are needed is not known beforehand."""
+
+    def __init__(self) -> None:
+        self._line = Progress()
+        self._started_at = self._shown_at = time.monotonic()
+
+    def __enter__(self) -> Self:
+        return self
+
+    def __exit__(self, *_: object) -> None:
+        if self._shown_at != self._started_at:
+            self._line.clear()
+
+    def show(self, stage: str, steps: int) -> None:
+        if (now := time.monotonic()) - self._shown_at >= PROGRESS_S:
+            self._shown_at = now
+            self._line.show(f"Placing {stage}: {steps:,} steps after {now - self._started_at:.0f} s")
+
+
+def _row(broker_id: int, counts: Effects, *, has_sizes: bool) -> Pairs:
+    row: Pairs = {
+        "id": broker_id,
+        "replicas": [counts.replicas_before[broker_id], counts.replicas_after[broker_id]],
+        "leads": [counts.leads_before[broker_id], counts.leads_after[broker_id]],
+        "gets": counts.gets[broker_id],
+        "gives": counts.gives[broker_id],
+    }
+    if has_sizes:
+        row["bytes"] = counts.bytes[broker_id]
+    return row
+
+
+def _print(rows: Sequence[Pairs], end: Pairs, *, as_json: bool) -> None:
+    if not as_json and sys.stdout is not None and sys.stdout.isatty():
+        print(*_table(rows), format_end(Answer(end)), sep="\n", end="")
+    else:
+        for row in rows:
+            print(format_row(Row("broker", row), form="json" if as_json else "kv"), end="")
+        print(format_end(Answer(end), form="json" if as_json else "kv"), end="")
+
+
+def _table(rows: Sequence[Pairs]) -> Iterator[str]:
+    """The rows in aligned columns, with an arrow between before and after."""
+    if not rows:
+        return
+    lines = [["broker" if key == "id" else key for key in rows[0]]]
+    for row in rows:
+        lines.append([" → ".join(map(str, one)) if isinstance(one, list) else str(one) for one in row.values()])
+    widths = [max(map(len, column)) for column in zip(*lines, strict=True)]
+    for line in lines:
+        yield "  ".join(cell.rjust(width) for cell, width in zip(line, widths, strict=True))
