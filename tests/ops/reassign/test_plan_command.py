@@ -98,7 +98,7 @@ def test_the_source_is_never_overwritten(capsys):
     assert "would replace the file of --from" in capsys.readouterr().err
 
 
-@pytest.mark.parametrize("option", ["--bootstrap-server", "--server"])
+@pytest.mark.parametrize("option", ["--bootstrap-server", pytest.param("--server", marks=pytest.mark.slow)])
 def test_a_cluster_that_is_not_reached_has_its_own_exit_status(tmp_path, option):
     with socket.socket() as closed:
         closed.bind(("127.0.0.1", 0))
