@@ -8,6 +8,7 @@ from typing import Any
 import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
+from kio.schema.errors import ErrorCode as KioErrorCode
 from kio.serial import entity_reader, entity_writer
 
 from yakt.errors import CodecError
@@ -33,7 +34,8 @@ NAMES = st.text(st.characters(codec="utf-8", exclude_characters="\0"), max_size=
 def field_values(field: Field, version: int) -> st.SearchStrategy[Any]:
     """Values of a field. kio accepts only some values for error codes and times."""
     if field.name.endswith("error_code"):
-        return st.sampled_from(ErrorCode).map(int)
+        # kio cannot decode codes that are newer than itself. real/test_tables.py compares all of them with Kafka's.
+        return st.sampled_from([int(code) for code in ErrorCode if code <= max(KioErrorCode)])
     if field.name.endswith(("_ms", "_timestamp")):
         return st.integers(0, 2**31 - 1)
     if (
