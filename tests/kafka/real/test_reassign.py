@@ -1,0 +1,291 @@
+"""`yakt reassign` on Kafka's own brokers, under YAKt and under Kafka's own controller, while a producer writes.
+
+Starting a cluster costs more than everything else, so each cluster goes through all tasks in one test.
+"""
+
+import json
+import threading
+from collections.abc import AsyncIterator, Awaitable, Callable
+from contextlib import AsyncExitStack, asynccontextmanager
+from pathlib import Path
+from typing import Any
+
+import attrs
+import pytest
+import trio
+
+from tests.kafka.lab import checks, load
+from tests.kafka.lab.kafka_controller import KafkaController
+from tests.kafka.lab.releases import BEFORE_RELEASE, NEWEST, OLDEST
+from tests.kafka.lab.tools import Tools
+from tests.ops.reassign.clusters import arguments
+from yakt.config.settings import Config
+from yakt.lab.dev import processes
+from yakt.lab.dev.brokers import BrokerProcess
+from yakt.lab.dev.cluster import open_cluster
+from yakt.lab.dev.configs import dev_configs, for_brokers
+from yakt.lab.dev.own_command import yakt_command
+from yakt.ops.reassign.admin import Admin, ConfigChange, Operation, Resource
+from yakt.ops.reassign.cluster_arguments import open_admin
+from yakt.ops.reassign.sources import assignment_of_cluster, assignment_of_files
+
+pytestmark = [pytest.mark.processes, pytest.mark.slow]
+
+WAIT_S = 300.0
+SESSION_MS = 60_000
+"""So long that no broker is fenced because the machine is busy."""
+TOPIC = "orders"
+FIRST = "11:12,12:11,11:12,12:11,11:12,12:11"
+"""Broker 13 is the new one."""
+RATES = ("leader.replication.throttled.rate", "follower.replication.throttled.rate")
+LISTS = ("leader.replication.throttled.replicas", "follower.replication.throttled.replicas")
+EARLIER_THROTTLES = {Resource.broker(12): {RATES[0]: "777000000"}, Resource.topic(TOPIC): {LISTS[0]: "0:11"}}
+
+
+@attrs.define(eq=False)
+class Scene:
+    """Three brokers of one release, and what an operator does to them."""
+
+    brokers: dict[int, BrokerProcess]
+    tools: Tools
+    admin: Admin
+    directory: Path
+    node: Config | None
+    """The configuration of the controller, if that is YAKt."""
+    results: load.ProducerResults = attrs.Factory(load.ProducerResults)
+
+    @property
+    def bootstrap(self) -> str:
+        return ",".join(broker.address for broker in self.brokers.values())
+
+    async def reassign(self, *words: str, status: int = 0) -> str:
+        """What `yakt reassign` has printed."""
+        command = yakt_command("reassign", *words, "--bootstrap-server", self.bootstrap)
+        with trio.fail_after(WAIT_S):
+            done = await trio.run_process(
+                command, cwd=self.directory, capture_stdout=True, capture_stderr=True, check=False
+            )
+        said = (done.stdout + done.stderr).decode()
+        print(f"$ yakt reassign {' '.join(words)}\n{said}", end="")
+        assert done.returncode == status, said
+        return said
+
+    async def tool(self, tool: str, *words: str) -> str:
+        """What one of Kafka's tools has printed."""
+        return await trio.to_thread.run_sync(self.tools, tool, "--bootstrap-server", self.bootstrap, *words)
+
+    def targets(self, name: str) -> dict[int, tuple[int, ...]]:
+        """The replicas that a plan file wants, by partition."""
+        entries = json.loads((self.directory / name).read_text())["partitions"]
+        assert entries
+        return {entry["partition"]: tuple(entry["replicas"]) for entry in entries}
+
+    async def wait_replicas(self, holds: Callable[[dict[int, tuple[int, ...]]], object]) -> None:
+        """Wait until every running broker shows such replicas, all of them in sync."""
+
+        async def is_shown(broker: BrokerProcess) -> bool:
+            async with open_admin(arguments("--bootstrap-server", broker.address)) as admin:
+                topic = (await admin.metadata([TOPIC])).topics.get(TOPIC)
+            return (
+                topic is not None
+                and all(set(one.isr) == set(one.replicas) for one in topic.partitions.values())
+                and bool(holds({number: one.replicas for number, one in topic.partitions.items()}))
+            )
+
+        for broker in self.brokers.values():
+            if broker.state == "serving":
+                await eventually(is_shown, broker)
+
+    async def wait_applied(self, name: str) -> None:
+        """Wait until the cluster is as a plan file wants it, and the producer has written to it in that state."""
+        wanted = self.targets(name)
+        await self.wait_replicas(lambda replicas: wanted.items() <= replicas.items())
+        await self.wait_written(100)
+
+    async def wait_written(self, count: int) -> None:
+        """Wait until so many further records are acknowledged."""
+        wanted = len(self.results.acknowledged) + count
+        with trio.fail_after(WAIT_S):
+            while len(self.results.acknowledged) < wanted:  # noqa: ASYNC110
+                await trio.sleep(0.05)
+
+    async def has_only_earlier_throttles(self) -> bool:
+        """Whether the throttles are those that were there before any plan was applied."""
+        running = [Resource.broker(one.id) for one in self.brokers.values() if one.state == "serving"]
+        found = await self.admin.describe_configs([*running, Resource.topic(TOPIC)], RATES + LISTS)
+        own = {
+            resource: {key: config.value for key, config in configs.items() if config.is_own}
+            for resource, configs in found.items()
+        }
+        return {resource: values for resource, values in own.items() if values} == EARLIER_THROTTLES
+
+
+async def eventually(holds: Callable[..., Awaitable[object]], *words: Any) -> None:
+    """Brokers tell of no change, so they are asked again and again."""
+    with trio.fail_after(WAIT_S):
+        while not await holds(*words):  # noqa: ASYNC110
+            await trio.sleep(0.1)
+
+
+@asynccontextmanager
+async def running(controller: str, tools: Tools, directory: Path) -> AsyncIterator[Scene]:
+    """One controller, which is "yakt" or "kafka", and the brokers 11, 12 and 13."""
+    [config], ports = for_brokers(dev_configs(directory, nodes=1, base_port=0), 3)
+    settings = attrs.evolve(config.controller, broker_session_timeout_ms=SESSION_MS)
+    config = attrs.evolve(config, http=None, controller=settings)
+    voters = [f"{config.node.id}@{config.kafka.listen}"]
+    common: dict[str, Any] = {"voters": voters, "release": tools.release, "report": lambda _line: None}
+    brokers = {
+        broker_id: BrokerProcess(
+            id=broker_id, port=port, cluster_id=config.cluster.id, directory=directory,
+            log_path=directory / f"broker{broker_id}.log", **common,
+            more={"initial.broker.registration.timeout.ms": "600000", "log.cleaner.enable": "false"},
+        )
+        for broker_id, port in ports.items()
+    }  # fmt: skip
+    servers: list[processes.Process] = [*brokers.values()]
+    async with AsyncExitStack() as stack:
+        if controller == "yakt":
+            (await stack.enter_async_context(open_cluster([config], directory, lambda _line: None))).start(1)
+        else:
+            kafka = KafkaController(
+                id=config.node.id, port=config.kafka.listen.port, data=directory / "kafka",
+                log_path=directory / "kafka.log", more={"broker.session.timeout.ms": str(SESSION_MS)}, **common,
+            )  # fmt: skip
+            await trio.to_thread.run_sync(kafka.format, tools, config.cluster.id)
+            servers.insert(0, kafka)
+        nursery = await stack.enter_async_context(trio.open_nursery())
+        stack.callback(processes.kill_all, servers)
+        for server in servers:
+            server.start(nursery)
+        await processes.wait_serving(servers, WAIT_S)
+        admin = await stack.enter_async_context(open_admin(arguments("--bootstrap-server", brokers[12].address)))
+        yield Scene(brokers, tools, admin, directory, config if controller == "yakt" else None)
+
+
+@asynccontextmanager
+async def writing(scene: Scene) -> AsyncIterator[None]:
+    """An idempotent producer with acks=all runs during the block."""
+    stop = threading.Event()
+    async with trio.open_nursery() as nursery:
+        nursery.start_soon(trio.to_thread.run_sync, load.write, scene.bootstrap, TOPIC, "p", 200, scene.results, stop)
+        try:
+            await scene.wait_written(300)
+            yield
+        finally:
+            stop.set()
+
+
+def count(replicas: dict[int, tuple[int, ...]]) -> list[int]:
+    """The number of replicas on the brokers 11, 12 and 13."""
+    return [sum(broker_id in one for one in replicas.values()) for broker_id in (11, 12, 13)]
+
+
+async def fill_the_new_broker(scene: Scene) -> None:
+    assert "moves=4 " in await scene.reassign("plan", "fill.json", "--balance")
+    assert "skipped=0 remaining=0" in await scene.reassign("apply", "fill.json", "--throttle", "10MiB")
+    await scene.wait_applied("fill.json")
+    await scene.wait_replicas(lambda replicas: count(replicas) == [4, 4, 4])
+
+    async def all_preferred_leaders_lead() -> bool:
+        partitions = (await scene.admin.metadata([TOPIC])).topics[TOPIC].partitions
+        return sorted(one.leader for one in partitions.values()) == [11, 11, 12, 12, 13, 13]
+
+    await eventually(all_preferred_leaders_lead)
+
+
+async def drain_a_broker(scene: Scene) -> None:
+    assert "OK partitions=4 moves=4 " in await scene.reassign("plan", "drain.json", "--drain", "11")
+    said = await scene.reassign("apply", "drain.json", "--throttle", "10MiB")
+    assert "broker 11 is empty" in said
+    assert "OK done=4 skipped=0 remaining=0" in said
+    await scene.wait_applied("drain.json")
+    await scene.wait_replicas(lambda replicas: count(replicas) == [0, 6, 6])
+
+
+async def exchange_files_with_kafkas_tool(scene: Scene) -> None:
+    await scene.reassign("plan", "ours.json", "--balance")
+    said = await scene.tool(
+        "reassign-partitions", "--execute", "--reassignment-json-file", str(scene.directory / "ours.json")
+    )
+    assert "Successfully started partition reassignments" in said
+    await scene.wait_applied("ours.json")
+
+    (topics := scene.directory / "topics.json").write_text(json.dumps({"version": 1, "topics": [{"topic": TOPIC}]}))
+    said = await scene.tool(
+        "reassign-partitions", "--generate", "--topics-to-move-json-file", str(topics), "--broker-list", "11,13"
+    )
+    _current, proposed = (line for line in said.splitlines() if line.startswith("{"))
+    (scene.directory / "theirs.json").write_text(proposed)
+    assert "OK done=6 skipped=0" in await scene.reassign("apply", "theirs.json", "--throttle", "10MiB")
+    await scene.wait_applied("theirs.json")
+    await scene.wait_replicas(lambda replicas: count(replicas) == [6, 0, 6])
+
+
+async def notice_a_cordon(scene: Scene) -> None:
+    change = ConfigChange("cordoned.log.dirs", Operation.SET, "*")
+    assert await scene.admin.alter_configs({Resource.broker(13): [change]}) == {}
+
+    async def is_shown() -> bool:
+        [directory] = (await scene.admin.describe_log_dirs({13: ()}))[13]
+        return directory.is_cordoned
+
+    await eventually(is_shown)
+    assert "broker 13 is cordoned" in await scene.reassign("plan", "unused.json", "--balance")
+
+    async def shows_the_cordon(source: Callable[[Any], Any], place: object) -> bool:
+        found = await trio.to_thread.run_sync(source, place)
+        return [broker.id for broker in found.brokers if broker.is_cordoned] == [13]
+
+    if scene.node is not None:
+        await eventually(shows_the_cordon, assignment_of_cluster, arguments("--server", scene.node.line.listen))
+        await eventually(shows_the_cordon, assignment_of_files, scene.node.node.data)
+
+
+async def replace_a_stopped_broker(scene: Scene) -> None:
+    """Kafka 3.9 does not list a fenced broker at all."""
+    await processes.stop([scene.brokers[13]], WAIT_S, print)
+
+    async def is_fenced() -> bool:
+        async with open_admin(arguments("--bootstrap-server", scene.bootstrap)) as admin:
+            return 13 not in (await admin.metadata(())).brokers
+
+    await eventually(is_fenced)
+    assert "moves=0 " in await scene.reassign("plan", "leaders.json", "--leaders")
+    assert "moves=6 " in await scene.reassign("plan", "dead.json", "--drain", "13")
+    await scene.reassign("apply", "dead.json", "--throttle", "10MiB")
+    await scene.wait_applied("dead.json")
+
+
+@pytest.mark.parametrize(
+    ("controller", "version"),
+    [pytest.param("yakt", OLDEST, marks=BEFORE_RELEASE), ("yakt", NEWEST), ("kafka", OLDEST), ("kafka", NEWEST)],
+)
+async def test_replicas_move_and_every_acknowledged_record_stays(
+    kafka_tools: Callable[[str], Tools], controller: str, version: str, tmp_path: Path
+) -> None:
+    async with running(controller, kafka_tools(version), tmp_path) as scene:
+        if (controller, version) == ("yakt", NEWEST):  # A new cluster of YAKt has the level of 3.9, without cordons.
+            await scene.tool("features", "upgrade", "--release-version", version.rpartition(".")[0])
+        await scene.tool("topics", "--create", "--topic", TOPIC, "--replica-assignment", FIRST)
+        await scene.wait_replicas(lambda replicas: count(replicas) == [6, 6, 0])
+        earlier = {
+            resource: [ConfigChange(key, Operation.SET, value) for key, value in values.items()]
+            for resource, values in EARLIER_THROTTLES.items()
+        }
+        assert await scene.admin.alter_configs(earlier) == {}
+        await eventually(scene.has_only_earlier_throttles)
+        async with writing(scene):
+            await fill_the_new_broker(scene)
+            await drain_a_broker(scene)
+            await exchange_files_with_kafkas_tool(scene)
+            if version == NEWEST:
+                await notice_a_cordon(scene)
+            await eventually(scene.has_only_earlier_throttles)
+            await replace_a_stopped_broker(scene)
+        await eventually(scene.has_only_earlier_throttles)
+        assert list((await scene.admin.metadata()).topics) == [TOPIC]
+        read = await trio.to_thread.run_sync(load.read_all, scene.bootstrap, TOPIC)
+    print(f"{len(scene.results.acknowledged)} records were acknowledged, and {len(read)} read back")
+    assert checks.check_results(scene.results, read) == []
+    assert scene.results.refused == {}
