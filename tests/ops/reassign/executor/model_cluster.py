@@ -277,7 +277,12 @@ class ModelCluster:
         await self._request()
 
         def directory(broker):
-            found = {name: self.topics[name[0]][name[1]] for name in wanted[broker] if name[0] in self.topics}
+            names = wanted[broker]
+            if names is None:
+                names = [
+                    (topic, number) for topic, partitions in self.topics.items() for number in range(len(partitions))
+                ]
+            found = {name: self.topics[name[0]][name[1]] for name in names if name[0] in self.topics}
             sizes = {
                 name: int(one.copied) if one.move and broker in one.move.adding else one.size
                 for name, one in found.items()

@@ -43,6 +43,24 @@ async def test_a_drained_broker_that_got_a_new_topic_is_reported(kafka, path):
     assert "cordoned.log.dirs" in row["msg"]
 
 
+async def test_a_broker_is_not_called_empty_for_a_user_who_sees_only_some_topics(kafka, path):
+    kafka.create("logs", [4])
+    kafka.create("secret", [4])
+    kafka.plan(path, {("logs", 0): [1]}, drain=(4,))
+    all_metadata = kafka.metadata
+
+    async def metadata(names=None):
+        found = await all_metadata(names)
+        found.topics.pop("secret", None)
+        return found
+
+    kafka.metadata = metadata
+    run = await apply(kafka, path)
+    [row] = run.of("drained")
+    assert (run.status, row["replicas"]) == (5, 1)
+    assert "a user who may describe all topics" in row["msg"]
+
+
 async def test_entries_that_no_longer_fit_are_skipped_and_left_alone(kafka, path):
     for topic in ("gone", "again", "changed", "reordered"):
         kafka.create(topic, [1, 2])

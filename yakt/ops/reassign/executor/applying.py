@@ -10,7 +10,7 @@ from yakt.client.exit_status import DONE, TROUBLE
 from yakt.errors import RefusedError, YaktError
 from yakt.kafka.error_codes import ErrorCode
 from yakt.metadata.answers import Pairs, Row
-from yakt.ops.reassign.admin import Admin, Metadata, Resource
+from yakt.ops.reassign.admin import Admin, Failure, Metadata, Resource
 from yakt.ops.reassign.executor import refusals
 from yakt.ops.reassign.executor.meter import Meter, partitions_to_measure
 from yakt.ops.reassign.executor.report import Report
@@ -180,12 +180,29 @@ class Application:
         }
 
     async def _check_drained(self) -> bool:
-        """Count the replicas of the drained brokers in all topics, including those that are newer than the plan."""
-        drain = self._file.plan.drain
-        counts = _replica_counts(await self._admin.metadata()) if drain else Counter()
+        """Count the replicas of the drained brokers in all topics, including those that are newer than the plan.
+
+        Metadata silently leaves out the topics that the user may not describe, so the brokers' disks are asked too.
+        """
+        if not (drain := self._file.plan.drain):
+            return True
+        stored = await self._admin.describe_log_dirs(dict.fromkeys(drain))
+        metadata = await self._admin.metadata()
+        counts = _replica_counts(metadata)
         for broker in drain:
             message = f"broker {broker} is empty, and can be stopped and unregistered"
-            if counts[broker]:
+            if isinstance(directories := stored[broker], Failure):
+                hidden = 0
+                message += ", provided that this user may describe all topics: its disks could not be asked"
+            else:
+                hidden = sum(topic not in metadata.topics for one in directories for topic, _ in one.sizes)
+            counts[broker] += hidden
+            if hidden:
+                message = (
+                    f"broker {broker} is not empty: it stores topics that the cluster does not describe; unless they "
+                    "were just deleted, make another plan as a user who may describe all topics"
+                )
+            elif counts[broker]:
                 message = (
                     f"broker {broker} is not empty: entries were skipped, the plan left topics out, or new partitions "
                     "were placed there; set its cordoned.log.dirs to * to keep new ones away, and make another plan"
