@@ -127,6 +127,7 @@ class ModelCluster:
     lag_s: float = 0
     """How much later brokers show a change."""
     expects_throttles: bool = True
+    has_listed_fenced: bool = True
 
     def __post_init__(self):
         self.registered = set(self.live)

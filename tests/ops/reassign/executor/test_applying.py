@@ -5,7 +5,7 @@ import json
 import pytest
 import trio
 
-from tests.ops.reassign.executor.model_cluster import apply, apply_for, recorded
+from tests.ops.reassign.executor.model_cluster import apply, apply_for, recorded, undo
 from yakt.errors import RefusedError, YaktError
 from yakt.ops.reassign import plan_file
 from yakt.ops.reassign.admin import Resource
@@ -298,3 +298,39 @@ async def test_a_plan_of_100000_entries_takes_linear_work(kafka, path, monkeypat
     assert (run.status, run.of("ok")) == (0, [{"done": 100_000, "skipped": 0, "remaining": 0}])
     assert (len(writes), kafka.settings()) == (2, {})
     assert kafka.partitions_read < 40 * 100_000
+
+
+async def test_a_resumed_run_refuses_a_target_that_was_unregistered(kafka, path):
+    kafka.create("logs", [1], size=10**9)
+    kafka.plan(path, {("logs", 0): [2]})
+    await apply_for(3, kafka, path)
+    kafka.kill(2)
+    await undo(kafka, path)
+    kafka.registered.discard(2)
+    with pytest.raises(YaktError, match="broker 2"):
+        await apply_for(60, kafka, path)
+
+
+async def test_throttles_that_somebody_erases_are_set_again(kafka, path):
+    kafka.create("logs", *[[1]] * 6)
+    kafka.plan(path, {("logs", number): [2] for number in range(6)})
+    async with trio.open_nursery() as nursery:
+        nursery.start_soon(apply, kafka, path)
+        await trio.sleep(1)
+        throttled = {one: kafka.configs.pop(one) for one in (*map(Resource.broker, (1, 2)), Resource.topic("logs"))}
+        for resource in throttled:
+            kafka.configure(resource, {})
+        await trio.sleep(1.2)
+        assert {resource: kafka.configs[resource] for resource in throttled} == throttled
+    assert (kafka.replicas("logs"), kafka.settings()) == ([[2]] * 6, {})
+
+
+async def test_a_rate_that_another_plan_has_replaced_is_pointed_out(kafka, path):
+    other = path.with_name("other.json")
+    for topic, file in ("a", path), ("b", other):
+        kafka.create(topic, [1])
+        kafka.plan(file, {(topic, 0): [2]})
+    await apply_for(1, kafka, path)
+    await trio.sleep(10)
+    await apply_for(1, kafka, other, rate=5000)
+    assert "apply with another plan" in (await apply(kafka, path)).of("warning")[0]["msg"]

@@ -70,3 +70,20 @@ async def test_the_plan_of_another_cluster_is_refused_and_keeps_its_record(kafka
     with pytest.raises(YaktError, match="the plan is for cluster model"):
         await undo(ModelCluster("other"), path)
     assert recorded(path)
+
+
+async def test_a_plan_that_never_ran_does_not_undo_a_demotion(kafka, path):
+    kafka.create("logs", [4, 1, 2])
+    kafka.plan(path, {("logs", 0): [1, 2, 5]})
+    kafka.begin_move(("logs", 0), (1, 2, 4))
+    assert ((await undo(kafka, path)).status, kafka.replicas("logs")) == (0, [[1, 2, 4]])
+
+
+async def test_a_move_is_not_cancelled_just_after_its_last_old_replica_has_died(kafka, path):
+    kafka.create("logs", [1], size=10**9)
+    kafka.plan(path, {("logs", 0): [2, 3]})
+    await apply_for(3, kafka, path)
+    kafka.change("logs", 0, isr=(1, 2))
+    kafka.lag_s = 0.5
+    kafka.kill(1)
+    assert "would lose records" in (await undo(kafka, path)).reasons("skipped")["logs", 0]

@@ -60,7 +60,7 @@ class Application:
             await self._withdraw(schedule)
             raise
         remaining_throttles = await self._throttler.remove_all()
-        self._report.rows(remaining_throttles)
+        self._report.rows([*remaining_throttles, *self._throttler.warnings()])
         is_drained = await self._check_drained()
         self._report.end({"done": schedule.done, "skipped": schedule.skipped, "remaining": schedule.remaining})
         return DONE if is_drained and not schedule.skipped and not remaining_throttles else TROUBLE
@@ -100,10 +100,14 @@ class Application:
 
     async def _known_brokers(self, waiting: Sequence[Entry], metadata: Metadata) -> set[int]:
         """Before Kafka 4.0, a fenced broker is not listed, and can be recognised only by its replicas or our record."""
-        known = {*metadata.brokers, *(record.broker for record in self._file.throttles.rates)}
+        known = set(metadata.brokers)
         needed = {broker for entry in waiting for broker in new_brokers(entry)}
-        if not needed <= known:
-            known.update(await self._admin.registered_brokers())
+        if needed <= known:
+            return known
+        known.update(await self._admin.registered_brokers())
+        if self._admin.has_listed_fenced:
+            return known
+        known.update(record.broker for record in self._file.throttles.rates)
         if not needed <= known:
             known.update(_replica_counts(await self._admin.metadata()))
         return known
@@ -116,6 +120,7 @@ class Application:
             self._report.rows(schedule.take_rows())
             if schedule.is_finished:
                 return
+            await self._throttler.look_for_erased(schedule.running.values(), seen.metadata.brokers)
             await self._throttler.throttle_only(schedule.running.values(), seen.metadata.brokers)
             await self._start(schedule, step.start, seen)
             await self._admin.elect_preferred(map(name_of, step.elect))  # The next round sees whether it worked.

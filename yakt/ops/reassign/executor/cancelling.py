@@ -4,9 +4,9 @@ import trio
 
 from yakt.client.exit_status import DONE, TROUBLE
 from yakt.kafka.error_codes import ErrorCode
-from yakt.ops.reassign.admin import Admin, PartitionName
+from yakt.ops.reassign.admin import Admin, Failure, PartitionName
 from yakt.ops.reassign.executor.applying import FIRST_PAUSE_S, ROUND_S, observe
-from yakt.ops.reassign.executor.cancellation import undoing
+from yakt.ops.reassign.executor.cancellation import Undoing, undoing, vital_brokers
 from yakt.ops.reassign.executor.refusals import check_cluster
 from yakt.ops.reassign.executor.report import Report
 from yakt.ops.reassign.executor.schedule import SETTLE_S
@@ -28,11 +28,20 @@ async def cancel(admin: Admin, file: LockedPlan, report: Report) -> int:
     entries = completed(file.plan, seen).entries
     cancelled: set[PartitionName] = set()
     refused: dict[PartitionName, str] = {}
+    # The throttles of a move stay recorded until its order has been restored, so this survives an interruption.
+    started = {(record.topic, record.partition) for record in file.throttles.lists}
+
+    async def sort_entries() -> Undoing:
+        answers = await admin.describe_log_dirs(dict.fromkeys(vital_brokers(entries, seen), ()))
+        silent = {broker for broker, answer in answers.items() if isinstance(answer, Failure) and answer.is_transient}
+        return undoing(entries, seen, started, silent)
+
     pause, deadline = FIRST_PAUSE_S, trio.current_time() + SETTLE_S
     while True:
-        todo = undoing(entries, seen)
+        todo = await sort_entries()
         targets = {name_of(entry): None for entry in todo.cancel} | {name_of(one): one.was for one in todo.reorder}
         targets = {name: target for name, target in targets.items() if name not in refused}
+        started.update(targets)
         failures = await admin.alter_reassignments(targets)
         cancelled.update(name for name, target in targets.items() if target is None and name not in failures)
         for name, failure in failures.items():
@@ -44,7 +53,7 @@ async def cancel(admin: Admin, file: LockedPlan, report: Report) -> int:
         await trio.sleep(pause)
         pause, seen = min(pause * 2, ROUND_S), await observe(admin, topics)
         if is_late:
-            todo = undoing(entries, seen)
+            todo = await sort_entries()
             break
     rows = [row_about("skipped", entry, _UNSAFE) for entry in todo.unsafe]
     for what, failed in ("the move was not cancelled", todo.cancel), ("the order was not restored", todo.reorder):
@@ -52,7 +61,9 @@ async def cancel(admin: Admin, file: LockedPlan, report: Report) -> int:
     skipped = len(rows)
     # A move that goes on would copy at full speed without its throttle, so then all of ours are left for the next run.
     if not todo.unsafe and not todo.cancel:
-        rows += await Throttler(admin, file, None).remove_all()
+        throttler = Throttler(admin, file, None)
+        rows += await throttler.remove_all()
+        report.rows(throttler.warnings())
     report.rows(rows)
     report.end({"cancelled": len(cancelled), "done": todo.done, "skipped": skipped})
     return TROUBLE if rows else DONE

@@ -54,7 +54,7 @@ class Ledger:
         self._removed: dict[PartitionName, ListRecord] = {}
         """List entries that this run has removed. A lagging broker may still show them."""
         self._rated: set[int] = set()
-        """The brokers whose rates this run has set. They are not set again, so an operator may change them."""
+        """The brokers whose rates this run has set. An operator may change them; they are set again only if erased."""
         self._restored: set[int] = set()
         """The brokers whose earlier rates Kafka has accepted, but which did not show them yet."""
         self._listed: set[PartitionName] = set()
@@ -65,6 +65,8 @@ class Ledger:
         """Resources of this round on which nothing of ours was to be seen."""
         self.failures: dict[Resource, Failure] = {}
         """The last failure of each resource for which a change is still due."""
+        self.replaced: set[int] = set()
+        """The brokers on which somebody else had replaced our rate when it was to be removed."""
         self.must_record = False
 
     def throttles(self) -> Throttles:
@@ -95,6 +97,30 @@ class Ledger:
     def cleaned_topics(self) -> set[Resource]:
         """The topics from which this run has removed list entries."""
         return {Resource.topic(topic) for topic, _ in self._removed}
+
+    def in_use(self, moves: Collection[Entry], live: Collection[int]) -> set[Resource]:
+        """The brokers and topics whose throttles these moves rely on, as far as this run has set them."""
+        wanted = self._wanted(moves)
+        brokers = {one for entry in wanted.values() for one in (*entry.replicas, *(entry.was or ()))}
+        topics = {topic for topic, _ in wanted.keys() & self._listed}
+        return {*map(Resource.broker, brokers.intersection(self._rated, live)), *map(Resource.topic, topics)}
+
+    def notice_erased(self, moves: Collection[Entry], configs: Configs) -> None:
+        """Make the throttles due again that these configs lack. Kafka's own tool erases those of everybody.
+
+        A lagging broker may only seem to lack one. Setting it a second time does no harm.
+        """
+        lists = {}
+        for resource, found in configs.items():
+            if isinstance(found, Failure):
+                continue
+            if resource.kind != BROKER_CONFIG:
+                lists[resource.name] = _lists_of(found)
+            elif not all(key in found and found[key].is_own for key in RATE_KEYS):
+                self._rated.discard(int(resource.name))
+        for name, entry in self._wanted(moves).items():
+            if entry.topic in lists and ((gone := _missing(entry, lists[entry.topic], None)).leader or gone.follower):
+                self._listed.discard(name)
 
     def due(self, moves: Collection[Entry], live: Collection[int]) -> list[Resource]:
         """The brokers and topics that need a change, if exactly these moves are to be throttled."""
@@ -177,6 +203,8 @@ class Ledger:
             # The record is kept until the broker shows the old rates. Otherwise the next run could read our rate from
             # a lagging broker, and take it for the one to restore.
             if broker in self._restored or not changes:
+                if any(value not in (was, None) for value, was in zip(values, earlier, strict=True)):
+                    self.replaced.add(broker)
                 del self._rates[broker]
                 return []
         return changes

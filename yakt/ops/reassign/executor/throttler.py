@@ -10,6 +10,7 @@ from yakt.ops.reassign.admin import Admin, Resource
 from yakt.ops.reassign.executor.ledger import LIST_KEYS, RATE_KEYS, Ledger, empty_lists
 from yakt.ops.reassign.model import Entry
 from yakt.ops.reassign.plan_file import LockedPlan
+from yakt.ops.reassign.planner.brokers import listed
 
 SMALL_PLAN = 2000
 """Up to this many entries, the file is rewritten for each change of a throttle. `ledger` explains larger plans."""
@@ -32,6 +33,22 @@ class Throttler:
         await self.throttle_only(moving, live)
         topics = {Resource.topic(entry.topic) for entry in waiting}
         self.ledger.reserve(waiting, await self._admin.describe_configs(topics, LIST_KEYS))
+
+    async def look_for_erased(self, moves: Collection[Entry], live: Collection[int]) -> None:
+        """Have the next `throttle_only` set again what somebody else has taken from these moves."""
+        if resources := self.ledger.in_use(moves, live):
+            self.ledger.notice_erased(moves, await self._admin.describe_configs(resources, (*RATE_KEYS, *LIST_KEYS)))
+
+    def warnings(self) -> list[Row]:
+        """What the operator should know after `remove_all`, although nothing of ours is set now."""
+        if not self.ledger.replaced:
+            return []
+        text = (
+            f"somebody else has changed the throttle rates of broker {listed(self.ledger.replaced)}, so they stay; if "
+            "that was apply with another plan, it restores our rate when it ends: then delete "
+            f"{' and '.join(RATE_KEYS)} there"
+        )
+        return [Row("warning", {"msg": text})]
 
     async def throttle_only(self, moves: Collection[Entry], live: Collection[int]) -> None:
         """Throttle these moves and no others. A resource that fails is in `ledger.failures`, and is due next time."""
