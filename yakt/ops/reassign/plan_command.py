@@ -1,6 +1,7 @@
 """`yakt reassign plan`: reads the assignment from a source, plans, writes the file, and shows the effects."""
 
 import argparse
+import json
 import sys
 import time
 from collections import defaultdict
@@ -162,8 +163,6 @@ def _usage_fault(arguments: argparse.Namespace, goals: Goals) -> str | None:
         return "name a goal: --drain, --balance, --racks, --leaders, --demote or --replication"
     if goals.replication is not None and goals.topics is None:
         return "--replication needs --topics; --topics '*' changes all topics"
-    if goals.racks and goals.ignore_racks:
-        return "--racks and --ignore-racks contradict each other: leave one out"
     if source is None:
         return "--brokers goes with --from CURRENT.json; a cluster knows its brokers" if arguments.brokers else None
     if arguments.bootstrap_server or arguments.server:
@@ -223,12 +222,12 @@ def _row(broker_id: int, counts: Effects, *, has_sizes: bool) -> Pairs:
 
 
 def _print(rows: Sequence[Pairs], end: Pairs, *, as_json: bool) -> None:
-    if not as_json and sys.stdout is not None and sys.stdout.isatty():
+    if as_json:
+        print(*(json.dumps({"_": "broker", **row}) for row in rows), json.dumps({"_": "ok", **end}), sep="\n")
+    elif sys.stdout is not None and sys.stdout.isatty():
         print(*_table(rows), format_end(Answer(end)), sep="\n", end="")
     else:
-        for row in rows:
-            print(format_row(Row("broker", row), form="json" if as_json else "kv"), end="")
-        print(format_end(Answer(end), form="json" if as_json else "kv"), end="")
+        print(*(format_row(Row("broker", row)) for row in rows), format_end(Answer(end)), sep="", end="")
 
 
 def _table(rows: Sequence[Pairs]) -> Iterator[str]:

@@ -1,12 +1,14 @@
 """Plans for random small clusters are as good as those of an exact solver."""
 
 import random
+from types import SimpleNamespace
 
 import pytest
 
 from tests.ops.reassign.planner import exact
 from tests.ops.reassign.planner.clusters import applied
 from yakt.ops.reassign.model import Assignment, Broker, Topic
+from yakt.ops.reassign.planner import search
 from yakt.ops.reassign.planner.brokers import PlanningError
 from yakt.ops.reassign.planner.goals import Goals
 from yakt.ops.reassign.planner.planning import plan
@@ -77,3 +79,9 @@ def test_plans_equal_the_optimum(first):
         except AssertionError as exc:
             exc.add_note(f"seed {seed}")
             raise
+
+
+def test_a_shortened_cycle_has_no_shortcut_either():
+    costs = {(one, one + 1): 0 for one in range(7)} | {(7, 0): -1, (4, 0): -1, (1, 3): 0}
+    graph = SimpleNamespace(cost=lambda *step: costs.get(step))
+    assert set(search._without_shortcuts(graph, list(range(8)))) == {0, 1, 3, 4}

@@ -46,6 +46,8 @@ class Effects:
 
 def warnings(assignment: Assignment, goals: Goals, plan: Plan, effects: Effects) -> Iterator[str]:
     """Where the plan falls short of what the operator probably expects."""
+    if goals.racks and goals.ignore_racks:
+        yield "--racks has no effect together with --ignore-racks"
     for pattern in goals.topics or ():
         if not any(fnmatchcase(topic.name, pattern) for topic in assignment.topics):
             yield f"no topic matches {printable(pattern)} in --topics"

@@ -105,13 +105,13 @@ def _way_to(end: int, previous: dict[int, int]) -> list[int]:
 
 
 def _without_shortcuts(graph: StepGraph, cycle: list[int]) -> list[int]:
-    """The shortest stretch of a negative cycle that one more step closes to a negative cycle; at worst all of it."""
+    """Cut a negative cycle down until no stretch of it can be closed to another negative cycle by one step."""
     for length in range(2, len(cycle)):
         for start in range(len(cycle)):
             stretch = (cycle + cycle)[start : start + length]
             costs = _costs(graph, [*stretch, stretch[0]])
             if costs is not None and sum(costs) < 0:
-                return [*stretch, stretch[0]]
+                return _without_shortcuts(graph, stretch)
     return [*cycle, cycle[0]]
 
 
