@@ -87,7 +87,7 @@ async def play(cluster: Cluster, say: Report) -> None:
     offset = written.end.pairs["offset"]
     kept = await guide.ask(leader, f"CONFIG GET topic/orders read=local min={offset} {TIMEOUT}")
     guide.check(
-        [(row.pairs.get("key"), str(row.pairs.get("value"))) for row in kept.rows] == [("retention.ms", "86400000")],
+        [(row.pairs.get("key"), str(row.pairs.get("value"))) for row in kept.rows] == [("retention.ms", "864000000")],
         f"node {leader.id} does not have what was written while it was down",
     )
     guide.explain("This is the end of the tour. Run `yakt dev` without --tour to try the cluster yourself.")
