@@ -33,7 +33,7 @@ SOON_S = 30
 
 
 def name_voters(node: NodeProcess, voters: Sequence[NodeProcess]) -> None:
-    """Write the voters of today into the configuration of a new node. The old ones may have moved."""
+    """Write the voters of today into the configuration of a node. The old ones may have moved."""
     named = tuple(VoterAddress(voter.config.node.id, voter.config.peer.listen) for voter in voters)
     node.config = attrs.evolve(node.config, cluster=attrs.evolve(node.config.cluster, voters=named))
     node.config_path.write_text(format_config(node.config), encoding="utf-8")
@@ -167,6 +167,9 @@ class Operator:
             name_voters(node, [self.cluster.node(voter) for voter in self.voters])
             await self.start(node.id)
         await self.change_voters(f"QUORUM ADD id={node.id}", await self.choose_casualty())
+        voters = [self.cluster.node(voter) for voter in self.voters]
+        for voter in voters:  # HEALTH asks for this: every file must name all voters.
+            name_voters(voter, voters)
 
     async def remove(self) -> None:
         """A voter becomes an observer, and is perhaps switched off for good."""

@@ -38,13 +38,13 @@ def test_the_timeout_of_a_request_is_limited(asked_ms: int, timeout_ms: int) -> 
 
 
 def test_registrations_and_heartbeats_are_answered_before_the_broker_gives_up() -> None:
-    """A broker closes the connection after half of its session, 4.5 seconds by default."""
+    """From Kafka 4.1 on, a broker closes the connection after one heartbeat interval, 2 seconds by default."""
     for plan in (
         broker_registration(brokers.BrokerRegistrationRequest(), context()),
         broker_heartbeat(brokers.BrokerHeartbeatRequest(), context()),
     ):
         [request] = plan.requests(CALLER)
-        assert request.options.timeout_ms == 2000
+        assert request.options.timeout_ms == 1500
 
 
 def test_only_the_start_of_a_long_client_id_is_stored() -> None:
