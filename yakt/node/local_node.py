@@ -23,6 +23,9 @@ from yakt.node.replica.request_groups import WriteGroup
 from yakt.node.replica_view import ReplicaView
 from yakt.queries.isr_history import IsrHistory
 
+_SEARCH_S = 3.0
+"""An empty node that has found no leader after this time takes the word of its file that it is a voter."""
+
 
 @attrs.define(eq=False, kw_only=True)
 class LocalNode(ReplicaView):
@@ -57,6 +60,15 @@ class LocalNode(ReplicaView):
     def strain(self) -> list[Reason]:
         return describe_overload(self.backlogs()) + self.driver.faults.troubles()
 
+    def _may_be_joining(self) -> bool:
+        """Whether this node is empty, and may yet learn from a leader that it is no voter.
+
+        The file of a new node names the node itself. Scripts wait for `voter=true` to see that it has been added.
+        """
+        core = self.driver.core
+        is_starting = trio.current_time() - self.started_at < _SEARCH_S
+        return not core.log_end_offset and (core.leader_id is not None or is_starting)
+
     def status(self) -> Pairs:
         core = self.driver.core
         return {
@@ -69,7 +81,7 @@ class LocalNode(ReplicaView):
             "applied": self.present.end_offset,
             "cluster": self.settings.cluster_id,
             "uptime_ms": int((trio.current_time() - self.started_at) * 1000),
-            "voter": core.is_voter,
+            "voter": core.is_voter and not self._may_be_joining(),
             "log_start": self.store.start_offset,
             "version": self.version,
         }

@@ -5,7 +5,7 @@ import trio
 import trio.testing
 
 from tests.kafka.harness import Quorum
-from tests.node.cluster import parse
+from tests.node.cluster import Cluster, parse
 from tests.node.quorum.three_voters import ask, ok, refused, start_new, three_voters
 from yakt.errors import RefusedError
 from yakt.ids import NodeId
@@ -41,6 +41,16 @@ async def test_three_voters_become_five_and_three_again(kraft_version: int) -> N
         quorum.kill(2)
         quorum.kill(3)
         await ok(quorum, 4, "CONFIG SET client-metrics/x metrics=a")
+
+
+async def test_an_empty_node_does_not_call_itself_a_voter_before_it_has_looked_for_a_leader() -> None:
+    async with trio.open_nursery() as nursery:
+        quorum = Quorum(Cluster(size=3, trio_clock=True), nursery)
+        await quorum.start(1)
+        assert (await ok(quorum, 1, "STATUS")).pairs["voter"] is False
+        await trio.sleep(4)
+        assert (await ok(quorum, 1, "STATUS")).pairs["voter"] is True
+        nursery.cancel_scope.cancel()
 
 
 async def test_a_leader_removes_itself_and_another_leads() -> None:
