@@ -131,7 +131,7 @@ def with_row(**changes):
         ('{"version": 1, "topics": [{"topic": "logs"}]}', "missing required field `partitions`"),
         ("// drain 14\n" + TEXT, "line 1: .*invalid character .* at '// drain 14"),
         ("[]", "Expected `object`, got `array`"),
-        ('{"x": ' + "[" * 100_000, "nested too deeply"),
+        pytest.param('{"x": ' + "[" * 5_000_000, "nested too deeply", id="deeper than any stack"),
         (TEXT.replace('"version": 1', '"version": 2'), "only version 1"),
         (TEXT.replace('"b", "partition": 0', '"logs", "partition": 1'), "logs:1 is listed twice"),
         (TEXT.replace('"drain"', '"throttles": {"later": 1}, "drain"'), "unknown field `later`"),
