@@ -133,7 +133,7 @@ class Ticket:
         self.task: Task | None = trio.lowlevel.current_task()
         """None once the task has been cancelled."""
         self.order = 0
-        """Its place in line: the lowest goes first."""
+        """The ticket's position in the queue. The ticket with the lowest one runs first."""
         self.woken_with: list[int] = []
         """The places of the tickets that were last woken with this one and have not run yet, sorted. They share it."""
         self.is_first = False

@@ -34,7 +34,7 @@ class Places:
         self._line: dict[Hashable, tuple[float, trio.Event]] = {}
         """Those that wait, in their order: since when, and what tells them that they have a place."""
         self._overdue: set[Hashable] = set()
-        """Those in the line that fetch meanwhile."""
+        """The waiting brokers that have waited too long, and fetch without a slot meanwhile."""
 
     @property
     def waiting(self) -> tuple[int, float]:

@@ -10,7 +10,7 @@ from yakt.errors import DamagedDirectoryError
 
 
 def with_advice(error: DamagedDirectoryError, config: Config, file: Path | None) -> DamagedDirectoryError:
-    """The same error with the commands that help. Those depend on the other voters, which this node cannot see.
+    """Add the repair commands to the error. Which one is right depends on the other voters, which are unknown here.
 
     What is intact in the node's own directory is usually much newer than any backup, so that source comes first.
     """

@@ -54,7 +54,7 @@ ERA_S = 2**25
 BURST_S = 3600
 """A counter may be so far ahead of the clock just because it has counted fast for a moment."""
 SOURCE_SIZE = 12
-"""So many bytes of the name of a restore on all nodes stand for its source, and the rest for its voters."""
+"""In the lineage name of a restore on all nodes, the bytes that identify the source. The rest identify the voters."""
 SKEW_MS = 60_000
 """A clock that is further behind the last record of the source is wrong. The jump is then at least the fixed one."""
 

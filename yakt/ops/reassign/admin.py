@@ -244,7 +244,7 @@ class Admin:
     async def describe_configs(
         self, resources: Iterable[Resource], keys: Sequence[str]
     ) -> dict[Resource, dict[str, Config] | Failure]:
-        """These configs of each resource. A key that has neither a value nor a default may be missing."""
+        """The values of `keys` for each resource. A key that has neither a value nor a default may be missing."""
 
         def request_for(chunk: Sequence[Resource]) -> configs.DescribeConfigsRequest:
             return configs.DescribeConfigsRequest(

@@ -108,7 +108,7 @@ def _add_to_all(
 
 
 def _files_of_cluster(source: Path, new: Path) -> Iterator[tuple[Path, Config]]:
-    """These two, and the other files of their cluster in the same directories, even if they name other voters too."""
+    """Yield `source`, `new`, and the other files of their cluster in those directories, whatever voters they name."""
     first = parse_config(read_text(source), str(source))
     yield source, first
     yield new, parse_config(read_text(new), str(new))

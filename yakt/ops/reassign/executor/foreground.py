@@ -9,7 +9,7 @@ from pathlib import Path
 
 import trio
 
-from yakt.client.exit_status import DONE, NOT_REACHED, REFUSED, TROUBLE, UNKNOWN, USAGE
+from yakt.client.exit_status import DONE, REFUSED, TROUBLE
 from yakt.client.output import complain
 from yakt.errors import YaktError
 from yakt.metadata.printable import printable
@@ -19,7 +19,6 @@ from yakt.ops.reassign.executor.report import Report
 from yakt.ops.reassign.plan_file import LockedPlan
 
 Work = Callable[[Admin, LockedPlan, Report], Awaitable[int]]
-_STATUSES = ((Unreachable, NOT_REACHED), (ContactLost, UNKNOWN), (UsageError, USAGE))
 
 
 def add_common_arguments(parser: argparse.ArgumentParser) -> None:
@@ -49,7 +48,7 @@ def run_in_foreground(
         complain(f"yakt: {outcome}")
         if file.throttles or isinstance(outcome, ContactLost):
             complain(_advice(arguments, file))
-        return next((status for kind, status in _STATUSES if isinstance(outcome, kind)), REFUSED)
+        return outcome.exit_status if isinstance(outcome, Unreachable | ContactLost | UsageError) else REFUSED
     if report.output.failure is not None:
         complain(f"yakt: the output could not be written: {report.output.failure.strerror}")
         return TROUBLE if outcome == DONE else outcome
