@@ -8,7 +8,7 @@ import pytest
 
 from tests.controller.cluster import Cluster, code_of, metrics
 from yakt.batch import BATCH_SIZE_MAX
-from yakt.controller.partition_jobs import SLICE
+from yakt.controller.partition_jobs import PIECE_PARTITIONS
 from yakt.controller.record_writer import RECORDS_MAX
 from yakt.errors import RefusedError
 from yakt.ids import Instant
@@ -261,7 +261,7 @@ def test_what_a_brokers_end_moves_may_take_several_operations() -> None:
     cluster.do(c.FenceBroker(1))  # nobody leads any more
     assert all(row.leader == -1 for row in cluster.image.partitions.of_broker(1))
     cluster.do(c.HeartbeatBroker(1))
-    assert sum(row.leader == 1 for row in cluster.image.partitions.of_broker(1)) == SLICE
+    assert sum(row.leader == 1 for row in cluster.image.partitions.of_broker(1)) == PIECE_PARTITIONS
     cluster.wait(0)  # the rest in slices, each a turn
     assert all(row.leader == 1 for row in cluster.image.partitions.of_broker(1))
 

@@ -13,7 +13,7 @@ from yakt.metadata.rows import BrokerRow, PartitionRow
 from yakt.metadata.tags import origin_tag_of
 
 FOREVER_MS = 7 * 24 * 3600 * 1000
-SLICE = partition_jobs.SLICE
+PIECE_PARTITIONS = partition_jobs.PIECE_PARTITIONS
 UNCLEAN = "unclean.leader.election.enable"
 
 
@@ -29,7 +29,9 @@ def broker(cluster: Cluster, broker_id: int) -> BrokerRow:
     return row
 
 
-def large(*sessions_ms: int | None, count: int = 2 * SLICE + 500, replicas: tuple[int, ...] = (1, 2)) -> Cluster:
+def large(
+    *sessions_ms: int | None, count: int = 2 * PIECE_PARTITIONS + 500, replicas: tuple[int, ...] = (1, 2)
+) -> Cluster:
     """A topic that its first broker leads, in more than one slice."""
     cluster = Cluster()
     for broker_id, session_ms in enumerate(sessions_ms, 1):
@@ -61,7 +63,7 @@ CHANGE, FENCE = "PartitionChangeRecord", "BrokerRegistrationChangeRecord"
 # --- fencing
 
 
-@pytest.mark.parametrize("lookup_max", [SLICE, background.LOOKUP_MAX])
+@pytest.mark.parametrize("lookup_max", [PIECE_PARTITIONS, background.LOOKUP_MAX])
 def test_a_fence_of_many_partitions_is_cut_into_slices_and_others_are_served_between_them(
     lookup_max: int, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -70,10 +72,10 @@ def test_a_fence_of_many_partitions_is_cut_into_slices_and_others_are_served_bet
     cluster.wait(SESSION_S - 0.01)
     while not kinds(written := turn(cluster)):
         pass
-    assert kinds(written) == {CHANGE: SLICE}
+    assert kinds(written) == {CHANGE: PIECE_PARTITIONS}
     assert not broker(cluster, 1).fenced
     assert cluster.do(c.SetConfigs(Entity("client-metrics", "x"), (("metrics", "m"),)))  # a client, meanwhile
-    assert [kinds(turn(cluster)) for _ in range(3)] == [{CHANGE: SLICE}, {CHANGE: 500}, {FENCE: 1}]
+    assert [kinds(turn(cluster)) for _ in range(3)] == [{CHANGE: PIECE_PARTITIONS}, {CHANGE: 500}, {FENCE: 1}]
     assert broker(cluster, 1).fenced
     assert {(row.leader, row.isr) for row in partitions(cluster)} == {(2, (2,))}
     origins = [origin_tag_of(record) for _, record in cluster.committed[-3:]]
@@ -96,7 +98,7 @@ def test_a_broker_that_is_heard_of_while_it_is_being_fenced_stays() -> None:
     assert cluster.do(c.HeartbeatBroker(1))["fenced"] is False
     cluster.wait(1)
     assert not broker(cluster, 1).fenced
-    assert sum(row.leader == 1 for row in partitions(cluster)) == SLICE + 500  # the rest it keeps
+    assert sum(row.leader == 1 for row in partitions(cluster)) == PIECE_PARTITIONS + 500  # the rest it keeps
 
 
 def test_what_joins_its_isr_meanwhile_is_moved_too() -> None:
@@ -164,10 +166,10 @@ def test_a_leader_that_slept_fences_nobody_who_kept_sending() -> None:
 def test_a_shutdown_of_many_partitions_is_granted_when_the_last_is_moved() -> None:
     cluster = large(FOREVER_MS, FOREVER_MS)
     records = cluster.records_of(c.HeartbeatBroker(1, shutdown=True))
-    assert kinds(records) == {FENCE: 1, CHANGE: SLICE}
+    assert kinds(records) == {FENCE: 1, CHANGE: PIECE_PARTITIONS}
     answer = cluster.do(c.HeartbeatBroker(1, shutdown=True))
     assert (answer["shutdown"], answer["fenced"]) == (False, False)
-    assert [kinds(turn(cluster)) for _ in range(2)] == [{CHANGE: SLICE}, {CHANGE: 500}]
+    assert [kinds(turn(cluster)) for _ in range(2)] == [{CHANGE: PIECE_PARTITIONS}, {CHANGE: 500}]
     last = cluster.image.end_offset - 1
     session = cluster.active.sessions.get(1, broker(cluster, 1).epoch)
     assert session is not None
@@ -194,14 +196,14 @@ def test_leaders_that_the_last_controller_had_no_time_to_elect() -> None:
     cluster = large(FOREVER_MS, replicas=(1,))
     cluster.do(c.FenceBroker(1))
     cluster.do(c.HeartbeatBroker(1))
-    assert len(list(cluster.image.partitions.having(LEADERLESS))) == SLICE + 500
+    assert len(list(cluster.image.partitions.having(LEADERLESS))) == PIECE_PARTITIONS + 500
     cluster.lead()
     cluster.wait(0)
     assert not list(cluster.image.partitions.having(LEADERLESS))
 
 
 def test_after_a_while_the_preferred_lead_again() -> None:
-    cluster = large(FOREVER_MS, FOREVER_MS, count=SLICE + 5)
+    cluster = large(FOREVER_MS, FOREVER_MS, count=PIECE_PARTITIONS + 5)
     cluster.do(c.FenceBroker(1))
     cluster.do(c.HeartbeatBroker(1))
     back(cluster, 1)
@@ -211,7 +213,7 @@ def test_after_a_while_the_preferred_lead_again() -> None:
     cluster.now += 1.001
     cluster.active.on_deadline(cluster.now, cluster.now_ms)
     cluster.commit()
-    assert sum(row.leader == 1 for row in partitions(cluster)) == periodic_elections.SLICE
+    assert sum(row.leader == 1 for row in partitions(cluster)) == periodic_elections.PIECE_PARTITIONS
     cluster.wait(0)
     assert {row.leader for row in partitions(cluster)} == {1}
     end = cluster.image.end_offset

@@ -165,8 +165,8 @@ def test_a_batch_decided_in_slices_is_the_batch_decided_at_once(
             cluster.seal()
     asked = Request(c.Batch(tuple(commands)), Origin(by="test"), Options(check=check))
     with pytest.MonkeyPatch.context() as patch:
-        patch.setattr(active, "SLICE_CHANGES", changes)
-        patch.setattr(active, "SLICE_RECORDS", 2)
+        patch.setattr(active, "PIECE_CHANGES", changes)
+        patch.setattr(active, "PIECE_RECORDS", 2)
         while (sliced := one.active.submit(asked, Instant(one.now), one.now_ms)) is None:
             assert one.active.is_deciding
             assert one.active.take_batches() == []

@@ -150,7 +150,7 @@ def large(monkeypatch):
     for number in range(150):
         cluster.submit(c.ElectLeader("t", number, to=2))
     cluster.commit()
-    monkeypatch.setattr(preferred_leaders, "SLICE", 40)
+    monkeypatch.setattr(preferred_leaders, "PIECE_PARTITIONS", 40)
     monkeypatch.setattr(record_writer, "RECORDS_MAX", 100)
     return cluster
 

@@ -7,7 +7,7 @@ import pytest
 
 from yakt.errors import ReplayError
 from yakt.image.image import MetadataImage
-from yakt.image.old_images import SLICE_ROWS, OldImages
+from yakt.image.old_images import PIECE_ROWS, OldImages
 from yakt.image.snapshot import SnapshotLoader
 from yakt.metadata.records import ConfigRecord
 
@@ -28,15 +28,15 @@ def test_an_image_that_was_replaced_does_not_stay_in_memory_for_ever() -> None:
 
 
 def test_rows_are_freed_in_slices_once_nobody_can_read_them() -> None:
-    image, old = image_of(2 * SLICE_ROWS + 1), OldImages()
+    image, old = image_of(2 * PIECE_ROWS + 1), OldImages()
     rows, pinned = image.configs.base.items, image.pin()
     old.add(image)
     del image
     assert not old.free_slice()
-    assert len(pinned.configs) == 2 * SLICE_ROWS + 1
+    assert len(pinned.configs) == 2 * PIECE_ROWS + 1
     pinned.close()
     del pinned
-    assert [(old.free_slice(), len(rows)) for _ in range(3)] == [(True, SLICE_ROWS + 1), (True, 1), (False, 0)]
+    assert [(old.free_slice(), len(rows)) for _ in range(3)] == [(True, PIECE_ROWS + 1), (True, 1), (False, 0)]
 
 
 def test_an_image_whose_replay_failed_does_not_stay_in_memory_for_ever() -> None:

@@ -35,8 +35,8 @@ def cluster(monkeypatch: pytest.MonkeyPatch) -> Cluster:
         replay(self, base_offset, records, values, is_continued=is_continued)
 
     monkeypatch.setattr(MetadataDelta, "replay", replay_slowly)
-    monkeypatch.setattr(active, "SLICE_RECORDS", 50)
-    monkeypatch.setattr(record_writer, "SLICE_CHANGES", 100)
+    monkeypatch.setattr(active, "PIECE_RECORDS", 50)
+    monkeypatch.setattr(record_writer, "PIECE_CHANGES", 100)
     return cluster
 
 
@@ -106,11 +106,11 @@ def test_no_node_works_out_all_partitions_of_a_broker_or_topic_in_one_turn(
     created = leader.write("BROKER REGISTER 1 host=h port=9092 session=60000", "BROKER HEARTBEAT 1", LARGE)
     cluster.run(5, until=lambda: created.results is not None)
     cluster.run(1)
-    monkeypatch.setattr(active, "SLICE_RECORDS", 50)
-    monkeypatch.setattr(record_writer, "SLICE_CHANGES", 100)
-    monkeypatch.setattr(partition_change, "SLICE", 100)
+    monkeypatch.setattr(active, "PIECE_RECORDS", 50)
+    monkeypatch.setattr(record_writer, "PIECE_CHANGES", 100)
+    monkeypatch.setattr(partition_change, "PIECE_PARTITIONS", 100)
     monkeypatch.setattr(deletions, "PIECE_PARTITIONS", 100)
-    monkeypatch.setattr(loader, "SLICE_RECORDS", 100)
+    monkeypatch.setattr(loader, "PIECE_RECORDS", 100)
     work = [0]  # in each turn of any node
 
     def counted(function):

@@ -81,7 +81,7 @@ def test_a_dead_broker_is_fenced_while_a_write_waits_behind_every_sync() -> None
 
 
 def test_a_dead_broker_is_fenced_between_large_commands(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("yakt.controller.active.SLICE_RECORDS", 10)
+    monkeypatch.setattr("yakt.controller.active.PIECE_RECORDS", 10)
     cluster = Cluster()
     leader = cluster.elect()
     register(cluster, leader, 1, 2)
@@ -103,7 +103,7 @@ def test_commands_are_decided_while_many_partitions_of_a_dead_broker_are_moved(m
     register(cluster, leader, 1)
     leader.write("TOPIC CREATE t partitions=500 replication=1")
     cluster.settle()
-    monkeypatch.setattr("yakt.controller.background.SLICE", 10)
+    monkeypatch.setattr("yakt.controller.background.PIECE_PARTITIONS", 10)
     monkeypatch.setattr(deciding, "TURN_RECORDS", 5)
     assert leader.driver.loader.active is not None
     partitions = leader.driver.loader.image.partitions
@@ -164,8 +164,8 @@ def test_small_writes_were_blamed_for_a_large_command_of_the_same_turn() -> None
 
 @pytest.mark.parametrize("obstacle", ["nothing", "a sync", "a large command"])
 def test_a_heartbeat_without_permission_kept_a_dead_broker_alive(monkeypatch: pytest.MonkeyPatch, obstacle) -> None:
-    monkeypatch.setattr("yakt.controller.active.SLICE_RECORDS", 1)
-    monkeypatch.setattr("yakt.controller.record_writer.SLICE_CHANGES", 1)
+    monkeypatch.setattr("yakt.controller.active.PIECE_RECORDS", 1)
+    monkeypatch.setattr("yakt.controller.record_writer.PIECE_CHANGES", 1)
     cluster = Cluster()
     leader = cluster.elect()
     register(cluster, leader, 1)

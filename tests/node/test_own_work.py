@@ -63,8 +63,8 @@ def test_the_time_of_a_flush_counts_for_the_session_of_a_broker_that_sends_nothi
 
 
 def test_the_time_of_a_large_command_counts_for_the_session_of_a_broker_that_sends_nothing(monkeypatch):
-    monkeypatch.setattr("yakt.controller.active.SLICE_RECORDS", 1)
-    monkeypatch.setattr("yakt.controller.record_writer.SLICE_CHANGES", 1)
+    monkeypatch.setattr("yakt.controller.active.PIECE_RECORDS", 1)
+    monkeypatch.setattr("yakt.controller.record_writer.PIECE_CHANGES", 1)
     cluster = Cluster(size=1)
     leader = cluster.elect()
     register(cluster, leader, 1)

@@ -71,7 +71,7 @@ def test_a_follower_serves_its_old_state_and_its_peers_while_it_loads_a_snapshot
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
     """It was deaf for seconds, and with another node down the leader lost its majority."""
-    monkeypatch.setattr("yakt.image.from_log.SLICE_RECORDS", 1)
+    monkeypatch.setattr("yakt.image.from_log.PIECE_RECORDS", 1)
     cluster = Cluster(limits=SMALL_LOG)
     leader = cluster.elect()
     away, other = cluster.others(leader)
@@ -144,7 +144,7 @@ async def test_a_snapshot_has_what_is_applied_and_not_the_uncommitted_end_of_the
 async def test_a_node_that_loads_a_snapshot_writes_none_of_its_old_state(
     autojump_clock: trio.testing.MockClock, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr("yakt.image.from_log.SLICE_RECORDS", 1)
+    monkeypatch.setattr("yakt.image.from_log.PIECE_RECORDS", 1)
     cluster = Cluster(limits=SMALL_LOG)
     leader = cluster.elect()
     behind = cluster.others(leader)[0]

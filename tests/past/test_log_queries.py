@@ -319,7 +319,7 @@ async def test_fetch_of_changes_that_are_no_longer_in_memory_reads_the_log(
 async def test_a_watch_from_an_old_offset_reads_the_log_in_parts(
     client: Living, nursery: trio.Nursery, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(history, "CHUNK_CHANGES", 3)
+    monkeypatch.setattr(history, "PIECE_CHANGES", 3)
     for number in range(20):
         await answer(client, f"CONFIG SET client-metrics/a metrics={number}")
     await answer(client, "SNAPSHOT CREATE wait=true")
@@ -586,7 +586,7 @@ async def test_a_slow_watcher_goes_on_with_the_log(client: Living) -> None:
 async def test_a_watcher_that_falls_behind_the_kept_log_is_told_where(
     nursery: trio.Nursery, autojump_clock: object, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(watch, "SLICE_CHANGES", 5)
+    monkeypatch.setattr(watch, "PIECE_CHANGES", 5)
     client = await live(Cluster(size=1, trio_clock=True, limits=SMALL), nursery)
     async with aclosing(client.service.watch(2, "config", None)) as events:
         for _ in range(2):

@@ -119,7 +119,7 @@ async def test_questions_about_whole_past_states_doubled_the_memory(client, monk
 
 
 async def test_a_slow_watcher_kept_a_whole_past_state_alive(client, monkeypatch):
-    monkeypatch.setattr(history, "CHUNK_CHANGES", 1)
+    monkeypatch.setattr(history, "PIECE_CHANGES", 1)
     await client.say("TOPIC CREATE t partitions=3")
     past = client.service.node.history
     async with aclosing(past.chunks(0, past.end_offset)) as chunks:

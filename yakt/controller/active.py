@@ -25,8 +25,8 @@ from yakt.controller.partition_jobs import PartitionJobs
 from yakt.controller.preconditions import check_unchanged
 from yakt.controller.record_writer import (
     FAULT,
+    PIECE_CHANGES,
     RECORDS_MAX,
-    SLICE_CHANGES,
     RecordWriter,
     invalid_decision,
     too_many_records,
@@ -51,8 +51,8 @@ from yakt.metadata.records import (
 from yakt.metadata.request import Origin, Request
 from yakt.metadata.settings import ControllerSettings
 
-SLICE_RECORDS = SLICE_CHANGES // 2
-"""An operation with more records than this is carried out in slices."""
+PIECE_RECORDS = PIECE_CHANGES // 2
+"""An operation with more records than this is carried out in pieces."""
 BULK_RECORDS_SHOWN = 100
 """Records that `check=true` shows of a bulk decision. They are encoded, replayed and described in one piece."""
 IDLE_S = 0.5
@@ -147,8 +147,8 @@ class ActiveController:
     def submit(self, request: Request, now: Instant, now_ms: int) -> CommandOutcome | None:
         """Decide one command on the latest state. A refusal is an outcome: nothing that a client sends raises.
 
-        None means that the command is large, and that a slice of it is done. Submit it again, after other work had its
-        turn, until there is an outcome. All slices are decided at the time of the first.
+        None means that the command is large, and that a piece of it is done. Submit it again, after other work had its
+        turn, until there is an outcome. All pieces are decided at the time of the first.
         """
         try:
             if self._sliced is not None:
@@ -174,7 +174,7 @@ class ActiveController:
                 check_unchanged(self.delta, context.quorum, command, options.if_offset)  # type: ignore[arg-type]
             decision = DECIDE[type(command)](self.delta, command, context)
             records = decision.records
-            if options.check or not isinstance(records, list) or len(records) + decision.implied > SLICE_RECORDS:
+            if options.check or not isinstance(records, list) or len(records) + decision.implied > PIECE_RECORDS:
                 return self._continue(self._finish_in_slices(decision, request, crc))
             return self._write(decision, records, origin, crc)
         except Exception as exc:
@@ -280,7 +280,7 @@ class ActiveController:
     # --- large commands -----------------------------------------------------------------------------------------------
 
     def _continue(self, sliced: SlicedCommand) -> CommandOutcome | None:
-        """Do the next slice. Raises RefusedError; then nothing of the command remains."""
+        """Do the next piece. Raises RefusedError; then nothing of the command remains."""
         self._sliced = None
         try:
             next(sliced)
@@ -294,20 +294,20 @@ class ActiveController:
         return None
 
     def _finish_in_slices(self, decision: Decision, request: Request, crc: int) -> SlicedCommand:
-        """Decide the rest of a decision that may be large, and write it. A small one takes a single slice."""
+        """Decide the rest of a decision that may be large, and write it. A small one takes a single piece."""
         records: list[Record] = []
-        for part in decision.slices:
+        for part in decision.pieces:
             records += part
             if not part:
                 yield
         if request.options.check:
             return self._check(decision, records)
-        if len(records) + decision.implied <= SLICE_RECORDS:
+        if len(records) + decision.implied <= PIECE_RECORDS:
             return self._write(decision, records, request.origin, crc)
         if len(records) > RECORDS_MAX and not decision.may_split:
             raise too_many_records(len(records))
-        yield  # deciding it has already taken as long as a slice
-        _, values = yield from self._writer.replay_in_slices(_slices(records))
+        yield  # deciding it has already taken as long as a piece
+        _, values = yield from self._writer.replay_in_slices(_pieces(records))
         return self._write(decision, records, request.origin, crc, values)
 
     def _submit_batch(self, batch: Batch, request: Request) -> SlicedCommand:
@@ -347,12 +347,12 @@ class ActiveController:
                 yield ()
                 continue
             assert decision.quorum is None  # control records are never part of a larger operation
-            records = [*chain(*decision.slices)]
+            records = [*chain(*decision.pieces)]
             count += len(records)
             if count > RECORDS_MAX:
                 raise too_many_records(count)
             items.append(decision)
-            yield from _slices(records)
+            yield from _pieces(records)
 
     # --- the log ------------------------------------------------------------------------------------------------------
 
@@ -393,7 +393,7 @@ class ActiveController:
         return max(0.0, now - self._background.due_since)
 
     def on_deadline(self, now: Instant, now_ms: int) -> None:
-        """Do what is due, or a slice of it."""
+        """Do what is due, or a piece of it."""
         context, writer = self._context, self._writer
         context.now, context.now_ms = now, now_ms
         # If it kept this method, the cycle would keep a former leader's controller in memory, with its image.
@@ -432,10 +432,10 @@ def _raise_bug(work: str, exc: Exception) -> None:
         raise exc
 
 
-def _slices(records: Sequence[Record]) -> Iterator[Sequence[Record]]:
-    """The records in slices."""
-    if len(records) <= SLICE_RECORDS:
+def _pieces(records: Sequence[Record]) -> Iterator[Sequence[Record]]:
+    """The records in pieces."""
+    if len(records) <= PIECE_RECORDS:
         yield records
         return
-    for start in range(0, len(records), SLICE_RECORDS):
-        yield records[start : start + SLICE_RECORDS]
+    for start in range(0, len(records), PIECE_RECORDS):
+        yield records[start : start + PIECE_RECORDS]

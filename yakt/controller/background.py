@@ -16,7 +16,7 @@ from yakt.controller import periodic_elections
 from yakt.controller.decision import DecisionContext
 from yakt.controller.heartbeats import fence_record
 from yakt.controller.partition_change import in_sync_on, lead_leaderless, remove_broker
-from yakt.controller.partition_jobs import LOOKUP_MAX, SLICE, JobKind, PartitionJob
+from yakt.controller.partition_jobs import LOOKUP_MAX, PIECE_PARTITIONS, JobKind, PartitionJob
 from yakt.controller.tokens import TokenExpiry
 from yakt.ids import Instant
 from yakt.image.image import MetadataImage
@@ -84,7 +84,7 @@ class BackgroundWork:
         return min(self._token_expiry.due_at, *[election.deadline for election in self._elections])
 
     def run(self, state: State, on_failure: OnFailure) -> None:
-        """Do everything that is due; of jobs, only as much as one slice. `on_failure` is told what raised, and why."""
+        """Do everything that is due; of jobs, only as much as one piece. `on_failure` is told what raised, and why."""
         context = self._context
         jobs, sessions, now = context.jobs, context.sessions, context.now
         while (ended := sessions.expire(now)) is not None:
@@ -94,14 +94,14 @@ class BackgroundWork:
             for job in self._failed:
                 jobs.repeat(job)
             self._failed, self._retry_at = [], Instant(math.inf)
-        room = SLICE
+        room = PIECE_PARTITIONS
         while jobs and room > 0:
             room -= self._run_job(state, jobs.first, on_failure)
         if now >= self._periodic_at:
             self._run_periodic(state, now, on_failure)
 
     def _run_job(self, state: State, job: PartitionJob, on_failure: OnFailure) -> int:
-        """Do a slice of the first job; returns its cost."""
+        """Do a piece of the first job; returns its cost."""
         context = self._context
         try:
             cost, operation = self._continue_job(state, job)
@@ -115,7 +115,7 @@ class BackgroundWork:
             self._failed.append(job)
             self._retry_at = min(self._retry_at, Instant(context.now + RETRY_S))
             on_failure(f"what follows because {job.reason}", exc)
-            return SLICE
+            return PIECE_PARTITIONS
         return cost
 
     def _run_periodic(self, state: State, now: Instant, on_failure: OnFailure) -> None:
@@ -131,7 +131,7 @@ class BackgroundWork:
             self._periodic_at = self._next_periodic()
 
     def _continue_job(self, state: State, job: PartitionJob) -> tuple[int, OwnOperation | None]:
-        """Do a slice of the job, and drop it if that was the last. Return the cost, and what is to be written."""
+        """Do a piece of the job, and drop it if that was the last. Return the cost, and what is to be written."""
         broker = state.brokers.get(job.broker_id)
         is_same = broker is not None and broker.epoch == job.epoch
         if job.keys is None and job.kind in (JobKind.SHUT_DOWN, JobKind.LEAD):
@@ -161,7 +161,7 @@ class BackgroundWork:
             if job.is_repeated:
                 # The last member of an ISR stays in it, so such partitions are found again although they are done.
                 rows = [row for row in rows if len(row.isr) > 1 or row.leader != NO_LEADER]
-            if len(rows) <= SLICE:
+            if len(rows) <= PIECE_PARTITIONS:
                 self._context.jobs.drop_first()
                 records: list[Record] = [*remove_broker(state, settings, broker.id, rows)]
                 if not broker.fenced:
@@ -172,14 +172,14 @@ class BackgroundWork:
         if not job.keys:
             job.keys, job.is_repeated = None, True
         moved: list[Record] = [*remove_broker(state, settings, broker.id, rows)]
-        return SLICE, OwnOperation(moved, job.reason)
+        return PIECE_PARTITIONS, OwnOperation(moved, job.reason)
 
     def _shut_down(self, state: State, job: PartitionJob, broker: BrokerRow) -> tuple[int, OwnOperation | None]:
         assert job.keys is not None
         rows = [row for row in _take(state, job.keys) if broker.id in row.isr]
         moved: list[Record] = [*remove_broker(state, self._context.settings, broker.id, rows)]
         if job.keys:
-            return SLICE, OwnOperation(moved, job.reason)
+            return PIECE_PARTITIONS, OwnOperation(moved, job.reason)
         self._context.jobs.drop_first()
 
         def set_shutdown_offset(last_offset: int) -> None:
@@ -187,7 +187,7 @@ class BackgroundWork:
             if session is not None:
                 session.shutdown_offset = last_offset
 
-        return SLICE, OwnOperation(moved, job.reason, set_shutdown_offset)
+        return PIECE_PARTITIONS, OwnOperation(moved, job.reason, set_shutdown_offset)
 
     def _lead(
         self, state: State, job: PartitionJob, is_wanted: Callable[[PartitionRow], bool]
@@ -196,10 +196,10 @@ class BackgroundWork:
         rows = [row for row in _take(state, job.keys) if row.leader == NO_LEADER and is_wanted(row)]
         if not job.keys:
             self._context.jobs.drop_first()
-        return SLICE, OwnOperation([*lead_leaderless(state, self._context.settings, rows)], job.reason)
+        return PIECE_PARTITIONS, OwnOperation([*lead_leaderless(state, self._context.settings, rows)], job.reason)
 
 
 def _take(state: State, keys: list[PartitionKey]) -> list[PartitionRow]:
-    """Take the next slice of a job's partitions, and return those that still exist."""
-    taken = [keys.pop() for _ in range(min(SLICE, len(keys)))]
+    """Take the next piece of a job's partitions, and return those that still exist."""
+    taken = [keys.pop() for _ in range(min(PIECE_PARTITIONS, len(keys)))]
     return [row for row in map(state.partitions.get, taken) if row is not None]

@@ -21,9 +21,9 @@ from yakt.metadata.settings import ControllerSettings
 NO_OPERATION = 2**63 - 1
 """Above the offset of any record."""
 
-Slices: TypeAlias = Iterator[Sequence[Record]]
-"""Records that may be very many. They are decided a slice at a time, as they are asked for, and the state must stay as
-it is until then. An empty slice lets other work have its turn."""
+Pieces: TypeAlias = Iterator[Sequence[Record]]
+"""Records that may be very many. They are decided a piece at a time, as they are asked for, and the state must stay as
+it is until then. An empty piece lets other work have its turn."""
 
 
 class VoterChange(msgspec.Struct, frozen=True, gc=False):
@@ -130,12 +130,12 @@ class Decision(msgspec.Struct, gc=False):
     `then` is called once the records are part of the leader's state, with the offset of the last one. `may_split` says
     that more records than one operation may have can be written as several, each of which leaves a valid state.
     `quorum` are records that the core is to write right after the others. `implied` counts the
-    partitions that the records delete. `pairs` are complete only once all slices have been read: a `warning` may
+    partitions that the records delete. `pairs` are complete only once all pieces have been read: a `warning` may
     depend on the records. `is_bulk` says that the records are alike and may be very many, and that `pairs` count them:
     `check=true` then answers with the pairs, and shows only the first records.
     """
 
-    records: list[Record] | Slices
+    records: list[Record] | Pieces
     pairs: Pairs
     then: Callable[[int], object] | None = None
     may_split: bool = False
@@ -145,7 +145,7 @@ class Decision(msgspec.Struct, gc=False):
     is_bulk: bool = False
 
     @property
-    def slices(self) -> Slices:
+    def pieces(self) -> Pieces:
         """The records, whichever form they have. They can be read once."""
         return filter(None, [self.records]) if isinstance(self.records, list) else self.records
 

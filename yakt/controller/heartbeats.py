@@ -13,7 +13,7 @@ from yakt.controller.partition_change import (
     remove_broker,
     remove_broker_everywhere,
 )
-from yakt.controller.partition_jobs import SLICE, UNKNOWN_OFFSET, JobKind
+from yakt.controller.partition_jobs import PIECE_PARTITIONS, UNKNOWN_OFFSET, JobKind
 from yakt.controller.sessions import BrokerSession
 from yakt.controller.warnings import add_warning, of_heartbeat
 from yakt.ids import Instant, Uuid
@@ -87,7 +87,7 @@ def _find_registration(state: State, broker_id: int, epoch: int, context: Decisi
 def heartbeat(state: State, command: HeartbeatBroker, context: DecisionContext) -> Decision:
     """BROKER HEARTBEAT. Records are written only if the state of the broker, or of its log directories, changes.
 
-    Where more partitions than a slice are affected, the others are changed afterwards, as a job. A broker that shuts
+    Where more partitions than a piece are affected, the others are changed afterwards, as a job. A broker that shuts
     down is told to wait for that.
     """
     row = (
@@ -115,7 +115,7 @@ def heartbeat(state: State, command: HeartbeatBroker, context: DecisionContext) 
 
     records: list[Record] = []
     rest: list[PartitionRow] = []
-    """Partitions beyond the first slice."""
+    """Partitions beyond the first piece."""
     rest_kind = JobKind.LEAD
     leaves_at_once = is_shut_down or (is_fenced and not row.fenced)
     begins_shutdown = False
@@ -127,15 +127,15 @@ def heartbeat(state: State, command: HeartbeatBroker, context: DecisionContext) 
         rows = [one for one in leaderless_on(state, row.id) if one.directory_on(row.id) not in failed]
         # A broker that was shutting down when it was fenced must register again before it may lead.
         also_active = None if row.shutting_down else row.id
-        records += lead_leaderless(state, context.settings, rows[:SLICE], also_active=also_active)
-        rest = rows[SLICE:]
+        records += lead_leaderless(state, context.settings, rows[:PIECE_PARTITIONS], also_active=also_active)
+        rest = rows[PIECE_PARTITIONS:]
     elif after is BrokerControlState.CONTROLLED_SHUTDOWN and shutdown_offset is None:
         begins_shutdown = True
         if not row.shutting_down:
             records = [BrokerRegistrationChangeRecord(row.id, row.epoch, in_controlled_shutdown=1)]
         rows = in_sync_on(state, row.id)
-        records += remove_broker(state, context.settings, row.id, rows[:SLICE])
-        rest, rest_kind = rows[SLICE:], JobKind.SHUT_DOWN
+        records += remove_broker(state, context.settings, row.id, rows[:PIECE_PARTITIONS])
+        rest, rest_kind = rows[PIECE_PARTITIONS:], JobKind.SHUT_DOWN
     if failed and not (leaves_at_once or begins_shutdown):
         # Replicas in failed directories are out of sync and cannot lead (KIP-858).
         lost = [one for one in in_sync_on(state, row.id) if one.directory_on(row.id) in failed]

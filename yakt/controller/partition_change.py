@@ -8,7 +8,7 @@ from operator import attrgetter
 import msgspec
 
 from yakt.controller import eligible_leaders
-from yakt.controller.partition_jobs import LOOKUP_MAX, SLICE
+from yakt.controller.partition_jobs import LOOKUP_MAX, PIECE_PARTITIONS
 from yakt.ids import Uuid
 from yakt.image.effective_configs import is_unclean_election_allowed
 from yakt.image.state import State
@@ -281,9 +281,9 @@ def remove_broker_everywhere(
     also_where_eligible: bool = False,
     is_unclean_shutdown: bool = False,
 ) -> Iterator[list[PartitionChangeRecord]]:
-    """`remove_broker` for all partitions that have the broker in their ISR, by topic and number, a slice at a time.
+    """`remove_broker` for all partitions that have the broker in their ISR, by topic and number, a piece at a time.
 
-    An empty slice comes between two, and between two pieces of a long search for these partitions.
+    An empty piece comes between two, and between two pieces of a long search for these partitions.
     """
     keys = list(state.partitions.keys_of(broker_id))
     rows: list[PartitionRow] = []
@@ -294,10 +294,10 @@ def remove_broker_everywhere(
             if row is not None and (broker_id in row.isr or (also_where_eligible and broker_id in row.elr)):
                 rows.append(row)
     rows = _sorted(row for row in rows if broker_id in row.replicas)
-    for start in range(0, len(rows), SLICE):
+    for start in range(0, len(rows), PIECE_PARTITIONS):
         if start:
             yield []
-        some = rows[start : start + SLICE]
+        some = rows[start : start + PIECE_PARTITIONS]
         if changes := remove_broker(state, settings, broker_id, some, is_unclean_shutdown=is_unclean_shutdown):
             yield changes
 

@@ -1,7 +1,7 @@
-"""Changes of many partitions that a broker's coming or going requires, as jobs that are done a slice at a time.
+"""Changes of many partitions that a broker's coming or going requires, as jobs that are done a piece at a time.
 
 A broker may lead ten thousand partitions. Moving them all at once takes a tenth of a second, in which no other client
-is answered. So what exceeds a slice is queued here, and `background` does it in slices between other commands; Kafka's
+is answered. So what exceeds a piece is queued here, and `background` does it in pieces between other commands; Kafka's
 controller splits the same operations into several batches. The queue is not replicated. Nothing is lost when the leader
 changes: the next leader finds the broker still silent, or asked again to let it shut down, or partitions without a
 leader, and starts over.
@@ -15,10 +15,10 @@ import attrs
 
 from yakt.metadata.rows import PartitionKey
 
-SLICE = 1000
+PIECE_PARTITIONS = 1000
 """Partitions changed in one piece, which takes some 10 ms."""
 LOOKUP_MAX = 5000
-"""If a broker has more partitions, even the search for those in which it is in sync is done in slices."""
+"""If a broker has more partitions, even the search for those in which it is in sync is done in pieces."""
 UNKNOWN_OFFSET = 2**63
 """A shutdown offset that no broker has applied: the broker's leaderships are still being moved."""
 

@@ -1,7 +1,7 @@
 """Elections that the controller holds periodically: of preferred leaders, and unclean ones where nobody leads.
 
-A round looks at all partitions that meet a condition when the round begins, a slice in each call, so that other
-work gets its turn in between. What one slice changes is an operation of its own.
+A round looks at all partitions that meet a condition when the round begins, a piece in each call, so that other
+work gets its turn in between. What one piece changes is an operation of its own.
 """
 
 import math
@@ -17,7 +17,7 @@ from yakt.metadata.records import NO_LEADER, NO_LEADER_CHANGE, PartitionChangeRe
 from yakt.metadata.rows import PartitionKey, PartitionRow
 from yakt.metadata.settings import ControllerSettings
 
-SLICE = 1000
+PIECE_PARTITIONS = 1000
 """Partitions looked at in one call: the most elections that Kafka's controller holds at once."""
 
 Elect = Callable[[State, ControllerSettings, PartitionRow, PartitionChangeBuilder], PartitionChangeRecord | None]
@@ -43,7 +43,7 @@ class PeriodicElection:
         return min(self._next_round_at, self._next_slice_at)
 
     def advance(self, state: State, settings: ControllerSettings, now: Instant) -> list[PartitionChangeRecord]:
-        """The changes of the next slice, if one is due."""
+        """The changes of the next piece, if one is due."""
         if now >= self._next_round_at:
             self._next_round_at = Instant(now + self._interval_s)
             if not self._keys:
@@ -52,7 +52,7 @@ class PeriodicElection:
             return []
         changes: list[PartitionChangeRecord] = []
         builder = PartitionChangeBuilder(state)
-        for _ in range(min(SLICE, len(self._keys))):
+        for _ in range(min(PIECE_PARTITIONS, len(self._keys))):
             row = state.partitions.get(self._keys.pop())
             change = self._elect(state, settings, row, builder) if row is not None and not row.is_deleted else None
             if change is not None:

@@ -1,7 +1,7 @@
 """Elections of preferred leaders (KIP-460) in many partitions: PARTITION ELECT, and the rule that it shares with the
 automatic election in `periodic_elections`.
 
-The command is decided and replayed in slices, so votes, fetches and routine heartbeats go on meanwhile. Other writes
+The command is decided and replayed in pieces, so votes, fetches and routine heartbeats go on meanwhile. Other writes
 and the fencing of brokers wait until it is done, which is why one command holds at most `ELECTIONS_MAX` elections. Each
 election stands by itself, so the records may be written as several operations.
 """
@@ -9,9 +9,9 @@ election stands by itself, so the records may be written as several operations.
 from collections.abc import Iterator
 from itertools import islice
 
-from yakt.controller.decision import Decision, DecisionContext, Slices
+from yakt.controller.decision import Decision, DecisionContext, Pieces
 from yakt.controller.partition_change import ANY_LEADER, ElectionType, PartitionChangeBuilder
-from yakt.controller.partition_jobs import SLICE
+from yakt.controller.partition_jobs import PIECE_PARTITIONS
 from yakt.image.lookups import find_broker, find_topic
 from yakt.image.partition_table import NOT_PREFERRED, conditions_of
 from yakt.image.state import State
@@ -45,12 +45,12 @@ def elect(state: State, command: ElectPreferredLeaders, context: DecisionContext
     keys = _keys(state, command.topic)
     pairs: Pairs = {}
 
-    def decide() -> Slices:
+    def decide() -> Pieces:
         limit = command.max_elections or ELECTIONS_MAX
         builder = PartitionChangeBuilder(state)
         elected = skipped = remaining = 0
         unavailable: set[int] = set()
-        while some := list(islice(keys, SLICE)):
+        while some := list(islice(keys, PIECE_PARTITIONS)):
             records: list[Record] = []
             for row in map(state.partitions.get, some):
                 if row is None or not conditions_of(row) & NOT_PREFERRED:
@@ -67,7 +67,7 @@ def elect(state: State, command: ElectPreferredLeaders, context: DecisionContext
                     records.append(change)
             if records:
                 yield records
-            if len(some) == SLICE:
+            if len(some) == PIECE_PARTITIONS:
                 yield []
         pairs.update(elected=elected, skipped=skipped, remaining=remaining)
         if unavailable:
@@ -80,7 +80,7 @@ def elect(state: State, command: ElectPreferredLeaders, context: DecisionContext
 def _keys(state: State, topic: str | None) -> Iterator[PartitionKey]:
     """The keys of the partitions to look at. Raises RefusedError for an unknown topic."""
     if topic is None:
-        # This is a copy, because commits of earlier writes change the index between two slices.
+        # This is a copy, because commits of earlier writes change the index between two pieces.
         return iter(list(state.partitions.keys_having(NOT_PREFERRED)))
     row = find_topic(state, topic)
     return ((row.id, number) for number in range(row.partitions))

@@ -21,7 +21,7 @@ FAULT = "UNKNOWN_SERVER_ERROR"
 """The code of a refusal that is this program's fault."""
 RECORDS_MAX = 10_000
 """Records in one operation, and in one batch."""
-SLICE_CHANGES = 2500
+PIECE_CHANGES = 2500
 """Rows that a large operation changes before other work gets its turn: some 10 ms."""
 RECORD_OVERHEAD = 24
 """An upper limit for the bytes that a batch adds to each record."""
@@ -161,7 +161,7 @@ class RecordWriter:
                     records += part[piece]
                     values += encoded
                     pieces += 1
-                    if pieces + len(delta) - changes_before >= SLICE_CHANGES:
+                    if pieces + len(delta) - changes_before >= PIECE_CHANGES:
                         yield
                         pieces, changes_before = 0, len(delta)
         except (ReplayError, CodecError) as exc:

@@ -6,10 +6,10 @@ import msgspec
 from msgspec import UnsetType
 
 from yakt.controller import eligible_leaders
-from yakt.controller.decision import Decision, DecisionContext, Slices, make_uuid
+from yakt.controller.decision import Decision, DecisionContext, Pieces, make_uuid
 from yakt.controller.heartbeats import CAUGHT_UP
 from yakt.controller.partition_change import lead_leaderless, leaderless_on, remove_broker_everywhere
-from yakt.controller.partition_jobs import SLICE, JobKind
+from yakt.controller.partition_jobs import PIECE_PARTITIONS, JobKind
 from yakt.ids import Uuid, format_uuid
 from yakt.image.lookups import find_broker
 from yakt.image.row_records import broker_record
@@ -120,10 +120,10 @@ def _unfence(
     later: list[PartitionKey] = []
     """Partitions whose election is left to a job."""
 
-    def decide() -> Slices:
+    def decide() -> Pieces:
         left: dict[PartitionKey, None] = {}
         """Those that the old incarnation leaves. The state still shows it there, as if it had all their records."""
-        for part in registered.slices:
+        for part in registered.pieces:
             left.update(((one.topic_id, one.partition_id), None) for one in part if type(one) is PartitionChangeRecord)
             yield part
         if not registered.pairs["fenced"]:
@@ -142,8 +142,10 @@ def _unfence(
             registered_offset=context.next_offset,
         )
         leaderless = [one for one in leaderless_on(state, row.id) if one.key not in left]
-        later.extend([*(one.key for one in leaderless[SLICE:]), *left])
-        elected = lead_leaderless(state, context.settings, leaderless[:SLICE], also_active=row.id, new_registration=row)
+        later.extend([*(one.key for one in leaderless[PIECE_PARTITIONS:]), *left])
+        elected = lead_leaderless(
+            state, context.settings, leaderless[:PIECE_PARTITIONS], also_active=row.id, new_registration=row
+        )
         yield [BrokerRegistrationChangeRecord(row.id, epoch, fenced=-1), *elected]
 
     length_ms = context.settings.broker_session_timeout_ms if command.session_ms is None else command.session_ms
@@ -276,7 +278,7 @@ def _check_features(state: State, features: tuple[BrokerFeature, ...]) -> None:
 
 def _end_incarnation(
     state: State, broker_id: int, before: BrokerRow | None, previous_epoch: int | UnsetType, context: DecisionContext
-) -> Slices:
+) -> Pieces:
     """Remove what ran with this id before from the ISRs.
 
     If the broker has not shut down in an orderly way since `before`, its machine may have lost records that were not on
@@ -307,7 +309,7 @@ def _register(
     closed = state.closed.get(broker_id)
     known_changes = before.changes if before is not None else closed.changes if closed is not None else -1
     tag = RegistrationTag(known_changes + 1, tag.session_ms, tag.protocol)
-    removal: Slices = iter(())
+    removal: Pieces = iter(())
     is_new_incarnation = before is None or before.incarnation != record.incarnation_id
     if before is None or is_new_incarnation:
         removal = _end_incarnation(state, broker_id, before, previous_epoch, context)

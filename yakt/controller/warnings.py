@@ -10,7 +10,7 @@ from collections.abc import Callable, Iterable, Iterator
 from functools import lru_cache
 from typing import Any
 
-from yakt.controller.decision import Decision, DecisionContext, Slices
+from yakt.controller.decision import Decision, DecisionContext, Pieces
 from yakt.controller.partition_jobs import LOOKUP_MAX
 from yakt.image.effective_configs import MIN_INSYNC_REPLICAS, is_unclean_election_allowed
 from yakt.image.lookups import find_broker, find_partition, find_topic, scram_credentials
@@ -115,12 +115,12 @@ def _harm(state: State, context: DecisionContext, decision: Decision) -> Iterato
 
 
 def _warn_of_harm_later(state: State, context: DecisionContext, decision: Decision) -> None:
-    """`_harm` for records that are decided in slices: the warning is added when the last slice has been taken."""
-    slices, pairs = decision.slices, decision.pairs
+    """`_harm` for records that are decided in pieces: the warning is added when the last piece has been taken."""
+    pieces, pairs = decision.pieces, decision.pairs
 
-    def counted() -> Slices:
+    def counted() -> Pieces:
         harm = _Harm(state, context)
-        for part in slices:
+        for part in pieces:
             harm.count(part)
             yield part
         add_warning(pairs, harm.sentences())
@@ -207,9 +207,9 @@ def _fence(state: State, _: c.FenceBroker, context: DecisionContext, decision: D
 def _unregister(
     state: State, command: c.UnregisterBroker, context: DecisionContext, decision: Decision
 ) -> Iterator[str]:
-    row, slices, pairs = find_broker(state, command.id), decision.slices, decision.pairs
+    row, pieces, pairs = find_broker(state, command.id), decision.pieces, decision.pairs
 
-    def count_replicas() -> Slices:
+    def count_replicas() -> Pieces:
         keys, replicas, only = list(state.partitions.keys_of(row.id)), 0, 0
         for start in range(0, len(keys), LOOKUP_MAX):
             if start:
@@ -219,7 +219,7 @@ def _unregister(
                     replicas += 1
                     only += {*one.isr, *one.elr} == {row.id}
         add_warning(pairs, _left_behind(row.id, replicas, only))
-        yield from slices
+        yield from pieces
 
     decision.records = count_replicas()
     _warn_of_harm_later(state, context, decision)

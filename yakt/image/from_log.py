@@ -1,6 +1,6 @@
 """The way from record batches to an image: `replay` for those of a log, and `SnapshotImage` for those of a snapshot.
 
-A snapshot is loaded a slice at a time: a large one takes seconds, and other events go on meanwhile.
+A snapshot is loaded a piece at a time: a large one takes seconds, and other events go on meanwhile.
 """
 
 from collections.abc import Iterable, Iterator, Sequence
@@ -16,7 +16,7 @@ from yakt.metadata.codec import decode_pieces, decode_values
 from yakt.metadata.records import Record
 from yakt.wire.batch import timestamp_ms
 
-SLICE_RECORDS = 250
+PIECE_RECORDS = 250
 """How many records are loaded at a time: some milliseconds of work."""
 
 
@@ -112,7 +112,7 @@ class SnapshotImage:
         else:
             self._loader.image.take_control(batch.control)
         if not batch.control:
-            self._pieces = decode_pieces(batch.body, SLICE_RECORDS, lenient=self._is_lenient)
+            self._pieces = decode_pieces(batch.body, PIECE_RECORDS, lenient=self._is_lenient)
 
 
 def load_image(snapshot_id: OffsetAndEpoch, batches: Iterable[RecordBatch], *, lenient: bool = False) -> MetadataImage:

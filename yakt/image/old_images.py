@@ -1,11 +1,11 @@
-"""Frees the rows of images that nobody uses any more, a slice at a time: a million at once would take half a second."""
+"""Frees the rows of images that nobody uses any more, a piece at a time: a million at once would take half a second."""
 
 from typing import Any
 from weakref import ref
 
 from yakt.image.image import MetadataImage
 
-SLICE_ROWS = 5000
+PIECE_ROWS = 5000
 
 
 class OldImages:
@@ -21,7 +21,7 @@ class OldImages:
 
     def free_slice(self) -> bool:
         """Free some rows. Returns whether there may be more to free."""
-        room = SLICE_ROWS
+        room = PIECE_ROWS
         for table, contents in self._kept:
             if table() is None:
                 while contents and room > 0:

@@ -1,4 +1,4 @@
-"""WHATIF at one node: works out forecasts in slices, on a pinned image, and keeps the last ones for further pages."""
+"""WHATIF at one node: works out forecasts in pieces, on a pinned image, and keeps the last ones for further pages."""
 
 from collections.abc import Awaitable, Callable, Hashable
 

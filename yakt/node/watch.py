@@ -24,7 +24,7 @@ from yakt.node.interface import WatchEvent
 from yakt.past.history import History
 from yakt.queries.in_words import in_words
 
-SLICE_CHANGES = 500
+PIECE_CHANGES = 500
 """How many recent changes are read at a time."""
 MaySee: TypeAlias = Callable[[str, Pairs], bool]
 """Whether a watcher may see an event of this kind with these pairs."""
@@ -111,7 +111,7 @@ class LogWatcher:
                     details = {"since": self.next_offset}
                     why = refusal.message if refusal.code == "OVERLOADED" else "this watch fell too far behind"
                     raise RefusedError("LOST", why, details=details) from refusal
-            elif changes := recent.since(self.next_offset, SLICE_CHANGES):
+            elif changes := recent.since(self.next_offset, PIECE_CHANGES):
                 for change in changes:
                     if (event := await self._select(change)) is not None:
                         yield event

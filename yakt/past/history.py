@@ -18,7 +18,8 @@ from yakt import budget
 from yakt.batch import SnapshotHeader
 from yakt.errors import RefusedError
 from yakt.ids import Offset, OffsetAndEpoch
-from yakt.image.from_log import SLICE_RECORDS, SnapshotImage
+from yakt.image import from_log
+from yakt.image.from_log import SnapshotImage
 from yakt.image.image import MetadataImage
 from yakt.image.old_images import OldImages
 from yakt.image.tables import Change, Table
@@ -36,7 +37,7 @@ from yakt.past.service_store import ServiceStore
 from yakt.queries.selection import Selection
 from yakt.wire.batch import timestamp_ms
 
-CHUNK_CHANGES = 20_000
+PIECE_CHANGES = 20_000
 """How many changes are read for a watcher before another reader may go on."""
 ROOM_RECORDS = 20_000
 """After so many records, some megabytes, a scratch image grows only if there is memory left."""
@@ -299,7 +300,7 @@ class History:
                 async with aclosing(self._replay(image, end_offset)) as replayed:
                     async for step in replayed:
                         found += _between(step, since, end_offset).changes
-                        if step.ends_batch and len(found) >= CHUNK_CHANGES:
+                        if step.ends_batch and len(found) >= PIECE_CHANGES:
                             break
                 at = image.end_offset
                 self._keep(image)
@@ -342,7 +343,7 @@ class History:
                 base, self._store.snapshot_batches(base), old_images, lenient=is_lenient, packed=True
             )
             while loading.load_slice():
-                await self._grew(SLICE_RECORDS)
+                await self._grew(from_log.PIECE_RECORDS)
             image = loading.image
         image.recent_changes.recording = False
         return image

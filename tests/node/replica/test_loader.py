@@ -16,7 +16,7 @@ from yakt.lab.bench.scaled_cluster import MemoryLog
 from yakt.metadata import records as r
 from yakt.metadata.codec import encode
 from yakt.metadata.tags import ImageHashTag, OriginTag, encode_origin, image_hash_record
-from yakt.node.replica.loader import SLICE_RECORDS, WHOLE_RECORDS_MAX, Loader
+from yakt.node.replica.loader import PIECE_RECORDS, WHOLE_RECORDS_MAX, Loader
 
 ID = Uuid(b"t" * 16)
 ORIGIN = encode_origin(OriginTag(WHOLE_RECORDS_MAX + 1, "tool", "", "request-1", "", "", 7, {}))
@@ -90,5 +90,5 @@ def test_a_level_that_is_not_supported_is_found_in_a_large_batch() -> None:
 
 
 def test_many_batches_that_were_read_together_do_not_stall_the_node() -> None:
-    _, seen = follow(Log(*[[r.NoOpRecord()] * (SLICE_RECORDS // 2)] * 6))
-    assert [end_offset for end_offset, _ in seen] == [SLICE_RECORDS, 2 * SLICE_RECORDS, 3 * SLICE_RECORDS]
+    _, seen = follow(Log(*[[r.NoOpRecord()] * (PIECE_RECORDS // 2)] * 6))
+    assert [end_offset for end_offset, _ in seen] == [PIECE_RECORDS, 2 * PIECE_RECORDS, 3 * PIECE_RECORDS]

@@ -10,7 +10,7 @@ from typing import cast
 import attrs
 
 from yakt.batch import Endpoint, RecordBatch
-from yakt.controller.active import SLICE_RECORDS, ActiveController
+from yakt.controller.active import PIECE_RECORDS, ActiveController
 from yakt.errors import RefusedError
 from yakt.ids import Epoch, Instant, NodeId, Offset, OffsetAndEpoch, ReplicaKey, Uuid
 from yakt.image import snapshot
@@ -65,7 +65,7 @@ UNAVAILABLE = frozenset(("NOT_LEADER", "NO_LEADER", "TIMEOUT", "OVERLOADED"))
 """The only reasons for which these writes may be refused."""
 
 
-LARGE = SLICE_RECORDS + 1
+LARGE = PIECE_RECORDS + 1
 """How many ACLs a large command adds: more than a slice."""
 LARGE_PREFIX = "last-of-"
 """The last of them is named so, with the number of the write."""

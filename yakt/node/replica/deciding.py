@@ -1,7 +1,7 @@
 """Takes groups of writes from the leader's queue to its controller, as many as a turn has room for.
 
-The leader's own work gets one slice in a turn, and none while a large command is decided. That alone would not keep up
-with commands that place thousands of new replicas on a broker that is being fenced. So the leader is *owed* slices for
+The leader's own work gets one piece in a turn, and none while a large command is decided. That alone would not keep up
+with commands that place thousands of new replicas on a broker that is being fenced. So the leader is *owed* pieces for
 each large turn, and the kinds of commands that made it large wait until it has had them, or has nothing more to do.
 """
 
@@ -11,7 +11,7 @@ from itertools import islice
 from typing import TypeAlias
 
 from yakt.controller.active import ActiveController
-from yakt.controller.partition_jobs import SLICE
+from yakt.controller.partition_jobs import PIECE_PARTITIONS
 from yakt.ids import Instant
 from yakt.node.errors import timed_out
 from yakt.node.quorum.voter_plans import VOTER_CHANGES, RollCalls
@@ -39,12 +39,12 @@ class Deciding:
         self._core = core
         self._queue = queue
         self._next_ticket = next_ticket
-        self._owed_slices = 0
+        self._owed_pieces = 0
         self._large_kinds: set[type] = set()
 
-    def note_own_slice(self) -> None:
-        """The leader has done a slice of its own work."""
-        self._owed_slices = max(self._owed_slices - 1, 0)
+    def note_own_piece(self) -> None:
+        """The leader has done a piece of its own work."""
+        self._owed_pieces = max(self._owed_pieces - 1, 0)
 
     def decide_queue(self, active: ActiveController, now: Instant, now_ms: int, has_time: HasTime) -> list[WriteGroup]:
         """Returns the groups that are decided now. A large command takes several turns, and its group stays the first
@@ -60,7 +60,7 @@ class Deciding:
             group = groups[0]
             if now - group.queued_at > GIVEN_UP_S and group.state is QUEUED:
                 _drop_if_given_up(group)
-            if self._owed_slices and self._must_wait(active, group):
+            if self._owed_pieces and self._must_wait(active, group):
                 break
             if group.state is not ANSWERED or active.is_deciding:
                 group.epoch = epoch
@@ -70,24 +70,24 @@ class Deciding:
             queue.pop()
             if groups and not has_time():
                 break
-        if owed := was_deciding + 2 * (active.end_offset - began_at) // SLICE:
+        if owed := was_deciding + 2 * (active.end_offset - began_at) // PIECE_PARTITIONS:
             touched = [*decided, *islice(groups, 1)]
-            self._owed_slices += owed
+            self._owed_pieces += owed
             self._large_kinds.add(kind_of(touched[0]) if was_deciding else _kind_with_most_records(touched, began_at))
             self._forget_debt_if_idle(active, now)
         if groups and not active.is_deciding and not self.roll_calls.wait_until:
             if decided or not self._must_wait(active, groups[0]):
                 queue.put_last({kind_of(groups[0] if groups[0].state is DECIDING or not decided else decided[-1])})
-            if self._owed_slices:
+            if self._owed_pieces:
                 queue.put_last(self._large_kinds)
         return decided
 
     def _must_wait(self, active: ActiveController, group: WriteGroup) -> bool:
-        return self._owed_slices > 0 and not active.is_deciding and kind_of(group) in self._large_kinds
+        return self._owed_pieces > 0 and not active.is_deciding and kind_of(group) in self._large_kinds
 
     def _forget_debt_if_idle(self, active: ActiveController, now: Instant) -> None:
         if self._large_kinds and now < active.deadline:
-            self._owed_slices, self._large_kinds = 0, set()
+            self._owed_pieces, self._large_kinds = 0, set()
 
     def _decide_group(
         self, active: ActiveController, group: WriteGroup, stop_at: int, now: Instant, now_ms: int, has_time: HasTime

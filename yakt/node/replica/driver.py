@@ -102,7 +102,7 @@ class Driver:
         self.forwarding = Forwarding(core.me.id, environment, self._queue)
         self._log_state = FLUSHED
         self._has_more_to_apply = False
-        """Committed records are applied a slice at a time, so that other events are not held up."""
+        """Committed records are applied a piece at a time, so that other events are not held up."""
         self._flush: Flush | None = None
         """The one that is running."""
         self._pending = PendingGroups(core.read_tickets)
@@ -424,7 +424,7 @@ class Driver:
             return
         if now >= active.deadline and self.has_time_for_own_work():
             active.on_deadline(now, self.environment.wall_ms())
-            self._deciding.note_own_slice()
+            self._deciding.note_own_piece()
         if self._queue.groups and self.has_time_for_commands():
             self._decide_queue(active)
         else:

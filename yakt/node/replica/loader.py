@@ -1,8 +1,8 @@
-"""Replays committed batches into the metadata image, a slice at a time, and holds the controller while this node leads.
+"""Replays committed batches into the metadata image, a piece at a time, and holds the controller while this node leads.
 
 A follower decodes the records that it replays. The active controller has made them itself, so it applies its own
 decisions without decoding them. Readers must not see half of a batch, so a follower replays a large one on a delta, in
-slices, and then applies the delta as the leader does. With a lenient image, nothing in the log ends the node.
+pieces, and then applies the delta as the leader does. With a lenient image, nothing in the log ends the node.
 """
 
 from collections import deque
@@ -24,10 +24,10 @@ from yakt.metadata.features import KRAFT_VERSION
 from yakt.metadata.rows import FeatureRow
 from yakt.wire.batch import timestamp_ms
 
-SLICE_RECORDS = 2000
+PIECE_RECORDS = 2000
 """How many records are replayed before other events are handled: 10 to 25 ms of work."""
 WHOLE_RECORDS_MAX = 2500
-"""Larger batches are replayed in slices. It is a little more than a busy leader puts into a batch of small commands."""
+"""Larger batches are replayed in pieces. It is a little more than a busy leader puts into a batch of small commands."""
 READ_BYTES = 1024 * 1024
 
 
@@ -122,7 +122,7 @@ class Loader:
         self.on_applied()
 
     def advance(self, end_offset: Offset) -> bool:
-        """Replay committed batches below `end_offset`, a slice of them at most. True if there is more to do.
+        """Replay committed batches below `end_offset`, a piece of them at most. True if there is more to do.
 
         Raises ReplayError for a committed batch that cannot be applied, and StorageError for a feature level that this
         release does not support: the node must stop.
@@ -136,7 +136,7 @@ class Loader:
             if not next(self._slices, False):
                 self._slices = None
             return self.image.end_offset < end_offset
-        budget, image, unapplied = SLICE_RECORDS, self.image, self._unapplied
+        budget, image, unapplied = PIECE_RECORDS, self.image, self._unapplied
         while image.end_offset < end_offset and budget > 0:
             if not unapplied:
                 unapplied += self._log.read(self.end_offset, end_offset, READ_BYTES)
@@ -166,7 +166,7 @@ class Loader:
         delta = MetadataDelta(image)
         delta.transaction = None if image.transaction is None else list(image.transaction)
         try:
-            for records, values in decode_pieces(batch.body, SLICE_RECORDS, lenient=image.is_lenient):
+            for records, values in decode_pieces(batch.body, PIECE_RECORDS, lenient=image.is_lenient):
                 for piece in divide_deletions(delta, offset, records):
                     image.replay_on(delta, offset + piece.start, records[piece], values[piece])
                     yield True
