@@ -23,7 +23,7 @@ Tags: TypeAlias = tuple[tuple[int, bytes], ...]
 class LeaderChange(msgspec.Struct, frozen=True):
     """The first record of every leader epoch (Kafka's LeaderChangeMessage).
 
-    `history_id` is zero if an earlier release or Kafka began the cluster (see `yakt.raft.trust`). `mark` is a random
+    `lineage_id` is zero if an earlier release or Kafka began the cluster (see `yakt.raft.trust`). `mark` is a random
     number that tells this epoch from another with its number (see `yakt.raft.log`); Kafka and earlier releases write 0.
     """
 
@@ -31,7 +31,7 @@ class LeaderChange(msgspec.Struct, frozen=True):
     voters: tuple[NodeId, ...]
     granting_voters: tuple[NodeId, ...]
     tags: Tags = ()
-    history_id: Uuid = ZERO_UUID
+    lineage_id: Uuid = ZERO_UUID
     mark: int = 0
 
 

@@ -343,7 +343,7 @@ def test_bytes_without_the_magic_are_not_a_hello() -> None:
 
 def test_a_standing_has_tagged_fields_only_if_it_tells_of_a_leader() -> None:
     earlier = Standing(Uuid(b"from-monday-0003"), (), Offset(-1))
-    later = Standing(earlier.history_id, (), Offset(-1), has_leader=True, epoch=Epoch(7))
+    later = Standing(earlier.lineage_id, (), Offset(-1), has_leader=True, epoch=Epoch(7))
     for standing, tags in ((earlier, "00"), (later, "02 00 02 0003 01 04 00000007")):
         hello = attrs.evolve(HELLO, standing=standing)
         frame = codec.encode_hello(hello)

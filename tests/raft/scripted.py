@@ -84,7 +84,7 @@ from yakt.raft.effects import (
     RememberVoter,
     SaveElection,
     SaveGivenWay,
-    SaveHistory,
+    SaveLineage,
     SaveVoters,
     Send,
     Truncate,
@@ -157,7 +157,7 @@ class Disk:
     life: str = "a"
     bootstrap: tuple[ControlRecord, ...] = ()
     voters: tuple[NodeId, ...] = ()
-    history_id: Uuid = ZERO_UUID
+    lineage_id: Uuid = ZERO_UUID
     given_way_by: Uuid | None = None
     committed: Offset = Offset(0)
 
@@ -184,7 +184,7 @@ class Disk:
             snapshots=tuple(sorted(self.snapshots.items())),
             control=tuple(control),
             committed_offset=min(self.committed, self.flushed_end),
-            history_id=self.history_id,
+            lineage_id=self.lineage_id,
             marks=self.marks(),
             given_way_by=self.given_way_by,
         )
@@ -428,19 +428,19 @@ class ScriptedCluster:
 
     def do_recover(self, number: str) -> None:
         node = self._node(number)
-        self._begin_history(node, b"only----node-%03d" % node.id)
+        self._begin_lineage(node, b"only----node-%03d" % node.id)
         node.disk.snapshot_control = (KRaftVersion(1), Voters((Voter(node.id, self._key(node).directory_id, ()),)))
 
     def do_restore(self, number: str) -> None:
         node = self._node(number)
         node.disk = Disk(life=chr(ord(node.disk.life) + 1), voters=node.configured or self.voters)
-        self._begin_history(node, b"from-monday-%04d" % len(node.disk.voters))
+        self._begin_lineage(node, b"from-monday-%04d" % len(node.disk.voters))
 
-    def _begin_history(self, node: Node, name: bytes) -> None:
+    def _begin_lineage(self, node: Node, name: bytes) -> None:
         disk = node.disk
         disk.start = OffsetAndEpoch(Epoch(100), Offset(1000))
         disk.batches, disk.flushed, disk.snapshots = [], 0, {disk.start: SNAPSHOT_SIZE}
-        disk.election, disk.history_id = ElectionState(disk.start.epoch), Uuid(name)
+        disk.election, disk.lineage_id = ElectionState(disk.start.epoch), Uuid(name)
         self.committed_end = max(self.committed_end, disk.start.offset)
 
     def do_propose(self, number: str, count: str = "1") -> None:
@@ -547,7 +547,7 @@ class ScriptedCluster:
     def do_unname(self, number: str) -> None:
         node = self._node(number)
         assert node.core is not None
-        node.disk.history_id = node.core.quorum.trust.history_id = ZERO_UUID
+        node.disk.lineage_id = node.core.quorum.trust.lineage_id = ZERO_UUID
 
     def do_trim(self, number: str, offset: str) -> None:
         node = self._node(number)
@@ -605,7 +605,9 @@ class ScriptedCluster:
             "observer": not quorum.is_voter,
             "reads": quorum.reads.confirmed,
             "leader_lost": core.is_leader_lost,
-            "distrusts": ",".join(f"{node}:{why.name}" for node, why in sorted(quorum.trust.distrusted.items())),
+            "distrusts": ",".join(
+                f"{node}:{spelled(why.name)}" for node, why in sorted(quorum.trust.distrusted.items())
+            ),
             "troubles": ",".join(f"{one.id}:{one.trouble}" for one in core.statistics(self.now).voters if one.trouble),
             "unproven": ",".join(map(str, sorted(quorum.trust.unproven))),
             "fetch_bytes": quorum.fetch_bytes,
@@ -703,10 +705,10 @@ class ScriptedCluster:
                     disk.directories[voter.id] = voter.directory_id
                 case SaveVoters(voters=voters):
                     disk.voters = voters
-                case SaveGivenWay(history_id=history_id):
-                    disk.given_way_by = history_id
-                case SaveHistory(history_id=history_id):
-                    disk.history_id = history_id
+                case SaveGivenWay(lineage_id=lineage_id):
+                    disk.given_way_by = lineage_id
+                case SaveLineage(lineage_id=lineage_id):
+                    disk.lineage_id = lineage_id
                 case Append(batches=batches):
                     disk.batches.extend(batches)
                     if self.arrivals is not None:
@@ -774,7 +776,7 @@ class ScriptedCluster:
         assert high_watermark <= self.committed_end, f"no leader has committed {high_watermark}"
         for batch in node.disk.batches:
             if batch.end_offset <= high_watermark and self.committed is not None:
-                place = (node.disk.history_id, batch.base_offset)
+                place = (node.disk.lineage_id, batch.base_offset)
                 assert self.committed.setdefault(place, batch.leader_epoch) == batch.leader_epoch
 
     def _flush_soon(self, node: Node) -> None:
@@ -892,9 +894,14 @@ def describe(value: object) -> str:
                 continue
             if given is None or (default not in (attrs.NOTHING, msgspec.NODEFAULT) and given == default):
                 continue
-            shown.append(f"{name}={describe(given)}")
-        return f"{type(value).__name__}({', '.join(shown)})"
+            shown.append(f"{spelled(name)}={describe(given)}")
+        return f"{spelled(type(value).__name__)}({', '.join(shown)})"
     return str(value)
+
+
+def spelled(name: str) -> str:
+    """Return `name` as transcripts spell it. Like the file and wire formats, transcripts call a lineage a history."""
+    return {"SaveLineage": "SaveHistory", "lineage_id": "history_id", "OTHER_LINEAGE": "OTHER_HISTORY"}.get(name, name)
 
 
 def _fields(cls: type) -> list[tuple[str, object]]:

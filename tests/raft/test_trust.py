@@ -27,9 +27,9 @@ from yakt.raft.trust import rules
 OURS, THEIRS = b"our own lineage.", b"another lineage."
 EPOCH = 5
 LOGS = {
-    "nothing": LogState(history_id=ZERO_UUID),
-    "epoch": LogState(history_id=OURS),
-    "log": LogState(end_offset=3, epochs=(OffsetAndEpoch(1, 0),), history_id=OURS),
+    "nothing": LogState(lineage_id=ZERO_UUID),
+    "epoch": LogState(lineage_id=OURS),
+    "log": LogState(end_offset=3, epochs=(OffsetAndEpoch(1, 0),), lineage_id=OURS),
 }
 SENDERS = {
     "earlier release": (key(2), None),
@@ -126,9 +126,9 @@ def check_fates(fates, order):
     case = f"{fates}, started in the order {order}"
     for node, before in had.items():
         now = cluster.nodes[node].disk.recover()
-        assert now.history_id == before.history_id, case
+        assert now.lineage_id == before.lineage_id, case
         assert now.end_offset >= before.end_offset, case
-    leaders = {node.id: node.disk.history_id for node in cluster.nodes.values() if node.core and node.core.is_leader}
+    leaders = {node.id: node.disk.lineage_id for node in cluster.nodes.values() if node.core and node.core.is_leader}
     assert len(set(leaders.values())) == len(leaders), f"two leaders of one lineage: {case}"
     having = {fate: {node for node in fates if fates[node] == fate} for fate in FATES}
     majority = max(having["kept"], having["restored"], key=len)
@@ -194,13 +194,13 @@ def test_no_node_gives_way_unless_it_is_the_only_voter_of_a_repair():
     for mine, other in permutations(EVERY_STANDING, 2):
         assert not rules.gives_way(key(2), mine, other), "node 2 is an observer, or one of several voters"
         assert not rules.gives_way(key(1, "b"), mine, other), "node 1 catches up on a new disk"
-        if mine.history_id in (OLD, ZERO_UUID) or len(mine.voters) > 1:
+        if mine.lineage_id in (OLD, ZERO_UUID) or len(mine.voters) > 1:
             assert not rules.gives_way(key(1), mine, other), (mine, other)
 
 
 def test_two_lineages_never_both_give_way():
     for one, other in combinations(EVERY_STANDING, 2):
-        if rules.are_strangers(one.history_id, one.disks, other):
+        if rules.are_strangers(one.lineage_id, one.disks, other):
             assert not (rules.gives_way(key(1), one, other) and rules.gives_way(key(1), other, one)), (one, other)
 
 
@@ -273,7 +273,7 @@ def test_a_restored_cluster_of_one_node_leads_at_once_after_a_restart():
 
 
 def test_two_voters_that_have_bootstrapped_a_cluster_keep_serving_when_a_larger_one_knows_their_ids():
-    replica = Replica.make(2, log=LogState(end_offset=3, epochs=(OffsetAndEpoch(1, 0),), history_id=OLD))
+    replica = Replica.make(2, log=LogState(end_offset=3, epochs=(OffsetAndEpoch(1, 0),), lineage_id=OLD))
     theirs = Standing(ALL_NODES, (1, 2, 3, 4, 5), -1, disks=(key(1, "b"), key(2, "b")), has_leader=True, epoch=900)
     assert replica.step(StrangerMet(key(3, "b"), theirs)) == []
     assert replica.core.is_voter
@@ -310,7 +310,7 @@ def test_an_empty_node_that_shuts_down_does_not_tell_a_new_broker_the_epoch_that
 
 def repaired(size, name=ALONE, given_way_by=None):
     start = OffsetAndEpoch(100, 1000)
-    log = LogState(1000, 1000, snapshots=((start, 10),), history_id=name, given_way_by=given_way_by)
+    log = LogState(1000, 1000, snapshots=((start, 10),), lineage_id=name, given_way_by=given_way_by)
     return Replica.make(size, election=ElectionState(100), log=log)
 
 

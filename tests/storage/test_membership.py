@@ -36,10 +36,10 @@ def start(where, voters=THREE, **limits):
     return open_store(where, CLUSTER, NODE, lambda: DIRECTORY_ID, voters=voters, limits=LogLimits(**limits))
 
 
-def lead(store, epoch, records=3, size=1, history_id=ZERO_UUID, mark=0):
+def lead(store, epoch, records=3, size=1, lineage_id=ZERO_UUID, mark=0):
     """Append an epoch: its LeaderChange, and a batch for each further record."""
     store.save_election(epoch, NODE, None)
-    control = (LeaderChange(NODE, (1, 2, 3), (1, 2), history_id=history_id, mark=mark),)
+    control = (LeaderChange(NODE, (1, 2, 3), (1, 2), lineage_id=lineage_id, mark=mark),)
     store.append([RecordBatch(store.end_offset, epoch, 1, *wire.seal_control(control, NOW_MS), control)])
     for _ in range(records - 1):
         store.append([RecordBatch(store.end_offset, epoch, 1, *wire.seal([b"x" * size], NOW_MS))])
@@ -50,7 +50,7 @@ def test_the_specification_quotes_the_files():
     page = (Path(fmt.__file__).parent / "FORMAT.md").read_bytes()
     for write, parse, value in [
         (fmt.format_voters, fmt.parse_voters, {1: "n1.example:7101", 2: "n2.example:7101"}),
-        (fmt.format_history, fmt.parse_history, DIRECTORY_ID),
+        (fmt.format_lineage, fmt.parse_lineage, DIRECTORY_ID),
         (fmt.format_high_watermark, fmt.parse_high_watermark, replica(5, 1234)),
     ]:
         assert b"```\n" + write(value) + b"```" in page
@@ -81,15 +81,15 @@ def test_the_voters_can_be_corrected_until_the_first_election(tmp_path):
 
 def test_a_directory_of_an_earlier_release_learns_voters_and_history_from_its_log(tmp_path):
     store = start(tmp_path)
-    lead(store, 1, history_id=DIRECTORY_ID)
+    lead(store, 1, lineage_id=DIRECTORY_ID)
     lead(store, 2)
     store.close()
     (tmp_path / fmt.VOTERS).unlink()
     store = start(tmp_path, {1: THREE[1]})
     assert store.recovered.voters == {1: THREE[1], 2: "", 3: ""}
-    assert store.recovered.history_id == DIRECTORY_ID
+    assert store.recovered.lineage_id == DIRECTORY_ID
     store.close()
-    assert fmt.parse_history((tmp_path / fmt.HISTORY).read_bytes()) == DIRECTORY_ID
+    assert fmt.parse_lineage((tmp_path / fmt.LINEAGE).read_bytes()) == DIRECTORY_ID
 
 
 def test_a_node_remembers_that_it_has_given_way(tmp_path):
@@ -266,9 +266,9 @@ def test_the_marks_of_epochs_are_found_in_the_log_and_in_snapshots(tmp_path):
 @pytest.mark.parametrize(("lineage", "has_indexes"), [(ZERO_UUID, True), (DIRECTORY_ID, True), (DIRECTORY_ID, False)])
 def test_disks_that_were_replaced_under_kafka_do_not_keep_a_leader_from_being_elected(tmp_path, lineage, has_indexes):
     store = start(tmp_path)
-    store.save_history_id(lineage)
+    store.save_lineage_id(lineage)
     store.remember_voter(ReplicaKey(2, b"the first disk 2"))
-    lead(store, 1, history_id=lineage, mark=11)
+    lead(store, 1, lineage_id=lineage, mark=11)
     store.close()
     ours = {path: path.read_bytes() for path in tmp_path.glob("yakt.*")}
     store = start(tmp_path)
@@ -281,11 +281,11 @@ def test_disks_that_were_replaced_under_kafka_do_not_keep_a_leader_from_being_el
         (tmp_path / fmt.LOG_DIRECTORY / "00000000000000000000.index").touch()
 
     store = start(tmp_path)
-    assert (store.recovered.directories, store.recovered.history_id) == ({}, lineage)
+    assert (store.recovered.directories, store.recovered.lineage_id) == ({}, lineage)
     store.remember_voter(ReplicaKey(2, b"the later disk 2"))
     store.close()
     store = start(tmp_path)
-    assert (store.recovered.directories, store.recovered.history_id) == ({2: b"the later disk 2"}, lineage)
+    assert (store.recovered.directories, store.recovered.lineage_id) == ({2: b"the later disk 2"}, lineage)
     store.close()
 
 

@@ -70,7 +70,7 @@ def build_driver(
             snapshots=recovered.snapshots,
             control=recovered.control,
             committed_offset=recovered.committed_offset,
-            history_id=recovered.history_id,
+            lineage_id=recovered.lineage_id,
             marks=recovered.marks,
             given_way_by=recovered.given_way_by,
         ),

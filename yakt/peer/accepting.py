@@ -115,7 +115,7 @@ async def _greet(end: LocalEnd, stream: trio.abc.Stream, closing: AsyncExitStack
     if member.accepted is not None:
         member.accepted.close("the peer opened a new connection")
     member.accepted = connection
-    is_empty = me.standing is not None and me.standing.history_id is None
+    is_empty = me.standing is not None and me.standing.lineage_id is None
     must_join = is_empty and votes_in_repair(hello.node_id, hello.standing)
     if not member.is_named and (must_join or not any(other.dialled for other in end.members.values())):
         # No node that this one knows can lead it to its cluster. Whoever dials it has its name from the log or a file.

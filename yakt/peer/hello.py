@@ -10,7 +10,7 @@ from yakt.ids import NodeId, ReplicaKey
 from yakt.peer.messages import Identity, Refusal, Welcome
 from yakt.raft.trust.rules import are_strangers
 
-_OTHER_HISTORY = (
+_OTHER_LINEAGE = (
     "the two nodes have different lineages, after a restore or a recovery, or because the cluster was started anew "
     "with empty directories; HEALTH says what to do"
 )
@@ -35,7 +35,7 @@ def is_stranger(me: Identity, other: Identity) -> bool:
     """Whether the other node has this cluster's id, but another history."""
     if me.standing is None or other.cluster_id != me.cluster_id:
         return False
-    return are_strangers(me.standing.history_id, me.standing.disks, other.standing)
+    return are_strangers(me.standing.lineage_id, me.standing.disks, other.standing)
 
 
 def check_hello(me: Identity, hello: Identity, connected: ReplicaKey | None, *, has_place: bool) -> Verdict:
@@ -60,7 +60,7 @@ def check_hello(me: Identity, hello: Identity, connected: ReplicaKey | None, *, 
     if hello.node_id < 0:
         return refuse(Refusal.NOT_A_MEMBER, f"{hello.node_id} is not the id of a node: it must be 0 or more")
     if is_stranger(me, hello):
-        return refuse(Refusal.HISTORY, _OTHER_HISTORY)
+        return refuse(Refusal.HISTORY, _OTHER_LINEAGE)
     if not has_place:
         return refuse(Refusal.NOT_A_MEMBER, "too many observers are connected: stop some, or add them as voters")
     if connected is not None and connected != hello.key:
@@ -85,7 +85,7 @@ def check_welcome(me: Identity, welcome: Welcome, dialled: NodeId) -> int:
     if theirs.node_id != dialled:
         raise RemoteProtocolError(f"it is node {theirs.node_id}, not {dialled}: check the voters' addresses")
     if is_stranger(me, theirs):
-        raise RemoteProtocolError(_OTHER_HISTORY)
+        raise RemoteProtocolError(_OTHER_LINEAGE)
     if negotiate(me, theirs) != welcome.protocol:
         raise RemoteProtocolError(f"it chose protocol {welcome.protocol}, but {_disjoint(me, theirs)}")
     return welcome.protocol

@@ -83,7 +83,7 @@ class LocalEnd:
 
     def check_still_true(self, hello: Identity) -> None:
         """Raise RemoteProtocolError if this node has entered a named history since it sent `hello`."""
-        then, now = (None if said is None else said.history_id for said in (hello.standing, self._standing()))
+        then, now = (None if said is None else said.lineage_id for said in (hello.standing, self._standing()))
         if (then or ZERO_UUID) != (now or ZERO_UUID):
             raise RemoteProtocolError("the two nodes have to exchange new hellos")
 

@@ -162,7 +162,7 @@ class RaftCore:
             role=Unattached(NEVER, NEVER),
             # Snapshots hold committed records only.
             high_watermark=max(log.committed_offset, raft_log.start_offset if newest is None else newest.offset),
-            trust=Trust(me, voter_set, raft_log, config.observers_max, log.history_id, named),
+            trust=Trust(me, voter_set, raft_log, config.observers_max, log.lineage_id, named),
             pace=Pace(unit=config.election_timeout, slack_max=8 * config.fetch_timeout),
             fetch_bytes=config.fetch_bytes,
             correlation=int(chance * 2**30),
@@ -182,7 +182,7 @@ class RaftCore:
         if quorum.is_voter and not quorum.voters.others:
             log = quorum.log
             is_new = not log.end_offset or (log.end_offset == log.start_offset and not quorum.voters.is_in_log)
-            role, wait, is_repaired = quorum.role, quorum.config.founding_wait, is_repair(quorum.trust.history_id)
+            role, wait, is_repaired = quorum.role, quorum.config.founding_wait, is_repair(quorum.trust.lineage_id)
             # A repaired node that has led before waits only if it knows of other nodes that could answer.
             if wait and (
                 (isinstance(role, Unattached) and (is_new or is_repaired))

@@ -35,16 +35,16 @@ class SaveVoters(msgspec.Struct, frozen=True):
     voters: tuple[NodeId, ...]
 
 
-class SaveHistory(msgspec.Struct, frozen=True):
+class SaveLineage(msgspec.Struct, frozen=True):
     """Store which history the log belongs to (see `yakt.raft.trust`)."""
 
-    history_id: Uuid
+    lineage_id: Uuid
 
 
 class SaveGivenWay(msgspec.Struct, frozen=True):
     """Store that this lineage has given way (see `yakt.raft.trust.rules.gives_way`). None takes that back."""
 
-    history_id: Uuid | None
+    lineage_id: Uuid | None
 
 
 class Disconnect(msgspec.Struct, frozen=True):
@@ -139,7 +139,7 @@ RareEffect: TypeAlias = (
     | ChangeVoters
     | RememberVoter
     | SaveVoters
-    | SaveHistory
+    | SaveLineage
     | SaveGivenWay
     | Disconnect
     | WriteSnapshot

@@ -26,7 +26,7 @@ class LogState(msgspec.Struct, frozen=True):
     end offset - 1, and those of the 0-0 checkpoint, which is not among the snapshots, have offset -1. Other kinds of
     record are ignored.
     An empty log after a snapshot starts and ends at the snapshot's end offset.
-    All records below `committed_offset` are known to be committed. For `history_id` and `given_way_by`, see
+    All records below `committed_offset` are known to be committed. For `lineage_id` and `given_way_by`, see
     `yakt.raft.trust`.
     """
 
@@ -36,7 +36,7 @@ class LogState(msgspec.Struct, frozen=True):
     snapshots: tuple[tuple[OffsetAndEpoch, int], ...] = ()
     control: tuple[tuple[Offset, ControlRecord], ...] = ()
     committed_offset: Offset = Offset(0)
-    history_id: Uuid = ZERO_UUID
+    lineage_id: Uuid = ZERO_UUID
     marks: Mapping[Epoch, int] = {}
     given_way_by: Uuid | None = None
 

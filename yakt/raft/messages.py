@@ -33,13 +33,13 @@ class Error(IntEnum):
 class Standing(msgspec.Struct, frozen=True):
     """Where a node stands, as it says in its hello (see `yakt.raft.trust`).
 
-    `history_id` is None while its log is empty, and zero if an earlier release or Kafka began the cluster.
+    `lineage_id` is None while its log is empty, and zero if an earlier release or Kafka began the cluster.
     `voters_offset` is that of the Voters record that names `voters`, or -1. `named_in_file` are the voters of its
     configuration. `disks` are those of the voters, as far as it knows them. `has_leader` says that the node leads, or
     that its leader answers its fetches. Releases before 0.3.0 send neither that nor `epoch`.
     """
 
-    history_id: Uuid | None
+    lineage_id: Uuid | None
     voters: tuple[NodeId, ...]
     voters_offset: Offset
     named_in_file: tuple[NodeId, ...] = ()

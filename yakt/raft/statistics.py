@@ -51,7 +51,7 @@ class Verdicts(msgspec.Struct, frozen=True, kw_only=True):
     """What a replica holds against itself and other nodes (see `yakt.raft.trust`). The defaults say: nothing."""
 
     own: OwnStanding = OwnStanding.SOUND
-    history_id: Uuid = ZERO_UUID
+    lineage_id: Uuid = ZERO_UUID
     strangers: dict[NodeId, Uuid | None] = {}  # the nodes of other lineages that run now, each with its lineage
     serving_strangers: tuple[NodeId, ...] = ()  # those of them whose lineage has a leader
     refused: tuple[Peer, ...] = ()  # leaders that lack committed records
@@ -147,8 +147,8 @@ def _verdicts(quorum: Quorum, now: Instant) -> Verdicts:
     strangers = {node: one for node, one in trust.strangers.items() if now - one.met_at <= STRANGER_S}
     return Verdicts(
         own=trust.own,
-        history_id=trust.history_id,
-        strangers={node: one.history_id for node, one in strangers.items()},
+        lineage_id=trust.lineage_id,
+        strangers={node: one.lineage_id for node, one in strangers.items()},
         serving_strangers=tuple(node for node, one in strangers.items() if one.said and one.said.has_leader),
         refused=tuple(peer for peer in peers.values() if peer.refusal is not None),
         other_disks=tuple(peer for node, peer in peers.items() if trust.distrusted.get(node) is Sender.OTHER_DISK),

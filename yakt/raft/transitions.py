@@ -158,7 +158,7 @@ def become_leader(quorum: Quorum, effects: Effects) -> None:
     quorum.trust.on_elected(effects)
     granting = tuple(sorted(candidate.granted.intersection(quorum.voters.ids)))
     records: tuple[ControlRecord, ...] = (
-        LeaderChange(quorum.me.id, quorum.voters.ids, granting, history_id=quorum.trust.history_id, mark=quorum.mark),
+        LeaderChange(quorum.me.id, quorum.voters.ids, granting, lineage_id=quorum.trust.lineage_id, mark=quorum.mark),
     )
     if quorum.voters.record is not None and quorum.voters.record_offset == BOOTSTRAP_OFFSET:
         # The voter set is only in the 0-0 checkpoint of each node, so the first leader copies it into the log

@@ -22,7 +22,7 @@ LOCK = "yakt.lock"
 RECOVERY_POINT = "yakt.recovery-point"
 VOTER_DIRECTORIES = "yakt.voter-directories"
 VOTERS = "yakt.voters"
-HISTORY = "yakt.history"
+LINEAGE = "yakt.history"
 GIVEN_WAY = "yakt.given-way"
 HIGH_WATERMARK = "yakt.high-watermark"
 INDEX = "yakt.index"
@@ -36,7 +36,7 @@ TOP_LEVEL_FILES = (
     RECOVERY_POINT,
     VOTER_DIRECTORIES,
     VOTERS,
-    HISTORY,
+    LINEAGE,
     GIVEN_WAY,
     HIGH_WATERMARK,
     INDEX,
@@ -368,24 +368,24 @@ def parse_voter_directories(data: bytes) -> dict[NodeId, Uuid]:
     return {node_id: _uuid(directory, "its directory") for node_id, directory in parse_voters(data).items()}
 
 
-def format_history(history_id: Uuid) -> bytes:
+def format_lineage(lineage_id: Uuid) -> bytes:
     """A line with the id."""
-    return _format_checked([format_uuid(history_id)])
+    return _format_checked([format_uuid(lineage_id)])
 
 
-def parse_history(data: bytes) -> Uuid:
-    """Parse the result of `format_history`."""
+def parse_lineage(data: bytes) -> Uuid:
+    """Parse the result of `format_lineage`."""
     return _uuid("".join(_parse_checked(data)), "the history's id")
 
 
-def format_given_way(history_id: Uuid | None) -> bytes:
+def format_given_way(lineage_id: Uuid | None) -> bytes:
     """A line with the id, or no line."""
-    return _format_checked([] if history_id is None else [format_uuid(history_id)])
+    return _format_checked([] if lineage_id is None else [format_uuid(lineage_id)])
 
 
 def parse_given_way(data: bytes) -> Uuid | None:
     """Parse the result of `format_given_way`."""
-    return parse_history(data) if _parse_checked(data) else None
+    return parse_lineage(data) if _parse_checked(data) else None
 
 
 def format_high_watermark(point: OffsetAndEpoch) -> bytes:

@@ -40,7 +40,7 @@ class _Scan(msgspec.Struct):
     control: list[tuple[Offset, ControlRecord]] = msgspec.field(default_factory=list)
     marks: dict[Epoch, int] = msgspec.field(default_factory=dict)
     leader_change: LeaderChange | None = None
-    history_id: Uuid = ZERO_UUID
+    lineage_id: Uuid = ZERO_UUID
 
     def take(self, batch: RecordBatch, position: int, path: str, epoch_max: Epoch) -> None:
         """Check what the CRC does not cover. Raises Damage, or StorageError if the log must be refused."""
@@ -66,8 +66,8 @@ class _Scan(msgspec.Struct):
                 self.control.append((Offset(batch.base_offset + index), record))
             elif isinstance(record, LeaderChange):
                 self.leader_change, self.marks[epoch] = record, record.mark
-                if record.history_id != ZERO_UUID:
-                    self.history_id = record.history_id
+                if record.lineage_id != ZERO_UUID:
+                    self.lineage_id = record.lineage_id
         self.next_offset = batch.end_offset
 
 
@@ -99,7 +99,7 @@ class RecoveredLog(msgspec.Struct, frozen=True):
     """The stored high watermark."""
     voters: tuple[NodeId, ...] = ()
     """Those of its last LeaderChange record, if it has one."""
-    history_id: Uuid = ZERO_UUID
+    lineage_id: Uuid = ZERO_UUID
     """The last one that a LeaderChange record names."""
     marks: dict[Epoch, int] = msgspec.field(default_factory=dict)
     """Those of the LeaderChange records."""
@@ -184,9 +184,9 @@ def recover_log(
     point.save(end_offset, durable=True)
     control = tuple(entry for entry in scan.control if entry[0] >= start_offset)
     last = scan.leader_change or LeaderChange(NodeId(-1), (), ())
-    is_ours = bool(last.mark) or last.history_id != ZERO_UUID
+    is_ours = bool(last.mark) or last.lineage_id != ZERO_UUID
     return RecoveredLog(
-        log, control, tuple(notes), committed, last.voters, scan.history_id, scan.marks, is_ours, is_new
+        log, control, tuple(notes), committed, last.voters, scan.lineage_id, scan.marks, is_ours, is_new
     )
 
 

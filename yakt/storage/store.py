@@ -1,7 +1,7 @@
 """A node's data directory: `open_store` checks and repairs it, and `Store` reads and writes it while the node runs.
 
 All methods must be called from one thread, except `PendingFlush.run` and the `write` and `sync` of a SnapshotWriter,
-which may run in a worker thread. save_election, save_voters, save_history_id, save_given_way, remember_voter, truncate,
+which may run in a worker thread. save_election, save_voters, save_lineage_id, save_given_way, remember_voter, truncate,
 install_snapshot and SnapshotWriter.finish return when their result is durable. What `append` writes is durable up to
 the offset that a later `finish_flush` returns.
 
@@ -78,7 +78,7 @@ class Recovered(msgspec.Struct, frozen=True, kw_only=True):
     voters: Mapping[NodeId, str] = msgspec.field(default_factory=dict)
     """The voters while the log has no Voters record, each with its last known address, or "". They are those of the
     configuration only until the first election."""
-    history_id: Uuid = ZERO_UUID
+    lineage_id: Uuid = ZERO_UUID
     """Zero if an earlier release or Kafka began the cluster."""
     given_way_by: Uuid | None = None
     """The lineage that this node had when it gave way to another."""
@@ -165,7 +165,7 @@ def _open_locked(
     notes = tidy(disk)
     directories = parsed(disk, fmt.VOTER_DIRECTORIES, fmt.parse_voter_directories) or {}
     stored_voters = parsed(disk, fmt.VOTERS, fmt.parse_voters) or {}
-    history_id = parsed(disk, fmt.HISTORY, fmt.parse_history)
+    lineage_id = parsed(disk, fmt.LINEAGE, fmt.parse_lineage)
     election = parsed(disk, fmt.QUORUM_STATE, fmt.parse_quorum_state)
     snapshots = SnapshotFiles(disk)
     if election is None:
@@ -186,7 +186,7 @@ def _open_locked(
     )
     snapshots.set_aside(notes)
     indexes = kafka_indexes(disk)
-    has_named_lineage = history_id not in (None, ZERO_UUID)
+    has_named_lineage = lineage_id not in (None, ZERO_UUID)
     was_kafkas = indexes or (has_named_lineage and recovered.is_last_epoch_new)
     if was_kafkas and not recovered.is_last_epoch_ours and recovered.voters != (node_id,):
         # Kafka's controllers have led since this node last ran. They replace disks and voters without telling anybody,
@@ -194,23 +194,23 @@ def _open_locked(
         if directories:
             notes.append("Kafka has led this log meanwhile: this node forgets which disks it knew the voters by")
             disk.replace(fmt.VOTER_DIRECTORIES, fmt.format_voter_directories({}))
-        if indexes and (has_named_lineage or recovered.history_id != ZERO_UUID):
-            history_id = ZERO_UUID
-            disk.replace(fmt.HISTORY, fmt.format_history(history_id))
+        if indexes and (has_named_lineage or recovered.lineage_id != ZERO_UUID):
+            lineage_id = ZERO_UUID
+            disk.replace(fmt.LINEAGE, fmt.format_lineage(lineage_id))
         directories, stored_voters = {}, {}
     has_taken_part = recovered.log.end_offset or (election.epoch and stored_voters)
     known = (list(stored_voters) or recovered.voters or election.voters) if has_taken_part else ()
     voters = {voter: configured.get(voter) or stored_voters.get(voter, "") for voter in sorted(known or configured)}
     if voters != stored_voters:
         disk.replace(fmt.VOTERS, fmt.format_voters(voters))
-    if history_id is None and recovered.history_id != ZERO_UUID:
-        history_id = recovered.history_id
-        disk.replace(fmt.HISTORY, fmt.format_history(history_id))
+    if lineage_id is None and recovered.lineage_id != ZERO_UUID:
+        lineage_id = recovered.lineage_id
+        disk.replace(fmt.LINEAGE, fmt.format_lineage(lineage_id))
     for name in indexes:
         disk.unlink(name)
     if indexes:
         notes.append(f"{disk.path('')}: removed {len(indexes)} indexes that Kafka creates again when it needs them")
-    membership = _Membership(voters, configured, directories, history_id or ZERO_UUID)
+    membership = _Membership(voters, configured, directories, lineage_id or ZERO_UUID)
     return Store(disk, limits, directory_id, membership, election, snapshots, newest, recovered, notes)
 
 
@@ -220,7 +220,7 @@ class _Membership(msgspec.Struct):
     voters: dict[NodeId, str]
     configured: Mapping[NodeId, str]
     directories: dict[NodeId, Uuid]
-    history_id: Uuid
+    lineage_id: Uuid
 
 
 class Store:
@@ -270,7 +270,7 @@ class Store:
             directories=dict(membership.directories),
             control=control,
             voters=dict(membership.voters),
-            history_id=membership.history_id,
+            lineage_id=membership.lineage_id,
             given_way_by=parsed(disk, fmt.GIVEN_WAY, fmt.parse_given_way),
             marks=snapshots.marks() | recovered_log.marks,
             committed_offset=self._committed,
@@ -396,13 +396,13 @@ class Store:
         self._disk.replace(fmt.VOTERS, fmt.format_voters(addresses))
         membership.voters = addresses
 
-    def save_history_id(self, history_id: Uuid) -> None:
+    def save_lineage_id(self, lineage_id: Uuid) -> None:
         """Store the name of the history that this log belongs to, durably."""
-        self._disk.replace(fmt.HISTORY, fmt.format_history(history_id))
+        self._disk.replace(fmt.LINEAGE, fmt.format_lineage(lineage_id))
 
-    def save_given_way(self, history_id: Uuid | None) -> None:
+    def save_given_way(self, lineage_id: Uuid | None) -> None:
         """Store that this lineage has given way to another, durably. None takes that back."""
-        self._disk.replace(fmt.GIVEN_WAY, fmt.format_given_way(history_id))
+        self._disk.replace(fmt.GIVEN_WAY, fmt.format_given_way(lineage_id))
 
     # --- snapshots ---
 

@@ -39,7 +39,7 @@ class LeaderChangeMessage(msgspec.Struct, frozen=True):
     voters: tuple[LeaderChangeVoter, ...]
     granting_voters: tuple[LeaderChangeVoter, ...]
     tags: Tags
-    history_id: Uuid = ZERO_UUID
+    history_id: Uuid = ZERO_UUID  # The lineage id. `yakt log` prints the name of this field.
     mark: int = 0
 
 
@@ -151,7 +151,7 @@ def _leader_change_to_wire(record: batch.LeaderChange) -> LeaderChangeMessage:
         leader_id=record.leader_id,
         voters=tuple(LeaderChangeVoter(one) for one in record.voters),
         granting_voters=tuple(LeaderChangeVoter(one) for one in record.granting_voters),
-        history_id=record.history_id,
+        history_id=record.lineage_id,
         mark=record.mark,
         tags=record.tags,
     )
@@ -163,7 +163,7 @@ def _leader_change_from_wire(message: LeaderChangeMessage) -> batch.LeaderChange
         leader_id=NodeId(message.leader_id),
         voters=tuple(NodeId(one.voter_id) for one in message.voters),
         granting_voters=tuple(NodeId(one.voter_id) for one in message.granting_voters),
-        history_id=message.history_id,
+        lineage_id=message.history_id,
         mark=message.mark,
         tags=message.tags,
     )

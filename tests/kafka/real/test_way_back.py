@@ -50,7 +50,7 @@ async def test_a_controller_of_kafka_starts_on_the_directory_of_a_restored_node(
     shutil.copy(segment, data / fmt.truncated_name(1, Offset(int(segment.stem))))  # a lone node never truncates
     assert {"yakt.voters", "yakt.history", "yakt.high-watermark"} <= {path.name for path in data.iterdir()}
     controls = [record for batch in wire.split(segment.read_bytes()) for record in batch.control]
-    assert any(isinstance(record, LeaderChange) and record.history_id != ZERO_UUID for record in controls)
+    assert any(isinstance(record, LeaderChange) and record.lineage_id != ZERO_UUID for record in controls)
     history = (data / "yakt.history").read_bytes()
 
     controller = KafkaController(

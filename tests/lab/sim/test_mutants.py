@@ -137,11 +137,11 @@ NO_ROLL_CALL: Edit = ("yakt/raft/voter_changes.py", "    answered = {\n", "    r
 def also_gives_way(condition: str) -> Edit:
     """Add one of the rules of release 0.3.0, by which a node stopped for a repair that had a leader."""
     rule = "    if not may_give_way(node, mine):"
-    added = f"    if other.has_leader and is_repair(other.history_id) and {condition}:\n        return True\n"
+    added = f"    if other.has_leader and is_repair(other.lineage_id) and {condition}:\n        return True\n"
     return "yakt/raft/trust/rules.py", rule, added + rule
 
 
-KNOWS_NO_HISTORIES: Edit = (
+KNOWS_NO_LINEAGES: Edit = (
     "yakt/raft/trust/rules.py",
     "    return lower != higher",
     "    return False",
@@ -619,12 +619,12 @@ MUTANTS = (
     Mutant(
         name="M53-a-node-with-an-empty-disk-leads-the-cluster-that-it-began",
         edits=(
-            KNOWS_NO_HISTORIES,
+            KNOWS_NO_LINEAGES,
             TRUNCATES_ANYTHING,
             ("yakt/raft/trust/state.py", "        return Sender.OTHER_DISK\n", "        return None\n"),
             (
                 "yakt/raft/trust/state.py",
-                "        elif said.history_id is not None:\n            self.note(",
+                "        elif said.lineage_id is not None:\n            self.note(",
                 "        elif False:\n            self.note(",
             ),
         ),
@@ -633,7 +633,7 @@ MUTANTS = (
     ),
     Mutant(
         name="M54-a-healthy-majority-follows-a-recovered-node",
-        edits=(KNOWS_NO_HISTORIES, TRUNCATES_ANYTHING),
+        edits=(KNOWS_NO_LINEAGES, TRUNCATES_ANYTHING),
         checks=frozenset({"S10", "S23"}),
         shape={**QUIET, "nodes": 3, "repair_every": 1.0},
     ),
@@ -666,8 +666,8 @@ MUTANTS = (
                 "    if said is not None and (self.me.id not in said.voters or",
                 "    if False and (",
             ),
-            ("yakt/raft/trust/state.py", "if self.history_id == _name_by(replica) and", "if False and"),
-            ("yakt/raft/trust/state.py", "if one.said and self.history_id == _name_by(one.key)]", "if False]"),
+            ("yakt/raft/trust/state.py", "if self.lineage_id == _name_by(replica) and", "if False and"),
+            ("yakt/raft/trust/state.py", "if one.said and self.lineage_id == _name_by(one.key)]", "if False]"),
             ("yakt/raft/statistics.py", "    if progress.abstains:\n", "    if False:\n"),
         ),
         checks=frozenset({"L1", "L10"}),

@@ -16,8 +16,8 @@ def test_a_later_restore_of_the_same_source_is_another_lineage_with_higher_count
     first = one_node_state(images[0], SNAPSHOT_ID, voters, CHANCE, NOW_MS)
     second = one_node_state(images[1], SNAPSHOT_ID, voters, CHANCE, NOW_MS + 60_000)
     assert second.snapshot_id == (first.epoch + 60, first.snapshot_id.offset + 60_000_000)
-    assert first.history_id < second.history_id
-    assert is_repair(first.history_id)
+    assert first.lineage_id < second.lineage_id
+    assert is_repair(first.lineage_id)
     assert [{row.leader_epoch for row in image.partitions.rows()} for image in images] == [
         {first.epoch},
         {second.epoch},
@@ -26,4 +26,4 @@ def test_a_later_restore_of_the_same_source_is_another_lineage_with_higher_count
 
 def test_the_name_of_a_single_voter_is_later_than_that_of_an_earlier_recovery():
     state = one_node_state(small_image(), SNAPSHOT_ID, [1], CHANCE, NOW_MS)
-    assert name_of_lineage(NOW_MS - 1, CHANCE) < state.history_id < name_of_lineage(NOW_MS + 1, CHANCE)
+    assert name_of_lineage(NOW_MS - 1, CHANCE) < state.lineage_id < name_of_lineage(NOW_MS + 1, CHANCE)

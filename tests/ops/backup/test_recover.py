@@ -112,7 +112,7 @@ def test_a_power_failure_leaves_all_or_nothing(kraft_version: int) -> None:
             store = open_fake(files)
             recovered = store.recovered
             assert recovered.end_offset in (end, state.snapshot_id.offset)
-            assert recovered.epoch == 7 or (recovered.epoch, recovered.history_id) == (state.epoch, HISTORY)
+            assert recovered.epoch == 7 or (recovered.epoch, recovered.lineage_id) == (state.epoch, HISTORY)
             voters = [record for _, record in recovered.control if isinstance(record, Voters)][-1:]
             if recovered.end_offset == end:
                 assert not is_done
@@ -212,7 +212,7 @@ def test_a_second_survivor_that_is_recovered_does_not_continue_the_log_of_the_fi
         store = open_store(one, "demo", ME.id, lambda: ME.directory_id, voters=OLD_VOTERS)
         found.append(store.recovered)
         store.close()
-    assert len({ZERO_UUID, *(recovered.history_id for recovered in found)}) == 3
+    assert len({ZERO_UUID, *(recovered.lineage_id for recovered in found)}) == 3
     assert OFFSET_JUMP < found[0].start_offset < found[1].start_offset
 
 
@@ -267,12 +267,12 @@ def test_an_only_voter_that_had_given_way_was_told_that_there_is_nothing_to_do(
         assert cli.main(["recover", str(directory), "--only-voter", "--yes"]) == 0
         store = open_store(directory, "demo", ME.id, lambda: ME.directory_id, voters=OLD_VOTERS)
         found.append(store.recovered)
-        store.save_given_way(store.recovered.history_id)
+        store.save_given_way(store.recovered.lineage_id)
         store.close()
     said = capsys.readouterr()
     assert "Node 1 has given way" in said.out
     assert "could not check whether node 2" in said.err
-    assert found[1].given_way_by == found[0].history_id != found[1].history_id
+    assert found[1].given_way_by == found[0].lineage_id != found[1].lineage_id
     assert found[0].start_offset < found[1].start_offset
 
 
@@ -281,7 +281,7 @@ def test_a_given_way_file_on_one_of_several_voters_is_not_reported(
 ) -> None:
     """Release 0.3.0 has written it, and it no longer stops such a node."""
     store = open_store(directory, "demo", ME.id, lambda: ME.directory_id, voters=OLD_VOTERS)
-    store.save_history_id(HISTORY)
+    store.save_lineage_id(HISTORY)
     store.save_given_way(HISTORY)
     store.close()
     assert cli.main(["recover", str(directory), "--only-voter", "--yes"]) == 0

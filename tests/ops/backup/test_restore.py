@@ -43,7 +43,7 @@ def check(store: Store) -> None:
     assert recovered.epoch >= snapshot_id.epoch
     image = load_image(snapshot_id, store.snapshot_batches(snapshot_id))
     expected = small_image()
-    assert recovered.history_id == restore_state(expected, SNAPSHOT_ID, 0, voters=VOTERS).history_id
+    assert recovered.lineage_id == restore_state(expected, SNAPSHOT_ID, 0, voters=VOTERS).lineage_id
     assert image.hash == expected.hash
     assert set(image.requests.all_keys()) == set(expected.requests.all_keys())
     assert (image.kraft_version, image.voters) == (0, None)

@@ -37,7 +37,7 @@ def test_nodes_that_are_restored_at_different_times_have_the_same_log() -> None:
     one, other = small_image(), small_image()
     first = restore_state(one, SNAPSHOT_ID, one.timestamp_ms + 1000)
     second = restore_state(other, SNAPSHOT_ID, other.timestamp_ms + 6000)
-    assert (first.snapshot_id, first.history_id, one.hash) == (second.snapshot_id, second.history_id, other.hash)
+    assert (first.snapshot_id, first.lineage_id, one.hash) == (second.snapshot_id, second.lineage_id, other.hash)
     assert first.epoch < second.epoch, "a second restore from the same file does not repeat the epochs of the first"
 
 
@@ -69,7 +69,7 @@ def test_other_metadata_begins_another_history() -> None:
         restore_state(small_image(), SNAPSHOT_ID, 0, again=1),
         restore_state(small_image(), SNAPSHOT_ID, 0, voters=[1]),
     ]
-    assert len({ZERO_UUID, *(state.history_id for state in states)}) == 6
+    assert len({ZERO_UUID, *(state.lineage_id for state in states)}) == 6
 
 
 @pytest.mark.parametrize("again", [1, 2])

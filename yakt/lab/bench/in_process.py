@@ -94,10 +94,10 @@ class MemoryDisk:
     def save_voters(self, voters: Sequence[NodeId]) -> None:
         raise AssertionError("these nodes have the same voters")
 
-    def save_history_id(self, history_id: Uuid) -> None:
+    def save_lineage_id(self, lineage_id: Uuid) -> None:
         pass
 
-    def save_given_way(self, history_id: Uuid | None) -> None:
+    def save_given_way(self, lineage_id: Uuid | None) -> None:
         raise AssertionError("these nodes have one lineage")
 
     def remember_voter(self, voter: ReplicaKey) -> None:

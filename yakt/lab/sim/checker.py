@@ -21,7 +21,7 @@
 - S19 LegalTransition: roles change only as KIP-595 and KIP-996 allow.
 - S20 BoundedQueues: no queue exceeds its bound.
 - S22 RefusedNotApplied: a write that was refused for certain is never committed.
-- S23 HistoriesNeverMix: a node with a log takes no epoch, vote or record from a node of another history.
+- S23 HistoriesNeverMix: a node with a log takes no epoch, vote or record from a node of another lineage.
 - S24 ChangeConfirmed: no change of the voters rests on a disk that was lost before the change was asked for.
 - S25 CountersJump: a restored or recovered cluster uses no offset and no epoch again.
 - S26 NoMinorityFounds: where the files were kept as the manual says, no minority with empty disks founds a cluster.
@@ -30,7 +30,7 @@ S16 and S17 are in `yakt.lab.sim.client_history`, S23 and S26 in `yakt.lab.sim.n
 the liveness properties in `yakt.lab.sim.liveness` and `yakt.lab.sim.trials`. `yakt.lab.sim.node` checks one of these
 whenever two lineages meet: L14 MajorityKeepsServing, another lineage never stops one of two or more voters.
 
-A checker sees all nodes of one history at once. It remembers which records belong to each offset and epoch, what is
+A checker sees all nodes of one lineage at once. It remembers which records belong to each offset and epoch, what is
 committed, and who led and got votes in each epoch. The cost of a check depends only on what has changed.
 
 **A disk that is rolled back** can split a lineage, and `yakt.lab.sim.rollbacks` says when that excuses a violation.
@@ -153,10 +153,10 @@ class Checker:
             raise violation
         self.split, self.excuse = violation, f"{violation.check}, since a disk that was rolled back {breach}"
 
-    # --- the nodes of this history
+    # --- the nodes of this lineage
 
     def joined(self, node: CheckedNode, role: str = "unattached") -> None:
-        """A node and its disk belong to this history from now on. `role` is what it has in the epoch on its disk."""
+        """A node and its disk belong to this lineage from now on. `role` is what it has in the epoch on its disk."""
         self.nodes[node.id] = node
         self._disks[node.key] = node.disk
         self._lost_at.pop(node.key, None)
@@ -168,7 +168,7 @@ class Checker:
                 self.first_voters[node.id] = node.key
 
     def left(self, node: CheckedNode, now: float) -> None:
-        """This history is about to lose a node's disk."""
+        """This lineage is about to lose a node's disk."""
         del self.nodes[node.id]
         self._lost_at[node.key] = now
 

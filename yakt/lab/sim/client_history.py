@@ -11,7 +11,7 @@ from yakt.lab.sim.state_machine import WriteId
 
 
 class ClientHistory:
-    """The answers that the nodes of one history have given."""
+    """The answers that the nodes of one lineage have given."""
 
     def __init__(self, checker: Checker) -> None:
         self.checker = checker

@@ -9,7 +9,7 @@ from functools import partial
 
 from yakt.ids import NodeId, Offset
 from yakt.lab.sim.client_history import ClientHistory
-from yakt.lab.sim.histories import Histories
+from yakt.lab.sim.lineages import Lineages
 from yakt.lab.sim.node import SimulatedNode
 from yakt.lab.sim.parameters import Parameters
 from yakt.lab.sim.requests import ClientRead, ClientWrites, CommittedWrite, WriteResult
@@ -26,15 +26,15 @@ class SimulatedClient(ABC):
         scheduler: Scheduler,
         parameters: Parameters,
         nodes: list[SimulatedNode],
-        histories: Histories,
+        lineages: Lineages,
     ) -> None:
         self.number = number
         self.scheduler = scheduler
         self.parameters = parameters
         self.nodes = nodes
-        self.histories = histories
-        self._answers = histories.main.answers
-        """Those of the history that was the main one when this operation began."""
+        self.lineages = lineages
+        self._answers = lineages.main.answers
+        """Those of the lineage that was the main one when this operation began."""
         self.is_stopped = False
         self._is_idle = False
         self._leader_hint: NodeId | None = None
@@ -63,7 +63,7 @@ class SimulatedClient(ABC):
     def _begin(self) -> None:
         self._is_idle = self.is_stopped
         if not self.is_stopped:
-            self._answers = self.histories.main.answers
+            self._answers = self.lineages.main.answers
             self._prepare()
             self._try()
 
@@ -77,7 +77,7 @@ class SimulatedClient(ABC):
     def _choose_node(self) -> SimulatedNode:
         hint, self._leader_hint = self._leader_hint, None
         for node in self.nodes:
-            if node.id == hint and node.history is self.histories.main:
+            if node.id == hint and node.lineage is self.lineages.main:
                 return node
         return self.nodes[int(self.scheduler.random.random() * len(self.nodes))]
 
@@ -98,7 +98,7 @@ class SimulatedClient(ABC):
             self.scheduler.after(delay, self._finish_attempt)
 
     def _finish_attempt(self) -> None:
-        if self._is_done() or self._answers is not self.histories.main.answers:
+        if self._is_done() or self._answers is not self.lineages.main.answers:
             self.start()
         else:
             self._try()
@@ -129,9 +129,9 @@ class Writer(SimulatedClient):
         scheduler: Scheduler,
         parameters: Parameters,
         nodes: list[SimulatedNode],
-        histories: Histories,
+        lineages: Lineages,
     ) -> None:
-        super().__init__(number, scheduler, parameters, nodes, histories)
+        super().__init__(number, scheduler, parameters, nodes, lineages)
         self._last_number = 0
         self._acked_before = Offset(-1)
         self._open: dict[WriteId, int] = {}

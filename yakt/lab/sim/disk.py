@@ -52,7 +52,7 @@ class SimulatedDisk:
         self.directories: dict[NodeId, Uuid] = {}
         self.voters: tuple[NodeId, ...] = ()
         """The voters while the log names none."""
-        self.history_id = ZERO_UUID
+        self.lineage_id = ZERO_UUID
         self.given_way_by: Uuid | None = None
         self.high_watermark = Offset(0)
         """All records below are committed, as far as the node has written that down."""

@@ -4,7 +4,7 @@ from collections.abc import Callable, Iterable
 
 from yakt.ids import NodeId, ReplicaKey
 from yakt.lab.sim.disk import SimulatedDisk
-from yakt.lab.sim.histories import SimulatedHistory
+from yakt.lab.sim.lineages import SimulatedLineage
 from yakt.lab.sim.network import Direction, Network
 from yakt.lab.sim.node import SimulatedNode
 from yakt.lab.sim.parameters import Parameters
@@ -141,11 +141,11 @@ class FaultInjector:
         node = self._choose_node()
         if node is not None:
             delay = 2 * self.scheduler.random.random()
-            self.scheduler.after(delay, self._roll_back, node, node.disk.copy(), node.key, node.history)
+            self.scheduler.after(delay, self._roll_back, node, node.disk.copy(), node.key, node.lineage)
 
-    def _roll_back(self, node: SimulatedNode, copy: SimulatedDisk, key: ReplicaKey, history: SimulatedHistory) -> None:
+    def _roll_back(self, node: SimulatedNode, copy: SimulatedDisk, key: ReplicaKey, lineage: SimulatedLineage) -> None:
         """Often the others stop too, so that the node with the copy has a say in the next election."""
-        if not self.is_stopped and node.key == key and node.history is history:
+        if not self.is_stopped and node.key == key and node.lineage is lineage:
             if self.scheduler.random.random() < 0.5:
                 self._crash_all()
             node.crash("to get an earlier copy of its disk")

@@ -295,8 +295,8 @@ class FullNode(SimulatedNode, Environment):
             if isinstance(message, ForwardedWrites):
                 self._run(self._decide_forwarded, source, message, correlation)
             else:
-                if origin.history is not self.history and not self.disk.end_offset and message.epoch >= 0:
-                    self.move_to(origin.history)
+                if origin.lineage is not self.lineage and not self.disk.end_offset and message.epoch >= 0:
+                    self.move_to(origin.lineage)
                 self._run(self._finish_forwarded, message, correlation)
 
     def _decide_forwarded(self, source: NodeId, message: ForwardedWrites, correlation: int) -> None:
@@ -483,7 +483,7 @@ def _load(disk: SimulatedDisk) -> MetadataImage:
 
 
 def _snapshot_of(image: MetadataImage, snapshot_id: OffsetAndEpoch, mark: int = 0) -> StoredSnapshot:
-    """The image as a snapshot, with the hash that the log has if a history starts there."""
+    """The image as a snapshot, with the hash that the log has if a lineage starts there."""
     with image.pin() as pinned:
         control = pinned.quorum_records
         encoder = SnapshotEncoder(snapshot_id.epoch, pinned.timestamp_ms)

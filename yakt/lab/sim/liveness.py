@@ -7,7 +7,7 @@ at the same moment under equal conditions, so that only random election timeouts
 If nothing was committed, everything is repaired, because a new cluster begins only when all of its nodes have met.
 
 A cluster that is whole must then pass `yakt.lab.sim.trials`. One that has lost the disks of a majority, or whose
-history has split after a rollback, cannot go on under any Raft. It runs for a while, in which no node may end or lose
+lineage has split after a rollback, cannot go on under any Raft. It runs for a while, in which no node may end or lose
 what it knows to be committed. Then the operator recovers one of its nodes, and that must go on.
 """
 
@@ -43,7 +43,7 @@ def heal_and_wait(simulation: Simulation) -> None:
     before, operator = simulation.parameters, simulation.operator
     members = sorted(simulation.nodes)
     blocked: frozenset[Direction] = frozenset()
-    has_begun = simulation.histories.main.checker.committed_end > 0
+    has_begun = simulation.lineages.main.checker.committed_end > 0
     if before.core_only and before.nodes > 2 and not before.lockstep and has_begun and operator.can_go_on():
         members, blocked = _choose_majority(simulation)
     simulation.faults.stop()
@@ -65,7 +65,7 @@ def heal_and_wait(simulation: Simulation) -> None:
             except ViolationError as violation:
                 if not violation.check.startswith("L") or _can_go_on(simulation, nodes):
                     raise
-                simulation.histories.excuse(f"{violation.check}, since the connected voters had become too few")
+                simulation.lineages.excuse(f"{violation.check}, since the connected voters had become too few")
             else:
                 return
         simulation.network.block(frozenset())
@@ -115,7 +115,7 @@ def _check_progress_of_main(simulation: Simulation, members: Collection[NodeId],
     except ViolationError as violation:
         if not violation.check.startswith("L") or not simulation.repairs.keep_main():
             raise
-        simulation.histories.excuse("the nodes of a lineage were emptied, to which the wanted only voter had given way")
+        simulation.lineages.excuse("the nodes of a lineage were emptied, to which the wanted only voter had given way")
         _restart_nodes(simulation, members)
         _check_progress(simulation, members, late, unit)
 
@@ -141,15 +141,15 @@ def _check_progress(simulation: Simulation, members: Collection[NodeId], late: f
 
 def _check_only_voters_give_way(simulation: Simulation, limit: float) -> None:
     """A restored or recovered only voter must not go on leading while it meets a main lineage that has more voters."""
-    main = simulation.histories.main
+    main = simulation.lineages.main
 
     def leads_beside_main(node: SimulatedNode) -> bool:
-        if node.history is main or node.core is None or not node.core.is_leader or node.core.voter_ids != (node.id,):
+        if node.lineage is main or node.core is None or not node.core.is_leader or node.core.voter_ids != (node.id,):
             return False
         verdicts = node.core.statistics(node.now()).verdicts
         met = [simulation.nodes[other] for other in verdicts.strangers]
-        return is_repair(verdicts.history_id) and any(
-            other.history is main and other.core is not None and len(other.core.voter_ids) > 1 for other in met
+        return is_repair(verdicts.lineage_id) and any(
+            other.lineage is main and other.core is not None and len(other.core.voter_ids) > 1 for other in met
         )
 
     def is_done() -> bool:
@@ -225,7 +225,7 @@ def _choose_majority(simulation: Simulation) -> tuple[list[NodeId], frozenset[Di
     """Random voters, just enough to elect a leader, and which directions between other nodes are blocked."""
     random = simulation.scheduler.random
     nodes = sorted(simulation.nodes)
-    voter_sets = simulation.histories.main.checker.active_voter_sets()
+    voter_sets = simulation.lineages.main.checker.active_voter_sets()
     voters = [node for node in nodes if simulation.operator.is_intact(simulation.nodes[node].key)]
     voters = [node for node in voters if any(simulation.nodes[node].key in voter_set for voter_set in voter_sets)]
     chosen: set[ReplicaKey] = set()
@@ -249,11 +249,11 @@ def _choose_majority(simulation: Simulation) -> tuple[list[NodeId], frozenset[Di
 
 def _has_leader(simulation: Simulation, nodes: list[SimulatedNode]) -> bool:
     """Whether one of the nodes leads the newest epoch, or a majority of the voters follows the same leader in it."""
-    nodes = [node for node in nodes if node.history is simulation.histories.main]
+    nodes = [node for node in nodes if node.lineage is simulation.lineages.main]
     epoch = max((node.epoch for node in nodes), default=0)
     newest = [node for node in nodes if node.epoch == epoch]
     leaders = [node.leader_id for node in newest if node.leader_id is not None]
-    voters = min(map(len, simulation.histories.main.checker.active_voter_sets()), default=0)
+    voters = min(map(len, simulation.lineages.main.checker.active_voter_sets()), default=0)
     return any(node.role == "leader" for node in newest) or any(leaders.count(each) > voters // 2 for each in leaders)
 
 
@@ -269,7 +269,7 @@ def _are_voters_current(simulation: Simulation) -> bool:
     The set is never written if a voter lost its disk before: kraft.version 1 needs all voters.
     """
     nodes = simulation.nodes
-    [voters, *others] = simulation.histories.main.checker.active_voter_sets()
+    [voters, *others] = simulation.lineages.main.checker.active_voter_sets()
     now = {voter.id: nodes[voter.id].endpoints for voter in voters if simulation.operator.is_intact(voter)}
     if len(now) < len(voters) and all(node.core is None or not node.core.voters.is_in_log for node in nodes.values()):
         return True

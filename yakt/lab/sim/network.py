@@ -13,7 +13,7 @@ from typing import NamedTuple, Protocol, TypeAlias, get_args
 
 from yakt.batch import RecordBatch
 from yakt.ids import NodeId, ReplicaKey
-from yakt.lab.sim.histories import SimulatedHistory
+from yakt.lab.sim.lineages import SimulatedLineage
 from yakt.lab.sim.parameters import Parameters
 from yakt.lab.sim.scheduler import Scheduler
 from yakt.raft.events import BytesArrived, Event, PeerMet, StrangerMet
@@ -39,7 +39,7 @@ REDIAL_S = (0.005, 0.2)
 HELD_MAX = 1000
 """Messages that wait on a blocked connection. It ends when there are more."""
 STRANGER_TIMEOUTS = 3.0
-"""A node that was refused for its history dials again after this many election timeouts."""
+"""A node that was refused for its lineage dials again after this many election timeouts."""
 READ_EVERY_S = 0.05
 """How often a node reads a part of a response that arrives slowly."""
 SMALL_BYTES = 100
@@ -49,9 +49,9 @@ SMALL_BYTES = 100
 class SenderFacts(NamedTuple):
     """What the simulator knows of the sender of a message, and the receiver does not."""
 
-    history: SimulatedHistory
+    lineage: SimulatedLineage
     has_log: bool
-    """Whether any node of that history had a log. Until then, it has no epoch of its own to hand on."""
+    """Whether any node of that lineage had a log. Until then, it has no epoch of its own to hand on."""
     empty_disk: ReplicaKey | None
     """The sender, if its own log was empty."""
 
@@ -281,7 +281,7 @@ class Network:
             link.oldest = link.generation
 
     def forget_old_connections(self, node: NodeId) -> None:
-        """A node has another disk or history. Nothing arrives that was sent over its connections that have ended."""
+        """A node has another disk or lineage. Nothing arrives that was sent over its connections that have ended."""
         for ends, link in self.links.items():
             if node in ends:
                 link.oldest = link.generation
@@ -320,7 +320,7 @@ class Network:
         hello, welcome = dialler.hello, acceptor.hello
         assert hello.standing is not None
         assert welcome.standing is not None
-        if are_strangers(hello.standing.history_id, hello.standing.disks, welcome.standing):
+        if are_strangers(hello.standing.lineage_id, hello.standing.disks, welcome.standing):
             acceptor.meet_stranger(StrangerMet(hello.peer, hello.standing))
             dialler.meet_stranger(StrangerMet(welcome.peer, welcome.standing))
             self._dial_later(link, STRANGER_TIMEOUTS * self.parameters.election_timeout)

@@ -20,7 +20,7 @@ from yakt.errors import ViolationError
 from yakt.ids import NEVER, Epoch, Instant, NodeId, Offset, OffsetAndEpoch, ReplicaKey, Uuid
 from yakt.image.image import MetadataImage
 from yakt.lab.sim.disk import SimulatedDisk, StoredSnapshot
-from yakt.lab.sim.histories import Histories, SimulatedHistory
+from yakt.lab.sim.lineages import Lineages, SimulatedLineage
 from yakt.lab.sim.network import Network, SenderFacts
 from yakt.lab.sim.node_storage import NodeStorage
 from yakt.lab.sim.parameters import Parameters
@@ -83,7 +83,7 @@ class SimulatedNode(ABC):
         scheduler: Scheduler,
         parameters: Parameters,
         voters: tuple[NodeId, ...],
-        histories: Histories,
+        lineages: Lineages,
         on_crash: Callable[["SimulatedNode"], None],
     ) -> None:
         self.id = node_id
@@ -91,14 +91,14 @@ class SimulatedNode(ABC):
         self.parameters = parameters
         self.voters = voters
         """Those of its configuration."""
-        self.histories = histories
+        self.lineages = lineages
         self.on_crash = on_crash
         self.disks = 0
         """How many disks the node has had before this one."""
         self.disk = SimulatedDisk()
         self.key = self._key_of(self.disks)
-        self.history = histories.main
-        self.checker = self.history.checker
+        self.lineage = lineages.main
+        self.checker = self.lineage.checker
         self.checker.joined(self)
         self.incarnation = 0
         """How many times the node has started."""
@@ -125,8 +125,8 @@ class SimulatedNode(ABC):
         self.high_watermark = Offset(0)
         self.changes_asked: list[float] = []
         """When it got each request to change the voters that it has not answered."""
-        self._founded: dict[ReplicaKey, SimulatedHistory] = {}
-        """The history in which each of its disks has last stood for election without a log."""
+        self._founded: dict[ReplicaKey, SimulatedLineage] = {}
+        """The lineage in which each of its disks has last stood for election without a log."""
         self._sender: SenderFacts | None = None
         """Of the message that the next step handles."""
 
@@ -178,7 +178,7 @@ class SimulatedNode(ABC):
     @property
     def origin(self) -> SenderFacts:
         is_empty = not self.disk.end_offset
-        return SenderFacts(self.history, not is_empty or bool(self.checker.hashes), self.key if is_empty else None)
+        return SenderFacts(self.lineage, not is_empty or bool(self.checker.hashes), self.key if is_empty else None)
 
     @staticmethod
     def can_repeat(write: WriteId) -> bool:
@@ -242,7 +242,7 @@ class SimulatedNode(ABC):
         if not self.disk.end_offset and not self.disk.quorum_state.epoch:
             self.disk.voters = self.voters
             if self._would_found_a_cluster():
-                self.move_to(self.histories.begin(self.voters))
+                self.move_to(self.lineages.begin(self.voters))
         self.vote_requests: dict[tuple[Source, int], VoteRequest] = {}
         """By sender and correlation number, so that the checker knows what a VoteResponse answers."""
         self._deferred: list[tuple[Callable[..., None], tuple[object, ...]]] = []
@@ -257,7 +257,7 @@ class SimulatedNode(ABC):
             self.network.process_started(self.id)
 
     def _would_found_a_cluster(self) -> bool:
-        """Whether this node, whose log is empty, would begin another cluster than that of its history if it led."""
+        """Whether this node, whose log is empty, would begin another cluster than that of its lineage if it led."""
         checker = self.checker
         if set(self.disk.voters) != checker.first_voters.keys():
             return True
@@ -265,13 +265,13 @@ class SimulatedNode(ABC):
         return checker.committed_end > 0 and not any(member.disk.end_offset for member in members)
 
     def _stand_without_a_log(self) -> None:
-        """A disk that is rolled back to before it founded a history gives the same name again: that is a rollback."""
+        """A disk that is rolled back to before it founded a lineage gives the same name again: that is a rollback."""
         before = self._founded.get(self.key)
         if before is not None and self.key in before.checker.rolled_back:
             self.move_to(before)
         elif self._would_found_a_cluster():
-            self.move_to(self.histories.begin(self.disk.voters))
-        self._founded[self.key] = self.history
+            self.move_to(self.lineages.begin(self.disk.voters))
+        self._founded[self.key] = self.lineage
 
     def make_core(self, seal_control: SealControl) -> RaftCore:
         """The core as a real node creates it from its data directory."""
@@ -295,7 +295,7 @@ class SimulatedNode(ABC):
                 tuple((snapshot_id, len(snapshot.data)) for snapshot_id, snapshot in sorted(disk.snapshots.items())),
                 disk.control,
                 disk.high_watermark,
-                disk.history_id,
+                disk.lineage_id,
                 disk.marks,
                 disk.given_way_by,
             ),
@@ -316,22 +316,22 @@ class SimulatedNode(ABC):
         self.log(f"crashes {reason}; {lost} batches that were not flushed are lost")
         self.on_crash(self)
 
-    def replace_disk(self, history: SimulatedHistory | None = None, disk: SimulatedDisk | None = None) -> None:
+    def replace_disk(self, lineage: SimulatedLineage | None = None, disk: SimulatedDisk | None = None) -> None:
         """Give a node that is down another disk, by default an empty one, and with it a new directory id."""
         assert self.core is None
         self.disks += 1
-        self.move_to(history or self.histories.begin(self.voters), disk or SimulatedDisk(), self._key_of(self.disks))
+        self.move_to(lineage or self.lineages.begin(self.voters), disk or SimulatedDisk(), self._key_of(self.disks))
         self.log("has a new disk")
 
     def move_to(
-        self, history: SimulatedHistory, disk: SimulatedDisk | None = None, key: ReplicaKey | None = None
+        self, lineage: SimulatedLineage, disk: SimulatedDisk | None = None, key: ReplicaKey | None = None
     ) -> None:
-        """Leave one history for another, perhaps with another disk and directory id."""
+        """Leave one lineage for another, perhaps with another disk and directory id."""
         self.checker.left(self, self.scheduler.now)
         if disk is not None:
             self.network.forget_old_connections(self.id)
         self.disk, self.key = disk or self.disk, key or self.key
-        self.history, self.checker = history, history.checker
+        self.lineage, self.checker = lineage, lineage.checker
         self.checker.joined(self, self._last_role.name if self.is_up and self._last_role else "unattached")
 
     def roll_back(self, copy: SimulatedDisk) -> None:
@@ -484,10 +484,10 @@ class SimulatedNode(ABC):
         sender, self._sender = self._sender, None
         if not self.disk.end_offset and any(type(one) is do.SaveElection and one.voted == self.key for one in effects):
             self._stand_without_a_log()
-        elif sender is not None and sender.history is not self.history:
+        elif sender is not None and sender.lineage is not self.lineage:
             taken = [effect for effect in effects if isinstance(effect, TAKING)]
             if taken and not self.disk.end_offset:
-                self.move_to(sender.history)
+                self.move_to(sender.lineage)
             elif taken and sender.has_log and not self._is_own_voters_vote(sender, taken[0]):
                 raise ViolationError("S23 HistoriesNeverMix", f"another lineage makes node {self.id} do {taken[0]}")
         plan = self.crash_plan
@@ -498,7 +498,7 @@ class SimulatedNode(ABC):
         return -1
 
     def _is_own_voters_vote(self, sender: SenderFacts, effect: do.Effect) -> bool:
-        """A voter without a log may have heard another history's epoch. Its vote in this history's own still counts."""
+        """A voter without a log may have heard another lineage's epoch. Its vote in this lineage's own still counts."""
         is_own_election = (
             type(effect) is do.SaveElection and effect.voted == self.key and effect.leader_id in (None, self.id)
         )
@@ -519,10 +519,10 @@ class SimulatedNode(ABC):
             invariants.check(quorum)
 
     def _check_founding(self) -> None:
-        main, founders = self.histories.main, set(self.disk.voters)
+        main, founders = self.lineages.main, set(self.disk.voters)
         voter_sets = [{voter.id for voter in voters} for voters in main.checker.active_voter_sets()]
         if (
-            self.history is not main
+            self.lineage is not main
             and voter_sets
             and all(founders < one and 2 * len(founders) <= len(one) for one in voter_sets)
         ):
@@ -537,14 +537,14 @@ class SimulatedNode(ABC):
         """Tell a client that a write is committed."""
         if self.scheduler.trace:
             self.log(f"acknowledges {write} at {offset}")
-        if writes.answers is self.history.answers:
+        if writes.answers is self.lineage.answers:
             writes.answers.write_acknowledged(write, offset, writes.acked_before)
 
     def answer(self, read: ClientRead, end_offset: Offset) -> None:
         """Answer a read with the state below an offset."""
         if self.scheduler.trace:
             self.log(f"answers a read with the state below {end_offset}")
-        if read.answers is self.history.answers:
+        if read.answers is self.lineage.answers:
             read.answers.read_answered(self.id, end_offset, read.acked_before)
 
     # --- queues, flushes and timers

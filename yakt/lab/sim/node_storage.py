@@ -9,7 +9,7 @@ from yakt.errors import ViolationError
 from yakt.ids import ZERO_UUID, Epoch, NodeId, Offset, OffsetAndEpoch, ReplicaKey, Uuid
 from yakt.lab.sim.checker import Checker
 from yakt.lab.sim.disk import SavedElection, StoredSnapshot
-from yakt.lab.sim.histories import SimulatedHistory
+from yakt.lab.sim.lineages import SimulatedLineage
 from yakt.lab.sim.message_checks import CheckedNode
 from yakt.lab.sim.network import Network, batch_bytes
 from yakt.lab.sim.parameters import Parameters
@@ -34,7 +34,7 @@ class StoringNode(CheckedNode, Protocol):
     """The part of a node that its storage uses."""
 
     checker: Checker
-    history: SimulatedHistory
+    lineage: SimulatedLineage
     network: Network
     parameters: Parameters
     scheduler: Scheduler
@@ -85,14 +85,14 @@ class NodeStorage:
         self.disk.voters = tuple(voters)
         self._node.sync(REPLACE_SYNCS)
 
-    def save_given_way(self, history_id: Uuid | None) -> None:
+    def save_given_way(self, lineage_id: Uuid | None) -> None:
         """Store that this lineage has given way."""
-        self.disk.given_way_by = history_id
+        self.disk.given_way_by = lineage_id
         self._node.sync(REPLACE_SYNCS)
 
-    def save_history_id(self, history_id: Uuid) -> None:
-        """Store the name of the history, as the node believes it to be."""
-        self.disk.history_id = history_id
+    def save_lineage_id(self, lineage_id: Uuid) -> None:
+        """Store the name of the lineage, as the node believes it to be."""
+        self.disk.lineage_id = lineage_id
         self._node.network.forget_old_connections(self._node.id)
         self._node.sync(REPLACE_SYNCS)
 
@@ -133,7 +133,7 @@ class NodeStorage:
         log_hash = self.disk.hash_at(snapshot_id.offset)
         assert log_hash is not None
         snapshot = StoredSnapshot(data, log_hash, control, self.disk.marks.get(snapshot_id.epoch, 0))
-        self.disk.snapshots[snapshot_id] = self._node.history.snapshots[snapshot_id, data] = snapshot
+        self.disk.snapshots[snapshot_id] = self._node.lineage.snapshots[snapshot_id, data] = snapshot
         self._node.checker.snapshot_taken(self._node, snapshot_id, control)
 
     def read_snapshot(self, snapshot_id: OffsetAndEpoch, position: int, max_bytes: int) -> bytes:
@@ -146,11 +146,11 @@ class NodeStorage:
 
     def check_download(self, snapshot_id: OffsetAndEpoch) -> bool:
         """Whether a download has the bytes of a snapshot that some node has taken."""
-        return (snapshot_id, bytes(self.disk.parts[snapshot_id])) in self._node.history.snapshots
+        return (snapshot_id, bytes(self.disk.parts[snapshot_id])) in self._node.lineage.snapshots
 
     def install_snapshot(self, snapshot_id: OffsetAndEpoch) -> None:
         """Complete a download."""
-        snapshot = self._node.history.snapshots.get((snapshot_id, bytes(self.disk.parts[snapshot_id])))
+        snapshot = self._node.lineage.snapshots.get((snapshot_id, bytes(self.disk.parts[snapshot_id])))
         if snapshot is None:
             raise ViolationError(
                 "S18 StateEquality", f"node {self._node.id} installs a {snapshot_id} that no node has taken"

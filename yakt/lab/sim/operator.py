@@ -7,26 +7,26 @@ operator asks for any change at any time. It is the leader's job to refuse those
 from collections.abc import Collection
 
 from yakt.ids import ZERO_UUID, NodeId, ReplicaKey
-from yakt.lab.sim.histories import Histories
+from yakt.lab.sim.lineages import Lineages
 from yakt.lab.sim.node import SimulatedNode, VoterChange
 from yakt.lab.sim.scheduler import Scheduler
 from yakt.raft.events import AddVoterRequested, RemoveVoterRequested
 
 
 class Operator:
-    """Asks whichever node of the main history says that it leads."""
+    """Asks whichever node of the main lineage says that it leads."""
 
-    def __init__(self, scheduler: Scheduler, nodes: dict[NodeId, SimulatedNode], histories: Histories) -> None:
+    def __init__(self, scheduler: Scheduler, nodes: dict[NodeId, SimulatedNode], lineages: Lineages) -> None:
         self.scheduler = scheduler
         self.nodes = nodes
-        self.histories = histories
+        self.lineages = lineages
         self._goal: frozenset[ReplicaKey] | None = None
         """The voter set that the last change of `finish_changes` leads to."""
 
     @property
     def members(self) -> list[SimulatedNode]:
-        """The nodes of the main history."""
-        return [node for node in self.nodes.values() if node.history is self.histories.main]
+        """The nodes of the main lineage."""
+        return [node for node in self.nodes.values() if node.lineage is self.lineages.main]
 
     @property
     def leaders(self) -> list[SimulatedNode]:
@@ -35,11 +35,11 @@ class Operator:
         return sorted(found, key=lambda node: node.epoch)
 
     def can_go_on(self, without: Collection[SimulatedNode] = ()) -> bool:
-        """Whether Raft promises that the main history goes on, even if the disks of these nodes are lost too.
+        """Whether Raft promises that the main lineage goes on, even if the disks of these nodes are lost too.
 
         It does if a majority of each voter set that may be in force has intact disks. A new cluster needs all of them.
         """
-        checker = self.histories.main.checker
+        checker = self.lineages.main.checker
         voter_sets = checker.active_voter_sets()
         if checker.split is not None or not voter_sets:
             return False
@@ -50,9 +50,9 @@ class Operator:
         return True
 
     def is_intact(self, voter: ReplicaKey) -> bool:
-        """Whether a voter of the main history has the disk that the others know it by, with all that it has stored."""
-        node, checker = self.nodes[voter.id], self.histories.main.checker
-        if node.key != voter or node.history is not self.histories.main:
+        """Whether a voter of the main lineage has the disk that the others know it by, with all that it has stored."""
+        node, checker = self.nodes[voter.id], self.lineages.main.checker
+        if node.key != voter or node.lineage is not self.lineages.main:
             return False
         if node.disk.end_offset < checker.start.offset:
             return False  # The backup was not restored on it.

@@ -12,7 +12,7 @@ from yakt.errors import ViolationError
 from yakt.ids import Epoch, NodeId, Offset, OffsetAndEpoch, ReplicaKey, Uuid
 from yakt.image.image import MetadataImage
 from yakt.lab.sim.disk import SavedElection, SimulatedDisk, StoredSnapshot
-from yakt.lab.sim.histories import SimulatedHistory
+from yakt.lab.sim.lineages import SimulatedLineage
 from yakt.lab.sim.node import START_MS, SimulatedNode
 from yakt.lab.sim.operator import Operator
 from yakt.ops.backup.one_node import one_node_state
@@ -36,16 +36,16 @@ class Repairs:
     def __init__(self, operator: Operator, voters: tuple[NodeId, ...]) -> None:
         self.operator = operator
         self.scheduler = operator.scheduler
-        self.histories = operator.histories
+        self.lineages = operator.lineages
         self.nodes = operator.nodes
         self.voters = voters
-        self._backup: tuple[SimulatedHistory, SimulatedDisk, Offset, int] | None = None
-        """A copy of a disk of that history, the end of what its node knew to be committed, and the time."""
+        self._backup: tuple[SimulatedLineage, SimulatedDisk, Offset, int] | None = None
+        """A copy of a disk of that lineage, the end of what its node knew to be committed, and the time."""
         self._restored: set[Uuid] = set()
         self._has_lost_count = False
-        self._made: dict[SimulatedHistory, int] = {}
+        self._made: dict[SimulatedLineage, int] = {}
         """By all restores and recoveries so far, each with the number of jumps that it counts as."""
-        self._fixed: set[SimulatedHistory] = set()
+        self._fixed: set[SimulatedLineage] = set()
         """Those of them that have made a fixed jump: on all nodes, or with `again`."""
 
     @property
@@ -56,61 +56,61 @@ class Repairs:
         """Recover or restore, after a disaster or by mistake. Then save a backup for the next time."""
         random = self.scheduler.random
         members = [node for node in self.operator.members if node.disk.end_offset]
-        if not members or not self.histories.main.checker.committed_end:
+        if not members or not self.lineages.main.checker.committed_end:
             return
         node = random.choice(members)
-        newer = node.history, node.disk.copy(), node.high_watermark if node.is_up else Offset(0), self._now_ms
+        newer = node.lineage, node.disk.copy(), node.high_watermark if node.is_up else Offset(0), self._now_ms
         self._backup = self._backup or newer
         is_mistake = random.random() < 0.5 and self.operator.can_go_on(without=[node])
         if not is_mistake:
             for other in self.operator.members:
                 other.crash("in a disaster")
-        history: SimulatedHistory | None
+        lineage: SimulatedLineage | None
         spares = [one for one in self.nodes.values() if one.id not in self.voters]
         way = random.random()
         if is_mistake and way < 0.3 and len(spares) > 1 and self.operator.can_go_on(without=spares):
-            history = self._restore(spares, tuple(one.id for one in spares), is_mistake=True)  # to test the backup
+            lineage = self._restore(spares, tuple(one.id for one in spares), is_mistake=True)  # to test the backup
         elif way < 0.4:
-            history = self._recover(node, is_mistake=is_mistake)
+            lineage = self._recover(node, is_mistake=is_mistake)
         elif way < 0.6:
-            history = self._restore_one(node, is_mistake=is_mistake)
+            lineage = self._restore_one(node, is_mistake=is_mistake)
         elif way < 0.75 and node.id in self.voters:
-            history = self._restore_first(node, is_mistake=is_mistake)
+            lineage = self._restore_first(node, is_mistake=is_mistake)
         else:
             count = random.randint(len(self.voters) // 2 + 1, len(self.voters))
             chosen = [self.nodes[voter] for voter in random.sample(self.voters, count)]
-            history = self._restore([node] if is_mistake else chosen, self.voters, is_mistake=is_mistake)
+            lineage = self._restore([node] if is_mistake else chosen, self.voters, is_mistake=is_mistake)
         self._backup = newer
-        if history is not None and not is_mistake:
-            self._make_main(history)
+        if lineage is not None and not is_mistake:
+            self._make_main(lineage)
             for other in self.nodes.values():
-                if other.history is not history and random.random() < 0.4:
+                if other.lineage is not lineage and random.random() < 0.4:
                     self._empty(other)
 
     def begin_anew(self, when: str) -> None:
-        """The main history cannot go on: recover the node whose log ends last. If none has a log, start all anew."""
-        checker = self.histories.main.checker
+        """The main lineage cannot go on: recover the node whose log ends last. If none has a log, start all anew."""
+        checker = self.lineages.main.checker
         why = "a rollback had split the lineage" if checker.split else "too few voters had all that they had stored"
         members = [node for node in self.operator.members if node.disk.end_offset]
-        self.histories.excuse(f"{'a node was recovered' if members else 'all nodes were emptied'} {when}, since {why}")
+        self.lineages.excuse(f"{'a node was recovered' if members else 'all nodes were emptied'} {when}, since {why}")
         if members:
             self._make_main(self._recover(max(members, key=lambda node: (node.disk.last_epoch, node.disk.end_offset))))
             return
-        self._make_main(self.histories.begin(self.voters))
+        self._make_main(self.lineages.begin(self.voters))
         for node in self.nodes.values():
             node.crash("to be emptied")
             node.voters = self.voters
-            node.replace_disk(self.histories.main)
+            node.replace_disk(self.lineages.main)
 
     def empty_strangers(self) -> None:
-        """If any node has met another history, empty all that are not of the main one, as HEALTH advises."""
-        strangers = [node for node in self.nodes.values() if node.history is not self.histories.main]
+        """If any node has met another lineage, empty all that are not of the main one, as HEALTH advises."""
+        strangers = [node for node in self.nodes.values() if node.lineage is not self.lineages.main]
         if any(node.origin.has_log or node.checker.start.offset for node in strangers):
             for node in strangers:
                 self._empty(node)
 
     def keep_main(self) -> bool:
-        """If the main history has only one voter, and that has given way, do what HEALTH advises to keep it."""
+        """If the main lineage has only one voter, and that has given way, do what HEALTH advises to keep it."""
         for node in self.operator.members:
             core = node.core
             if core and core.voter_ids == (node.id,) and core.quorum.trust.own is OwnStanding.SECOND_RESTORE:
@@ -121,35 +121,35 @@ class Repairs:
         return False
 
     def _empty(self, node: SimulatedNode) -> None:
-        """Its configuration gets the voters of the main history, or all nodes if that has named them in its log."""
+        """Its configuration gets the voters of the main lineage, or all nodes if that has named them in its log."""
         node.crash("to be emptied")
         is_in_log = any(one.disk.voters_below(one.disk.end_offset) for one in self.operator.members)
-        node.voters = tuple(self.nodes if is_in_log else self.histories.main.checker.first_voters)
+        node.voters = tuple(self.nodes if is_in_log else self.lineages.main.checker.first_voters)
         node.replace_disk()
 
-    def _make_main(self, history: SimulatedHistory) -> None:
-        self.scheduler.log("sim", f"goes on with the lineage that starts at {history.checker.start}")
-        self.histories.main = history
+    def _make_main(self, lineage: SimulatedLineage) -> None:
+        self.scheduler.log("sim", f"goes on with the lineage that starts at {lineage.checker.start}")
+        self.lineages.main = lineage
 
-    def _recover(self, node: SimulatedNode, *, is_mistake: bool = False) -> SimulatedHistory:
+    def _recover(self, node: SimulatedNode, *, is_mistake: bool = False) -> SimulatedLineage:
         node.crash("to be recovered")
         old = node.disk
-        since = [] if is_mistake else self._made_since(node.history)
+        since = [] if is_mistake else self._made_since(node.lineage)
         repair = self._only_voter(node.key, old.quorum_state.epoch, since)
         state, snapshot = node.rewrite(old, old.end_offset, _at(self._now_ms, repair))
-        history = self._begin([node.history, *since], [node.id], state, snapshot, self._again(since))
+        lineage = self._begin([node.lineage, *since], [node.id], state, snapshot, self._again(since))
         disk = _disk_with(state, snapshot, old.voters)
         disk.directories = dict(old.directories)
-        node.move_to(history, disk)
+        node.move_to(lineage, disk)
         node.log(f"is recovered at {state.snapshot_id}")
-        return history
+        return lineage
 
-    def _only_voter(self, me: ReplicaKey, epoch: Epoch, since: Sequence[SimulatedHistory]) -> Repair:
+    def _only_voter(self, me: ReplicaKey, epoch: Epoch, since: Sequence[SimulatedLineage]) -> Repair:
         now_ms = self._now_ms + REPAIR_MS // 2
         name = name_of_lineage(now_ms, self.scheduler.random.randbytes(16))
-        return partial(recovered_state, me=me, epoch=epoch, history_id=name, now_ms=now_ms, again=self._again(since))
+        return partial(recovered_state, me=me, epoch=epoch, lineage_id=name, now_ms=now_ms, again=self._again(since))
 
-    def _restore_one(self, node: SimulatedNode, *, is_mistake: bool) -> SimulatedHistory | None:
+    def _restore_one(self, node: SimulatedNode, *, is_mistake: bool) -> SimulatedLineage | None:
         """None if the backup is of a cluster that had not begun."""
         assert self._backup is not None
         source, saved, end_offset, saved_ms = self._backup
@@ -158,11 +158,11 @@ class Repairs:
         since = [] if is_mistake else self._made_since(source)
         repair = self._only_voter(node.next_key, saved.epoch_at(end_offset), since)
         state, snapshot = node.rewrite(saved, end_offset, _at(saved_ms, repair))
-        history = self._begin([source, *since], [node.id], state, snapshot, self._again(since))
-        self._put(node, history, state, snapshot, node.voters)
-        return history
+        lineage = self._begin([source, *since], [node.id], state, snapshot, self._again(since))
+        self._put(node, lineage, state, snapshot, node.voters)
+        return lineage
 
-    def _restore_first(self, node: SimulatedNode, *, is_mistake: bool) -> SimulatedHistory | None:
+    def _restore_first(self, node: SimulatedNode, *, is_mistake: bool) -> SimulatedLineage | None:
         """Restore one node with the voters of the configuration. After a disaster, the others get empty disks."""
         assert self._backup is not None
         source, saved, end_offset, saved_ms = self._backup
@@ -178,17 +178,17 @@ class Repairs:
             return one_node_state(image, end, self.voters, chance, now_ms, again)
 
         state, snapshot = node.rewrite(saved, end_offset, _at(saved_ms, repair))
-        history = self._begin([source, *since], self.voters, state, snapshot, again)
-        self._put(node, history, state, snapshot, self.voters)
+        lineage = self._begin([source, *since], self.voters, state, snapshot, again)
+        self._put(node, lineage, state, snapshot, self.voters)
         for other in () if is_mistake else (self.nodes[voter] for voter in self.voters if voter != node.id):
             other.crash("to be emptied")
             other.voters = self.voters
             other.replace_disk()
-        return history
+        return lineage
 
     def _restore(
         self, nodes: Sequence[SimulatedNode], voters: tuple[NodeId, ...], *, is_mistake: bool
-    ) -> SimulatedHistory | None:
+    ) -> SimulatedLineage | None:
         """None if the backup is of a cluster that had not begun, or if an equal one was restored."""
         assert self._backup is not None
         source, saved, end_offset, saved_ms = self._backup
@@ -197,72 +197,72 @@ class Repairs:
         since = [] if is_mistake else self._made_since(source, is_fixed=True)
         repair = partial(_restored, now_ms=self._now_ms, again=self._jumps(since))
         state, snapshot = nodes[0].rewrite(saved, end_offset, _at(saved_ms, partial(repair, voters=voters)))
-        if state.history_id in self._restored:
-            self.histories.excuse("a restore on all nodes was left out, since it would have repeated an earlier one")
+        if state.lineage_id in self._restored:
+            self.lineages.excuse("a restore on all nodes was left out, since it would have repeated an earlier one")
             return None
-        self._restored.add(state.history_id)
-        history = self._begin([source, *since], voters, state, snapshot, self._jumps(since))
-        self._fixed.add(history)
+        self._restored.add(state.lineage_id)
+        lineage = self._begin([source, *since], voters, state, snapshot, self._jumps(since))
+        self._fixed.add(lineage)
         for node in nodes:
-            self._put(node, history, state, snapshot, voters)
+            self._put(node, lineage, state, snapshot, voters)
         others = [self.nodes[voter] for voter in voters if self.nodes[voter] not in nodes]
         parameters = nodes[0].parameters
         if others and not is_mistake and not parameters.keeps_files and parameters.change_voters_every is None:
             node = others[0]  # Its file names only itself, as in a cluster that grew from this node.
             state, snapshot = node.rewrite(saved, end_offset, _at(saved_ms, partial(repair, voters=(node.id,))))
-            alone = self.histories.begin([node.id], state.snapshot_id, snapshot.log_hash)
+            alone = self.lineages.begin([node.id], state.snapshot_id, snapshot.log_hash)
             alone.snapshots[state.snapshot_id, snapshot.data] = snapshot
             self._put(node, alone, state, snapshot, (node.id,))
-        return history
+        return lineage
 
     def _put(
         self,
         node: SimulatedNode,
-        history: SimulatedHistory,
+        lineage: SimulatedLineage,
         state: RestoredState,
         snapshot: StoredSnapshot,
         voters: tuple[NodeId, ...],
     ) -> None:
         node.crash("to be restored")
         node.voters = voters
-        node.replace_disk(history, _disk_with(state, snapshot, voters))
+        node.replace_disk(lineage, _disk_with(state, snapshot, voters))
         node.log(f"is restored at {state.snapshot_id}")
 
-    def _made_since(self, history: SimulatedHistory, *, is_fixed: bool = False) -> list[SimulatedHistory]:
+    def _made_since(self, lineage: SimulatedLineage, *, is_fixed: bool = False) -> list[SimulatedLineage]:
         """A careful operator tells the command how many restores and recoveries there were since its source began."""
         made = list(self._made)
-        since = made[made.index(history) + 1 :] if history in made else made
+        since = made[made.index(lineage) + 1 :] if lineage in made else made
         self._has_lost_count |= (self._jumps(since) if is_fixed else self._again(since)) > AGAIN_MAX
         if self._has_lost_count:
-            self.histories.excuse("S25 CountersJump, since the operator had lost count of the restores on all nodes")
+            self.lineages.excuse("S25 CountersJump, since the operator had lost count of the restores on all nodes")
         return [] if self._has_lost_count else since
 
-    def _again(self, since: Sequence[SimulatedHistory]) -> int:
+    def _again(self, since: Sequence[SimulatedLineage]) -> int:
         """For a jump by the clock, the operator counts nothing, unless there was a fixed jump since."""
         return self._jumps(since) if self._fixed.intersection(since) else 0
 
-    def _jumps(self, histories: Sequence[SimulatedHistory]) -> int:
-        return sum(self._made[history] for history in histories)
+    def _jumps(self, lineages: Sequence[SimulatedLineage]) -> int:
+        return sum(self._made[lineage] for lineage in lineages)
 
     def _begin(
         self,
-        earlier: Sequence[SimulatedHistory],
+        earlier: Sequence[SimulatedLineage],
         voters: Sequence[NodeId],
         state: RestoredState,
         snapshot: StoredSnapshot,
         again: int,
-    ) -> SimulatedHistory:
-        """`earlier` are the history that the snapshot comes from, and those that were made since."""
+    ) -> SimulatedLineage:
+        """`earlier` are the lineage that the snapshot comes from, and those that were made since."""
         start = state.snapshot_id
-        for lost in (history.checker for history in earlier):
+        for lost in (lineage.checker for lineage in earlier):
             if any(end >= start.offset or epoch >= start.epoch for end, epoch, *_ in (*lost.hashes, lost.start[::-1])):
                 raise ViolationError("S25 CountersJump", f"a lineage starts at {start}, which a lost one has reached")
-        history = self.histories.begin(voters, start, snapshot.log_hash)
-        history.snapshots[start, snapshot.data] = snapshot
-        self._made[history] = again + 1
+        lineage = self.lineages.begin(voters, start, snapshot.log_hash)
+        lineage.snapshots[start, snapshot.data] = snapshot
+        self._made[lineage] = again + 1
         if again:
-            self._fixed.add(history)
-        return history
+            self._fixed.add(lineage)
+        return lineage
 
 
 def _at(source_ms: int, repair: Repair) -> Repair:
@@ -286,5 +286,5 @@ def _disk_with(state: RestoredState, snapshot: StoredSnapshot, voters: tuple[Nod
     disk = SimulatedDisk()
     disk.install_snapshot(state.snapshot_id, snapshot)
     disk.quorum_state = SavedElection(state.epoch, None, None)
-    disk.history_id, disk.voters = state.history_id, voters
+    disk.lineage_id, disk.voters = state.lineage_id, voters
     return disk

@@ -10,7 +10,7 @@ from yakt.lab.sim.checker import WritesOf
 from yakt.lab.sim.clients import Reader, SimulatedClient, Writer
 from yakt.lab.sim.core_node import CoreNode
 from yakt.lab.sim.faults import FaultInjector
-from yakt.lab.sim.histories import Histories
+from yakt.lab.sim.lineages import Lineages
 from yakt.lab.sim.network import Network
 from yakt.lab.sim.node import SimulatedNode
 from yakt.lab.sim.operator import Operator
@@ -35,7 +35,7 @@ class Outcome:
     seconds: float
     """Simulated time."""
     epochs: int
-    """That had a leader. This and the next four are of the history that was the main one in the end."""
+    """That had a leader. This and the next four are of the lineage that was the main one in the end."""
     committed: int
     """Records."""
     acknowledged: int
@@ -69,19 +69,19 @@ class Simulation:
         voters = tuple(NodeId(number) for number in range(1, parameters.nodes + 1))
         spares = tuple(NodeId(parameters.nodes + number) for number in range(1, parameters.spares + 1))
         node_class, writes_of = MODES[mode]
-        self.histories = Histories(voters, writes_of)
+        self.lineages = Lineages(voters, writes_of)
         self.nodes: dict[NodeId, SimulatedNode] = {
-            each: node_class(each, self.scheduler, parameters, voters, self.histories, self._node_crashed)
+            each: node_class(each, self.scheduler, parameters, voters, self.lineages, self._node_crashed)
             for each in voters + spares
         }
         self.network = Network(self.scheduler, parameters, dict(self.nodes))
-        self.operator = Operator(self.scheduler, self.nodes, self.histories)
+        self.operator = Operator(self.scheduler, self.nodes, self.lineages)
         self.repairs = Repairs(self.operator, voters)
         self.faults = FaultInjector(self.scheduler, parameters, self.nodes, self.network, self.repairs)
         nodes = list(self.nodes.values())
         kinds: list[type[SimulatedClient]] = [Writer] * parameters.writers + [Reader] * parameters.readers
         self.clients = [
-            kind(number, self.scheduler, parameters, nodes, self.histories) for number, kind in enumerate(kinds)
+            kind(number, self.scheduler, parameters, nodes, self.lineages) for number, kind in enumerate(kinds)
         ]
         for node in nodes:
             node.network = self.network
@@ -114,7 +114,7 @@ class Simulation:
 
     def finish(self, check: str | None = None, message: str = "") -> Outcome:
         """The result of the run."""
-        checker, answers = self.histories.main.checker, self.histories.main.answers
+        checker, answers = self.lineages.main.checker, self.lineages.main.answers
         return Outcome(
             seed=self.seed,
             parameters=self.parameters,
@@ -126,7 +126,7 @@ class Simulation:
             refused=answers.refused,
             reads=answers.answered,
             fingerprint=self.scheduler.random.getrandbits(64),
-            excuses=self.histories.excuses,
+            excuses=self.lineages.excuses,
             check=check,
             message=message,
         )

@@ -64,7 +64,7 @@ def _is_settled(simulation: Simulation) -> bool:
     now, nodes = simulation.scheduler.now, simulation.operator.members
     return (
         bool(simulation.operator.leaders)
-        and len(simulation.histories.main.checker.active_voter_sets()) == 1
+        and len(simulation.lineages.main.checker.active_voter_sets()) == 1
         and all(max(node.hangs_until, node.blocked_until, node.slow_flush_until) <= now for node in nodes)
         and not any(node.changes_asked for node in nodes)
     )
@@ -155,5 +155,5 @@ def _do_all_count(simulation: Simulation) -> bool:
     operator = simulation.operator
     if not _is_settled(simulation):
         return False
-    [voters] = simulation.histories.main.checker.active_voter_sets()
+    [voters] = simulation.lineages.main.checker.active_voter_sets()
     return _tolerates(operator.leaders[-1]) >= sum(map(operator.is_intact, voters)) - (len(voters) // 2 + 1)

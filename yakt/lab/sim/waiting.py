@@ -11,12 +11,12 @@ EVENTS_MAX = 100_000
 
 
 def wait(simulation: Simulation, limit: float, is_done: Callable[[], bool], check: str, problem: str) -> None:
-    """Let time pass until it is done. Raises ViolationError after `limit` seconds, or if the main history splits."""
+    """Let time pass until it is done. Raises ViolationError after `limit` seconds, or if the main lineage splits."""
     scheduler = simulation.scheduler
     end = scheduler.now + limit
     step = min(max(limit / 100, 1e-3), simulation.parameters.election_timeout / 2)
-    while simulation.histories.main.checker.split is not None or not is_done():
-        if scheduler.now >= end or simulation.histories.main.checker.split is not None:
+    while simulation.lineages.main.checker.split is not None or not is_done():
+        if scheduler.now >= end or simulation.lineages.main.checker.split is not None:
             state = "; ".join(_describe(node) for node in simulation.nodes.values())
             raise ViolationError(check, f"{problem} after {limit:.1f} s: {state}")
         before = scheduler.now
@@ -26,8 +26,8 @@ def wait(simulation: Simulation, limit: float, is_done: Callable[[], bool], chec
 
 
 def wait_for_commits(simulation: Simulation, count: int, limit: float, check: str, when: str = "") -> None:
-    """Let time pass until the main history has acknowledged so many more writes, and not only repeated ones."""
-    answers, checker = simulation.histories.main.answers, simulation.histories.main.checker
+    """Let time pass until the main lineage has acknowledged so many more writes, and not only repeated ones."""
+    answers, checker = simulation.lineages.main.answers, simulation.lineages.main.checker
     acknowledged, committed = answers.acknowledged + count, len(checker.writes) + count
 
     def is_done() -> bool:
@@ -38,4 +38,4 @@ def wait_for_commits(simulation: Simulation, count: int, limit: float, check: st
 
 def _describe(node: SimulatedNode) -> str:
     state = f"{node.role} in epoch {node.epoch}" if node.is_up else "down"
-    return f"node {node.id} is {state}" + ("" if node.history is node.histories.main else ", of another lineage")
+    return f"node {node.id} is {state}" + ("" if node.lineage is node.lineages.main else ", of another lineage")

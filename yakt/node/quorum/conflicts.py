@@ -20,9 +20,9 @@ def describe(node: Statistics, address_of: PeerAddress = lambda _: None, file: s
     if node.verdicts.own is OwnStanding.SECOND_CLUSTER and node.log_end_offset:
         return [_second_cluster(node.me.id)]
     if node.verdicts.own is OwnStanding.SECOND_RESTORE:
-        return [_second_restore(node.me.id), *_of_histories(node)]
+        return [_second_restore(node.me.id), *_of_lineages(node)]
     unsafe = unsafe_files(node, [voter.id for voter in node.voters], address_of, file)
-    return [*_of_histories(node), *_of_leaders(node), *_of_snapshots(node), *unsafe, *_of_files(node)]
+    return [*_of_lineages(node), *_of_leaders(node), *_of_snapshots(node), *unsafe, *_of_files(node)]
 
 
 def _second_restore(me: NodeId) -> Reason:
@@ -44,25 +44,25 @@ def _second_cluster(me: NodeId) -> Reason:
     )
 
 
-def _of_histories(node: Statistics) -> Iterator[Reason]:
+def _of_lineages(node: Statistics) -> Iterator[Reason]:
     """Neither side can know which lineage the operator wants, so the advice names none and first says how to choose."""
     has_leader = node.hears_leader or node.leader_id == node.me.id
-    for other, history_id in sorted(node.verdicts.strangers.items()):
+    for other, lineage_id in sorted(node.verdicts.strangers.items()):
         state = "The two take nothing from one another"
         if has_leader and other in node.verdicts.serving_strangers:
             state = "This is split brain: both have a leader, and a write to one never reaches the other"
         yield Reason(
             ReasonCode.OTHER_LINEAGE,
-            f"node {other} has another lineage ({_name(history_id)}) than node {node.me.id} "
-            f"({_name(node.verdicts.history_id)}), as after a restore, a recovery or a new start. {state}. "
+            f"node {other} has another lineage ({_name(lineage_id)}) than node {node.me.id} "
+            f"({_name(node.verdicts.lineage_id)}), as after a restore, a recovery or a new start. {state}. "
             "Stop the nodes of the lineage that you do not want; `yakt open DIRECTORY` shows what a node has. If they "
             "are meant to be voters of this cluster, move their directories away, start them, and let each vote with "
             "QUORUM ENSURE id=ID",
         )
 
 
-def _name(history_id: Uuid | None) -> str:
-    return "the first" if history_id is None or history_id == ZERO_UUID else format_uuid(history_id)
+def _name(lineage_id: Uuid | None) -> str:
+    return "the first" if lineage_id is None or lineage_id == ZERO_UUID else format_uuid(lineage_id)
 
 
 def _of_leaders(node: Statistics) -> Iterator[Reason]:

@@ -98,7 +98,7 @@ class Explainer:
         statistics = self.statistics()
         reason = self._no_leader(statistics)
         has_no_records = statistics.log_end_offset == statistics.log_start_offset
-        if has_no_records and len(statistics.voters) > 1 and is_repair(statistics.verdicts.history_id):
+        if has_no_records and len(statistics.voters) > 1 and is_repair(statistics.verdicts.lineage_id):
             return Reason(reason.code, f"{reason.text}. {_AFTER_ONE_NODE}")
         return reason
 

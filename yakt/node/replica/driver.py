@@ -332,10 +332,10 @@ class Driver:
                 self.disk.remember_voter(voter)
             case do.SaveVoters(voters=voters):
                 self.disk.save_voters(voters)
-            case do.SaveHistory(history_id=history_id):
-                self.disk.save_history_id(history_id)
-            case do.SaveGivenWay(history_id=history_id):
-                self.disk.save_given_way(history_id)
+            case do.SaveLineage(lineage_id=lineage_id):
+                self.disk.save_lineage_id(lineage_id)
+            case do.SaveGivenWay(lineage_id=lineage_id):
+                self.disk.save_given_way(lineage_id)
             case do.Disconnect(peer=peer):
                 self.environment.disconnect(peer)
             case do.WriteSnapshot(snapshot_id=snapshot_id, position=position, data=data):

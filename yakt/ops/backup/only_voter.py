@@ -38,17 +38,17 @@ class Survivor:
 
 
 def recovered_state(
-    image: MetadataImage, me: ReplicaKey, epoch: Epoch, history_id: Uuid, now_ms: int, again: int = 0
+    image: MetadataImage, me: ReplicaKey, epoch: Epoch, lineage_id: Uuid, now_ms: int, again: int = 0
 ) -> RestoredState:
     """Change the image of a whole log or a backup to that of a cluster of this node, and say where its log begins.
 
-    `epoch` is the highest that the node knows, and `history_id` a name that no lineage has had. The other arguments
+    `epoch` is the highest that the node knows, and `lineage_id` a name that no lineage has had. The other arguments
     and the errors are those of `jump_counters`.
     """
     start = jump_counters(image, OffsetAndEpoch(epoch, Offset(image.end_offset)), again, now_ms)
     image.timestamp_ms = max(image.timestamp_ms, now_ms)  # The next jump must not find the counters ahead of the clock.
     image.take_control((KRaftVersion(1), Voters((_describe(image, me),))))
-    return RestoredState(start, start.epoch, history_id)
+    return RestoredState(start, start.epoch, lineage_id)
 
 
 def name_of_lineage(now_ms: int, chance: bytes) -> Uuid:

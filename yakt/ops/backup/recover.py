@@ -99,7 +99,7 @@ def run(arguments: argparse.Namespace) -> int:
         _keep_old_log(directory)
         install_recovery(store, image, state)
     print(
-        f"This begins lineage {format_uuid(state.history_id)}. New records begin at offset {state.snapshot_id.offset}."
+        f"This begins lineage {format_uuid(state.lineage_id)}. New records begin at offset {state.snapshot_id.offset}."
     )
     if arguments.again is None:
         print(describe_clock(now_ms))
@@ -177,7 +177,7 @@ def install_recovery(store: Store, image: MetadataImage, state: RestoredState) -
     for part in snapshot_parts(image, state, *image.quorum_records):
         store.write_snapshot_part(state.snapshot_id, position, part)
         position += len(part)
-    store.save_history_id(state.history_id)
+    store.save_lineage_id(state.lineage_id)
     store.save_election(state.epoch, None, None)
     store.install_snapshot(state.snapshot_id)
 
@@ -225,7 +225,7 @@ def _image(directory: Path) -> MetadataImage:
 
 
 def _describe(store: Store, image: MetadataImage, node_id: NodeId) -> Survivor:
-    me, history_id = ReplicaKey(node_id, store.recovered.directory_id), store.recovered.history_id
+    me, lineage_id = ReplicaKey(node_id, store.recovered.directory_id), store.recovered.lineage_id
     if image.voters is None:
         voters, is_voter = tuple(store.recovered.voters), node_id in store.recovered.voters
     else:
@@ -239,7 +239,7 @@ def _describe(store: Store, image: MetadataImage, node_id: NodeId) -> Survivor:
         committed_end_offset=Offset(max(image.hash_agreed_offset, store.recovered.committed_offset)),
         timestamp_ms=image.timestamp_ms,
         # Release 0.3.0 wrote the file on other nodes too, where it no longer has any effect.
-        has_given_way=store.recovered.given_way_by == history_id and is_repair(history_id) and voters == (node_id,),
+        has_given_way=store.recovered.given_way_by == lineage_id and is_repair(lineage_id) and voters == (node_id,),
     )
 
 

@@ -62,7 +62,7 @@ def restore(
     try:
         write_directory(OsFiles(directory), image, state, config.cluster.id, config.node.id, tuple(voters), only_voter)
     except BaseException:
-        for name in (fmt.META_PROPERTIES, fmt.HISTORY):
+        for name in (fmt.META_PROPERTIES, fmt.LINEAGE):
             with contextlib.suppress(OSError):
                 (directory / name).unlink(missing_ok=True)
                 (directory / f"{name}{fmt.TEMPORARY}").unlink(missing_ok=True)
@@ -91,7 +91,7 @@ def write_directory(
         disk.make_directory(fmt.LOG_DIRECTORY)
         election = QuorumState(state.epoch, None, None, None, data_version=0, voters=voters)
         disk.replace(fmt.QUORUM_STATE, fmt.format_quorum_state(election))
-        disk.replace(fmt.HISTORY, fmt.format_history(state.history_id))
+        disk.replace(fmt.LINEAGE, fmt.format_lineage(state.lineage_id))
         quorum = () if only_voter is None else (KRaftVersion(1), Voters((only_voter,)))
         _write_snapshot(disk, image, state, *quorum)
         # Without a directory id, the first start chooses one.

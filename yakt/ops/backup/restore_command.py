@@ -280,7 +280,7 @@ def _check_newer(backup: Backup, newer: Backup) -> None:
 
 def _conflict(running: Running, address: str, config: Config, state: RestoredState) -> str | None:
     """Why this node must not be restored beside one that runs. One that is empty, or was restored alike, is fine."""
-    if running.has_data is False or running.history_id == state.history_id:
+    if running.has_data is False or running.lineage_id == state.lineage_id:
         return None
     me = config.node.id
     has = "its metadata is not from this restore" if running.has_data else "it does not say whether it has metadata"

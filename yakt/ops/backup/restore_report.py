@@ -111,7 +111,7 @@ def describe_cluster(backup: Backup, target: Target, state: RestoredState) -> It
     yield f"{who}. New records begin at offset {state.snapshot_id.offset}."
     if not is_alone and backup.voters and set(backup.voters) != set(target.voters):
         yield f"(When the backup was made, they were {', '.join(map(str, backup.voters))}.)"
-    yield f"This begins lineage {format_uuid(state.history_id)}."
+    yield f"This begins lineage {format_uuid(state.lineage_id)}."
     if target.old_cluster:
         yield (
             f"The backup is of cluster {target.old_cluster}, this will be cluster {config.cluster.id}: "

@@ -65,7 +65,7 @@ class RestoredState:
 
     snapshot_id: OffsetAndEpoch
     epoch: Epoch
-    history_id: Uuid
+    lineage_id: Uuid
 
 
 def restore_state(

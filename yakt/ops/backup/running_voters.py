@@ -49,9 +49,9 @@ class Running:
     has_data: bool | None
 
     @property
-    def history_id(self) -> Uuid | None:
+    def lineage_id(self) -> Uuid | None:
         """None if its log is empty, or if its release does not say."""
-        return None if self.identity.standing is None else self.identity.standing.history_id
+        return None if self.identity.standing is None else self.identity.standing.lineage_id
 
 
 @attrs.frozen
@@ -177,7 +177,7 @@ def _speaks_tls(address: Address) -> bool:
 def _has_data(identity: Identity, tls: TlsConfig | None) -> bool | None:
     """Whether the node's log has records. Earlier releases say that only at their line port, which may need a login."""
     if identity.standing is not None:
-        return identity.standing.history_id is not None
+        return identity.standing.lineage_id is not None
     if identity.line is None:
         return None
     with contextlib.suppress(YaktError, ValueError, OSError):

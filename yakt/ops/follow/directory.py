@@ -84,7 +84,7 @@ def keep_history(data: Path, end_offset: int) -> Path:
 
 def forget_log(data: Path) -> None:
     """Leave a directory of the same cluster without a log. Its store must be closed. Raises OSError."""
-    for name in (fmt.HIGH_WATERMARK, fmt.RECOVERY_POINT, fmt.VOTERS, fmt.HISTORY):
+    for name in (fmt.HIGH_WATERMARK, fmt.RECOVERY_POINT, fmt.VOTERS, fmt.LINEAGE):
         (data / name).unlink(missing_ok=True)
     sync_path(data)
     _delete(data, data / fmt.LOG_DIRECTORY)

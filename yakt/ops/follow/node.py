@@ -55,7 +55,7 @@ async def run(config: Config, search: LeaderSearch, min_isr: int | None = None) 
                 search.cluster_id = cluster_id
                 config = attrs.evolve(config, cluster=attrs.evolve(config.cluster, id=cluster_id))
             while not stop.is_set():
-                config = await _follow_one_history(config, search, min_isr, keeper, stop)
+                config = await _follow_one_lineage(config, search, min_isr, keeper, stop)
             nursery.cancel_scope.cancel()
     except BaseExceptionGroup as group:
         if (failed := group.subgroup(OSError)) is not None and isinstance(failed.exceptions[0], OSError):
@@ -82,7 +82,7 @@ async def _cluster_id(data: Path, search: LeaderSearch, stop: trio.Event) -> str
     return found
 
 
-async def _follow_one_history(
+async def _follow_one_lineage(
     config: Config, search: LeaderSearch, min_isr: int | None, keeper: CertificateKeeper | None, stop: trio.Event
 ) -> Config:
     """Serve until `stop`, or until Kafka contradicts the log, which is then set aside. Offsets go back after that, so

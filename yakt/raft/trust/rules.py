@@ -1,7 +1,7 @@
 """The rules of trust, as tables. They are YAKt's own: Raft assumes one log, and disks that keep what they have stored.
 
 Operators restore backups, make a survivor the only voter, and replace disks. A first leader, a restore and a recovery
-each begin a **lineage** of the log, and give it a name (`history_id`). Offsets and epochs can be compared only within
+each begin a **lineage** of the log, and give it a name (`lineage_id`). Offsets and epochs can be compared only within
 a lineage. A node without a log has none yet, and joins that of its first leader. Until then it talks to all, so it
 stores which lineage its epoch comes from. Each node says in its hello where it stands (`Standing`).
 
@@ -40,8 +40,8 @@ class Sender(Enum):
     EARLIER_RELEASE = auto()  # It does not say where it stands.
     NO_LOG = auto()
     VOTER_WITHOUT_LOG = auto()  # It has no log, but a disk that this node is sure is a voter's.
-    SAME_HISTORY = auto()
-    OTHER_HISTORY = auto()
+    SAME_LINEAGE = auto()
+    OTHER_LINEAGE = auto()
     OTHER_DISK = auto()  # It has a voter's id but not that voter's disk, and no newer voter set explains that.
     LACKS_COMMITTED = auto()  # As the leader, it has asked this node to remove committed records.
 
@@ -62,10 +62,10 @@ DROPPED: dict[tuple[This, Sender], Says] = {
     # So such a node tells its epoch only to the lineage that it comes from, and only a voter's epoch is taken over.
     (This.EPOCH, Sender.NO_LOG): Says.LOWER_EPOCH,  # empty_node_hands_on_the_epoch_of_another_history
     (This.EPOCH, Sender.VOTER_WITHOUT_LOG): Says.LOWER_EPOCH,  # empty_node_hands_on_the_epoch_of_another_history
-    (This.EPOCH, Sender.OTHER_HISTORY): Says.LOWER_EPOCH,  # empty_node_hands_on_the_epoch_of_another_history
+    (This.EPOCH, Sender.OTHER_LINEAGE): Says.LOWER_EPOCH,  # empty_node_hands_on_the_epoch_of_another_history
     (This.LOG, Sender.NO_LOG): Says.HIGHER_EPOCH | Says.WHO_LEADS,  # empty_node_names_the_leader_of_another_history
     # The higher epoch of another lineage would make this node give up committed records.
-    (This.LOG, Sender.OTHER_HISTORY): Says.ANYTHING,  # recovered_node_beside_a_healthy_majority
+    (This.LOG, Sender.OTHER_LINEAGE): Says.ANYTHING,  # recovered_node_beside_a_healthy_majority
     # The voters cannot have elected a disk that is not one of theirs. It may follow.
     (This.LOG, Sender.OTHER_DISK): Says.I_LEAD,  # voter_with_another_disk_is_not_believed_as_leader
     # Only a disk that was rolled back can elect such a leader. It may follow, and counts again once it has caught up.
@@ -115,15 +115,15 @@ def is_unsafe_file(node: NodeId, named: Collection[NodeId], voters: Collection[N
     return node in named and (set(named) < set(voters) or 2 * len(named) <= len(voters))
 
 
-def is_repair(history_id: Uuid | None) -> bool:
+def is_repair(lineage_id: Uuid | None) -> bool:
     """Whether this is the name of a restore or a recovery. Earlier releases gave names that do not tell."""
-    return history_id is not None and history_id.startswith((RESTORED, RESTORED_ALONE))
+    return lineage_id is not None and lineage_id.startswith((RESTORED, RESTORED_ALONE))
 
 
 def votes_in_repair(node: NodeId, said: Standing | None) -> bool:
     """Whether `node` is a voter of a restored or recovered cluster. Nodes without a log must join that one, even if
     their files do not name it: if they founded their own, with more voters, the repair would give way to it."""
-    return said is not None and is_repair(said.history_id) and node in said.voters
+    return said is not None and is_repair(said.lineage_id) and node in said.voters
 
 
 def may_give_way(node: ReplicaKey, mine: Standing) -> bool:
@@ -131,7 +131,7 @@ def may_give_way(node: ReplicaKey, mine: Standing) -> bool:
 
     The disk is compared too: a node that catches up on a new disk passes through the time when its id voted alone.
     """
-    return is_repair(mine.history_id) and mine.voters == (node.id,) and node in mine.disks
+    return is_repair(mine.lineage_id) and mine.voters == (node.id,) and node in mine.disks
 
 
 def gives_way(node: ReplicaKey, mine: Standing, other: Standing) -> bool:
@@ -158,7 +158,7 @@ def _is_later_repair(one: Standing, other: Standing) -> bool:
     because every repair makes them jump. Only the epoch of a lineage that has a leader counts: a node that gives way
     resigns and enters the next epoch, with which it must not in turn stop the node that it gave way to.
     """
-    name, other_name = one.history_id, other.history_id
+    name, other_name = one.lineage_id, other.lineage_id
     if name is None or other_name is None or not is_repair(name):
         return False
     if name.startswith(RESTORED_ALONE) and other_name.startswith(RESTORED_ALONE):
@@ -173,9 +173,9 @@ def are_strangers(one: Uuid | None, disks: Collection[ReplicaKey], other: Standi
     its cluster with an earlier release has the name zero, even if the first leader gave one; but so has a cluster that
     Kafka began, next to which empty nodes may have bootstrapped another. Nodes of one cluster know a common disk.
     """
-    if one is None or other is None or other.history_id is None:
+    if one is None or other is None or other.lineage_id is None:
         return False
-    lower, higher = sorted((one, other.history_id))
+    lower, higher = sorted((one, other.lineage_id))
     if lower == ZERO_UUID and higher.startswith(FOUNDED):
         return bool(disks and other.disks) and set(disks).isdisjoint(other.disks)
     return lower != higher

@@ -7,7 +7,7 @@ import msgspec
 
 from yakt.batch import LeaderChange
 from yakt.ids import ZERO_UUID, Epoch, Instant, NodeId, Offset, ReplicaKey, Uuid
-from yakt.raft.effects import Disconnect, Effects, RememberVoter, SaveGivenWay, SaveHistory, SaveVoters
+from yakt.raft.effects import Disconnect, Effects, RememberVoter, SaveGivenWay, SaveLineage, SaveVoters
 from yakt.raft.log import RaftLog
 from yakt.raft.messages import Message, Standing, VoteRequest
 from yakt.raft.trust import rules
@@ -37,8 +37,8 @@ class Peer(msgspec.Struct):
     refusal: RefusedTruncation | None = None
 
     @property
-    def history_id(self) -> Uuid | None:
-        return None if self.said is None else self.said.history_id
+    def lineage_id(self) -> Uuid | None:
+        return None if self.said is None else self.said.lineage_id
 
 
 @attrs.define
@@ -49,11 +49,11 @@ class Trust:
     voters: VoterSet
     log: RaftLog
     peers_max: int
-    history_id: Uuid  # the lineage of the log; while that is empty, of the epoch
+    lineage_id: Uuid  # the lineage of the log; while that is empty, of the epoch
     named_in_file: tuple[NodeId, ...]  # the voters of the configuration, which are only told to the others
     own: OwnStanding = attrs.field(default=OwnStanding.SOUND, init=False)
     peers: dict[NodeId, Peer] = attrs.Factory(dict)
-    distrusted: dict[NodeId, Sender] = attrs.Factory(dict)  # OTHER_HISTORY, OTHER_DISK or LACKS_COMMITTED
+    distrusted: dict[NodeId, Sender] = attrs.Factory(dict)  # OTHER_LINEAGE, OTHER_DISK or LACKS_COMMITTED
     strangers: dict[NodeId, Peer] = attrs.Factory(dict)  # Their last hello was of another lineage.
     unproven: set[NodeId] = attrs.Factory(set)
 
@@ -68,7 +68,7 @@ class Trust:
         Release 0.3.0 also wrote that file on nodes of larger clusters. Such a file is cleared, and not just ignored:
         otherwise it would stop this node if the cluster were ever reduced to one voter.
         """
-        if given_way_by != self.history_id:
+        if given_way_by != self.lineage_id:
             return
         if rules.may_give_way(self.me, self.standing):
             self.note(Finding.RIVAL_RESTORE)
@@ -90,8 +90,8 @@ class Trust:
     @property
     def standing(self) -> Standing:
         """What this node says in its hello, except for `has_leader` and `epoch`."""
-        history_id = self.history_id if self.log.end_offset else None
-        return Standing(history_id, self.voters.ids, self.voters.record_offset, self.named_in_file, self._known_disks())
+        lineage_id = self.lineage_id if self.log.end_offset else None
+        return Standing(lineage_id, self.voters.ids, self.voters.record_offset, self.named_in_file, self._known_disks())
 
     def _known_disks(self) -> tuple[ReplicaKey, ...]:
         voters = self.voters
@@ -106,7 +106,7 @@ class Trust:
         is_news = message.epoch != epoch or leader_id is None
         if not (is_news or source in self.distrusted) or (peer := self.peers.get(source)) is None:
             return False
-        if self.own is OwnStanding.SECOND_RESTORE and peer.history_id is None:
+        if self.own is OwnStanding.SECOND_RESTORE and peer.lineage_id is None:
             return True  # An emptied node must join the side that serves. This side's epoch could keep it from that.
         this, says = self._this(), _says(source, message, epoch, leader_id)
         distrust = self.distrusted.get(source)
@@ -117,10 +117,10 @@ class Trust:
             return True
         sender = self._sender(peer)
         if not says & DROPPED.get((this, sender), Says(0)):
-            if this is not This.LOG and Says.HIGHER_EPOCH in says and peer.history_id is not None:
-                self._save_history(effects, peer.history_id)
+            if this is not This.LOG and Says.HIGHER_EPOCH in says and peer.lineage_id is not None:
+                self._save_lineage(effects, peer.lineage_id)
             return False
-        if sender is Sender.OTHER_HISTORY:
+        if sender is Sender.OTHER_LINEAGE:
             self.on_stranger_met(effects, peer.key, peer.said)
         elif max(message.epoch, epoch) > peer.doubted_epoch:
             peer.doubted_epoch = max(message.epoch, epoch)
@@ -128,22 +128,22 @@ class Trust:
         return True
 
     def _this(self) -> This:
-        return This.LOG if self.log.end_offset else This.NOTHING if self.history_id == ZERO_UUID else This.EPOCH
+        return This.LOG if self.log.end_offset else This.NOTHING if self.lineage_id == ZERO_UUID else This.EPOCH
 
     def _sender(self, peer: Peer) -> Sender:
         if peer.said is None:
             return Sender.EARLIER_RELEASE
-        if peer.history_id is None:
+        if peer.lineage_id is None:
             return Sender.VOTER_WITHOUT_LOG if peer.key in self._known_disks() else Sender.NO_LOG
-        return Sender.OTHER_HISTORY if self._is_of_other_lineage(peer) else Sender.SAME_HISTORY
+        return Sender.OTHER_LINEAGE if self._is_of_other_lineage(peer) else Sender.SAME_LINEAGE
 
     def _is_of_other_lineage(self, peer: Peer) -> bool:
-        return are_strangers(self.history_id, self._known_disks() if self.log.end_offset else (), peer.said)
+        return are_strangers(self.lineage_id, self._known_disks() if self.log.end_offset else (), peer.said)
 
     def keeps_epoch_from(self, node: NodeId) -> bool:
         """Whether this node has no log, and must not tell its epoch to `node`, which is of another lineage."""
         peer = self.peers.get(node)
-        return peer is not None and (self._this(), self._sender(peer)) == (This.EPOCH, Sender.OTHER_HISTORY)
+        return peer is not None and (self._this(), self._sender(peer)) == (This.EPOCH, Sender.OTHER_LINEAGE)
 
     def judge_peers(self) -> None:
         """Compute `distrusted`, after the peers, the voters or the lineage have changed."""
@@ -151,7 +151,7 @@ class Trust:
 
     def _judge(self, peer: Peer) -> Sender | None:
         if self.log.end_offset and self._is_of_other_lineage(peer):
-            return Sender.OTHER_HISTORY
+            return Sender.OTHER_LINEAGE
         if peer.refusal is not None:
             return Sender.LACKS_COMMITTED
         knows_no_newer_voters = peer.said is not None and peer.said.voters_offset <= self.voters.record_offset
@@ -161,7 +161,7 @@ class Trust:
 
     def is_stranger(self, node: NodeId) -> bool:
         """Whether both nodes have a log, and the last hello of `node` was of another lineage."""
-        return self.distrusted.get(node) is Sender.OTHER_HISTORY
+        return self.distrusted.get(node) is Sender.OTHER_LINEAGE
 
     def refuse(self, effects: Effects, leader_id: NodeId, epoch: Epoch, offset: Offset) -> None:
         """The leader of `epoch` lacks the records from `offset` on, which must not be removed. Stop believing it."""
@@ -189,14 +189,14 @@ class Trust:
         if len(self.peers) > self.peers_max + len(voters.ids):
             del self.peers[next(node for node in self.peers if node not in voters.ids)]
         self.strangers.pop(replica.id, None)
-        if self._judge(peer) is Sender.OTHER_HISTORY:
+        if self._judge(peer) is Sender.OTHER_LINEAGE:
             self.on_stranger_met(effects, replica, said)
         elif said is None or not self.log.end_offset:
             self.admit_voter(effects, replica, epoch)
-            if said is not None and said.history_id == _name_by(replica) and self.me in said.disks:
+            if said is not None and said.lineage_id == _name_by(replica) and self.me in said.disks:
                 self._note_stored_disk()  # The first leader had this disk's vote, whichever others have met.
-        elif said.history_id is not None:
-            if self.history_id == _name_by(replica) and not voters.is_in_log and said.voters_offset < 0:
+        elif said.lineage_id is not None:
+            if self.lineage_id == _name_by(replica) and not voters.is_in_log and said.voters_offset < 0:
                 self._take_disks_of_founder(effects, said)
             for disk in (*(said.disks if said.voters_offset < 0 else ()), replica):
                 if voters.can_remember(disk.id, again=disk.id in self.unproven):
@@ -219,7 +219,7 @@ class Trust:
         if len(self.strangers) > STRANGERS_MAX:
             del self.strangers[next(iter(self.strangers))]
         me = self.me
-        has_founded_alone = self.voters.ids == (me.id,) and self.history_id in (_name_by(me), me.directory_id)
+        has_founded_alone = self.voters.ids == (me.id,) and self.lineage_id in (_name_by(me), me.directory_id)
         if has_founded_alone and said is not None and any(disk.id == me.id and disk != me for disk in said.disks):
             self.note(Finding.CLUSTER_WAS_THERE)
 
@@ -228,7 +228,7 @@ class Trust:
         older one does not tell whether the stranger has a leader now."""
         if said is not None and self.own not in rules.SIDELINED and rules.gives_way(self.me, mine, said):
             self.note(Finding.RIVAL_RESTORE)
-            effects.add(SaveGivenWay(self.history_id))  # Otherwise it would serve by starting first after a power cut.
+            effects.add(SaveGivenWay(self.lineage_id))  # Otherwise it would serve by starting first after a power cut.
 
     def on_not_recognized(self, effects: Effects, node: NodeId) -> None:
         """`node` does not count this replica as a voter. That matters if it knows this id by another disk."""
@@ -237,16 +237,16 @@ class Trust:
             return
         if said is not None and (self.me.id not in said.voters or said.voters_offset < voters.record_offset):
             return
-        if said is not None and said.history_id is None and self.log.end_offset:
+        if said is not None and said.lineage_id is None and self.log.end_offset:
             return  # A node without a log may remember the disks of an earlier lineage.
         if voters.others or said is None:
-            founders = [one.said for one in self.peers.values() if one.said and self.history_id == _name_by(one.key)]
+            founders = [one.said for one in self.peers.values() if one.said and self.lineage_id == _name_by(one.key)]
             if not voters.is_in_log and not (self.log.end_offset and any(self.me in one.disks for one in founders)):
                 self.note(Finding.KNOWN_BY_OTHER_DISK)
-        elif said.history_id is not None:
+        elif said.lineage_id is not None:
             self.note(Finding.CLUSTER_WAS_THERE)
             if self.log.end_offset:  # The offsets and epochs of this log may look like those of the other cluster.
-                self._enter_history(effects, self.me.directory_id)
+                self._enter_lineage(effects, self.me.directory_id)
                 self.judge_peers()
 
     def _said_by(self, node: NodeId) -> Standing | None:
@@ -303,7 +303,7 @@ class Trust:
         """
         if not self.log.end_offset:
             can_name = not self.voters.is_in_log and all(map(self._said_by, self.voters.others))
-            self._enter_history(effects, _name_by(self.me) if can_name else ZERO_UUID, self.voters.ids)
+            self._enter_lineage(effects, _name_by(self.me) if can_name else ZERO_UUID, self.voters.ids)
         self._store_unproven(effects)
 
     def repaired_voters(self, linked: Collection[NodeId]) -> tuple[NodeId, ...]:
@@ -313,7 +313,7 @@ class Trust:
     def must_meet_again(self, leader_id: NodeId) -> bool:
         """Whether this node has no log, and the last hello of its leader was too early to name a lineage."""
         said = self._said_by(leader_id)
-        return self.log.end_offset == 0 and said is not None and said.history_id is None
+        return self.log.end_offset == 0 and said is not None and said.lineage_id is None
 
     def join(
         self,
@@ -328,23 +328,23 @@ class Trust:
         `first` is the record at offset 0, if it gets that. `linked` are the nodes that it is connected with.
         """
         said, voters = self._said_by(leader_id), self.voters
-        history_id = ZERO_UUID if first is None else first.history_id
+        lineage_id = ZERO_UUID if first is None else first.lineage_id
         founders = first.voters if first is not None and voted is not None and voted.id == first.leader_id else ()
         if said is not None:
-            history_id = said.history_id or history_id
+            lineage_id = said.lineage_id or lineage_id
             self.note(Finding.JOINED)
             self.take_voters(effects, first.voters if first is not None and said.voters_offset >= 0 else said.voters)
-            if said.history_id is not None and not voters.is_in_log:
+            if said.lineage_id is not None and not voters.is_in_log:
                 self._take_disks_of_leader(effects, said)
         elif leader_id in self.peers:  # The leader runs an earlier release, but other voters may know the name.
-            names = (self.peers[node].history_id for node in voters.others if node in self.peers)
-            history_id = max(filter(None, names), default=history_id)
-        self._enter_history(effects, history_id, founders)
+            names = (self.peers[node].lineage_id for node in voters.others if node in self.peers)
+            lineage_id = max(filter(None, names), default=lineage_id)
+        self._enter_lineage(effects, lineage_id, founders)
         again = [node for node in self.peers if node != leader_id]  # They must hear that this node has a log.
         if founders:  # A voter may have changed its disk before the first election. The leader knows which one voted.
             met = {node for node, peer in self.peers.items() if node in linked and voters.includes(peer.key)}
             is_sure = self.own is OwnStanding.SOUND and met.issuperset(voters.others)
-            again = [] if is_sure or said is None or said.history_id is not None else [leader_id]
+            again = [] if is_sure or said is None or said.lineage_id is not None else [leader_id]
         for node in again:
             if Disconnect(node) not in effects.in_order:
                 effects.add(Disconnect(node))
@@ -356,17 +356,17 @@ class Trust:
             self.voters.configure(voters)
             effects.add(SaveVoters(voters))
 
-    def _enter_history(self, effects: Effects, history_id: Uuid, founders: Collection[NodeId] = ()) -> None:
+    def _enter_lineage(self, effects: Effects, lineage_id: Uuid, founders: Collection[NodeId] = ()) -> None:
         """Peers that may now be strangers must hear a new hello. The `founders` have begun the lineage together."""
-        self._save_history(effects, history_id)
+        self._save_lineage(effects, lineage_id)
         for node, peer in self.peers.items():
-            if peer.said and peer.history_id != history_id and (peer.history_id is not None or node not in founders):
+            if peer.said and peer.lineage_id != lineage_id and (peer.lineage_id is not None or node not in founders):
                 effects.add(Disconnect(node))
 
-    def _save_history(self, effects: Effects, history_id: Uuid) -> None:
-        if history_id != self.history_id:
-            self.history_id = history_id
-            effects.add(SaveHistory(history_id))
+    def _save_lineage(self, effects: Effects, lineage_id: Uuid) -> None:
+        if lineage_id != self.lineage_id:
+            self.lineage_id = lineage_id
+            effects.add(SaveLineage(lineage_id))
 
 
 def _says(source: NodeId, message: Message, epoch: Epoch, leader_id: NodeId | None) -> Says:

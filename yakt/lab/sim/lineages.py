@@ -1,8 +1,8 @@
-"""Which history each disk really belongs to, whatever its node believes.
+"""Which lineage each disk really belongs to, whatever its node believes.
 
-A history is a log and all that follows from it. A run begins with one. Another begins with each restore and recovery,
-and with each empty disk, which may become a cluster of its own. A node with an empty log moves to the history that it
-first takes an epoch or a record from. Each history has its own checker, since Raft promises nothing between them.
+A lineage is a log and all that follows from it. A run begins with one. Another begins with each restore and recovery,
+and with each empty disk, which may become a cluster of its own. A node with an empty log moves to the lineage that it
+first takes an epoch or a record from. Each lineage has its own checker, since Raft promises nothing between them.
 """
 
 from collections.abc import Collection
@@ -16,7 +16,7 @@ from yakt.lab.sim.disk import StoredSnapshot
 
 
 @attrs.frozen(eq=False)
-class SimulatedHistory:
+class SimulatedLineage:
     """What its nodes have done, and what they have told their clients."""
 
     checker: Checker
@@ -25,22 +25,22 @@ class SimulatedHistory:
     """Every snapshot that its nodes have had, by its id and its bytes. A download must be one of them."""
 
 
-class Histories:
-    """All histories of a run."""
+class Lineages:
+    """All lineages of a run."""
 
     def __init__(self, voters: Collection[NodeId], writes_of: WritesOf) -> None:
         self._writes_of = writes_of
-        self._all: list[SimulatedHistory] = []
+        self._all: list[SimulatedLineage] = []
         self._excuses: list[str] = []
         self.main = self.begin(voters)
         """The one that the operator means. Clients write to it, and it must make progress in the end."""
 
     def begin(
         self, voters: Collection[NodeId], start: OffsetAndEpoch = BEGINNING, log_hash: int = 0
-    ) -> SimulatedHistory:
-        """A new history without nodes. Its log starts at `start`, and `log_hash` stands for all that is below."""
+    ) -> SimulatedLineage:
+        """A new lineage without nodes. Its log starts at `start`, and `log_hash` stands for all that is below."""
         checker = Checker(voters, self._writes_of, start, log_hash)
-        self._all.append(SimulatedHistory(checker, ClientHistory(checker)))
+        self._all.append(SimulatedLineage(checker, ClientHistory(checker)))
         return self._all[-1]
 
     def excuse(self, reason: str) -> None:
