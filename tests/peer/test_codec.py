@@ -37,10 +37,10 @@ from yakt.raft.messages import (
     FetchResponse,
     FetchSnapshotRequest,
     FetchSnapshotResponse,
+    PeerState,
     QuorumEpochResponse,
     ReadIndexRequest,
     ReadIndexResponse,
-    Standing,
     VoteRequest,
     VoteResponse,
 )
@@ -342,8 +342,8 @@ def test_bytes_without_the_magic_are_not_a_hello() -> None:
 
 
 def test_a_standing_has_tagged_fields_only_if_it_tells_of_a_leader() -> None:
-    earlier = Standing(Uuid(b"from-monday-0003"), (), Offset(-1))
-    later = Standing(earlier.lineage_id, (), Offset(-1), has_leader=True, epoch=Epoch(7))
+    earlier = PeerState(Uuid(b"from-monday-0003"), (), Offset(-1))
+    later = PeerState(earlier.lineage_id, (), Offset(-1), has_leader=True, epoch=Epoch(7))
     for standing, tags in ((earlier, "00"), (later, "02 00 02 0003 01 04 00000007")):
         hello = attrs.evolve(HELLO, standing=standing)
         frame = codec.encode_hello(hello)
@@ -353,7 +353,7 @@ def test_a_standing_has_tagged_fields_only_if_it_tells_of_a_leader() -> None:
 
 @pytest.mark.parametrize(("sent", "has_leader"), [("0001", False), ("0002", False), ("0003", True)])
 def test_every_leadership_that_the_last_release_sends_is_understood(sent: str, has_leader: bool) -> None:
-    standing = Standing(Uuid(b"from-monday-0003"), (), Offset(-1), has_leader=True, epoch=Epoch(7))
+    standing = PeerState(Uuid(b"from-monday-0003"), (), Offset(-1), has_leader=True, epoch=Epoch(7))
     frame = codec.encode_hello(attrs.evolve(HELLO, standing=standing))
     frame = frame.replace(bytes.fromhex("0003 01 04"), bytes.fromhex(f"{sent} 01 04"))
     assert codec.decode_hello(frame[4:]).standing.has_leader is has_leader

@@ -17,7 +17,7 @@ from yakt.raft.messages import (
     Error,
     FetchRequest,
     FetchSnapshotRequest,
-    Standing,
+    PeerState,
     VoteRequest,
     VoteResponse,
 )
@@ -33,13 +33,13 @@ LOGS = {
 }
 SENDERS = {
     "earlier release": (key(2), None),
-    "no log": (key(4), Standing(None, (1, 2, 3), -1)),
-    "voter without log": (key(2), Standing(None, (1, 2, 3), -1)),
-    "same lineage": (key(2), Standing(OURS, (1, 2, 3), -1)),
-    "other lineage": (key(2), Standing(THEIRS, (1, 2, 3), -1)),
-    "other disk": (key(2, "b"), Standing(OURS, (1, 2, 3), -1)),
-    "other disk without log": (key(2, "b"), Standing(None, (1, 2, 3), -1)),
-    "lacks committed": (key(2), Standing(OURS, (1, 2, 3), -1)),
+    "no log": (key(4), PeerState(None, (1, 2, 3), -1)),
+    "voter without log": (key(2), PeerState(None, (1, 2, 3), -1)),
+    "same lineage": (key(2), PeerState(OURS, (1, 2, 3), -1)),
+    "other lineage": (key(2), PeerState(THEIRS, (1, 2, 3), -1)),
+    "other disk": (key(2, "b"), PeerState(OURS, (1, 2, 3), -1)),
+    "other disk without log": (key(2, "b"), PeerState(None, (1, 2, 3), -1)),
+    "lacks committed": (key(2), PeerState(OURS, (1, 2, 3), -1)),
 }
 ALL = "answer- answer= answer+ hearsay- hearsay= hearsay+ leads- leads= leads+ vote- vote= vote+"
 """The kind of message, and whether its epoch is below, at or above the receiver's. Hearsay names another leader."""
@@ -148,7 +148,7 @@ NAMES = (OLD, ZERO_UUID, ALL_NODES, b"from-friday-0001", ALONE, LATER)
 
 def standing(name, voters, has_leader, epoch):
     ids = tuple(range(1, voters + 1))
-    return Standing(name, ids, -1, disks=tuple(map(key, ids)), has_leader=has_leader, epoch=epoch)
+    return PeerState(name, ids, -1, disks=tuple(map(key, ids)), has_leader=has_leader, epoch=epoch)
 
 
 EVERY_STANDING = [standing(*one) for one in product(NAMES, (1, 2, 3, 5), (False, True), (1, 2))]
@@ -274,7 +274,7 @@ def test_a_restored_cluster_of_one_node_leads_at_once_after_a_restart():
 
 def test_two_voters_that_have_bootstrapped_a_cluster_keep_serving_when_a_larger_one_knows_their_ids():
     replica = Replica.make(2, log=LogState(end_offset=3, epochs=(OffsetAndEpoch(1, 0),), lineage_id=OLD))
-    theirs = Standing(ALL_NODES, (1, 2, 3, 4, 5), -1, disks=(key(1, "b"), key(2, "b")), has_leader=True, epoch=900)
+    theirs = PeerState(ALL_NODES, (1, 2, 3, 4, 5), -1, disks=(key(1, "b"), key(2, "b")), has_leader=True, epoch=900)
     assert replica.step(StrangerMet(key(3, "b"), theirs)) == []
     assert replica.core.is_voter
     assert replica.core.statistics(replica.now).verdicts.strangers == {3: ALL_NODES}
@@ -340,7 +340,7 @@ def test_any_other_node_that_an_earlier_release_has_stopped_votes_again_and_clea
 
 def test_a_node_that_has_given_way_does_not_tell_its_epoch_to_an_emptied_node():
     replica = repaired(1, given_way_by=ALONE)
-    replica.step(PeerMet(key(2), (), KRAFT_VERSIONS, standing=Standing(None, (1, 2, 3), -1)))
+    replica.step(PeerMet(key(2), (), KRAFT_VERSIONS, standing=PeerState(None, (1, 2, 3), -1)))
     assert replica.receive(2, FetchRequest(key(2), 0, 0, 0, 0, 1000)) == []
 
 

@@ -41,10 +41,10 @@ from yakt.raft.messages import (
     FetchSnapshotRequest,
     FetchSnapshotResponse,
     LogRange,
+    PeerState,
     QuorumEpochResponse,
     ReadIndexRequest,
     ReadIndexResponse,
-    Standing,
     VoteRequest,
     VoteResponse,
 )
@@ -115,8 +115,8 @@ _PEER_ADDRESS = struct_of(PeerAddress, node_id=INT32, address=STRING)
 _FEATURE = struct_of(Feature, name=STRING, min_level=INT16, max_level=INT16)
 _NO_LINEAGE = Uuid(b"\xff" * 16)
 _HAS_LEADER = 3  # Release 0.3.0 also sends 1 and 2, for two kinds of node without a leader.
-_STANDING = struct_of(
-    Standing,
+_PEER_STATE = struct_of(
+    PeerState,
     lineage_id=MAPPED(UUID, lambda said: said or _NO_LINEAGE, lambda sent: None if sent == _NO_LINEAGE else sent),
     voters=ARRAY(INT32),
     voters_offset=INT64,
@@ -143,7 +143,7 @@ IDENTITY = struct_of(
     release=field(STRING, tag=3),
     kafka_protocol=field(INT16, tag=4),
     security=field(STRING, tag=5),
-    standing=field(NULLABLE(_STANDING), tag=6),
+    standing=field(NULLABLE(_PEER_STATE), tag=6),
 )
 WELCOME = struct_of(
     Welcome,

@@ -41,7 +41,7 @@ from yakt.peer.messages import (
     Identity,
 )
 from yakt.peer.security import PeerSecurity
-from yakt.raft.messages import Message, Request, Standing
+from yakt.raft.messages import Message, PeerState, Request
 from yakt.tasks import ContainFailure
 
 FORWARDED_MAX = 65536
@@ -73,7 +73,7 @@ class Links:
         random: Callable[[], float],
         limits: ConnectionLimits = DEFAULT_LIMITS,
         security: PeerSecurity | None = None,
-        standing: Callable[[], Standing | None] = lambda: None,
+        standing: Callable[[], PeerState | None] = lambda: None,
     ) -> None:
         """Without `security`, the links are not encrypted, and any node of the cluster may connect.
 

@@ -27,7 +27,7 @@ from yakt.peer.messages import (
     PingResponse,
 )
 from yakt.peer.security import PeerSecurity
-from yakt.raft.messages import Message, Standing
+from yakt.raft.messages import Message, PeerState
 
 
 class PeerEvents(Protocol):
@@ -74,7 +74,7 @@ class LocalEnd:
     random: Callable[[], float]
     limits: ConnectionLimits
     security: PeerSecurity | None
-    _standing: Callable[[], Standing | None]
+    _standing: Callable[[], PeerState | None]
     _log_limiter: LogLimiter = attrs.Factory(LogLimiter)
     duplicates: DuplicateDetector = attrs.Factory(lambda self: DuplicateDetector(self.me.key), takes_self=True)
 

@@ -61,7 +61,7 @@ class Identity:
     security: str = ""
     """Its settings of [access] and TLS, as `yakt.server.registration` writes them; empty from a node that does not say
     so."""
-    standing: raft.Standing | None = None
+    standing: raft.PeerState | None = None
     """Its history and its voters; None from a node that does not say so."""
 
     @property

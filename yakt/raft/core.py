@@ -83,10 +83,10 @@ from yakt.raft.messages import (
     FetchSnapshotRequest,
     FetchSnapshotResponse,
     Message,
+    PeerState,
     QuorumEpochResponse,
     ReadIndexRequest,
     ReadIndexResponse,
-    Standing,
     VoteRequest,
     VoteResponse,
 )
@@ -451,7 +451,7 @@ class RaftCore:
         elif isinstance(quorum.role, Prospective | Candidate) and quorum.is_elected_by(quorum.role.granted):
             vote.count_votes(quorum, effects)  # A vote that it has got was that of an unproven disk.
 
-    def _compare_lineages(self, effects: Effects, said: Standing | None) -> None:
+    def _compare_lineages(self, effects: Effects, said: PeerState | None) -> None:
         """A node of another lineage has just said hello. Give way to it, or wait a little to see whether to do so.
 
         After a power cut, a node that was recovered by mistake boots together with the real cluster, and would lead
@@ -550,7 +550,7 @@ class RaftCore:
         return self.quorum.voters.includes(replica) and not self.quorum.trust.is_stranger(replica.id)
 
     @property
-    def standing(self) -> Standing:
+    def standing(self) -> PeerState:
         """What this node says in its hello."""
         quorum = self.quorum
         return replace(quorum.trust.standing, has_leader=quorum.has_leader, epoch=quorum.epoch)

@@ -6,7 +6,7 @@ import msgspec
 
 from yakt.batch import ControlRecord, Endpoint
 from yakt.ids import NodeId, Offset, OffsetAndEpoch, ReplicaKey
-from yakt.raft.messages import Message, Standing
+from yakt.raft.messages import Message, PeerState
 
 
 class ObserverId(msgspec.Struct, frozen=True):
@@ -40,7 +40,7 @@ class PeerMet(msgspec.Struct, frozen=True):
     endpoints: tuple[Endpoint, ...] = ()
     kraft_versions: tuple[int, int] = (0, 0)
     peer_address: str = ""
-    standing: Standing | None = None
+    standing: PeerState | None = None
 
 
 class StrangerMet(msgspec.Struct, frozen=True):
@@ -50,7 +50,7 @@ class StrangerMet(msgspec.Struct, frozen=True):
     """
 
     peer: ReplicaKey
-    standing: Standing
+    standing: PeerState
 
 
 class LinkOpened(msgspec.Struct, frozen=True):

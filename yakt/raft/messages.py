@@ -30,7 +30,7 @@ class Error(IntEnum):
     INVALID_VOTER_KEY = 125
 
 
-class Standing(msgspec.Struct, frozen=True):
+class PeerState(msgspec.Struct, frozen=True):
     """Where a node stands, as it says in its hello (see `yakt.raft.trust`).
 
     `lineage_id` is None while its log is empty, and zero if an earlier release or Kafka began the cluster.

@@ -10,7 +10,7 @@ from yakt.raft import voter_records
 from yakt.raft.messages import FetcherState
 from yakt.raft.quorum import Quorum
 from yakt.raft.roles import Leader, ReplicaProgress, Resigned
-from yakt.raft.trust.rules import OwnStanding, Sender, is_unsafe_file
+from yakt.raft.trust.rules import DiskStatus, Sender, is_unsafe_file
 from yakt.raft.trust.state import Peer
 
 STRANGER_S = 10.0
@@ -50,7 +50,7 @@ class ReplicaStatistics(msgspec.Struct, frozen=True):
 class Verdicts(msgspec.Struct, frozen=True, kw_only=True):
     """What a replica holds against itself and other nodes (see `yakt.raft.trust`). The defaults say: nothing."""
 
-    own: OwnStanding = OwnStanding.SOUND
+    own: DiskStatus = DiskStatus.SOUND
     lineage_id: Uuid = ZERO_UUID
     strangers: dict[NodeId, Uuid | None] = {}  # the nodes of other lineages that run now, each with its lineage
     serving_strangers: tuple[NodeId, ...] = ()  # those of them whose lineage has a leader

@@ -18,7 +18,7 @@ from yakt.lab.sim.operator import Operator
 from yakt.ops.backup.one_node import one_node_state
 from yakt.ops.backup.only_voter import name_of_lineage, recovered_state
 from yakt.ops.backup.restored_state import RestoredState, restore_state
-from yakt.raft.trust.rules import OwnStanding
+from yakt.raft.trust.rules import DiskStatus
 
 AGAIN_MAX = 8
 """No operator keeps count of more jumps than these."""
@@ -113,7 +113,7 @@ class Repairs:
         """If the main lineage has only one voter, and that has given way, do what HEALTH advises to keep it."""
         for node in self.operator.members:
             core = node.core
-            if core and core.voter_ids == (node.id,) and core.quorum.trust.own is OwnStanding.SECOND_RESTORE:
+            if core and core.voter_ids == (node.id,) and core.quorum.trust.own is DiskStatus.SECOND_RESTORE:
                 self.empty_strangers()
                 node.crash("to take part again")
                 node.disk.given_way_by = None

@@ -10,16 +10,16 @@ from typing import TypeAlias
 from yakt.ids import ZERO_UUID, NodeId, Uuid, format_uuid
 from yakt.metadata.reasons import Reason, ReasonCode
 from yakt.raft.statistics import Statistics
-from yakt.raft.trust.rules import OwnStanding, is_unsafe_file
+from yakt.raft.trust.rules import DiskStatus, is_unsafe_file
 
 PeerAddress: TypeAlias = Callable[[NodeId], str | None]
 
 
 def describe(node: Statistics, address_of: PeerAddress = lambda _: None, file: str = "") -> list[Reason]:
     """One reason for each conflict. `file` is the path of this node's configuration, if that is known."""
-    if node.verdicts.own is OwnStanding.SECOND_CLUSTER and node.log_end_offset:
+    if node.verdicts.own is DiskStatus.SECOND_CLUSTER and node.log_end_offset:
         return [_second_cluster(node.me.id)]
-    if node.verdicts.own is OwnStanding.SECOND_RESTORE:
+    if node.verdicts.own is DiskStatus.SECOND_RESTORE:
         return [_second_restore(node.me.id), *_of_lineages(node)]
     unsafe = unsafe_files(node, [voter.id for voter in node.voters], address_of, file)
     return [*_of_lineages(node), *_of_leaders(node), *_of_snapshots(node), *unsafe, *_of_files(node)]

@@ -3,7 +3,7 @@
 Operators restore backups, make a survivor the only voter, and replace disks. A first leader, a restore and a recovery
 each begin a **lineage** of the log, and give it a name (`lineage_id`). Offsets and epochs can be compared only within
 a lineage. A node without a log has none yet, and joins that of its first leader. Until then it talks to all, so it
-stores which lineage its epoch comes from. Each node says in its hello where it stands (`Standing`).
+stores which lineage its epoch comes from. Each node says in its hello where it stands (`PeerState`).
 
 A voter is a node together with its disk. While the log names no voters, as at kraft.version 0, a voter's disk is the
 first that any node of the lineage has known it by; hellos pass that on. If a node with a log first meets a voter that
@@ -15,7 +15,7 @@ from collections.abc import Collection
 from enum import Enum, Flag, auto
 
 from yakt.ids import ZERO_UUID, NodeId, ReplicaKey, Uuid
-from yakt.raft.messages import Standing
+from yakt.raft.messages import PeerState
 
 FOUNDED = b"new-"
 """The name that a first leader gives to its lineage begins with these bytes."""
@@ -75,7 +75,7 @@ DROPPED: dict[tuple[This, Sender], Says] = {
 its transcript in tests/raft/testdata."""
 
 
-class OwnStanding(Enum):
+class DiskStatus(Enum):
     """What the other nodes have made of this node's own disk. Every start begins with SOUND, or with what is stored."""
 
     SOUND = auto()
@@ -94,17 +94,17 @@ class Finding(Enum):
     JOINED = auto()  # It had no log, and takes a leader's: first_node_is_told_before_it_begins_a_cluster
 
 
-NEXT_STANDING = {
-    (OwnStanding.SOUND, Finding.KNOWN_BY_OTHER_DISK): OwnStanding.OTHER_DISK,
-    (OwnStanding.OTHER_DISK, Finding.KNOWN_BY_THIS_DISK): OwnStanding.SOUND,
-    (OwnStanding.SOUND, Finding.CLUSTER_WAS_THERE): OwnStanding.SECOND_CLUSTER,
-    (OwnStanding.OTHER_DISK, Finding.CLUSTER_WAS_THERE): OwnStanding.SECOND_CLUSTER,
-    (OwnStanding.SOUND, Finding.RIVAL_RESTORE): OwnStanding.SECOND_RESTORE,
-    (OwnStanding.OTHER_DISK, Finding.RIVAL_RESTORE): OwnStanding.SECOND_RESTORE,
-    (OwnStanding.SECOND_CLUSTER, Finding.JOINED): OwnStanding.OTHER_DISK,
+NEXT_DISK_STATUS = {
+    (DiskStatus.SOUND, Finding.KNOWN_BY_OTHER_DISK): DiskStatus.OTHER_DISK,
+    (DiskStatus.OTHER_DISK, Finding.KNOWN_BY_THIS_DISK): DiskStatus.SOUND,
+    (DiskStatus.SOUND, Finding.CLUSTER_WAS_THERE): DiskStatus.SECOND_CLUSTER,
+    (DiskStatus.OTHER_DISK, Finding.CLUSTER_WAS_THERE): DiskStatus.SECOND_CLUSTER,
+    (DiskStatus.SOUND, Finding.RIVAL_RESTORE): DiskStatus.SECOND_RESTORE,
+    (DiskStatus.OTHER_DISK, Finding.RIVAL_RESTORE): DiskStatus.SECOND_RESTORE,
+    (DiskStatus.SECOND_CLUSTER, Finding.JOINED): DiskStatus.OTHER_DISK,
 }
 """Any other finding changes nothing."""
-SIDELINED = frozenset({OwnStanding.SECOND_CLUSTER, OwnStanding.SECOND_RESTORE})
+SIDELINED = frozenset({DiskStatus.SECOND_CLUSTER, DiskStatus.SECOND_RESTORE})
 """A node in one of these states neither votes nor leads. Only a node that is the only voter of its lineage gets here.
 SECOND_CLUSTER lasts until the node is restarted, if it has a log. SECOND_RESTORE is stored, and survives a restart."""
 
@@ -120,13 +120,13 @@ def is_repair(lineage_id: Uuid | None) -> bool:
     return lineage_id is not None and lineage_id.startswith((RESTORED, RESTORED_ALONE))
 
 
-def votes_in_repair(node: NodeId, said: Standing | None) -> bool:
+def votes_in_repair(node: NodeId, said: PeerState | None) -> bool:
     """Whether `node` is a voter of a restored or recovered cluster. Nodes without a log must join that one, even if
     their files do not name it: if they founded their own, with more voters, the repair would give way to it."""
     return said is not None and is_repair(said.lineage_id) and node in said.voters
 
 
-def may_give_way(node: ReplicaKey, mine: Standing) -> bool:
+def may_give_way(node: ReplicaKey, mine: PeerState) -> bool:
     """Whether `node` was restored or recovered, and is still the only voter. No other node gives way.
 
     The disk is compared too: a node that catches up on a new disk passes through the time when its id voted alone.
@@ -134,7 +134,7 @@ def may_give_way(node: ReplicaKey, mine: Standing) -> bool:
     return is_repair(mine.lineage_id) and mine.voters == (node.id,) and node in mine.disks
 
 
-def gives_way(node: ReplicaKey, mine: Standing, other: Standing) -> bool:
+def gives_way(node: ReplicaKey, mine: PeerState, other: PeerState) -> bool:
     """Whether `node` must stop serving, because it has met a node of another lineage that says `other`.
 
     This is the one rule against split brain. A restored or recovered node that is still the only voter stops for a
@@ -151,7 +151,7 @@ def gives_way(node: ReplicaKey, mine: Standing, other: Standing) -> bool:
     return other.has_leader if len(other.voters) > 1 else _is_later_repair(other, mine)
 
 
-def _is_later_repair(one: Standing, other: Standing) -> bool:
+def _is_later_repair(one: PeerState, other: PeerState) -> bool:
     """Whether the lineage of `one` was restored or recovered after that of `other`. Never true in both directions.
 
     The names of two lineages that were created as only voters contain the time. Otherwise the epochs decide,
@@ -166,7 +166,7 @@ def _is_later_repair(one: Standing, other: Standing) -> bool:
     return one.has_leader and (one.epoch, name) > (other.epoch, other_name)
 
 
-def are_strangers(one: Uuid | None, disks: Collection[ReplicaKey], other: Standing | None) -> bool:
+def are_strangers(one: Uuid | None, disks: Collection[ReplicaKey], other: PeerState | None) -> bool:
     """Whether the node that says `other` is known to be of another lineage than `one`, which is None without a log.
 
     `disks` are those of the voters of `one`. They decide the one case that the names cannot. A node that has joined

@@ -9,9 +9,9 @@ from yakt.batch import LeaderChange
 from yakt.ids import ZERO_UUID, Epoch, Instant, NodeId, Offset, ReplicaKey, Uuid
 from yakt.raft.effects import Disconnect, Effects, RememberVoter, SaveGivenWay, SaveLineage, SaveVoters
 from yakt.raft.log import RaftLog
-from yakt.raft.messages import Message, Standing, VoteRequest
+from yakt.raft.messages import Message, PeerState, VoteRequest
 from yakt.raft.trust import rules
-from yakt.raft.trust.rules import DROPPED, FOUNDED, Finding, OwnStanding, Says, Sender, This, are_strangers
+from yakt.raft.trust.rules import DROPPED, FOUNDED, DiskStatus, Finding, Says, Sender, This, are_strangers
 from yakt.raft.voters import BOOTSTRAP_OFFSET, VoterSet
 
 STRANGERS_MAX = 20
@@ -30,7 +30,7 @@ class Peer(msgspec.Struct):
     """Another node, as its hello at `met_at` described it. `said` is None from a release that does not say."""
 
     key: ReplicaKey
-    said: Standing | None
+    said: PeerState | None
     met_at: Instant
     claimed_epoch: Epoch = Epoch(-1)  # the last one that it claimed to lead with another disk than the voter's
     doubted_epoch: Epoch = Epoch(-1)  # the last one that was not taken from it or told to it, since it had no log
@@ -51,7 +51,7 @@ class Trust:
     peers_max: int
     lineage_id: Uuid  # the lineage of the log; while that is empty, of the epoch
     named_in_file: tuple[NodeId, ...]  # the voters of the configuration, which are only told to the others
-    own: OwnStanding = attrs.field(default=OwnStanding.SOUND, init=False)
+    own: DiskStatus = attrs.field(default=DiskStatus.SOUND, init=False)
     peers: dict[NodeId, Peer] = attrs.Factory(dict)
     distrusted: dict[NodeId, Sender] = attrs.Factory(dict)  # OTHER_LINEAGE, OTHER_DISK or LACKS_COMMITTED
     strangers: dict[NodeId, Peer] = attrs.Factory(dict)  # Their last hello was of another lineage.
@@ -76,8 +76,8 @@ class Trust:
             effects.add(SaveGivenWay(None))
 
     def note(self, finding: Finding) -> None:
-        """Change this node's own standing, by the table `NEXT_STANDING`."""
-        self.own = rules.NEXT_STANDING.get((self.own, finding), self.own)
+        """Change this node's own standing, by the table `NEXT_DISK_STATUS`."""
+        self.own = rules.NEXT_DISK_STATUS.get((self.own, finding), self.own)
 
     def _note_stored_disk(self) -> None:
         self.note(Finding.KNOWN_BY_THIS_DISK if self.voters.replaced_disk is None else Finding.KNOWN_BY_OTHER_DISK)
@@ -85,13 +85,15 @@ class Trust:
     @property
     def may_vote(self) -> bool:
         """Whether this node's own standing allows it to vote."""
-        return self.own is OwnStanding.SOUND or (self.own is OwnStanding.OTHER_DISK and self.voters.is_in_log)
+        return self.own is DiskStatus.SOUND or (self.own is DiskStatus.OTHER_DISK and self.voters.is_in_log)
 
     @property
-    def standing(self) -> Standing:
+    def standing(self) -> PeerState:
         """What this node says in its hello, except for `has_leader` and `epoch`."""
         lineage_id = self.lineage_id if self.log.end_offset else None
-        return Standing(lineage_id, self.voters.ids, self.voters.record_offset, self.named_in_file, self._known_disks())
+        return PeerState(
+            lineage_id, self.voters.ids, self.voters.record_offset, self.named_in_file, self._known_disks()
+        )
 
     def _known_disks(self) -> tuple[ReplicaKey, ...]:
         voters = self.voters
@@ -106,7 +108,7 @@ class Trust:
         is_news = message.epoch != epoch or leader_id is None
         if not (is_news or source in self.distrusted) or (peer := self.peers.get(source)) is None:
             return False
-        if self.own is OwnStanding.SECOND_RESTORE and peer.lineage_id is None:
+        if self.own is DiskStatus.SECOND_RESTORE and peer.lineage_id is None:
             return True  # An emptied node must join the side that serves. This side's epoch could keep it from that.
         this, says = self._this(), _says(source, message, epoch, leader_id)
         distrust = self.distrusted.get(source)
@@ -179,7 +181,7 @@ class Trust:
     # Hellos
 
     def on_peer_met(
-        self, effects: Effects, replica: ReplicaKey, said: Standing | None, epoch: Epoch, *, is_leader: bool
+        self, effects: Effects, replica: ReplicaKey, said: PeerState | None, epoch: Epoch, *, is_leader: bool
     ) -> None:
         """Judge a node by its hello, and learn the disks of the voters from it unless it is a stranger."""
         voters, before = self.voters, self.peers.pop(replica.id, None)
@@ -208,7 +210,7 @@ class Trust:
                 self._store_unproven(effects)
         self.judge_peers()
 
-    def on_stranger_met(self, effects: Effects, replica: ReplicaKey, said: Standing | None) -> None:
+    def on_stranger_met(self, effects: Effects, replica: ReplicaKey, said: PeerState | None) -> None:
         """Remember a node of another lineage for the operator.
 
         If this node has bootstrapped a cluster all by itself, and the stranger knows its id as that of a voter with
@@ -223,7 +225,7 @@ class Trust:
         if has_founded_alone and said is not None and any(disk.id == me.id and disk != me for disk in said.disks):
             self.note(Finding.CLUSTER_WAS_THERE)
 
-    def compare_lineages(self, effects: Effects, mine: Standing, said: Standing | None) -> None:
+    def compare_lineages(self, effects: Effects, mine: PeerState, said: PeerState | None) -> None:
         """Give way to a stranger if the rule says so. `said` must be from a hello that has just arrived, because an
         older one does not tell whether the stranger has a leader now."""
         if said is not None and self.own not in rules.SIDELINED and rules.gives_way(self.me, mine, said):
@@ -249,7 +251,7 @@ class Trust:
                 self._enter_lineage(effects, self.me.directory_id)
                 self.judge_peers()
 
-    def _said_by(self, node: NodeId) -> Standing | None:
+    def _said_by(self, node: NodeId) -> PeerState | None:
         return self.peers[node].said if node in self.peers else None
 
     # The disks of the voters, while the log does not name them
@@ -275,7 +277,7 @@ class Trust:
         for node in sorted(self.unproven):
             self._store(effects, ReplicaKey(node, self.voters.known_directories[node]))
 
-    def _take_disks_of_founder(self, effects: Effects, said: Standing) -> None:
+    def _take_disks_of_founder(self, effects: Effects, said: PeerState) -> None:
         """The first leader had the votes of all voters, so it knows their disks better than a node that met them."""
         for disk in said.disks:
             if disk.id in self.voters.others and self.voters.key(disk.id) not in (None, disk):
@@ -284,7 +286,7 @@ class Trust:
         if self.me in said.disks:
             self._note_stored_disk()
 
-    def _take_disks_of_leader(self, effects: Effects, said: Standing) -> None:
+    def _take_disks_of_leader(self, effects: Effects, said: PeerState) -> None:
         """The disks that this node has met while it had no log may be those of another lineage."""
         disks = {disk.id: disk.directory_id for disk in said.disks}
         for node in self.voters.ids:
@@ -343,7 +345,7 @@ class Trust:
         again = [node for node in self.peers if node != leader_id]  # They must hear that this node has a log.
         if founders:  # A voter may have changed its disk before the first election. The leader knows which one voted.
             met = {node for node, peer in self.peers.items() if node in linked and voters.includes(peer.key)}
-            is_sure = self.own is OwnStanding.SOUND and met.issuperset(voters.others)
+            is_sure = self.own is DiskStatus.SOUND and met.issuperset(voters.others)
             again = [] if is_sure or said is None or said.lineage_id is not None else [leader_id]
         for node in again:
             if Disconnect(node) not in effects.in_order:
