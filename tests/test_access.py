@@ -28,8 +28,8 @@ from yakt.client import BlockingClient, open_client
 from yakt.errors import RefusedError
 from yakt.http import listener as http_listener
 from yakt.http.application import Application
-from yakt.http.crd.aliases import ALIASES
-from yakt.http.crd.routes import ROUTES
+from yakt.http.rest.aliases import ALIASES
+from yakt.http.rest.routes import ROUTES
 from yakt.ids import format_uuid
 from yakt.image.access import AccessRules
 from yakt.kafka.apis import APIS, Api

@@ -15,8 +15,8 @@ import pytest
 from tests.http.nodes import Node, Nodes, open_nodes
 from tests.support.extremes import BROKERS, SETUP, Extremes, format_line, format_target
 from tests.support.sockets import PATIENCE_S, exchange
-from yakt.http.crd.aliases import ALIASES
-from yakt.http.crd.routes import ROUTES
+from yakt.http.rest.aliases import ALIASES
+from yakt.http.rest.routes import ROUTES
 from yakt.ids import parse_uuid
 from yakt.kafka import codec
 from yakt.kafka.apis import APIS

@@ -6,8 +6,8 @@ import sys
 import pytest
 
 from yakt.errors import RefusedError
-from yakt.http.crd.fields import Fields, parse_body
-from yakt.http.crd.schemas import field_names
+from yakt.http.rest.fields import Fields, parse_body
+from yakt.http.rest.schemas import field_names
 
 TRAILING_COMMA = (
     "line 2, column 14: remove the comma"

@@ -9,8 +9,8 @@ from hypothesis import HealthCheck, Phase, given, settings
 from tests.http.nodes import Nodes
 from yakt.errors import RefusedError
 from yakt.http import openapi
-from yakt.http.crd.aliases import ALIASES
-from yakt.http.crd.routes import ROUTES
+from yakt.http.rest.aliases import ALIASES
+from yakt.http.rest.routes import ROUTES
 from yakt.line.declarations import COMMANDS
 
 

@@ -10,7 +10,7 @@ import pytest
 
 from tests.http.events import read_events
 from tests.http.nodes import START_S, Nodes, request, until
-from yakt.http.crd.routes import ROUTES
+from yakt.http.rest.routes import ROUTES
 
 pytestmark = [pytest.mark.processes, pytest.mark.external]
 

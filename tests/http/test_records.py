@@ -5,8 +5,8 @@ from typing import Any
 import pytest
 
 from yakt.errors import RefusedError
-from yakt.http.crd.metadata_fetch import AGE_MAX_MS, is_old, read_offset
-from yakt.http.crd.records import fields_of
+from yakt.http.rest.metadata_fetch import AGE_MAX_MS, is_old, read_offset
+from yakt.http.rest.records import fields_of
 
 
 class NoUuids:

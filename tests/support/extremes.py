@@ -9,8 +9,8 @@ from random import Random
 from typing import Any
 from urllib.parse import quote, urlencode
 
-from yakt.http.crd.routes import RouteSpec
-from yakt.http.crd.schemas import BODIES
+from yakt.http.rest.routes import RouteSpec
+from yakt.http.rest.schemas import BODIES
 from yakt.ids import ZERO_UUID, format_uuid
 from yakt.line import arguments as a
 from yakt.line.common_options import keys_of, option_of

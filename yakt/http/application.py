@@ -18,17 +18,17 @@ from yakt.errors import RefusedError
 from yakt.http import event_stream, lines, openapi, page_files
 from yakt.http.api_request import ApiRequest
 from yakt.http.authentication import find_principal, user_with_password
-from yakt.http.crd.aliases import ALIASES
-from yakt.http.crd.fields import Fields, parse_body
-from yakt.http.crd.replies import RouteReply, with_warnings
-from yakt.http.crd.routes import ROUTES, RouteInput, RouteSpec
-from yakt.http.crd.schemas import field_names
 from yakt.http.event_stream import EventStreams
 from yakt.http.host_check import refuse_foreign
 from yakt.http.metrics import Measurements
 from yakt.http.monitoring import Monitoring
 from yakt.http.problems import MEDIA_TYPE, headers_of, problem_of, status_of
 from yakt.http.request_input import read_origin, read_parameters, read_text
+from yakt.http.rest.aliases import ALIASES
+from yakt.http.rest.fields import Fields, parse_body
+from yakt.http.rest.replies import RouteReply, with_warnings
+from yakt.http.rest.routes import ROUTES, RouteInput, RouteSpec
+from yakt.http.rest.schemas import field_names
 from yakt.line.replies import format_json
 from yakt.logger import logger
 from yakt.metadata.request import NO_ORIGIN

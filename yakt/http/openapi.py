@@ -2,8 +2,8 @@
 
 from collections.abc import Sequence
 
-from yakt.http.crd.routes import RouteSpec
-from yakt.http.crd.schemas import ANSWERS, BODIES, COUNT, TEXT, Json
+from yakt.http.rest.routes import RouteSpec
+from yakt.http.rest.schemas import ANSWERS, BODIES, COUNT, TEXT, Json
 from yakt.line.arguments import ArgumentType, Boolean, Choice, Integer, OffsetOrTime, Text
 from yakt.line.declarations import COMMANDS
 from yakt.line.registry import Option
@@ -118,7 +118,7 @@ def _lines() -> Json:
 
 
 def _plain() -> dict[str, Json]:
-    """The routes that are not part of `yakt.http.crd`."""
+    """The routes that are not part of `yakt.http.rest`."""
 
     def get(name: str, text: str, media: str, schema: Json, parameters: Sequence[Json] = ()) -> Json:
         return {

@@ -2,10 +2,10 @@
 
 from yakt.errors import RefusedError
 from yakt.http.api_request import ApiRequest
-from yakt.http.crd.fields import Fields, read_number
-from yakt.http.crd.lookup import find_broker
-from yakt.http.crd.records import integer_of
-from yakt.http.crd.replies import RouteReply, dry_run_reply, list_reply, record_reply
+from yakt.http.rest.fields import Fields, read_number
+from yakt.http.rest.lookup import find_broker
+from yakt.http.rest.records import integer_of
+from yakt.http.rest.replies import RouteReply, dry_run_reply, list_reply, record_reply
 from yakt.metadata.commands import DeleteProducer, RegisterProducer
 from yakt.metadata.queries import ListProducers, ShowBroker, ShowProducer
 

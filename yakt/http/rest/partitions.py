@@ -4,11 +4,11 @@ from collections.abc import Sequence
 
 from yakt.errors import RefusedError
 from yakt.http.api_request import ApiRequest
-from yakt.http.crd.fields import Fields, read_number
-from yakt.http.crd.lookup import find_broker, find_brokers, find_topic, find_uuids
-from yakt.http.crd.records import integer_of
-from yakt.http.crd.replies import RouteReply, dry_run_reply, list_reply, record_reply
 from yakt.http.problems import bad_field
+from yakt.http.rest.fields import Fields, read_number
+from yakt.http.rest.lookup import find_broker, find_brokers, find_topic, find_uuids
+from yakt.http.rest.records import integer_of
+from yakt.http.rest.replies import RouteReply, dry_run_reply, list_reply, record_reply
 from yakt.metadata.answers import Answer, Row
 from yakt.metadata.commands import CreatePartition, DeletePartition, ReassignPartition
 from yakt.metadata.queries import FindTopicsWith, ListPartitions, ShowTopic

@@ -4,10 +4,11 @@ from collections import deque
 
 from yakt.errors import RefusedError
 from yakt.http.api_request import ApiRequest
-from yakt.http.crd.fields import Fields
-from yakt.http.crd.lookup import find_broker, find_uuids
-from yakt.http.crd.records import CHANGE_RECORD, change_fields, envelope, integer_of, with_top_level_ids
-from yakt.http.crd.replies import (
+from yakt.http.problems import bad_field
+from yakt.http.rest.fields import Fields
+from yakt.http.rest.lookup import find_broker, find_uuids
+from yakt.http.rest.records import CHANGE_RECORD, change_fields, envelope, integer_of, with_top_level_ids
+from yakt.http.rest.replies import (
     RouteReply,
     dry_run_reply,
     envelope_reply,
@@ -16,7 +17,6 @@ from yakt.http.crd.replies import (
     read_times,
     record_reply,
 )
-from yakt.http.problems import bad_field
 from yakt.metadata.answers import Answer, Row
 from yakt.metadata.commands import ChangeBroker, FenceBroker, HeartbeatBroker, RegisterBroker, UnregisterBroker
 from yakt.metadata.entities import Entity

@@ -2,10 +2,10 @@
 
 from yakt.errors import RefusedError
 from yakt.http.api_request import ApiRequest
-from yakt.http.crd.fields import Fields
-from yakt.http.crd.lookup import find_topic
-from yakt.http.crd.records import integer_of
-from yakt.http.crd.replies import (
+from yakt.http.rest.fields import Fields
+from yakt.http.rest.lookup import find_topic
+from yakt.http.rest.records import integer_of
+from yakt.http.rest.replies import (
     RouteReply,
     dry_run_reply,
     envelope_reply,

@@ -5,11 +5,11 @@ from collections import defaultdict
 
 from yakt import budget
 from yakt.http.api_request import ApiRequest
-from yakt.http.crd.fields import Fields, read_number
-from yakt.http.crd.lookup import find_broker, uuids_in
-from yakt.http.crd.records import RECORD_OF, Envelope, envelope, fields_of, integer_of, key_of
-from yakt.http.crd.replies import RouteReply, read_times
 from yakt.http.problems import bad_value
+from yakt.http.rest.fields import Fields, read_number
+from yakt.http.rest.lookup import find_broker, uuids_in
+from yakt.http.rest.records import RECORD_OF, Envelope, envelope, fields_of, integer_of, key_of
+from yakt.http.rest.replies import RouteReply, read_times
 from yakt.http.timestamps import parse_timestamp
 from yakt.metadata.answers import Answer
 from yakt.metadata.commands import HeartbeatBroker

@@ -6,8 +6,8 @@ import attrs
 
 from yakt.errors import RefusedError
 from yakt.http.api_request import ApiRequest
-from yakt.http.crd.records import integer_of
 from yakt.http.problems import bad_field
+from yakt.http.rest.records import integer_of
 from yakt.metadata import errors
 from yakt.metadata.answers import Row
 from yakt.metadata.queries import FindUuids, ListBrokers, ShowTopic
@@ -18,7 +18,7 @@ _BROKER_KEYS = {"partition": "leader", "producer": "broker", "broker": "id"}
 
 @attrs.frozen
 class Uuids:
-    """Uuids by a broker's id and by a topic's name. See `yakt.http.crd.records.UuidLookup`."""
+    """Uuids by a broker's id and by a topic's name. See `yakt.http.rest.records.UuidLookup`."""
 
     found: Mapping[object, str]
 

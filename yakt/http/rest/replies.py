@@ -6,8 +6,8 @@ from urllib.parse import urlencode
 import attrs
 
 from yakt.http.api_request import ApiRequest
-from yakt.http.crd.lookup import uuids_in
-from yakt.http.crd.records import Envelope, envelopes, integer_of, with_top_level_ids
+from yakt.http.rest.lookup import uuids_in
+from yakt.http.rest.records import Envelope, envelopes, integer_of, with_top_level_ids
 from yakt.metadata.answers import Answer, Row
 from yakt.metadata.queries import FindTimes
 

@@ -7,11 +7,11 @@ import attrs
 
 from yakt.errors import RefusedError
 from yakt.http.api_request import ApiRequest
-from yakt.http.crd import brokers, metadata_fetch, partitions, producers, topics
-from yakt.http.crd.fields import Fields
-from yakt.http.crd.replies import RouteReply
-from yakt.http.crd.schemas import field_names
 from yakt.http.problems import unknown_name
+from yakt.http.rest import brokers, metadata_fetch, partitions, producers, topics
+from yakt.http.rest.fields import Fields
+from yakt.http.rest.replies import RouteReply
+from yakt.http.rest.schemas import field_names
 from yakt.line.common_options import PAGING, SHARED
 from yakt.line.declarations import COMMANDS
 from yakt.line.registry import Option

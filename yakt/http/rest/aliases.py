@@ -1,6 +1,6 @@
 """The same API under the names that existing request collections use.
 
-What `yakt.http.crd.routes` has in the path, these routes have in the body.
+What `yakt.http.rest.routes` has in the path, these routes have in the body.
 """
 
 from collections.abc import Awaitable, Iterator, Mapping
@@ -8,10 +8,10 @@ from collections.abc import Awaitable, Iterator, Mapping
 import attrs
 
 from yakt.http.api_request import ApiRequest
-from yakt.http.crd import brokers, metadata_fetch, partitions, producers, topics
-from yakt.http.crd.fields import Fields
-from yakt.http.crd.replies import RouteReply
-from yakt.http.crd.routes import ROUTES, Handler, RouteInput, RouteSpec, fetch_for_client
+from yakt.http.rest import brokers, metadata_fetch, partitions, producers, topics
+from yakt.http.rest.fields import Fields
+from yakt.http.rest.replies import RouteReply
+from yakt.http.rest.routes import ROUTES, Handler, RouteInput, RouteSpec, fetch_for_client
 
 _ROUTES = {f"{spec.method} {spec.path}": spec for spec in ROUTES}
 _REPLICA = "/v1/topics/{name}/partitions/{partition}/replicas/{broker}"
