@@ -19,6 +19,7 @@ from yakt.errors import YaktError
 from yakt.lab.broker.limits import BROKERS_MAX, MECHANISMS, MEMORY, check_advertised, memory_size
 from yakt.lab.dev.own_command import yakt_command
 from yakt.testing.client_config import client_config
+from yakt.testing.controller_client import ControllerClient
 
 TIMEOUT_S = 60.0
 END_S = 30.0
@@ -112,8 +113,8 @@ class KafkaCluster:
             self._advertised = started["advertised"]
             self._port = started["port"]
             self._addresses = dict(started["brokers"])
-            self._client = BlockingClient(
-                started["servers"], name="yakt-testing", timeout=self.timeout, user="", tls=False
+            self._client = ControllerClient(
+                started["servers"], self.timeout, lambda: self._ask("the change of ACLs", "catch up")
             )
         except BaseException:
             self.close()

@@ -24,6 +24,7 @@ from yakt.client.trio_client import open_client
 from yakt.errors import ConfigError
 from yakt.ids import NodeId
 from yakt.lab.broker.access import Access
+from yakt.lab.broker.authorizer import with_authorizer
 from yakt.lab.broker.call import HOST
 from yakt.lab.broker.cluster import Layout, SimulatedBrokers, open_brokers
 from yakt.lab.broker.config import BrokerConfig
@@ -75,6 +76,8 @@ class _Orders:
             case ["fail", ids, str(api), str(error), int(count)]:
                 _report(f"order: fail {' '.join(map(str, ids))} api={api} error={error} count={count}")
                 self.brokers.obey(fail_order(ids, api, error, count))
+            case ["catch up"]:
+                await self.brokers.controller.catch_up()
             case ["settle"]:
                 await self.brokers.wait_settled()
             case ["partition", str(topic), int(number), int(epoch)]:
@@ -139,6 +142,7 @@ async def _run(directory: Path, wanted: Any, access: Access, pipe: int) -> None:
     config = BrokerConfig(wanted["config"], wanted["brokers"], access.protocol)
     without_http = [attrs.evolve(one, http=None) for one in dev_configs(directory, nodes=wanted["nodes"], base_port=0)]
     configs, ports = for_brokers(without_http, wanted["brokers"], config.given)
+    configs = with_authorizer(configs, config.access_rules)
     async with (
         open_cluster(configs, directory, _report) as nodes,
         open_brokers(configs, Layout(dict.fromkeys(ports, 0), wanted["memory"], config, access), _report) as brokers,

@@ -113,7 +113,7 @@ def test_clients_of_a_secure_cluster_log_in_and_the_controller_knows_who_they_ar
         ("--simulated 1001", "1001 is not from 1 to 1000"),
         ("--simulated 3 --brokers 3", "together with --brokers"),
         ("--simulated 3 --broker-config num.partition=3", "did you mean num.partitions?"),
-        ("--simulated 3 --broker-config log.retention.ms=3", "they have auto.create.topics.enable, "),
+        ("--simulated 3 --broker-config log.retention.ms=3", "auto.create.topics.enable, "),
         ("--simulated 3 --broker-config num.partitions", "not KEY=VALUE"),
         ("--simulated 3 --broker-config num.partitions=x", "must be a number"),
         ("--simulated 2 --broker-config default.replication.factor=3", "the cluster has 2"),

@@ -22,10 +22,11 @@ from yakt.kafka.messages.cluster import FeatureUpdate, UpdateFeaturesRequest
 from yakt.lab.broker import dispatch
 from yakt.lab.broker.access import Access
 from yakt.lab.broker.apis import FEATURES
+from yakt.lab.broker.authorizer import BROKERS_PRINCIPAL, NOT_ENFORCED
 from yakt.lab.broker.call import HOST, Shared
 from yakt.lab.broker.config import BrokerConfig
 from yakt.lab.broker.consumer_group import Topic
-from yakt.lab.broker.controller import Controller
+from yakt.lab.broker.controller import ANONYMOUS, Controller
 from yakt.lab.broker.coordinator import OFFSETS_TOPIC, TRANSACTIONS_TOPIC
 from yakt.lab.broker.free_memory import return_free_memory
 from yakt.lab.broker.isr_changes import request_isr_changes
@@ -99,7 +100,8 @@ class SimulatedBrokers:
         )
         self.brokers: dict[int, Broker] = {}
         addresses = [node.kafka.advertised for node in nodes if node.kafka is not None]
-        self.controller = Controller(addresses, None if user is None else find_tls(), user)
+        principal = ANONYMOUS if layout.config.access_rules is None else BROKERS_PRINCIPAL
+        self.controller = Controller(addresses, None if user is None else find_tls(), user, principal)
         self._tls = layout.access.server_context(layout.config.values["ssl.client.auth"])
         self._replicas = Replicas(set(ids), layout.memory, layout.config.given)
         self._shared = Shared(
@@ -313,6 +315,8 @@ class SimulatedBrokers:
     def _take_changes(self, changes: Sequence[Change] | None) -> None:
         """Let everything follow the image. None stands for changes that are not known one by one."""
         image = self.image
+        if self.layout.config.access_rules is None and image.acl_table.items:
+            self._shared.report_once(NOT_ENFORCED)
         keys: set[PartitionKey] = set()
         is_all_affected = changes is None
         brokers = set(self.brokers) if changes is None else set()

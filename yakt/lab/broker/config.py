@@ -4,6 +4,7 @@ import difflib
 import re
 from collections.abc import Mapping
 
+from yakt.lab.broker import authorizer
 from yakt.lab.broker.limits import MECHANISMS
 from yakt.metadata.config_keys import INT_MAX, TOPIC_KEYS, Check, split_list
 
@@ -42,6 +43,9 @@ _BOOLEAN = TOPIC_KEYS["preallocate"].check
 _REPLICAS = _number(1, 2**15 - 1)
 _PARTITIONS = _number(1, 10_000)
 SETTINGS: Mapping[str, tuple[object, Check]] = {
+    authorizer.ALLOW_WITHOUT_ACL: ("false", _BOOLEAN),
+    authorizer.CLASS_NAME: ("", authorizer.check_class_name),
+    authorizer.SUPER_USERS: ("", authorizer.check_super_users),
     "auto.create.topics.enable": ("true", _BOOLEAN),
     "auto.leader.rebalance.enable": ("true", _BOOLEAN),
     "broker.session.timeout.ms": (9000, _number(100, 86_400_000)),
@@ -81,7 +85,9 @@ class BrokerConfig:
     """The settings of all brokers of a cluster. Raises ValueError for one that is wrong, or would do nothing."""
 
     def __init__(self, given: Mapping[str, object], brokers: int, protocol: str = "PLAINTEXT") -> None:
-        self.given = {name: _text(value) for name, value in given.items()}
+        self.given = {
+            name: _text(value, ";" if name == authorizer.SUPER_USERS else ",") for name, value in given.items()
+        }
         for name, value in self.given.items():
             if name not in SETTINGS:
                 near = "".join(
@@ -101,6 +107,8 @@ class BrokerConfig:
             if name.endswith(("replication.factor", "min.isr")):
                 self.values[name] = str(min(self.number(name), brokers))
         self.values |= self.given
+        self.access_rules = authorizer.rules_of(self.given)
+        """Who may do what. None without an authorizer."""
         self._check_order("group.min.session.timeout.ms", "group.max.session.timeout.ms")
         self._check_order("group.consumer.heartbeat.interval.ms", "group.consumer.session.timeout.ms")
         for form in _BOUNDED:
@@ -121,7 +129,7 @@ class BrokerConfig:
             raise ValueError(f"{low}={self.values[low]} is more than {high}={self.values[high]}; set both")
 
 
-def _text(value: object) -> str:
+def _text(value: object, separator: str) -> str:
     if isinstance(value, list | tuple):
-        return ",".join(map(str, value))
+        return separator.join(map(str, value))
     return str(value).lower() if isinstance(value, bool) else str(value).strip()

@@ -45,9 +45,16 @@ _PRINCIPAL = codec_of(schema_of(connections.Principal))
 class Controller:
     """Whichever node leads. Requests are repeated until one does, so callers set the timeouts."""
 
-    def __init__(self, nodes: Sequence[Address], tls: SSLContext | None = None, user: SaslUser | None = None) -> None:
+    def __init__(
+        self,
+        nodes: Sequence[Address],
+        tls: SSLContext | None = None,
+        user: SaslUser | None = None,
+        principal: str = ANONYMOUS,
+    ) -> None:
+        """Brokers that do not log in as a `user` make their own requests in the name of `principal`."""
         self._settings = attrs.evolve(_SETTINGS, tls=tls, user=user)
-        self._principal = ANONYMOUS if user is None else f"User:{user.name}"
+        self._principal = principal if user is None else f"User:{user.name}"
         self.image = MetadataImage()
         """All that is committed. A snapshot replaces it, so do not keep it over an `await`."""
         self._nodes = cycle(nodes)

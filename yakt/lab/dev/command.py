@@ -16,6 +16,7 @@ from yakt.client.tls import choose_for_process
 from yakt.config.settings import Config
 from yakt.errors import ConfigError
 from yakt.lab.broker.access import Access
+from yakt.lab.broker.authorizer import rules_of, with_authorizer
 from yakt.lab.broker.cluster import Layout, open_brokers
 from yakt.lab.broker.config import BrokerConfig
 from yakt.lab.broker.limits import BROKERS_MAX, MEMORY, check_advertised, memory_size
@@ -23,7 +24,7 @@ from yakt.lab.dev.cluster import Cluster, open_cluster, serve_command
 from yakt.lab.dev.configs import BASE_PORT, CONTROLLER_SETTINGS, check_ports, dev_configs, for_brokers
 from yakt.lab.dev.releases import DEFAULT, TRIED, Release, find_release
 from yakt.lab.dev.run import DevRun
-from yakt.lab.dev.secure import ADMIN, broker_properties, secured, simulated_certificate, simulated_user
+from yakt.lab.dev.secure import ADMIN, broker_properties, enforcing_acls, secured, simulated_certificate, simulated_user
 from yakt.lab.dev.simulated import SimulatedRun
 from yakt.metadata.broker_keys import HARMLESS_KEYS
 from yakt.server.http_packages import install_command
@@ -124,6 +125,8 @@ def run(arguments: argparse.Namespace) -> int:
         certs = directory / "certs"
         if arguments.secure:
             configs = secured(configs, certs, ports if releases else ())
+        if arguments.simulated:
+            configs = with_authorizer(configs, rules_of(settings))
         files = [certs / name for name in ("ca.pem", f"{ADMIN}.pem", f"{ADMIN}.key")] if arguments.secure else []
         choose_for_process(*files)
         check_ports(configs, ports, is_advertised=arguments.advertise is not None)
@@ -190,6 +193,7 @@ def _read_settings(arguments: argparse.Namespace) -> dict[str, str]:
             if arguments.brokers and name not in HARMLESS_KEYS and not name.startswith(OPEN_PREFIXES):
                 raise ValueError(f"Kafka's brokers have no setting {name}; check its spelling")
         if arguments.simulated:
+            settings = enforcing_acls(settings) if arguments.secure else settings
             return BrokerConfig(settings, arguments.simulated, "SASL_SSL" if arguments.secure else "PLAINTEXT").given
         for_nodes = {name: value for name, value in settings.items() if name in CONTROLLER_SETTINGS}
         return settings | BrokerConfig(for_nodes, arguments.brokers).given  # real brokers check the others

@@ -6,7 +6,7 @@ Passwords are random, and only in files that nobody else can read.
 import os
 import secrets
 import shlex
-from collections.abc import Iterable, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from pathlib import Path
 
 import attrs
@@ -14,6 +14,7 @@ import attrs
 from yakt.client.trio_client import open_client
 from yakt.config.settings import AccessConfig, Config, TlsConfig
 from yakt.kafka.client import SaslUser
+from yakt.lab.broker.authorizer import CLASS_NAME, STANDARD_AUTHORIZER, SUPER_USERS
 from yakt.ops.setup.certs import make_authority, make_certificates
 
 ADMIN = "admin"
@@ -99,8 +100,10 @@ async def set_up_users(configs: Sequence[Config], certs: Path) -> None:
                 client_properties(certs, user),
                 "".join(f"{key}={value}\n" for key, value in _login(certs, user).items()),
             )
-        operations = ["CREATE", "DELETE", "DESCRIBE_CONFIGS", "ALTER_CONFIGS"]
+        operations = ["READ", "WRITE", "CREATE", "DELETE", "DESCRIBE_CONFIGS", "ALTER_CONFIGS"]
         await client.ask("ACL ADD", f"topic/{TOPIC}", principal=f"User:{SOMEBODY}", operation=operations)
+        # A consumer needs a group as well. This gives no access to the records or offsets of other topics.
+        await client.ask("ACL ADD", "group/*", principal=f"User:{SOMEBODY}", operation="READ")
 
 
 def client_properties(certs: Path, user: str) -> Path:
@@ -126,9 +129,14 @@ def broker_properties(certs: Path, broker_id: int, address: str) -> dict[str, st
         "ssl.keystore.type": "PEM",
         "ssl.keystore.location": str(own),  # Kafka reads a certificate and its key from one file
         **_authorities(certs),
-        "authorizer.class.name": "org.apache.kafka.metadata.authorizer.StandardAuthorizer",
-        "super.users": f"User:{ADMIN};User:{BROKERS}",
+        **enforcing_acls({}),
     }
+
+
+def enforcing_acls(settings: Mapping[str, str]) -> dict[str, str]:
+    """These settings of brokers, with an authorizer, and with ADMIN and BROKERS among the super users."""
+    super_users = filter(None, (f"User:{ADMIN}", f"User:{BROKERS}", settings.get(SUPER_USERS)))
+    return {**settings, CLASS_NAME: settings.get(CLASS_NAME) or STANDARD_AUTHORIZER, SUPER_USERS: ";".join(super_users)}
 
 
 def _login(certs: Path, user: str) -> dict[str, str]:
