@@ -144,10 +144,10 @@ async def test_a_ticket_waits_until_it_is_put_in_line(clock) -> None:
         nursery.start_soon(wait_for_event)
         await trio.sleep(10)
         assert not served
-        tickets[0].line_up()
+        tickets[0].enqueue()
         await trio.testing.wait_all_tasks_blocked()
         nursery.cancel_scope.cancel()
-    tickets[1].line_up()
+    tickets[1].enqueue()
     assert served == tickets[:1]
     assert not any(one.waiting for one in budget.backlogs())
 
@@ -211,7 +211,7 @@ async def test_a_newcomer_does_not_pass_those_that_wait_although_the_slice_is_un
 
     ticket = await nursery.start(wait_for_event)
     await trio.testing.wait_all_tasks_blocked()
-    ticket.line_up()
+    ticket.enqueue()
     with trio.testing.assert_checkpoints():
         await budget.wait(budget.BULK)
 
@@ -227,7 +227,7 @@ async def test_no_task_is_passed_over_again_and_again(clock, costs_ms, overtaker
         while len(served) < 6000:
             number = next(arrivals)
             ticket = budget.Ticket(budget.HEARTBEATS)
-            ticket.line_up(at_front=is_begun)
+            ticket.enqueue(at_front=is_begun)
             await ticket.wait()
             served.append(number)
             clock.jump(next(costs) / 1000)

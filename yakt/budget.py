@@ -59,7 +59,7 @@ CONNECTIONS = Work("connections", slice_s=0.010)
 BULK = Work("bulk", slice_s=0.003)
 """Large requests and replies, lists, questions about the past, WHATIF."""
 WATCHES = Work("watches", slice_s=0.003)
-"""Changes become events. Watches that are behind always have work, so no request may stand in their line."""
+"""Changes become events. Watches that are behind always have work, so no request may stand in their queue."""
 BACKGROUND = Work("background", slice_s=0.002, rest=4.0)
 """What nobody waits for: snapshots, the index of the past, freeing memory."""
 KINDS = (
@@ -90,44 +90,44 @@ class Backlog(NamedTuple):
 async def wait(work: Work, *, is_begun: bool = False) -> float:
     """Wait until a piece of this work may be done; returns how many seconds that took. It may be cancelled, but lets
     other tasks run only if it has to wait. Work that `is_begun` goes before that which is not."""
-    line, task = _line_of(work), trio.lowlevel.current_task()
-    if (is_begun or not line.count or line.last_task is task) and line.has_time():
-        line.last_task = task
+    queue, task = _queue_of(work), trio.lowlevel.current_task()
+    if (is_begun or not queue.count or queue.last_task is task) and queue.has_time():
+        queue.last_task = task
         await trio.lowlevel.checkpoint_if_cancelled()
         return 0.0
     ticket = Ticket(work)
-    ticket.line_up(at_front=is_begun)
+    ticket.enqueue(at_front=is_begun)
     return await ticket.wait()
 
 
 def has_time(work: Work) -> bool:
     """Whether a further piece fits into this pass. For code that cannot wait, and comes back in the next pass."""
-    return _line_of(work).has_time()
+    return _queue_of(work).has_time()
 
 
 def is_anybody_waiting() -> bool:
     """Whether there is more work than time, apart from that in the background."""
-    return any(_line_of(work).count for work in KINDS if work is not BACKGROUND)
+    return any(_queue_of(work).count for work in KINDS if work is not BACKGROUND)
 
 
 def backlogs() -> list[Backlog]:
     """What waits now, for each kind of work."""
     now, found = trio.current_time(), []
     for work in KINDS:
-        line = _line_of(work)
-        since = min((ticket.since for _, ticket in line.tickets if ticket.task is not None), default=now)
-        found.append(Backlog(work.name, line.count, now - since))
+        queue = _queue_of(work)
+        since = min((ticket.since for _, ticket in queue.tickets if ticket.task is not None), default=now)
+        found.append(Backlog(work.name, queue.count, now - since))
     return found
 
 
 class Ticket:
-    """A task's place in a line. A task that waits for an event and then for its turn can `wait` for both at once, if
-    whoever sees the event calls `line_up`: thousands are then not woken only to stand in line."""
+    """A task's place in a queue. A task that waits for an event and then for its turn can `wait` for both at once, if
+    whoever sees the event calls `enqueue`: thousands are then not woken only to stand in line."""
 
-    __slots__ = ("_line", "is_first", "order", "since", "task", "woken_with")
+    __slots__ = ("_queue", "is_first", "order", "since", "task", "woken_with")
 
     def __init__(self, work: Work) -> None:
-        self._line = _line_of(work)
+        self._queue = _queue_of(work)
         self.since = math.inf
         """When it was put in line."""
         self.task: Task | None = trio.lowlevel.current_task()
@@ -139,37 +139,37 @@ class Ticket:
         self.is_first = False
         """Whether this ticket was the first in line when it was last woken."""
 
-    def line_up(self, *, at_front: bool = False) -> None:
+    def enqueue(self, *, at_front: bool = False) -> None:
         """Put the task in line, once. `at_front`, it stands behind only those that were put there before it."""
         if self.task is not None:
             self.since = trio.current_time()
-            self._line.count += 1
-            self.order = next(self._line.numbers) - (_FRONT if at_front else 0)
-            self._line.add(self)
+            self._queue.count += 1
+            self.order = next(self._queue.numbers) - (_FRONT if at_front else 0)
+            self._queue.add(self)
 
     async def wait(self) -> float:
         """Wait until the task has been put in line and has its turn; returns the seconds that it has stood in line."""
-        line, was_passed_over = self._line, False
+        queue, was_passed_over = self._queue, False
         while True:
             await trio.lowlevel.wait_task_rescheduled(self._leave)
             older = bisect_left(self.woken_with, self.order)
             del self.woken_with[older]
-            if line.has_time(-math.inf if was_passed_over else older * line.turn_s):
-                line.count -= 1
-                line.turns += 1
-                line.last_task, line.woken = self.task, min(line.woken + 0.25, WOKEN_MAX)
-                return line.asked_at - self.since
-            line.woken = max(line.woken - 1, WOKEN_MIN)
-            was_passed_over = self.is_first and line.turns > 0
-            line.add(self)
+            if queue.has_time(-math.inf if was_passed_over else older * queue.turn_s):
+                queue.count -= 1
+                queue.turns += 1
+                queue.last_task, queue.woken = self.task, min(queue.woken + 0.25, WOKEN_MAX)
+                return queue.asked_at - self.since
+            queue.woken = max(queue.woken - 1, WOKEN_MIN)
+            was_passed_over = self.is_first and queue.turns > 0
+            queue.add(self)
 
     def _leave(self, _raise_cancel: RaiseCancelT) -> Abort:
         self.task = None
-        self._line.count -= self.since != math.inf
+        self._queue.count -= self.since != math.inf
         return Abort.SUCCEEDED
 
 
-class _Line:
+class _WaitQueue:
     """The slice of one kind of work, and the tasks that wait for the next."""
 
     def __init__(self, work: Work, budget: "_Budget") -> None:
@@ -253,8 +253,8 @@ class _Budget(trio.abc.Instrument):
         """The share of its slice that each kind has in this pass."""
         self._began_at = math.inf
         """When this pass began, if it has followed the last one without a pause."""
-        self.lines = {work: _Line(work, self) for work in KINDS}
-        self.working: _Line | None = None
+        self.queues = {work: _WaitQueue(work, self) for work in KINDS}
+        self.working: _WaitQueue | None = None
         """The kind of which a piece is being done."""
         self.alarm = trio.CancelScope()
 
@@ -274,11 +274,11 @@ class _Budget(trio.abc.Instrument):
     async def run(self) -> None:
         while True:
             now, until = trio.current_time(), math.inf
-            for line in self.lines.values():
-                if line.tickets and line.next_slice_at <= now:
-                    line.wake_some()
-                if line.tickets:
-                    until = min(until, line.next_slice_at)
+            for queue in self.queues.values():
+                if queue.tickets and queue.next_slice_at <= now:
+                    queue.wake_some()
+                if queue.tickets:
+                    until = min(until, queue.next_slice_at)
             if until <= now:
                 await trio.lowlevel.checkpoint()
             else:
@@ -289,12 +289,12 @@ class _Budget(trio.abc.Instrument):
 _budget = trio.lowlevel.RunVar[_Budget]("budget")
 
 
-def _line_of(work: Work) -> _Line:
+def _queue_of(work: Work) -> _WaitQueue:
     try:
-        return _budget.get().lines[work]
+        return _budget.get().queues[work]
     except LookupError:
         made = _Budget()
         _budget.set(made)
         trio.lowlevel.add_instrument(made)
         trio.lowlevel.spawn_system_task(made.run, name="budget")
-        return made.lines[work]
+        return made.queues[work]

@@ -113,7 +113,7 @@ class Observers:
         """See `Observer.wait_for_records`."""
         if self._driver.high_watermark > (observer.sent_until or 0):
             ticket = budget.Ticket(budget.FETCHES)
-            ticket.line_up()  # even if there is time left: the observer needs a moment to send its request
+            ticket.enqueue()  # even if there is time left: the observer needs a moment to send its request
         else:
             ticket = self._park(UNREAD_S)
         await ticket.wait()
@@ -204,7 +204,7 @@ class Observers:
     def _release_all(self) -> None:
         parked, self.parked = self.parked, []
         for _, ticket in parked:
-            ticket.line_up()
+            ticket.enqueue()
 
     async def _release_in_time(self) -> None:
         while True:
@@ -214,7 +214,7 @@ class Observers:
             until = trio.current_time()
             for deadline, ticket in self.parked:
                 if deadline <= until:
-                    ticket.line_up()
+                    ticket.enqueue()
             self.parked = [one for one in self.parked if one[0] > until]
             await trio.sleep(SEARCH_PAUSE_S)
 
