@@ -16,7 +16,7 @@ from yakt.kafka import apis, codec
 from yakt.kafka import fetch as translation
 from yakt.kafka.messages import brokers, connections, fetch
 from yakt.metadata.answers import Answer
-from yakt.node import observers, places, shared_responses
+from yakt.node.observers import catch_up_slots, fetches, shared_responses
 from yakt.wire.batch import split
 from yakt.wire.frame import encode_frame
 
@@ -39,7 +39,7 @@ async def register(server: KafkaServer, *brokers: int) -> None:
 @pytest.fixture(autouse=True)
 def short_way_behind(monkeypatch: pytest.MonkeyPatch) -> None:
     """A broker that lacks the records of `fill` is far behind."""
-    monkeypatch.setattr(observers, "BEHIND_RECORDS", 1000)
+    monkeypatch.setattr(fetches, "BEHIND_RECORDS", 1000)
 
 
 async def fill(server: KafkaServer) -> None:
@@ -137,7 +137,7 @@ async def test_only_so_many_brokers_catch_up_at_a_time_and_the_others_keep_their
     server: KafkaServer, monkeypatch: pytest.MonkeyPatch, autojump_clock: trio.testing.MockClock
 ) -> None:
     await fill(server)
-    monkeypatch.setattr(places, "PLACES", 1)
+    monkeypatch.setattr(catch_up_slots, "SLOTS", 1)
     first, second, third, tool = [await server.connect() for _ in range(4)]
     answers: list[Any] = []
     for _ in range(3):
@@ -157,7 +157,7 @@ async def test_only_so_many_brokers_catch_up_at_a_time_and_the_others_keep_their
     await fetch_into(answers, second, 2, 0)
     await fetch_into(answers, first, 1, 0)
     assert [bool(one.records) for one in answers] == [False, True, True], "one that was current needs no place"
-    await trio.sleep(places.UNUSED_S + 0.1)
+    await trio.sleep(catch_up_slots.UNUSED_S + 0.1)
     await fetch_into(answers, third, 3, 0)
     assert answers[-1].records, "the second has stopped fetching"
 
@@ -204,10 +204,10 @@ async def test_a_write_stood_behind_the_fetches_of_all_brokers(server, monkeypat
         assert trio.current_time() - began < 0.25
 
 
-@pytest.mark.parametrize("others", [0, places.PLACES])
+@pytest.mark.parametrize("others", [0, catch_up_slots.SLOTS])
 async def test_a_few_brokers_fell_seconds_behind_large_commands(server, monkeypatch, others) -> None:
     """Only a crowd gets small responses."""
-    monkeypatch.setattr(observers, "CROWD_SIZE_MAX", 1)
+    monkeypatch.setattr(fetches, "CROWD_SIZE_MAX", 1)
     start, answers = server.node.driver.high_watermark, []
     for broker in range(5):
         await register(server, broker)
@@ -249,13 +249,13 @@ async def test_each_piece_of_a_request_stood_behind_all_lists(server, autojump_c
 async def test_a_former_leader_said_for_minutes_that_brokers_wait_for_a_place(server, monkeypatch, autojump_clock):
     """They go to the next leader, and leave their connections open."""
     await fill(server)
-    monkeypatch.setattr(places, "PLACES", 1)
+    monkeypatch.setattr(catch_up_slots, "SLOTS", 1)
     for broker in (1, 2, 3):
         await fetch_into([], await server.connect(), broker, 0)
-    assert server.node.observers.places.waiting[0]
+    assert server.node.observers.slots.waiting[0]
     server.node.driver.on_leader_change()
     await trio.sleep(2)
-    assert server.node.observers.places.waiting == (0, 0)
+    assert server.node.observers.slots.waiting == (0, 0)
 
 
 async def test_a_broker_that_does_not_read_holds_up_no_other(
@@ -280,7 +280,7 @@ async def test_the_responses_that_are_kept_are_bounded(
     for offset in range(10):
         await fetch_into([], client, 100, offset)
     assert 0 < responses.size <= 3 * SIZE
-    await trio.sleep(2 * observers.KEPT_S + 1)
+    await trio.sleep(2 * fetches.KEPT_S + 1)
     assert not responses.size
 
 
@@ -314,7 +314,7 @@ async def test_a_snapshot_is_named_only_to_a_broker_that_has_a_place(
     server: KafkaServer, monkeypatch: pytest.MonkeyPatch, autojump_clock: trio.testing.MockClock
 ) -> None:
     await fill(server)
-    monkeypatch.setattr(places, "PLACES", 1)
+    monkeypatch.setattr(catch_up_slots, "SLOTS", 1)
     [snapshot] = await server.service.submit_all([parse("SNAPSHOT CREATE wait=true")])
     answers: list[Any] = []
     for replica in (11, 12):
@@ -332,7 +332,7 @@ async def test_a_broker_that_cannot_register_without_the_log_waits_only_briefly_
 ) -> None:
     """A broker with only bootstrap servers exits after 60 s. One that has reached the controller can wait."""
     await fill(server)
-    monkeypatch.setattr(places, "PLACES", 1)
+    monkeypatch.setattr(catch_up_slots, "SLOTS", 1)
     if broker_is != "new":
         await server.service.submit_all([parse("BROKER REGISTER 11 host=h port=1 session=600000")])
     if needs_snapshot:
@@ -377,7 +377,7 @@ async def test_a_snapshot_request_is_answered_before_the_broker_gives_up(server,
         await trio.sleep(0.1)
         with trio.fail_after(1.5):
             first = await piece_at(0)
-    assert len(first) == observers.LATE_PIECE_SIZE
+    assert len(first) == fetches.LATE_PIECE_SIZE
     assert first + await piece_at(len(first)) == await piece_at(0)
 
 

@@ -21,7 +21,7 @@ from yakt.metadata.answers import Answer, Result
 from yakt.metadata.request import Request
 from yakt.metadata.settings import ControllerSettings
 from yakt.node.assembly import build_driver, build_service
-from yakt.node.observers import Observers
+from yakt.node.observers.fetches import Observers
 from yakt.node.quorum.explain import Explainer
 from yakt.node.replica.driver import Driver
 from yakt.node.replica.environment import Flush

@@ -32,7 +32,7 @@ from yakt.line.port import listener as line
 from yakt.line.port.handshakes import Handshakes
 from yakt.node.figure_history import FigureHistory
 from yakt.node.flusher import Flusher
-from yakt.node.observers import Observers
+from yakt.node.observers.fetches import Observers
 from yakt.node.quorum.leader_log import LeaderLog
 from yakt.node.snapshots import Snapshots
 from yakt.ops.follow import node as follower

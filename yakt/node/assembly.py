@@ -19,7 +19,7 @@ from yakt.metadata.settings import ControllerSettings
 from yakt.node.figure_history import FigureHistory
 from yakt.node.leadership import Leadership
 from yakt.node.local_node import LocalNode
-from yakt.node.observers import Observers
+from yakt.node.observers.fetches import Observers
 from yakt.node.quorum.explain import Explainer
 from yakt.node.quorum.voter_plans import VoterPlanner
 from yakt.node.replica.driver import Driver

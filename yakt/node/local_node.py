@@ -16,8 +16,8 @@ from yakt.metadata.reasons import Reason
 from yakt.metadata.request import Request
 from yakt.node.figure_history import FigureHistory
 from yakt.node.leadership import Leadership
-from yakt.node.overload import PLACES, describe_overload
-from yakt.node.places import Places
+from yakt.node.observers.catch_up_slots import CatchUpSlots
+from yakt.node.overload import SLOTS, describe_overload
 from yakt.node.quorum.explain import Explainer
 from yakt.node.replica.request_groups import WriteGroup
 from yakt.node.replica_view import ReplicaView
@@ -40,7 +40,7 @@ class LocalNode(ReplicaView):
     """Returns, for HEALTH, why others cannot connect: certificates and advertised addresses."""
     expect_peer: Callable[[NodeId, str], None] = lambda _node, _address: None
     """Lets in the node with this id for a while, if its certificate is for the host of this address."""
-    places: Places = attrs.Factory(Places)
+    slots: CatchUpSlots = attrs.Factory(CatchUpSlots)
     """Of the observers that catch up."""
 
     @property
@@ -52,7 +52,7 @@ class LocalNode(ReplicaView):
         known_here = {
             budget.OWN_WORK.name: (int(overdue_s > 0), overdue_s),
             budget.COMMANDS.name: self.driver.commands_waiting(),
-            PLACES: self.places.waiting,
+            SLOTS: self.slots.waiting,
         }
         others = [one for one in budget.backlogs() if one.work not in known_here]
         return [*(budget.Backlog(work, *waiting) for work, waiting in known_here.items()), *others]

@@ -8,7 +8,7 @@ from yakt.queries.explain import duration
 
 OVERLOADED_S = 1.0
 """HEALTH names work that has waited for so long."""
-PLACES = "places"
+SLOTS = "places"
 """The work of observers that wait for a place to catch up, beside the kinds of `yakt.budget`."""
 _WAITING = {
     budget.HEARTBEATS.name: "heartbeats wait to be read",
@@ -21,7 +21,7 @@ _WAITING = {
     budget.CONNECTIONS.name: "clients wait to connect or to log in",
     budget.BULK.name: "lists and other large requests wait",
     budget.WATCHES.name: "watches wait for their events",
-    PLACES: "brokers wait for a place to catch up with the log",
+    SLOTS: "brokers wait for a place to catch up with the log",
 }
 
 

@@ -17,7 +17,7 @@ from yakt.metadata.request import Request
 from yakt.node import admin
 from yakt.node.interface import ScramChallenge
 from yakt.node.local_node import LocalNode
-from yakt.node.observers import LogObserver, Observers
+from yakt.node.observers.fetches import LogObserver, Observers
 from yakt.node.quorum import commands as quorum_commands
 from yakt.node.quorum.voter_addition import add_voter
 from yakt.node.quorum.voter_replacement import replace_voter
@@ -35,7 +35,7 @@ class NodeService(ReadService):
     ) -> None:
         super().__init__(node, nursery, access)
         self.node = node
-        node.places = observers.places
+        node.slots = observers.slots
         self.driver = node.driver
         self._observers = observers
         node.leadership.admit = self.submissions.admit

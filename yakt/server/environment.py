@@ -10,7 +10,7 @@ import trio
 from yakt.ids import Instant, NodeId
 from yakt.net.address import Address
 from yakt.node.flusher import Flusher
-from yakt.node.observers import Observers
+from yakt.node.observers.fetches import Observers
 from yakt.node.replica.environment import Flush
 from yakt.node.replica.request_groups import WriteGroup
 from yakt.peer.links import Links

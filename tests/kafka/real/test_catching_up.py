@@ -17,8 +17,8 @@ from yakt.kafka import apis
 from yakt.kafka.client import READING, ClientSettings, connect
 from yakt.kafka.fetch import METADATA_TOPIC_ID
 from yakt.kafka.messages import brokers, fetch
-from yakt.node.observers import BEHIND_RECORDS
-from yakt.node.places import PLACES, UNUSED_S
+from yakt.node.observers.catch_up_slots import SLOTS, UNUSED_S
+from yakt.node.observers.fetches import BEHIND_RECORDS
 
 pytestmark = [pytest.mark.processes, pytest.mark.slow]
 
@@ -44,7 +44,7 @@ async def all_places_held(node):
     """Yields a client of the node."""
     async with open_client(str(node.line_address)) as client, trio.open_nursery() as nursery:
         epoch = (await ask(client, "STATUS")).pairs["epoch"]
-        for replica in range(1000, 1000 + PLACES):
+        for replica in range(1000, 1000 + SLOTS):
             await nursery.start(hold_place, node.config.kafka.advertised, replica, epoch)
         yield client
         nursery.cancel_scope.cancel()

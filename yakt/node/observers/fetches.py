@@ -4,7 +4,7 @@ Theory of operation. They get committed records only, so one response tells them
 all observers at the same offset can get the same response. Their fetches wait here, and not in the core:
 
     parked ---- a commit, a new leader, or the end of its time ----> the budget for fetches ----> answered
-    far behind ---- a place (`yakt.node.places`) ------------------> the budget for downloads --> answered
+    far behind ---- a place (`catch_up_slots`) --------------------> the budget for downloads --> answered
 
 So observers that catch up do not hold up those that have. One that is far behind, and has not had its turn in time,
 gets an empty response before it would give up, and asks again. An observer has one request at a time, and sends the
@@ -25,9 +25,9 @@ from yakt.errors import RefusedError
 from yakt.ids import NEVER
 from yakt.node.interface import SharedResult
 from yakt.node.leadership import Leadership
-from yakt.node.places import PLACES, WAIT_MAX_S, Places
+from yakt.node.observers.catch_up_slots import SLOTS, WAIT_MAX_S, CatchUpSlots
+from yakt.node.observers.shared_responses import Request, SharedResponses
 from yakt.node.replica.driver import Driver
-from yakt.node.shared_responses import Request, SharedResponses
 from yakt.raft.events import ObserverId, Received
 from yakt.raft.messages import FetchRequest, FetchResponse, FetchSnapshotRequest, FetchSnapshotResponse, Message
 from yakt.tasks import start_supervised
@@ -61,7 +61,7 @@ class Observers:
         """How many are open."""
         self.parked: list[tuple[float, budget.Ticket]] = []
         """Each with the time until which it is parked."""
-        self.places = Places()
+        self.slots = CatchUpSlots()
         self.current = SharedResponses(self._ask_core)
         self.behind = SharedResponses(self._ask_core)
         self._parked_until = trio.CancelScope()
@@ -88,7 +88,7 @@ class Observers:
     async def _release_at_leader_change(self, leadership: Leadership) -> None:
         while True:
             await leadership.wait_change()
-            self.places.clear()  # Brokers go to the next leader, and may leave their connections open.
+            self.slots.clear()  # Brokers go to the next leader, and may leave their connections open.
             self._release_all()
 
     async def fetch(self, observer: "LogObserver", request: FetchRequest) -> SharedResult[FetchResponse]:
@@ -101,7 +101,7 @@ class Observers:
             if committed - request.fetch_offset > BEHIND_RECORDS:
                 return await self._catch_up(observer, request)
             observer.was_current = True
-            self.places.leave(observer)
+            self.slots.leave(observer)
         known = request.fetch_offset if request.high_watermark is None else request.high_watermark
         if committed > request.fetch_offset or committed > known or request.max_wait_ms == 0:
             await budget.wait(budget.FETCHES)
@@ -138,7 +138,7 @@ class Observers:
         return ticket
 
     def _respond(self, observer: "LogObserver", request: FetchRequest) -> SharedResult[FetchResponse]:
-        size_max = CROWD_SIZE_MAX if self.count > PLACES else request.max_bytes
+        size_max = CROWD_SIZE_MAX if self.count > SLOTS else request.max_bytes
         shared = self.current.get(request, self._driver.core, size_max)
         records = shared.message.records
         is_following = records and request.replica is not None and request.max_wait_ms
@@ -150,15 +150,15 @@ class Observers:
         core = self._driver.core
         with trio.move_on_after(NEVER if request.replica is None else BEHIND_WAIT_S):
             if request.replica is not None:
-                await self._wait_for_place(observer, request.replica.id)
+                await self._wait_for_slot(observer, request.replica.id)
             await budget.wait(budget.CATCHING_UP)
-            size_max = CROWD_SIZE_MAX if request.replica is None else self.places.size_for(observer, request.max_bytes)
+            size_max = CROWD_SIZE_MAX if request.replica is None else self.slots.size_for(observer, request.max_bytes)
             return self.behind.get(request, core, size_max)
         await budget.wait(budget.FETCHES, is_begun=True)
         return self.current.get_empty(request, core)
 
-    async def _wait_for_place(self, observer: "LogObserver", broker_id: int) -> None:
-        await self.places.wait(observer, has_deadline=not self._has_reached_controller(broker_id))
+    async def _wait_for_slot(self, observer: "LogObserver", broker_id: int) -> None:
+        await self.slots.wait(observer, has_deadline=not self._has_reached_controller(broker_id))
 
     def _has_reached_controller(self, broker_id: int) -> bool:
         """Whether the broker has registered or sent a heartbeat within WAIT_MAX_S.
@@ -181,7 +181,7 @@ class Observers:
         if request.replica is not None and response.snapshot_id is not None:
             observer.was_current = False
             with trio.move_on_after(BEHIND_WAIT_S) as waiting:
-                await self._wait_for_place(observer, request.replica.id)
+                await self._wait_for_slot(observer, request.replica.id)
             await budget.wait(budget.FETCHES, is_begun=True)
             response = cast(FetchResponse, self._ask_core(request))  # The leader or the snapshot may be another by now.
             if waiting.cancelled_caught and response.snapshot_id is not None:
@@ -194,10 +194,10 @@ class Observers:
     ) -> SharedResult[FetchSnapshotResponse]:
         """See `Observer.fetch_snapshot`."""
         if request.replica is not None:
-            self.places.use(observer)
+            self.slots.use(observer)
         with trio.move_on_after(NEVER if request.replica is None else BEHIND_WAIT_S):
             await budget.wait(budget.CATCHING_UP)
-            return self.behind.get(request, self._driver.core, self.places.size_for(observer, request.max_bytes))
+            return self.behind.get(request, self._driver.core, self.slots.size_for(observer, request.max_bytes))
         await budget.wait(budget.FETCHES, is_begun=True)
         return self.behind.get(request, self._driver.core, LATE_PIECE_SIZE)
 
@@ -265,4 +265,4 @@ class LogObserver:
     def close(self) -> None:
         """See `Observer.close`."""
         self._observers.count -= 1
-        self._observers.places.leave(self)
+        self._observers.slots.leave(self)

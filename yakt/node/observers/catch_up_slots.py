@@ -1,4 +1,4 @@
-"""Places for observers that are far behind, so that only so many catch up at a time.
+"""CatchUpSlots for observers that are far behind, so that only so many catch up at a time.
 
 If a thousand brokers shared the leader's time, all would finish last, and their requests would time out meanwhile. So
 the first ones get places, and keep them until they have caught up. The others keep their place in line from one request
@@ -15,7 +15,7 @@ from collections.abc import Hashable
 
 import trio
 
-PLACES = 100
+SLOTS = 100
 UNUSED_S = 2.0
 """An observer that has not fetched for this long loses its place, if another one waits. One fetch may take as long."""
 WAIT_MAX_S = 10.0
@@ -25,13 +25,13 @@ OVERDUE_FEW, OVERDUE_SIZE_MAX = 20, 128 * 1024
 about as much time and memory as those with places."""
 
 
-class Places:
+class CatchUpSlots:
     """An observer is known by any key. It asks with one request at a time."""
 
     def __init__(self) -> None:
         self._used_at: dict[Hashable, float] = {}
         """Those that have a place. The one that has not used it for the longest time comes first."""
-        self._line: dict[Hashable, tuple[float, trio.Event]] = {}
+        self._queue: dict[Hashable, tuple[float, trio.Event]] = {}
         """Those that wait, in their order: since when, and what tells them that they have a place."""
         self._overdue: set[Hashable] = set()
         """The waiting brokers that have waited too long, and fetch without a slot meanwhile."""
@@ -40,20 +40,20 @@ class Places:
     def waiting(self) -> tuple[int, float]:
         """How many wait for a place, and for how many seconds the first of them has waited."""
         now = trio.current_time()
-        return len(self._line), now - next((since for since, _ in self._line.values()), now)
+        return len(self._queue), now - next((since for since, _ in self._queue.values()), now)
 
     async def wait(self, observer: Hashable, *, has_deadline: bool = False) -> None:
         """Return when the observer has a place, or at once if it `has_deadline` and has been in line for WAIT_MAX_S.
         If this is cancelled, the observer stays in line."""
         self._overdue.discard(observer)
         if observer not in self._used_at:
-            since, placed = self._line.setdefault(observer, (trio.current_time(), trio.Event()))
+            since, granted = self._queue.setdefault(observer, (trio.current_time(), trio.Event()))
             self._fill()
-            if not placed.is_set():
+            if not granted.is_set():
                 if has_deadline and trio.current_time() - since >= WAIT_MAX_S:
                     self._overdue.add(observer)
                 else:
-                    await placed.wait()
+                    await granted.wait()
         self.use(observer)
 
     def size_for(self, observer: Hashable, max_bytes: int) -> int:
@@ -65,33 +65,33 @@ class Places:
         """The observer goes on with a download. Unless it is overdue, it has a place whether or not one is free."""
         if observer in self._overdue:
             return
-        self._line.pop(observer, None)
+        self._queue.pop(observer, None)
         self._used_at.pop(observer, None)
         self._used_at[observer] = trio.current_time()
 
     def leave(self, observer: Hashable) -> None:
         """It has caught up, or is gone."""
         self._overdue.discard(observer)
-        self._line.pop(observer, None)
+        self._queue.pop(observer, None)
         if self._used_at.pop(observer, None) is not None:
             self._fill()
 
     def clear(self) -> None:
         """Nobody has a place or waits for one any more."""
-        for _, placed in self._line.values():
-            placed.set()
-        self._line.clear()
+        for _, granted in self._queue.values():
+            granted.set()
+        self._queue.clear()
         self._overdue.clear()
         self._used_at.clear()
 
     def _fill(self) -> None:
         now, used_at = trio.current_time(), self._used_at
-        while self._line:
-            if len(used_at) < PLACES:
-                observer = next(iter(self._line))
+        while self._queue:
+            if len(used_at) < SLOTS:
+                observer = next(iter(self._queue))
                 used_at[observer] = now
                 self._overdue.discard(observer)
-                self._line.pop(observer)[1].set()
+                self._queue.pop(observer)[1].set()
             elif now - used_at[idlest := next(iter(used_at))] > UNUSED_S:
                 del used_at[idlest]
             else:
