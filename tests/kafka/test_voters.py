@@ -22,7 +22,7 @@ from yakt.kafka.voters import add_raft_voter, remove_raft_voter, update_raft_vot
 from yakt.metadata import commands as c
 from yakt.metadata.records import BrokerFeature
 from yakt.metadata.request import Request
-from yakt.node.quorum.voter_plans import VoterPlanner
+from yakt.node.replica.voter_plans import VoterPlanner
 from yakt.raft import events
 from yakt.wire.codec import codec_of
 from yakt.wire.schema import schema_of

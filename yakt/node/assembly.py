@@ -21,10 +21,10 @@ from yakt.node.leadership import Leadership
 from yakt.node.local_node import LocalNode
 from yakt.node.observers.fetches import Observers
 from yakt.node.quorum.explain import Explainer
-from yakt.node.quorum.voter_plans import VoterPlanner
 from yakt.node.replica.driver import Driver
 from yakt.node.replica.environment import Disk, Environment
 from yakt.node.replica.loader import Loader
+from yakt.node.replica.voter_plans import VoterPlanner
 from yakt.node.service import NodeService
 from yakt.node.snapshots import OwnStore, Snapshots, SnapshotSettings
 from yakt.node.timer import Timer

@@ -37,12 +37,12 @@ from yakt.metadata.records import (
 )
 from yakt.metadata.request import Origin, Request
 from yakt.metadata.settings import ControllerSettings
-from yakt.node.quorum.voter_plans import VoterPlanner
 from yakt.node.replica.decision_faults import DecisionFaults
 from yakt.node.replica.driver import Driver
 from yakt.node.replica.environment import Environment, Flush
 from yakt.node.replica.loader import Loader
 from yakt.node.replica.request_groups import ReadGroup, WriteGroup
+from yakt.node.replica.voter_plans import VoterPlanner
 from yakt.ops.backup.restored_state import RestoredState
 from yakt.raft import effects as do
 from yakt.raft.events import (

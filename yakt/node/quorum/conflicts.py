@@ -3,16 +3,13 @@
 `yakt.raft.trust` has the rules; this module says what they have met, and what to do.
 """
 
-import shlex
-from collections.abc import Callable, Iterator, Sequence
-from typing import TypeAlias
+from collections.abc import Iterator
 
 from yakt.ids import ZERO_UUID, NodeId, Uuid, format_uuid
 from yakt.metadata.reasons import Reason, ReasonCode
+from yakt.node.replica.unsafe_files import PeerAddress, unsafe_files
 from yakt.raft.statistics import Statistics
 from yakt.raft.trust.rules import DiskStatus, is_unsafe_file
-
-PeerAddress: TypeAlias = Callable[[NodeId], str | None]
 
 
 def describe(node: Statistics, address_of: PeerAddress = lambda _: None, file: str = "") -> list[Reason]:
@@ -119,23 +116,3 @@ def _of_files(node: Statistics) -> Iterator[Reason]:
                 f"the configuration of node {other} names the voters {list(named)}, and that of node {node.me.id} "
                 f"{list(voters)}: make `voters` the same on all nodes",
             )
-
-
-def unsafe_files(node: Statistics, voters: Sequence[NodeId], address_of: PeerAddress, file: str = "") -> list[Reason]:
-    """A reason for each of these voters whose file lacks other voters, with the command that repairs it."""
-    found = []
-    for voter in voters:
-        named = node.verdicts.files.get(voter, ())
-        if not is_unsafe_file(voter, named, voters):
-            continue
-        danger = f"names only the voters {list(named)}, so with empty disks these would begin a new cluster"
-        if len(named) == 1:
-            danger = "names no other voter, so with an empty disk it would begin a new cluster"
-        path = shlex.quote(file) if file and voter == node.me.id else "FILE"
-        lacking = ",".join(f"{one}@{address_of(one) or 'HOST:PORT'}" for one in voters if one not in named)
-        text = (
-            f"the configuration of node {voter} {danger}: on its machine, type `yakt example-config --update {path} "
-            f"--voters {lacking}`. Only QUORUM REMOVE and yakt recover take voters away"
-        )
-        found.append(Reason(ReasonCode.VOTERS_UNSAFE, text))
-    return found

@@ -14,8 +14,8 @@ from yakt.controller.active import ActiveController
 from yakt.controller.partition_jobs import PIECE_PARTITIONS
 from yakt.ids import Instant
 from yakt.node.errors import timed_out
-from yakt.node.quorum.voter_plans import VOTER_CHANGES, RollCalls
 from yakt.node.replica.request_groups import RequestGroupState, WriteGroup
+from yakt.node.replica.voter_plans import VOTER_CHANGES, RollCalls
 from yakt.node.replica.write_queue import WriteQueue, kind_of
 from yakt.raft.core import RaftCore
 

@@ -11,7 +11,7 @@ from yakt.ids import ZERO_UUID, Instant, NodeId, Offset, ReplicaKey, Uuid, forma
 from yakt.metadata import errors
 from yakt.metadata.commands import AddVoter, RemoveVoter
 from yakt.metadata.request import Request
-from yakt.node.quorum.conflicts import unsafe_files
+from yakt.node.replica.unsafe_files import unsafe_files
 from yakt.raft.core import RaftCore
 from yakt.raft.voter_changes import Obstacle, RollCall, begin_roll_call, is_confirmed
 

@@ -10,7 +10,7 @@ from tests.storage.fake_files import FakeFiles
 from yakt.errors import RefusedError
 from yakt.ids import Instant, NodeId, Uuid
 from yakt.metadata.commands import AddVoter, RemoveVoter
-from yakt.node.quorum.voter_plans import VoterPlanner
+from yakt.node.replica.voter_plans import VoterPlanner
 from yakt.raft.events import AddVoterRequested, PeerMet
 
 

@@ -1,0 +1,32 @@
+"""Describes voters whose configuration files name too few of the other voters, for HEALTH and for voter changes."""
+
+import shlex
+from collections.abc import Callable, Sequence
+from typing import TypeAlias
+
+from yakt.ids import NodeId
+from yakt.metadata.reasons import Reason, ReasonCode
+from yakt.raft.statistics import Statistics
+from yakt.raft.trust.rules import is_unsafe_file
+
+PeerAddress: TypeAlias = Callable[[NodeId], str | None]
+
+
+def unsafe_files(node: Statistics, voters: Sequence[NodeId], address_of: PeerAddress, file: str = "") -> list[Reason]:
+    """A reason for each of these voters whose file lacks other voters, with the command that repairs it."""
+    found = []
+    for voter in voters:
+        named = node.verdicts.files.get(voter, ())
+        if not is_unsafe_file(voter, named, voters):
+            continue
+        danger = f"names only the voters {list(named)}, so with empty disks these would begin a new cluster"
+        if len(named) == 1:
+            danger = "names no other voter, so with an empty disk it would begin a new cluster"
+        path = shlex.quote(file) if file and voter == node.me.id else "FILE"
+        lacking = ",".join(f"{one}@{address_of(one) or 'HOST:PORT'}" for one in voters if one not in named)
+        text = (
+            f"the configuration of node {voter} {danger}: on its machine, type `yakt example-config --update {path} "
+            f"--voters {lacking}`. Only QUORUM REMOVE and yakt recover take voters away"
+        )
+        found.append(Reason(ReasonCode.VOTERS_UNSAFE, text))
+    return found
