@@ -19,13 +19,13 @@ import trio.testing
 from tests.line.service import FakeService, Server, Typist, commands_of, serving
 from tests.logs import capture_logs
 from yakt.errors import RefusedError
-from yakt.line.port import readiness
 from yakt.line.port.accept import ClientLimits
 from yakt.line.port.connection import EVENTS_SIZE_MAX
 from yakt.metadata import commands as c
 from yakt.metadata import queries as q
 from yakt.metadata.answers import Answer, Result, Row
 from yakt.metadata.request import Request
+from yakt.net import readiness
 
 PATIENT = ClientLimits(rows_time=3600)
 

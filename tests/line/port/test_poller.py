@@ -8,8 +8,8 @@ import pytest
 import trio
 import trio.testing
 
-from yakt.line.port import readiness
 from yakt.line.port.poller import AGAIN, DUE, READ, WRITE, Poller
+from yakt.net import readiness
 
 
 class Sockets:

@@ -12,9 +12,9 @@ import trio
 
 from yakt import budget
 from yakt.ids import NEVER
-from yakt.line.port import readiness
-from yakt.line.port.readiness import READ as READ
-from yakt.line.port.readiness import WRITE as WRITE
+from yakt.net import readiness
+from yakt.net.readiness import READ as READ
+from yakt.net.readiness import WRITE as WRITE
 
 AGAIN, DUE = 1 << 16, 1 << 17
 

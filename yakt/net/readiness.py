@@ -1,4 +1,4 @@
-"""Asks the operating system which sockets are ready. Only `poller` uses this."""
+"""Asks the operating system which sockets are ready. One task can then serve thousands of them."""
 
 import os
 import select
