@@ -60,11 +60,11 @@ async def test_a_parked_fetch_is_forgotten_with_its_connection(
         codec.encode_request(apis.FETCH, 17, 1, "c", fetch.FetchRequest(max_wait_ms=400, topics=(topic,)))
     )
     await trio.testing.wait_all_tasks_blocked()
-    assert len(server.node.observers.parked) == 1
+    assert len(server.service.observers.parked) == 1
     await client.stream.aclose()
     await trio.sleep(1)
-    assert not server.node.observers.parked
-    assert server.node.observers.count == 0
+    assert not server.service.observers.parked
+    assert server.service.observers.count == 0
 
 
 async def test_the_number_of_observers_is_limited(server: KafkaServer) -> None:

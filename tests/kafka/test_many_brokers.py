@@ -252,10 +252,10 @@ async def test_a_former_leader_said_for_minutes_that_brokers_wait_for_a_place(se
     monkeypatch.setattr(catch_up_slots, "SLOTS", 1)
     for broker in (1, 2, 3):
         await fetch_into([], await server.connect(), broker, 0)
-    assert server.node.observers.slots.waiting[0]
+    assert server.service.observers.slots.waiting[0]
     server.node.driver.on_leader_change()
     await trio.sleep(2)
-    assert server.node.observers.slots.waiting == (0, 0)
+    assert server.service.observers.slots.waiting == (0, 0)
 
 
 async def test_a_broker_that_does_not_read_holds_up_no_other(
@@ -276,7 +276,7 @@ async def test_the_responses_that_are_kept_are_bounded(
 ) -> None:
     await fill(server)
     monkeypatch.setattr(shared_responses, "KEPT_BYTES", 3 * SIZE)
-    client, responses = await server.connect(), server.node.observers.behind
+    client, responses = await server.connect(), server.service.observers.behind
     for offset in range(10):
         await fetch_into([], client, 100, offset)
     assert 0 < responses.size <= 3 * SIZE

@@ -102,7 +102,7 @@ async def test_other_requests_and_other_epochs_are_answered_as_always(server) ->
     await follow(server, client)
     await client.stream.aclose()
     await trio.sleep(0.1)
-    assert server.node.observers.count == 0
+    assert server.service.observers.count == 0
 
 
 async def test_a_broker_gets_no_records_once_its_permission_is_gone(server) -> None:

@@ -21,7 +21,6 @@ from yakt.metadata.answers import Answer, Result
 from yakt.metadata.request import Request
 from yakt.metadata.settings import ControllerSettings
 from yakt.node.assembly import build_driver, build_service
-from yakt.node.observers.fetches import Observers
 from yakt.node.quorum.explain import Explainer
 from yakt.node.replica.driver import Driver
 from yakt.node.replica.environment import Flush
@@ -64,7 +63,6 @@ class Node:
     is_up: bool = True
     holds_flushes: bool = False
     held: list[Flush] = attrs.Factory(list)
-    observers: Observers = attrs.Factory(Observers)
     service: NodeService | None = None
     clock_ahead_ms: int = 0
     """How far its wall clock is ahead of the others'."""
@@ -117,7 +115,6 @@ class Node:
             nursery,
             version="0",
             snapshots=SNAPSHOTS_ON_REQUEST,
-            observers=self.observers,
             link_trouble=self.cluster.troubles.get,
             random=lambda: 0.0,
             in_thread=at_once,
@@ -143,10 +140,7 @@ class Node:
     def wall_ms(self) -> int:
         return 1_700_000_000_000 + int(self.cluster.clock() * 1000) + self.clock_ahead_ms
 
-    def send(self, to: events.Source, message: Message, correlation: int) -> None:
-        if isinstance(to, events.ObserverId):
-            self.observers.deliver(to, message, correlation)
-            return
+    def send(self, to: NodeId, message: Message, correlation: int) -> None:
         self.cluster.mail.append((self.id, to, lambda node: node.take(events.Received(self.id, message, correlation))))
 
     def forward(self, to: NodeId, correlation: int, writes: WriteGroup) -> bool:

@@ -120,7 +120,6 @@ def build_service(
     *,
     version: str,
     snapshots: SnapshotSettings,
-    observers: Observers,
     link_trouble: Callable[[NodeId], str | None],
     random: Callable[[], float],
     certificate_troubles: Callable[[], list[Reason]] = list,
@@ -160,7 +159,8 @@ def build_service(
         expect_peer=expect_peer,
     )
     keep_driving(driver, nursery)
-    nursery.start_soon(observers.run, driver, node.leadership)
+    observers = Observers(driver)
+    nursery.start_soon(observers.run, node.leadership)
     return NodeService(node, nursery, observers, access)
 
 

@@ -37,7 +37,7 @@ class NodeService(ReadService):
         self.node = node
         node.slots = observers.slots
         self.driver = node.driver
-        self._observers = observers
+        self.observers = observers
         node.leadership.admit = self.submissions.admit
         node.driver.loader.on_applied = self.note_applied
 
@@ -114,7 +114,7 @@ class NodeService(ReadService):
 
     def open_observer(self) -> LogObserver:
         """See `ControllerService.open_observer`."""
-        return self._observers.open(self.driver)
+        return self.observers.open()
 
     async def wait_leader_change(self) -> None:
         """See `ControllerService.wait_leader_change`."""

@@ -10,12 +10,9 @@ import trio
 from yakt.ids import Instant, NodeId
 from yakt.net.address import Address
 from yakt.node.flusher import Flusher
-from yakt.node.observers.fetches import Observers
 from yakt.node.replica.environment import Flush
 from yakt.node.replica.request_groups import WriteGroup
 from yakt.peer.links import Links
-from yakt.raft import events
-from yakt.raft.events import ObserverId
 from yakt.raft.messages import Message
 from yakt.raft.voters import VoterSet
 from yakt.server.forwarded import request_of
@@ -38,17 +35,13 @@ class ServerEnvironment:
     links: Links = attrs.field(init=False, repr=False)
     flusher: Flusher = attrs.field(init=False, repr=False)
     voters: VoterSet = attrs.field(init=False, repr=False)
-    observers: Observers = attrs.Factory(Observers)
     now: Callable[[], Instant] = attrs.Factory(_event_loop_clock)
 
     def wall_ms(self) -> int:
         return time.time_ns() // 1_000_000
 
-    def send(self, to: events.Source, message: Message, correlation: int) -> None:
-        if isinstance(to, ObserverId):
-            self.observers.deliver(to, message, correlation)
-        else:
-            self.links.send(to, message, correlation)
+    def send(self, to: NodeId, message: Message, correlation: int) -> None:
+        self.links.send(to, message, correlation)
 
     def forward(self, to: NodeId, correlation: int, group: WriteGroup) -> bool:
         return self.links.forward(to, request_of(group, to, self.now()), correlation)

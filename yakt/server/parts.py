@@ -125,7 +125,6 @@ def assemble(
         nursery,
         version=__version__,
         snapshots=log_settings(config),
-        observers=environment.observers,
         link_trouble=environment.link_trouble,
         random=chance,
         certificate_troubles=listener_troubles,

@@ -161,8 +161,7 @@ class InProcessNode(Environment):
     def wall_ms(self) -> int:
         return time.time_ns() // 1_000_000
 
-    def send(self, to: events.Source, message: Message, correlation: int) -> None:
-        assert not isinstance(to, events.ObserverId)
+    def send(self, to: NodeId, message: Message, correlation: int) -> None:
         if codec.is_request(message):
             api = codec.api_of(message)
         else:

@@ -50,10 +50,8 @@ from yakt.raft.events import (
     Event,
     LinkLost,
     LogTrimmed,
-    ObserverId,
     PeerMet,
     SnapshotCreated,
-    Source,
 )
 from yakt.raft.messages import Message
 from yakt.wire.batch import seal_control
@@ -386,8 +384,7 @@ class FullNode(SimulatedNode, Environment):
     def wall_ms(self) -> int:
         return START_MS + int(self.scheduler.now * 1000)
 
-    def send(self, to: Source, message: Message, correlation: int) -> None:
-        assert not isinstance(to, ObserverId)
+    def send(self, to: NodeId, message: Message, correlation: int) -> None:
         self.network.send(self.id, to, message, correlation)
 
     def forward(self, to: NodeId, correlation: int, group: WriteGroup) -> bool:

@@ -26,10 +26,9 @@ from yakt.ids import NEVER
 from yakt.node.interface import SharedResult
 from yakt.node.leadership import Leadership
 from yakt.node.observers.catch_up_slots import SLOTS, WAIT_MAX_S, CatchUpSlots
-from yakt.node.observers.shared_responses import Request, SharedResponses
+from yakt.node.observers.shared_responses import SharedResponses
 from yakt.node.replica.driver import Driver
-from yakt.raft.events import ObserverId, Received
-from yakt.raft.messages import FetchRequest, FetchResponse, FetchSnapshotRequest, FetchSnapshotResponse, Message
+from yakt.raft.messages import FetchRequest, FetchResponse, FetchSnapshotRequest, FetchSnapshotResponse
 from yakt.tasks import start_supervised
 
 BEHIND_RECORDS = 10_000
@@ -54,32 +53,29 @@ KEPT_S = 5.0
 class Observers:
     """All observers of one node that are not peers. No parked fetch is answered unless `run` is running."""
 
-    _driver: Driver
-
-    def __init__(self) -> None:
+    def __init__(self, driver: Driver) -> None:
+        self._driver = driver
         self.count = 0
         """How many are open."""
         self.parked: list[tuple[float, budget.Ticket]] = []
         """Each with the time until which it is parked."""
         self.slots = CatchUpSlots()
-        self.current = SharedResponses(self._ask_core)
-        self.behind = SharedResponses(self._ask_core)
+        self.current = SharedResponses(driver.answer_observer)
+        self.behind = SharedResponses(driver.answer_observer)
         self._parked_until = trio.CancelScope()
-        self._response: Message | None = None
 
-    def open(self, driver: Driver) -> "LogObserver":
+    def open(self) -> "LogObserver":
         """A new observer. Raises RefusedError (OVERLOADED) if there are too many."""
-        self._driver = driver
-        limit = driver.core.quorum.config.observers_max
+        limit = self._driver.core.quorum.config.observers_max
         if self.count >= limit:
             message = f"{limit} observers fetch from this node already; raise observers in [limits]"
             raise RefusedError("OVERLOADED", message, retry=True, details={"limit": "observers"})
         self.count += 1
         return LogObserver(self)
 
-    async def run(self, driver: Driver, leadership: Leadership) -> None:
+    async def run(self, leadership: Leadership) -> None:
         """Release parked fetches until cancelled."""
-        driver.on_commit = self._release_all
+        self._driver.on_commit = self._release_all
         async with trio.open_nursery() as nursery:
             start_supervised(nursery, "fetch timeouts", self._release_in_time)
             start_supervised(nursery, "shared responses", self._drop_unused)
@@ -177,13 +173,15 @@ class Observers:
         """Name the leader, the point where the logs diverge, or a snapshot. The last of these needs a place."""
         await trio.lowlevel.checkpoint()
         await budget.wait(budget.FETCH_REQUESTS, is_begun=True)
-        response = cast(FetchResponse, self._ask_core(request))
+        response = cast(FetchResponse, self._driver.answer_observer(request))
         if request.replica is not None and response.snapshot_id is not None:
             observer.was_current = False
             with trio.move_on_after(BEHIND_WAIT_S) as waiting:
                 await self._wait_for_slot(observer, request.replica.id)
             await budget.wait(budget.FETCHES, is_begun=True)
-            response = cast(FetchResponse, self._ask_core(request))  # The leader or the snapshot may be another by now.
+            response = cast(
+                FetchResponse, self._driver.answer_observer(request)
+            )  # The leader or the snapshot may be another by now.
             if waiting.cancelled_caught and response.snapshot_id is not None:
                 # No high watermark: the observer would take it to cover records of its own that nobody has compared.
                 response = replace(response, snapshot_id=None, high_watermark=None)
@@ -223,16 +221,6 @@ class Observers:
             await trio.sleep(KEPT_S)
             self.current.drop_if_unused()
             self.behind.drop_if_unused()
-
-    def _ask_core(self, request: Request) -> Message:
-        self._driver.take(Received(ObserverId(0), request, 0))
-        response, self._response = self._response, None
-        assert response is not None, "the core answers an observer at once"
-        return response
-
-    def deliver(self, observer_id: ObserverId, message: Message, correlation: int) -> None:
-        """The environment hands over the core's response to an observer."""
-        self._response = message
 
 
 class LogObserver:

@@ -38,7 +38,15 @@ from yakt.node.replica.write_queue import WriteQueue
 from yakt.raft import effects as do
 from yakt.raft import events
 from yakt.raft.core import RaftCore
-from yakt.raft.messages import FetchResponse, FetchSnapshotResponse, LogRange, Message, SnapshotRange
+from yakt.raft.messages import (
+    FetchRequest,
+    FetchResponse,
+    FetchSnapshotRequest,
+    FetchSnapshotResponse,
+    LogRange,
+    Message,
+    SnapshotRange,
+)
 from yakt.raft.pace import SLOW_S
 from yakt.raft.roles import Role
 
@@ -110,6 +118,8 @@ class Driver:
         self._next_timeout = NEVER
         """At or before the first deadline of the groups that wait; computed anew whenever it passes."""
         self._applied_epoch = loader.epoch
+        self._for_observer: Message | None = None
+        """The response that the current call of `answer_observer` will return."""
 
     # --- what adapters and timers call --------------------------------------------------------------------------
 
@@ -138,6 +148,14 @@ class Driver:
         except BaseException as exc:
             self.fail(exc)
             raise
+
+    def answer_observer(self, request: FetchRequest | FetchSnapshotRequest) -> Message:
+        """The core's response to an observer that is not a peer, with the records or snapshot bytes read from the disk.
+        The core never parks such a request. Raises as `take` does."""
+        self.take(events.Received(events.ObserverId(0), request, 0))
+        response, self._for_observer = self._for_observer, None
+        assert response is not None, "the core answers an observer at once"
+        return response
 
     def fail(self, cause: BaseException) -> None:
         """The node must end: its log or its image can no longer be relied on."""
@@ -288,7 +306,10 @@ class Driver:
                 if filled is None or effect.message is not last:  # followers often get the same response
                     last = effect.message
                     filled = self._with_bytes(last)
-                self.environment.send(effect.to, filled, effect.correlation)
+                if isinstance(effect.to, int):
+                    self.environment.send(effect.to, filled, effect.correlation)
+                else:
+                    self._for_observer = filled
             elif type(effect) is do.Append:
                 if synced_since is None and (len(effect.batches) > 1 or effect.batches[0].control):
                     synced_since = self.environment.now()  # The first batch of an epoch needs several syncs.

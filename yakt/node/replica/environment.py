@@ -10,7 +10,6 @@ from yakt.batch import ControlRecord, RecordBatch
 from yakt.errors import RefusedError
 from yakt.ids import Epoch, Instant, NodeId, Offset, OffsetAndEpoch, ReplicaKey, Uuid
 from yakt.node.replica.request_groups import WriteGroup
-from yakt.raft import events
 from yakt.raft.messages import Message
 
 
@@ -79,7 +78,7 @@ class Environment(Protocol):
         """Unix time in milliseconds."""
         ...
 
-    def send(self, to: events.Source, message: Message, correlation: int) -> None: ...
+    def send(self, to: NodeId, message: Message, correlation: int) -> None: ...
     def forward(self, to: NodeId, correlation: int, group: WriteGroup) -> bool:
         """Send commands to the leader; False if there is no connection to it. Raises CannotForwardError."""
         ...
