@@ -1,5 +1,6 @@
 """The leader fences dead brokers on time, however busy its clients or its disk keep it."""
 
+import math
 from types import SimpleNamespace
 
 import pytest
@@ -7,13 +8,13 @@ import pytest
 from tests.node.brokers import fenced, finish_flushes, hold_flushes, register
 from tests.node.cluster import Cluster
 from yakt import budget
-from yakt.node.timer import Timer
+from yakt.node.assembly import keep_driving
 
 
 @pytest.mark.parametrize("used_up", budget.KINDS, ids=lambda work: work.name)
-async def test_own_work_and_commands_each_have_a_slice_that_no_other_work_uses_up(autojump_clock, used_up):
-    driver = SimpleNamespace()
-    Timer(driver)
+async def test_own_work_and_commands_each_have_a_slice_that_no_other_work_uses_up(autojump_clock, nursery, used_up):
+    driver = SimpleNamespace(deadline=math.inf)
+    keep_driving(driver, nursery)
     await budget.wait(used_up)
     autojump_clock.jump(2 * used_up.slice_s)
     assert driver.has_time_for_own_work() == (used_up.name != "own work")

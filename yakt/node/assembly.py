@@ -1,11 +1,13 @@
 """Puts the parts of a node together. The server, the in-process benchmark and the tests all build their nodes here;
-each brings an environment and a disk of its own.
+each brings an environment and a disk of its own. The driver's callbacks are assigned here and nowhere else.
 """
 
 from collections.abc import Awaitable, Callable, Sequence
+from functools import partial
 
 import trio
 
+from yakt import budget
 from yakt.batch import Endpoint
 from yakt.controller.active import ActiveController
 from yakt.ids import Epoch, Instant, NodeId, Offset, ReplicaKey, Uuid
@@ -20,6 +22,7 @@ from yakt.node.figure_history import FigureHistory
 from yakt.node.leadership import Leadership
 from yakt.node.local_node import LocalNode
 from yakt.node.observers.fetches import Observers
+from yakt.node.quorum.election_log import ElectionLog
 from yakt.node.quorum.explain import Explainer
 from yakt.node.replica.driver import Driver
 from yakt.node.replica.environment import Disk, Environment
@@ -160,6 +163,7 @@ def build_service(
     )
     keep_driving(driver, nursery)
     observers = Observers(driver)
+    driver.on_commit, driver.on_leader_change = observers.release_all, node.leadership.wake
     nursery.start_soon(observers.run, node.leadership)
     return NodeService(node, nursery, observers, access)
 
@@ -168,8 +172,15 @@ def keep_driving(driver: Driver, nursery: trio.Nursery) -> None:
     """Run the timer of a driver in `nursery`, which ends if the driver fails."""
     timer, failed = Timer(driver), trio.Event()
     driver.on_turn, driver.on_failure = timer.adjust, failed.set
+    driver.has_time_for_own_work = partial(budget.has_time, budget.OWN_WORK)
+    driver.has_time_for_commands = partial(budget.has_time, budget.COMMANDS)
     nursery.start_soon(timer.run)
     nursery.start_soon(_end_after_failure, driver, failed)
+
+
+def log_elections(driver: Driver) -> None:
+    """From now on, log the cause of each election in which this node steps down or becomes a candidate."""
+    driver.on_role_change = ElectionLog(driver).note
 
 
 async def _end_after_failure(driver: Driver, failed: trio.Event) -> None:

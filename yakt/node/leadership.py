@@ -39,7 +39,6 @@ class Leadership:
         self._changed = trio.Event()
         self.admit: Callable[[Request], RefusedError | None] | None = None
         """Asked when a command given to `write` is decided: see `Submissions.admit`."""
-        driver.on_leader_change = self._wake
 
     @property
     def is_ours(self) -> bool:
@@ -51,7 +50,8 @@ class Leadership:
         """The leader, as far as this node knows."""
         return self._driver.leader_id
 
-    def _wake(self) -> None:
+    def wake(self) -> None:
+        """Wake the tasks that wait for a change of the leader."""
         self._changed.set()
         self._changed = trio.Event()
 
@@ -135,4 +135,4 @@ class Leadership:
         for forwarded in self._forwarded.values():
             if forwarded.leader == peer:
                 forwarded.take(NotLeaderError(None))
-        self._wake()
+        self.wake()

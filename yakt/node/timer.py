@@ -1,10 +1,7 @@
-"""Calls `Driver.on_time` when the driver's deadline has passed, and tells the driver how much time a turn has."""
-
-from functools import partial
+"""Calls `Driver.on_time` when the driver's deadline has passed."""
 
 import trio
 
-from yakt import budget
 from yakt.node.replica.driver import Driver
 
 POSTPONE_S = 0.02
@@ -19,8 +16,6 @@ class Timer:
         self._driver = driver
         self._scope = trio.CancelScope()
         self._wakes_at = self._scope.deadline
-        driver.has_time_for_own_work = partial(budget.has_time, budget.OWN_WORK)
-        driver.has_time_for_commands = partial(budget.has_time, budget.COMMANDS)
 
     def adjust(self) -> None:
         """Called after each turn: wake up earlier if the deadline is earlier. If it is only a little later, `run`

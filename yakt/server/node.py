@@ -13,6 +13,7 @@ from yakt.config.exposure import port_warnings
 from yakt.config.settings import Config
 from yakt.errors import ConfigError, DamagedDirectoryError, YaktError
 from yakt.logger import logger
+from yakt.node.assembly import log_elections
 from yakt.node.interface import Traffic
 from yakt.node.leadership import Leadership
 from yakt.node.quorum.leader_log import LeaderLog
@@ -156,6 +157,7 @@ async def _serve(
     if driver.core.voter_ids == (local.node_id,) and not driver.core.is_leader:
         with trio.move_on_after(2 * FOUNDING_WAIT_S):  # A single voter leads when its first client is served.
             await local.leadership.wait_change()
+    log_elections(driver)
     start_supervised(nursery, "leader log", LeaderLog(driver, local.explainer).run)
     start_supervised(nursery, "first password", set_first_password, node.config, service)
     done = start_listeners(node, clients, listeners.clients, nursery)

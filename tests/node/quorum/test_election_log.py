@@ -4,7 +4,7 @@ import pytest
 
 from tests.logs import capture_logs
 from tests.node.cluster import Cluster
-from yakt.node.quorum.election_log import ElectionLog
+from yakt.node.assembly import log_elections
 from yakt.raft import events
 
 
@@ -49,7 +49,7 @@ def test_an_election_is_logged_with_its_cause(trouble, at_leader, at_candidate) 
     leader = cluster.elect()
     cluster.run(1)
     for node in cluster.up():
-        ElectionLog(node.driver)
+        log_elections(node.driver)
     with capture_logs() as lines:
         trouble(cluster, leader)
         cluster.run(10)
@@ -62,7 +62,7 @@ def test_an_election_is_logged_with_its_cause(trouble, at_leader, at_candidate) 
 def test_a_leader_that_nobody_fetches_from_says_so() -> None:
     cluster = Cluster()
     leader = cluster.elect()
-    ElectionLog(leader.driver)
+    log_elections(leader.driver)
     for other in cluster.others(leader):
         other.is_up = False
     with capture_logs() as lines:

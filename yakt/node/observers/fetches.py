@@ -75,7 +75,6 @@ class Observers:
 
     async def run(self, leadership: Leadership) -> None:
         """Release parked fetches until cancelled."""
-        self._driver.on_commit = self._release_all
         async with trio.open_nursery() as nursery:
             start_supervised(nursery, "fetch timeouts", self._release_in_time)
             start_supervised(nursery, "shared responses", self._drop_unused)
@@ -85,7 +84,7 @@ class Observers:
         while True:
             await leadership.wait_change()
             self.slots.clear()  # Brokers go to the next leader, and may leave their connections open.
-            self._release_all()
+            self.release_all()
 
     async def fetch(self, observer: "LogObserver", request: FetchRequest) -> SharedResult[FetchResponse]:
         """See `Observer.fetch`."""
@@ -199,7 +198,8 @@ class Observers:
         await budget.wait(budget.FETCHES, is_begun=True)
         return self.behind.get(request, self._driver.core, LATE_PIECE_SIZE)
 
-    def _release_all(self) -> None:
+    def release_all(self) -> None:
+        """Let all parked fetches be answered, because records were committed or the leader has changed."""
         parked, self.parked = self.parked, []
         for _, ticket in parked:
             ticket.enqueue()

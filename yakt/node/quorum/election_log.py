@@ -13,9 +13,9 @@ class ElectionLog:
         self._driver = driver
         self._cause = "no node has led since this one started"
         """Why this node would stand for election now."""
-        driver.on_role_change = self._note
 
-    def _note(self, before: Role, after: Role, event: events.Event) -> None:
+    def note(self, before: Role, after: Role, event: events.Event) -> None:
+        """Log what the change of role that `event` caused says about an election."""
         epoch = self._driver.core.epoch
         if isinstance(before, Leader):
             self._cause = self._why_not_leading(before, after, event)

@@ -6,7 +6,6 @@ import trio
 from yakt.ids import Epoch, NodeId
 from yakt.logger import logger
 from yakt.metadata.reasons import Reason
-from yakt.node.quorum.election_log import ElectionLog
 from yakt.node.quorum.explain import Explainer
 from yakt.node.replica.driver import Driver
 
@@ -21,7 +20,6 @@ class LeaderLog:
     def __init__(self, driver: Driver, explainer: Explainer) -> None:
         self._driver = driver
         self._explainer = explainer
-        self._elections = ElectionLog(driver)
         self._leader: tuple[NodeId, Epoch] | None = None
         """The one that was logged last, while there is a leader."""
         self._lost_at: float | None = None
