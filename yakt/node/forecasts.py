@@ -12,9 +12,8 @@ from yakt.image.access import Viewer
 from yakt.metadata.answers import Answer
 from yakt.metadata.limits import WHAT_IF_MS
 from yakt.metadata.request import DEFAULT_OPTIONS, Options
-from yakt.node.log_view import READER_ID, LogView
+from yakt.node.log_view import LogView
 from yakt.queries import what_if
-from yakt.queries.explain import is_simulated
 from yakt.queries.quorum_outlook import Outlook, Reports, survey
 from yakt.queries.what_if import Circumstances, Forecast, Question
 
@@ -61,17 +60,8 @@ class Forecasts:
         if is_present:  # The leader is asked last, because a forecast can take long.
             reports = await self._voter_reports()
             quorum = survey(view.present.image, view.voter_ids(), reports, is_present=True)
-        known = Circumstances(offset, quorum, view.present.image.skipped or skipped, doubts, self._knows_min_isr())
+        known = Circumstances(offset, quorum, view.present.image.skipped or skipped, doubts, view.knows_min_isr())
         return what_if.answer(forecast, question, known, viewer)
-
-    def _knows_min_isr(self) -> bool:
-        """A node's setting of 1 is the default, which example files have too, so it tells nothing of Kafka's files.
-        Brokers that came by BROKER REGISTER have no such files."""
-        view = self._view
-        if view.node_id == READER_ID:
-            return view.knows_min_isr
-        brokers = view.present.image.brokers.rows()
-        return view.settings.min_insync_replicas > 1 or all(is_simulated(one, view.settings) for one in brokers)
 
     async def _is_confirmed(self) -> bool:
         """Even with `read=local`, only a state that is up to date may be called safe."""

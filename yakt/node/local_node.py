@@ -21,6 +21,7 @@ from yakt.node.overload import SLOTS, describe_overload
 from yakt.node.quorum.explain import Explainer
 from yakt.node.replica.request_groups import WriteGroup
 from yakt.node.replica_view import ReplicaView
+from yakt.queries.explain import is_simulated
 from yakt.queries.isr_history import IsrHistory
 
 _SEARCH_S = 3.0
@@ -85,6 +86,12 @@ class LocalNode(ReplicaView):
             "log_start": self.store.start_offset,
             "version": self.version,
         }
+
+    def knows_min_isr(self) -> bool:
+        """A node's setting of 1 is the default, which example files have too, so it tells nothing about the brokers'
+        files. Brokers that were created with BROKER REGISTER have no such files."""
+        brokers = self.present.image.brokers.rows()
+        return self.settings.min_insync_replicas > 1 or all(is_simulated(one, self.settings) for one in brokers)
 
     def asks_leader_about(self, subject: Entity | TopicPartition) -> bool:
         """Only the leader knows the sessions of brokers, and which registrations it has refused."""

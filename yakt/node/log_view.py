@@ -61,8 +61,8 @@ class LogView(ABC):
     snapshots: SnapshotsOnRequest
     commit_seconds: Histogram = attrs.Factory(Histogram)
     """The time from a proposal to its commit, for those that this node made as the leader."""
-    knows_min_isr: bool = True
-    """Whether `settings` have min.insync.replicas of the brokers' files, and not just Kafka's default."""
+    is_min_isr_given: bool = False
+    """Whether the user has said what min.insync.replicas is in the brokers' files, and `settings` have that value."""
     started_at: float = attrs.Factory(trio.current_time)
     times: RecordTimes = attrs.field(init=False)
     timeline: Timeline = attrs.field(init=False)
@@ -95,6 +95,10 @@ class LogView(ABC):
         if refusals:
             assert isinstance(refusals[0], RefusedError)
             raise refusals[0]
+
+    def knows_min_isr(self) -> bool:
+        """Whether `settings` have the min.insync.replicas that the brokers use, and not just Kafka's default."""
+        return self.is_min_isr_given
 
     def may_join(self, group: ReadGroup) -> bool:
         """Whether further reads may share the confirmation that a group waits for: it was not asked for yet."""

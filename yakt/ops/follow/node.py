@@ -113,7 +113,7 @@ async def _follow_one_lineage(
                 present=driver.loader,
                 history=History(store, driver.loader),
                 snapshots=snapshots,
-                knows_min_isr=min_isr is not None,
+                is_min_isr_given=min_isr is not None,
                 driver=driver,
                 link=link,
                 own_troubles=lambda: (

@@ -106,7 +106,6 @@ def build_reader(opened: StateOfFiles, nursery: trio.Nursery) -> ReadService:
         present=opened,
         history=HeldHistory(store, opened),
         snapshots=SnapshotsOnRequest(store, opened),
-        knows_min_isr=False,
         opened=opened,
     )
     nursery.start_soon(view.snapshots.run)
