@@ -1,8 +1,18 @@
 """Takes groups of writes from the leader's queue to its controller, as many as a turn has room for.
 
-The leader's own work gets one piece in a turn, and none while a large command is decided. That alone would not keep up
-with commands that place thousands of new replicas on a broker that is being fenced. So the leader is *owed* pieces for
-each large turn, and the kinds of commands that made it large wait until it has had them, or has nothing more to do.
+A *group* is the writes that one connection has sent together. In the usual turn the whole queue is decided in order of
+arrival, and its records become one batch. Four things end a turn earlier, and leave the rest for the next one:
+
+- The turn has written TURN_RECORDS, or the time slice for commands (`yakt.budget`) is used up.
+- A command is large, such as a topic with 10,000 partitions. The controller decides one piece of it in each turn. Its
+  group stays at the head of the queue, and no other command is decided meanwhile, because each piece relies on the
+  state that the first one saw.
+- A command that changes the voters waits until the voters have answered a roll call (`voter_plans`).
+- The group at the head must wait for the leader's own work (`own_work_debt`).
+
+When groups are left over, the queue is reordered: the kind of command that has just had its turn goes to the back, and
+kinds that wait for own work go behind that. So one client's write does not wait for the ISR changes of a thousand
+brokers. No connection sees its writes reordered, because it has only one group in the queue at a time.
 """
 
 from collections import Counter
@@ -11,18 +21,18 @@ from itertools import islice
 from typing import TypeAlias
 
 from yakt.controller.active import ActiveController
-from yakt.controller.partition_jobs import PIECE_PARTITIONS
 from yakt.ids import Instant
 from yakt.node.errors import timed_out
+from yakt.node.replica.own_work_debt import OwnWorkDebt, pieces_owed_for
 from yakt.node.replica.request_groups import RequestGroupState, WriteGroup
 from yakt.node.replica.voter_plans import VOTER_CHANGES, RollCalls
 from yakt.node.replica.write_queue import WriteQueue, kind_of
 from yakt.raft.core import RaftCore
 
 GIVEN_UP_S = 1.0
-"""Before commands that have waited for so long are decided, their client must still be there."""
+"""Commands that have waited for this long are only decided if their client is still connected."""
 TURN_RECORDS = 2000
-"""No further command is decided in a turn that has made so many records: that takes some 50 ms."""
+"""A turn that has written this many records, which takes about 50 ms, starts no other command."""
 
 # An Enum's members are slow to look up, and these are compared for every command.
 QUEUED, DECIDING, DECIDED = RequestGroupState.QUEUED, RequestGroupState.DECIDING, RequestGroupState.DECIDED
@@ -32,19 +42,18 @@ HasTime: TypeAlias = Callable[[], bool]
 
 
 class Deciding:
-    """`next_ticket` returns the ticket with which a result waits until this node is confirmed as the leader."""
+    """Decides the queue of one driver.
+
+    A command that wrote no record, such as one that was refused, is only answered after a majority has confirmed that
+    this node still leads. `next_ticket` returns the number under which its group waits for that confirmation.
+    """
 
     def __init__(self, core: RaftCore, queue: WriteQueue, next_ticket: Callable[[], int]) -> None:
         self.roll_calls = RollCalls(core, next_ticket)
+        self.debt = OwnWorkDebt()
         self._core = core
         self._queue = queue
         self._next_ticket = next_ticket
-        self._owed_pieces = 0
-        self._large_kinds: set[type] = set()
-
-    def note_own_piece(self) -> None:
-        """The leader has done a piece of its own work."""
-        self._owed_pieces = max(self._owed_pieces - 1, 0)
 
     def decide_queue(self, active: ActiveController, now: Instant, now_ms: int, has_time: HasTime) -> list[WriteGroup]:
         """Returns the groups that are decided now. A large command takes several turns, and its group stays the first
@@ -54,13 +63,13 @@ class Deciding:
         # A turn that ends a large command begins no other one, so that the leader's own work can come between them.
         was_deciding, began_at = active.is_deciding, active.end_offset
         stop_at = 0 if was_deciding else began_at + TURN_RECORDS
-        self._forget_debt_if_idle(active, now)
+        self._forgive_debt_if_idle(active, now)
         self.roll_calls.wait_until = Instant(0.0)
         while groups:
             group = groups[0]
             if now - group.queued_at > GIVEN_UP_S and group.state is QUEUED:
                 _drop_if_given_up(group)
-            if self._owed_pieces and self._must_wait(active, group):
+            if self.debt.pieces and self._must_wait(active, group):
                 break
             if group.state is not ANSWERED or active.is_deciding:
                 group.epoch = epoch
@@ -70,29 +79,38 @@ class Deciding:
             queue.pop()
             if groups and not has_time():
                 break
-        if owed := was_deciding + 2 * (active.end_offset - began_at) // PIECE_PARTITIONS:
-            touched = [*decided, *islice(groups, 1)]
-            self._owed_pieces += owed
-            self._large_kinds.add(kind_of(touched[0]) if was_deciding else _kind_with_most_records(touched, began_at))
-            self._forget_debt_if_idle(active, now)
+        owed = pieces_owed_for(active.end_offset - began_at, was_blocked=was_deciding)
+        if owed:
+            touched = [*decided, *islice(groups, 1)]  # The head of the queue may have written a part of its records.
+            self.debt.incur(owed, kind_of(touched[0]) if was_deciding else _kind_with_most_records(touched, began_at))
+            self._forgive_debt_if_idle(active, now)
         if groups and not active.is_deciding and not self.roll_calls.wait_until:
-            if decided or not self._must_wait(active, groups[0]):
-                queue.put_last({kind_of(groups[0] if groups[0].state is DECIDING or not decided else decided[-1])})
-            if self._owed_pieces:
-                queue.put_last(self._large_kinds)
+            self._reorder_queue(active, decided)
         return decided
 
-    def _must_wait(self, active: ActiveController, group: WriteGroup) -> bool:
-        return self._owed_pieces > 0 and not active.is_deciding and kind_of(group) in self._large_kinds
+    def _reorder_queue(self, active: ActiveController, decided: Sequence[WriteGroup]) -> None:
+        """Let other kinds of commands go first in the next turn. `decided` are the groups of this turn."""
+        head = self._queue.groups[0]
+        if decided or not self._must_wait(active, head):
+            had_its_turn = head if head.state is DECIDING or not decided else decided[-1]
+            self._queue.put_last({kind_of(had_its_turn)})
+        if self.debt.pieces:
+            self._queue.put_last(self.debt.kinds)
 
-    def _forget_debt_if_idle(self, active: ActiveController, now: Instant) -> None:
-        if self._large_kinds and now < active.deadline:
-            self._owed_pieces, self._large_kinds = 0, set()
+    def _must_wait(self, active: ActiveController, group: WriteGroup) -> bool:
+        """Whether the group waits for own work. A large command that has been started always continues."""
+        return not active.is_deciding and self.debt.holds_back(kind_of(group))
+
+    def _forgive_debt_if_idle(self, active: ActiveController, now: Instant) -> None:
+        """The controller's deadline is when its own work is next due."""
+        if self.debt.kinds and now < active.deadline:
+            self.debt.forgive()
 
     def _decide_group(
         self, active: ActiveController, group: WriteGroup, stop_at: int, now: Instant, now_ms: int, has_time: HasTime
     ) -> bool:
-        """Decide what is left of a group; False if that takes another turn, as it does from `stop_at` on."""
+        """Decide the remaining commands of a group. Returns False if some are left for another turn. No command is
+        started once the log has reached the offset `stop_at`."""
         ends, results = group.ends, group.results
         end_offset: int = active.end_offset
         for request in group.requests[len(results) :]:
@@ -128,7 +146,7 @@ class Deciding:
 
 
 def _kind_with_most_records(groups: Sequence[WriteGroup], offset: int) -> type:
-    """Of groups that have written one after the other, from `offset` on."""
+    """The kind of command that wrote most records, among groups that wrote one after the other from `offset` on."""
     records: Counter[type] = Counter()
     for group in groups:
         end = max((offset, *group.ends))

@@ -445,7 +445,7 @@ class Driver:
             return
         if now >= active.deadline and self.has_time_for_own_work():
             active.on_deadline(now, self.environment.wall_ms())
-            self._deciding.note_own_piece()
+            self._deciding.debt.pay_one_piece()
         if self._queue.groups and self.has_time_for_commands():
             self._decide_queue(active)
         else:
