@@ -1,6 +1,6 @@
-"""YAKt beside Kafka's controllers, with brokers that register, send heartbeats and fetch every record.
+"""YAKt compared with Kafka's controllers, with brokers that register, send heartbeats and fetch every record.
 
-    python -m tests.bench.brokers --before b8c3910      writes and lateness in each cell, and the idle cell
+    python -m tests.bench.brokers --before 02bb32f6     propagation delay and writes in each cell, and the idle cell
     python -m tests.bench.brokers --scenarios           1,000 brokers start, restart, lose a rack and the leader
     python -m tests.bench.brokers --crowds              crowds of clients at each port of YAKt's leader
 
@@ -10,6 +10,7 @@ Linux and Go, and Java for Kafka. The load is the program in fleet/. Not part of
 
 import argparse
 import json
+import re
 import shutil
 import signal
 import statistics
@@ -32,7 +33,8 @@ from tests.support.releases import SOURCES, check_out
 from yakt.errors import ConfigError
 from yakt.lab.bench.cluster import sync_ms
 
-CELLS = "0x1,30x1,200x1,1000x1,0x64,30x64,200x64,1000x64,200x0"
+CELLS = "30x1@10,200x1@10,1000x1@10,0x1,30x1,200x1,1000x1,0x64,30x64,200x64,1000x64,200x0"
+"""BROKERSxWRITERS. The first three are an ordinary day: one writer at ten writes a second. The others never pause."""
 IDLE_FACTOR = 2
 """A cell without writers is measured for so many times as long: its work comes twice a second."""
 RESUME_S = 4.0
@@ -45,6 +47,12 @@ Start: TypeAlias = Callable[[], AbstractContextManager[Quorum]]
 class Cell(NamedTuple):
     brokers: int
     writers: int
+    rate: int = 0
+    """The writes a second of each writer; 0 is as many as possible."""
+
+    @property
+    def writing(self) -> str:
+        return f"{self.writers}@{self.rate}" if self.rate else str(self.writers)
 
 
 Rounds: TypeAlias = dict[Cell, dict[str, list[Figures]]]
@@ -52,10 +60,10 @@ Rounds: TypeAlias = dict[Cell, dict[str, list[Figures]]]
 
 
 def parse_cells(text: str) -> list[Cell]:
-    try:
-        return [Cell(*map(int, cell.split("x"))) for cell in text.split(",")]
-    except (TypeError, ValueError):
-        raise argparse.ArgumentTypeError(f"{text!r} is not BROKERSxWRITERS, by comma, such as 200x1,200x64") from None
+    found = [re.fullmatch(r"(\d+)x(\d+)(?:@(\d+))?", cell) for cell in text.split(",")]
+    if None in found:
+        raise argparse.ArgumentTypeError(f"{text!r} is not BROKERSxWRITERS[@RATE], by comma, such as 200x1@10,200x64")
+    return [Cell(*map(int, cell.groups("0"))) for cell in found]
 
 
 def parse_arguments(words: Sequence[str] | None) -> argparse.Namespace:
@@ -66,7 +74,7 @@ def parse_arguments(words: Sequence[str] | None) -> argparse.Namespace:
     add("--before", metavar="COMMIT", help="measure this earlier release of YAKt too")
     add("--no-kafka", action="store_true", help="leave Kafka out")
     add("--tls", action="store_true", help="use TLS on all connections; with --crowds, also require logins")
-    add("--cells", type=parse_cells, default=CELLS, help=f"BROKERSxWRITERS (default: {CELLS})")
+    add("--cells", type=parse_cells, default=CELLS, help=f"BROKERSxWRITERS[@RATE] (default: {CELLS})")
     add("--seconds", type=float, default=2.0, help="of each measurement (default: 2)")
     add("--rounds", type=int, default=3, help="(default: 3)")
     add("--warm", type=float, default=30.0, help="seconds of load before Kafka is measured (default: 30)")
@@ -153,7 +161,7 @@ def measure_cells(
                 quorum.signal(signal.SIGCONT)
                 time.sleep(RESUME_S if len(quorums) > 1 else 0)
                 for cell in arguments.cells:
-                    work = f"{cell.brokers} brokers and {cell.writers} writers"
+                    work = f"{cell.brokers} brokers and {cell.writing} writers"
                     if (name, work) in failed:
                         continue
                     seconds = arguments.seconds * (1 if cell.writers else IDLE_FACTOR)
@@ -164,14 +172,15 @@ def measure_cells(
                         failed[name, work] = str(exc)
                 quorum.signal(signal.SIGSTOP)
     report_cells(rounds, list(starts))
-    return {f"{cell.brokers}x{cell.writers}": figures for cell, figures in rounds.items()}, failed
+    return {f"{cell.brokers}x{cell.writing}": figures for cell, figures in rounds.items()}, failed
 
 
 def report_cells(rounds: Rounds, names: Sequence[str]) -> None:
     """Medians of the rounds; ratios are taken within each round. CPU time is in cores."""
     columns = {
         "writes_per_second": ("writes/s", ",.0f"),
-        "late_ms": ("late ms", ".1f"),
+        "late_ms": ("delay ms", ".1f"),
+        "late_p99_ms": ("99th ms", ".1f"),
         "fetches_per_second": ("fetches/s", ",.0f"),
         "leader_cpu": ("leader CPU", ".3f"),
         "servers_cpu": ("all 3 CPU", ".2f"),
@@ -183,13 +192,13 @@ def report_cells(rounds: Rounds, names: Sequence[str]) -> None:
     for cell, quorums in rounds.items():
         for name in names:
             runs = quorums[name]
-            line = f"{cell.brokers:7} {cell.writers:7} {name:8.8}"
+            line = f"{cell.brokers:7} {cell.writing:>7} {name:8.8}"
             if not runs:
                 print(f"{line}{'failed':>11}")
                 continue
             for key, (_, form) in columns.items():
                 line += f"{statistics.median(run[key] for run in runs):11{form}}"
-            compared = {"writes_per_second": "writes", "late_ms": "late"} if cell.writers else {"leader_cpu": "CPU"}
+            compared = {"writes_per_second": "writes", "late_ms": "delay"} if cell.writers else {"leader_cpu": "CPU"}
             for key, word in compared.items() if name != "yakt" else ():
                 pairs = zip(quorums["yakt"], runs, strict=False)
                 if ratios := [ours[key] / theirs[key] for ours, theirs in pairs if theirs[key]]:

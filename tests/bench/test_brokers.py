@@ -23,9 +23,10 @@ def run(directory: Path, *words: str) -> dict:
 @pytest.mark.processes
 @pytest.mark.skipif(sys.platform != "linux", reason="the load reads /proc")
 def test_a_cell_is_measured_with_tls(tmp_path: Path) -> None:
-    [figures] = run(tmp_path, "--tls", "--cells", "5x2", "--rounds", "1")["5x2"]["yakt"]
-    assert figures["writes_per_second"] > 0
+    [figures] = run(tmp_path, "--tls", "--cells", "5x2@10", "--rounds", "1")["5x2@10"]["yakt"]
+    assert 0 < figures["writes_per_second"] < 25
     assert figures["late_ms"] > 0
+    assert figures["late_p99_ms"] > 0
     assert figures["memory_mb"] > 0
 
 
@@ -40,8 +41,8 @@ def test_the_scenarios_are_played(tmp_path: Path) -> None:
 
 
 def figures(writes: float) -> dict[str, float]:
-    others = "late_ms fetches_per_second leader_cpu servers_cpu load_cpu memory_mb elections failures others_cpu"
-    return dict.fromkeys(others.split(), 1.0) | {"writes_per_second": writes}
+    others = "fetches_per_second leader_cpu servers_cpu load_cpu memory_mb elections failures others_cpu"
+    return dict.fromkeys(others.split(), 1.0) | {"writes_per_second": writes, "late_ms": 1.0, "late_p99_ms": 1.0}
 
 
 def test_ratios_are_taken_within_a_round_and_a_failure_is_shown(capsys: pytest.CaptureFixture[str]) -> None:

@@ -128,17 +128,17 @@ func (b *broker) live(ctx context.Context, fetches bool) {
 }
 
 // ask sends a request to the leader that the broker knows of, and returns the response after its error code.
-func (b *broker) ask(c *connection, request message) (reader, bool) {
+func (b *broker) ask(c *connection, name string, request message) (reader, bool) {
 	c.turnTo(int(b.log.leader.Load()))
 	r, err := c.exchange(request, heartbeatTimeout)
 	if err != nil {
-		b.quorum.failures.Add(1)
+		b.quorum.failures.add(name, err)
 		return nil, false
 	}
 	r.i32()
 	code := r.i16()
 	if code == requestTimedOut {
-		b.quorum.failures.Add(1)
+		b.quorum.failures.add(name, errRequestTimedOut)
 	}
 	return r, code == 0
 }
@@ -148,7 +148,7 @@ func (b *broker) register(c *connection, incarnation uuid) bool {
 		array(1).text("PLAINTEXT").text("127.0.0.1").i16(10_000 + b.id).i16(0).noTags().
 		array(2).text("metadata.version").i16(1).i16(30).noTags().text("kraft.version").i16(0).i16(1).noTags().
 		text(fmt.Sprint("rack-", b.id%racks)).flag(false).array(1).uuid(directoryOf(b.id)).i64(b.epoch.Load()).noTags()
-	r, ok := b.ask(c, request)
+	r, ok := b.ask(c, "BrokerRegistration", request)
 	if ok {
 		b.epoch.Store(r.i64())
 	}
@@ -158,7 +158,7 @@ func (b *broker) register(c *connection, incarnation uuid) bool {
 // heartbeat counts a broker that has not caught up as fenced: it does not serve yet either.
 func (b *broker) heartbeat(c *connection, offset int64, wish farewell) (isAnswered, isFenced, mayEnd bool) {
 	request := c.begin(heartbeatAPI).i32(b.id).i64(b.epoch.Load()).i64(offset).flag(wish == fence).flag(wish == shutDown)
-	r, ok := b.ask(c, request.noTags())
+	r, ok := b.ask(c, "BrokerHeartbeat", request.noTags())
 	return ok, ok && (r[1] != 0 || wish == stay && r[0] == 0), ok && r[2] != 0
 }
 
@@ -200,7 +200,7 @@ func (brokers fleet) await(what string, patience time.Duration, holds func(*brok
 		if holds(brokers[done]) {
 			done++
 		} else if time.Now().After(deadline) {
-			fail("not all of %d brokers %s after %v (%d failed requests)", len(brokers), what, patience, brokers[0].quorum.failures.Load())
+			fail("not all of %d brokers %s after %v (%d failed requests)", len(brokers), what, patience, brokers[0].quorum.failures.count())
 		} else {
 			time.Sleep(10 * time.Millisecond)
 		}
@@ -216,7 +216,7 @@ func (brokers fleet) leave() {
 		go func() {
 			defer leaving.Done()
 			defer b.partition.close()
-			b.ask(b.partition, b.partition.begin(unregisterAPI).i32(b.id).noTags())
+			b.ask(b.partition, "UnregisterBroker", b.partition.begin(unregisterAPI).i32(b.id).noTags())
 		}()
 	}
 	leaving.Wait()

@@ -10,8 +10,9 @@ import (
 
 const startPatience = 30 * time.Second
 
-// cell measures writers, each of which waits for its answer, beside brokers that have caught up.
-func cell(q *quorum, brokerCount, writers int, warm, duration time.Duration) {
+// cell measures writers, each of which waits for its answer, while brokers that have caught up fetch their records.
+// With a rate, each writer starts at most that many writes a second.
+func cell(q *quorum, brokerCount, writers, rate int, warm, duration time.Duration) {
 	at := q.describe()
 	createWritersTopics(q, at, writers)
 	brokers := newFleet(q, firstBroker, brokerCount, q.describe())
@@ -28,30 +29,30 @@ func cell(q *quorum, brokerCount, writers int, warm, duration time.Duration) {
 		writing.Add(1)
 		go func() {
 			defer writing.Done()
-			write(q.connect(at.leader), fmt.Sprint("writer-", number), &writes, &isOver)
+			write(q.connect(at.leader), fmt.Sprint("writer-", number), rate, &writes, &isOver)
 		}()
 	}
-	totals := func() (sums [5]float64) {
+	totals := func() (fetches, written, failed float64) {
 		for _, b := range brokers {
-			sums[0] += float64(b.log.fetches.Load())
-			sums[1] += float64(b.log.batches.Load())
-			sums[2] += float64(b.log.lateMicros.Load())
+			fetches += float64(b.log.fetches.Load())
 		}
-		sums[3], sums[4] = float64(writes.Load()), float64(q.failures.Load())
-		return sums
+		return fetches, float64(writes.Load()), float64(q.failures.count())
 	}
 	time.Sleep(warm)
-	meter, before := startMeter(q), totals()
+	meter, measured := startMeter(q), new(delays)
+	fetchesBefore, writtenBefore, failedBefore := totals()
+	q.delays.Store(measured)
 	time.Sleep(duration)
-	after := totals()
+	q.delays.Store(nil)
+	fetches, written, failed := totals()
 	figures := meter.stop(at.leader)
 	isOver.Store(true)
 	writing.Wait()
 	brokers.leave()
-	figures["fetches_per_second"] = (after[0] - before[0]) / figures["seconds"]
-	figures["late_ms"] = (after[2] - before[2]) / max(after[1]-before[1], 1) / 1000
-	figures["writes_per_second"] = (after[3] - before[3]) / figures["seconds"]
-	figures["failures"] = after[4] - before[4]
+	figures["fetches_per_second"] = (fetches - fetchesBefore) / figures["seconds"]
+	figures["late_ms"], figures["late_p99_ms"] = measured.meanAnd99th()
+	figures["writes_per_second"] = (written - writtenBefore) / figures["seconds"]
+	figures["failures"] = failed - failedBefore
 	figures["elections"] = float64(q.describe().epoch - at.epoch)
 	report("cell", figures)
 }
@@ -69,10 +70,19 @@ func createWritersTopics(q *quorum, at position, writers int) {
 	helper.leave()
 }
 
-func write(c *connection, topic string, writes *atomic.Int64, isOver *atomic.Bool) {
+func write(c *connection, topic string, rate int, writes *atomic.Int64, isOver *atomic.Bool) {
 	defer c.close()
 	const topicResource, set = 2, 0
+	var pace <-chan time.Time
+	if rate > 0 {
+		ticker := time.NewTicker(time.Second / time.Duration(rate))
+		defer ticker.Stop()
+		pace = ticker.C
+	}
 	for value := time.Now().UnixMicro(); !isOver.Load(); value++ {
+		if pace != nil {
+			<-pace
+		}
 		request := c.begin(alterConfigsAPI).array(1).i8(topicResource).text(topic).
 			array(1).text("retention.ms").i8(set).text(strconv.FormatInt(value, 10)).noTags().noTags().flag(false).noTags()
 		r, err := c.exchange(request, time.Minute)

@@ -21,8 +21,6 @@ type follower struct {
 	leaderEpoch atomic.Int32
 	committed   atomic.Int64 // it has all records below, and knows that they are committed
 	fetches     atomic.Int64
-	batches     atomic.Int64
-	lateMicros  atomic.Int64 // of all those batches: from the timestamp until it knew of the commit
 	onRecords   func(count int, records reader)
 }
 
@@ -46,7 +44,7 @@ func (f *follower) run(ctx context.Context) {
 	defer c.close()
 	for ctx.Err() == nil {
 		if err := f.fetch(ctx); err != nil {
-			c.quorum.failures.Add(1)
+			c.quorum.failures.add("Fetch", err)
 			c.turnTo((c.node + 1) % len(c.quorum.addresses))
 			time.Sleep(retryPause)
 		}
@@ -57,7 +55,8 @@ func (f *follower) fetch(ctx context.Context) error {
 	c := f.connection
 	request := c.begin(fetchAPI).i32(fetchWaitMs).i32(0).i32(fetchBytes).i8(0).i32(0).i32(-1).
 		array(1).uuid(metadataTopicID).array(1).
-		i32(0).i32(f.epoch).i64(f.offset).i32(f.lastEpoch).i64(-1).i32(0).varint(1).varint(0).varint(16).uuid(directoryOf(f.id)).
+		i32(0).i32(f.epoch).i64(f.offset).i32(f.lastEpoch).i64(-1).i32(0).
+		varint(2).varint(0).varint(16).uuid(directoryOf(f.id)).varint(1).varint(8).i64(f.committed.Load()).
 		noTags().array(0).text("").
 		varint(2).varint(0).varint(len(c.quorum.clusterID) + 1).text(c.quorum.clusterID).
 		varint(1).varint(13).i32(f.id).i64(-1).noTags()
@@ -128,13 +127,11 @@ func (f *follower) append(records reader) {
 }
 
 func (f *follower) commit(highWatermark int64) {
-	now, late, count := time.Now().UnixMicro(), int64(0), 0
+	now, count := time.Now().UnixMicro(), 0
 	for ; count < len(f.unproven) && f.unproven[count].end <= highWatermark; count++ {
-		late += now - f.unproven[count].timestampMs*1000
+		f.connection.quorum.delays.Load().add(now - f.unproven[count].timestampMs*1000)
 	}
 	f.unproven = append(f.unproven[:0], f.unproven[count:]...)
-	f.batches.Add(int64(count))
-	f.lateMicros.Add(late)
 	f.committed.Store(max(f.committed.Load(), min(highWatermark, f.offset)))
 }
 
@@ -163,7 +160,7 @@ func (f *follower) download(ctx context.Context, end int64, epoch int) error {
 			if failures++; failures == 5 {
 				return err
 			}
-			c.quorum.failures.Add(1)
+			c.quorum.failures.add("FetchSnapshot", err)
 			continue
 		}
 		r.take(4 + 2 + 1)

@@ -23,7 +23,7 @@ type probe struct {
 }
 
 func startProbe(q *quorum, w *watcher, victim *broker) *probe {
-	p := &probe{quorum: q, watcher: w, victim: victim, at: q.describe(), failures: q.failures.Load()}
+	p := &probe{quorum: q, watcher: w, victim: victim, at: q.describe(), failures: q.failures.count()}
 	w.Lock()
 	w.livingFenced = 0
 	w.Unlock()
@@ -104,7 +104,7 @@ func (p *probe) stop(then func()) map[string]float64 {
 	p.watcher.Unlock()
 	figures["elections"] = float64(after.epoch - p.at.epoch)
 	figures["records"] = float64(after.highWatermark - p.at.highWatermark)
-	figures["failures"] = float64(p.quorum.failures.Load() - p.failures)
+	figures["failures"] = float64(p.quorum.failures.count() - p.failures)
 	return figures
 }
 

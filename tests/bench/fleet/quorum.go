@@ -24,7 +24,8 @@ type quorum struct {
 	pids      []int
 	clusterID string
 	tls       *tls.Config
-	failures  atomic.Int64 // requests that timed out, or whose connection was refused or closed
+	failures  failures
+	delays    atomic.Pointer[delays] // nil while nothing is measured
 
 	lineAddresses, httpAddresses []string     // only YAKt has these
 	longestHeartbeat             atomic.Int64 // of a broker that serves, with its repetitions, in nanoseconds

@@ -84,7 +84,7 @@ func scenarios(q *quorum, brokerCount, partitions int, fencedStart, onlyStart bo
 		event()
 		figures := probe.stop(func() { time.Sleep(linger) })
 		report(name, figures)
-		progress(fmt.Sprintf("%s: %.1f s, %.0f failed requests", name, figures["seconds"], figures["failures"]))
+		progress(fmt.Sprintf("%s: %.1f s, failed requests so far: %v", name, figures["seconds"], &q.failures))
 	}
 
 	var rack, others fleet

@@ -135,7 +135,7 @@ func (w *watcher) widen() (hasAny bool) {
 			defer asking.Done()
 			b := w.brokers[leader-firstBroker]
 			request := b.partition.begin(alterPartitionAPI).i32(b.id).i64(b.epoch.Load()).array(counts[leader])
-			b.ask(b.partition, append(request, topics...).noTags())
+			b.ask(b.partition, "AlterPartition", append(request, topics...).noTags())
 		}()
 	}
 	asking.Wait()

@@ -12,7 +12,7 @@ import (
 type api struct{ key, version int }
 
 var (
-	fetchAPI          = api{1, 17}
+	fetchAPI          = api{1, 18}
 	apiVersionsAPI    = api{18, 3}
 	createTopicsAPI   = api{19, 7}
 	alterConfigsAPI   = api{44, 1}
