@@ -23,7 +23,7 @@ def test_help_names_every_command(capsys: pytest.CaptureFixture[str]) -> None:
     assert cli.main(["--help"]) == 0
     said = capsys.readouterr().out
     assert all(f"  {name} " in said and command.summary in said for name, command in cli.SUBCOMMANDS.items())
-    first_group = said.partition("Ask a running cluster:\n")[2].partition("\n\n")[0]
+    first_group = said.partition("Query a running cluster:\n")[2].partition("\n\n")[0]
     assert [line.split()[0] for line in first_group.splitlines()][:3] == ["health", "explain", "whatif"]
 
 

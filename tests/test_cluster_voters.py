@@ -221,7 +221,7 @@ async def test_voters_change_under_load_and_nothing_is_lost(tmp_path: Path) -> N
         operator = Operator(cluster, load, chance, [1, 2, 3])
         async with trio.open_nursery() as clients:
             clients.start_soon(load.run, random.Random(chance.random()))
-            await load.wait_progress()  # a new cluster begins when all its nodes have started
+            await load.wait_progress()  # a new cluster is bootstrapped only when all its nodes have started
             try:
                 end = trio.current_time() + MINUTES * 60
                 while sum(map(len, pauses.values())) < ROUNDS or trio.current_time() < end:

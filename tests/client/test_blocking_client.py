@@ -130,7 +130,7 @@ def test_a_typed_line_is_never_sent_twice(start_node: Callable[[], ListeningNode
         asked = pool.submit(client.ask_line, "TOPIC DELETE x")
         dying.wait_until(lambda: bool(requests(dying)))
         dying.stop()
-        with pytest.raises(RefusedError, match="not known whether") as caught:
+        with pytest.raises(RefusedError, match="outcome of this command is unknown") as caught:
             asked.result(HANGS_S)
         assert caught.value.maybe
     assert requests(other) == []

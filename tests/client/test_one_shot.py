@@ -236,7 +236,7 @@ def test_an_option_with_dashes_suggests_the_form_without(capsys: pytest.CaptureF
     assert cli.main(["topic", "create", "x", "--partitions"]) == 2
     assert "did you mean partitions=VALUE?" in capsys.readouterr().err
     assert cli.main(["status", "--jsn"]) == 2
-    assert "there are --server HOST:PORT[,HOST:PORT…], --user USER and --json" in capsys.readouterr().err
+    assert "the options are --server HOST:PORT[,HOST:PORT…], --user USER and --json" in capsys.readouterr().err
 
 
 def test_text_of_users_sent_escape_sequences_to_the_terminal(

@@ -36,13 +36,13 @@ def test_a_shared_wildcard_is_fine(root: Issued, check: Check) -> None:
     assert check(*(config_text(node, files) for node in range(3))) == []
     assert check(config_text(0, files, advertised="n0.yakt.example.")) == []
     [line] = check(config_text(0, files, advertised="yakt.example"))
-    assert line.startswith("0: clients that connect to yakt.example refuse the certificate of this node")
+    assert line.startswith("0: clients that connect to yakt.example will reject the certificate of this node")
 
 
 def test_another_name_is_refused_by_nodes_and_clients(root: Issued, check: Check) -> None:
     nodes, clients = check(config_text(0, root.issue("other.example").files()))
     assert "the other nodes refuse the certificate of this node: it is for other.example" in nodes
-    assert "clients that connect to n0.yakt.example refuse" in clients
+    assert "clients that connect to n0.yakt.example will reject" in clients
 
 
 def test_an_expired_intermediate(root: Issued, check: Check) -> None:

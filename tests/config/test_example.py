@@ -61,10 +61,10 @@ def test_machines_of_their_own(tmp_path: Path, capsys: pytest.CaptureFixture[str
 @pytest.mark.parametrize(
     ("hosts", "message"),
     [
-        ("n1,n2", '"n1,n2": name one, three or five machines'),
-        ("n1,n2,n1", '"n1,n2,n1": name one, three or five machines'),
-        ("n1,n2:7101,n3", '"n2:7101" is no host name or IP address; leave out ports'),
-        ("n1,,n3", '"" is no host name'),
+        ("n1,n2", '"n1,n2": give a comma-separated list of one, three or five machines'),
+        ("n1,n2,n1", '"n1,n2,n1": give a comma-separated list of one, three or five machines'),
+        ("n1,n2:7101,n3", '"n2:7101" is not a host name or IP address; do not include a port'),
+        ("n1,,n3", '"" is not a host name'),
     ],
 )
 def test_machines_that_cannot_be(tmp_path: Path, capsys: pytest.CaptureFixture[str], hosts: str, message: str) -> None:
@@ -84,7 +84,7 @@ def test_each_cluster_has_an_id_of_its_own(tmp_path: Path) -> None:
 def test_no_file_is_overwritten(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
     (tmp_path / "node2.toml").write_text("mine")
     assert main(["example-config", str(tmp_path)]) == 1
-    assert capsys.readouterr().err == f"{tmp_path}/node2.toml: exists already; choose another directory\n"
+    assert capsys.readouterr().err == f"{tmp_path}/node2.toml: already exists; choose another directory\n"
     assert [file.name for file in tmp_path.iterdir()] == ["node2.toml"]
 
 
@@ -95,7 +95,7 @@ def test_a_further_node_keeps_the_settings_and_gets_addresses_of_its_own(
     text = (CONF / "node1.toml").read_text(encoding="utf-8")
     first.write_text(text.replace("default_partitions = 1", "default_partitions = 3"), encoding="utf-8")
     assert main(["example-config", str(tmp_path), "--join", str(first), "--id", "4"]) == 0
-    assert "Then let it vote:\n  yakt quorum add id=4\n" in capsys.readouterr().out
+    assert "Then make it a voter:\n  yakt quorum add id=4\n" in capsys.readouterr().out
     one, four = load_config(first), load_config(tmp_path / "node4.toml")
     assert (four.cluster, four.controller) == (one.cluster, one.controller)
     assert (four.node.id, four.node.data) == (4, Path("data/node4"))
@@ -117,11 +117,11 @@ def test_a_further_node_on_a_machine_of_its_own(tmp_path: Path) -> None:
     ("arguments", "message"),
     [
         (["--join", "{first}"], "--join needs the id of the new node"),
-        (["--join", "{first}", "--id", "2"], "node 2 is one of its voters: choose an id that no node has"),
+        (["--join", "{first}", "--id", "2"], "node 2 is already one of its voters: choose an unused node id"),
         (["--join", "{first}", "--id", "1000000"], "a port is a number"),
-        (["--join", "{first}", "--id", "4", "--host", "n4:7101"], '"n4:7101" is no host name or IP address'),
+        (["--join", "{first}", "--id", "4", "--host", "n4:7101"], '"n4:7101" is not a host name or IP address'),
         (["--join", "{directory}/node9.toml", "--id", "4"], "node9.toml: cannot be read"),
-        (["--id", "4"], "--id and --host belong to --join FILE"),
+        (["--id", "4"], "--id and --host can only be used with --join FILE"),
     ],
 )
 def test_a_further_node_that_cannot_be(

@@ -30,7 +30,7 @@ def test_brokers_that_cannot_say_who_they_are(text: str, warnings: int) -> None:
 def test_tls_alone_does_not_silence_the_warning_of_open_ports(access: str, warnings: int) -> None:
     found = list(port_warnings(parse_config(TLS + access + '[line]\nlisten = "0.0.0.0:7201"\n', "f")))
     assert len(found) == warnings
-    assert all("open to all: whoever reaches line 0.0.0.0:7201" in one for one in found)
+    assert all("open to all: anyone who can reach line 0.0.0.0:7201" in one for one in found)
 
 
 def test_a_peer_port_on_loopback_that_other_machines_are_to_reach() -> None:

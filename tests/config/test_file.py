@@ -104,7 +104,7 @@ VOTER_1 = '    { id = 1, address = "10.0.0.1:7101" },\n'
         (
             "id = 1\ndata",
             "id = 3\ndata",
-            "f:8: 3 is not the id of a voter; those are 1, 2. A node that joins needs an address of its own: "
+            "f:8: 3 is not the id of a voter; the voters are 1, 2. A node that joins needs an address of its own: "
             '[peer] listen = "HOST:PORT" @ $.node.id',
         ),
         ('data = "d"', 'data = ""', 'f:9: a directory is needed, found the text "" @ $.node.data'),
@@ -119,7 +119,7 @@ VOTER_1 = '    { id = 1, address = "10.0.0.1:7101" },\n'
         ("[node]", "voters2 = 1\n[node]", 'f:7: unknown key "voters2", did you mean "voters"? @ $.cluster.voters2'),
         ("[node]", "[nodes]", 'f:7: unknown table or key "nodes", did you mean "node"? @ $.nodes'),
         ("[node]", "[nodes]", "f: the table [node] is missing @ $.node"),
-        ("[node]", "[zzz]\n[node]", 'f:7: unknown table or key "zzz", possible are cluster, node, peer, line'),
+        ("[node]", "[zzz]\n[node]", 'f:7: unknown table or key "zzz", expected one of cluster, node, peer, line'),
         ("[node]", "[log]\nsegment_bytes = 4095\n[node]", "f:8: 4095 is too small, at least 4096 bytes"),
         ("[node]", "[log]\nsegment_bytes = 2147483648\n[node]", "is too large, at most 2147483647 bytes"),
         ("[node]", "[log]\nretention_ms = 99\n[node]", "f:8: 99 is too small, at least 100 ms @ $.log.retention_ms"),
@@ -308,8 +308,8 @@ def test_blanks_at_the_ends_of_a_text_do_not_count(blank: str) -> None:
 @pytest.mark.parametrize(
     ("written", "advice"),
     [
-        ("data", "Invalid value, column 8: write texts in quotes, and true and false in lower case"),
-        ("127.0.0.1:1", "column 13: write texts in quotes, and numbers without units"),
+        ("data", "Invalid value, column 8: write strings in quotes, and true and false in lower case"),
+        ("127.0.0.1:1", "column 13: write strings in quotes, and numbers without units"),
         ('"data', "the closing quotation mark is missing"),
         (r'"C:\data"', r"write a backslash as \\"),
     ],

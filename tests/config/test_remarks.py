@@ -20,7 +20,7 @@ def remarks(text: str) -> list[str]:
         ("/var/lib/$HOSTNAME/x", "$HOSTNAME is not replaced"),
         ("/var/lib/$(POD_NAME)", "$(POD_NAME) is not replaced"),
         ("/var/lib/%H", "%H is not replaced"),
-        ("/a/k1,/b/k2", "the name of one directory"),
+        ("/a/k1,/b/k2", "one directory name"),
     ],
 )
 def test_directories(data: str, remark: str) -> None:

@@ -144,7 +144,7 @@ def test_what_is_said() -> None:
     cluster.do(c.DeleteAcls((AclFilter(permission=ALLOW),)))
     assert [in_words(change) for change in cluster.told if change.kind == "acl"] == [
         "an ACL was added: User:alice may READ topic/orders from any host",
-        "an ACL was added: User:alice must not READ every resource that begins with topic/ord from 10.0.0.1",
+        "an ACL was added: User:alice must not READ every resource that starts with topic/ord from 10.0.0.1",
         "an ACL was deleted: User:alice may READ topic/orders from any host",
     ]
 

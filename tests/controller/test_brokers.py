@@ -103,7 +103,7 @@ def test_an_ipv6_address_was_registered_with_its_brackets(cluster: Cluster, host
 
 
 def test_a_broker_with_the_id_of_a_voter_is_registered_with_a_hint(cluster: Cluster) -> None:
-    assert "node 92 votes in this quorum" in str(cluster.do(c.RegisterBroker(92, "h", 1))["hint"])
+    assert "node 92 is a voter in this quorum" in str(cluster.do(c.RegisterBroker(92, "h", 1))["hint"])
     assert row(cluster, 92).id == 92
 
 

@@ -54,7 +54,7 @@ OFFSETS, TRANSACTIONS = (
 )
 GRANT = "ACL ADD cluster/ principal=User:broker operation=CLUSTER_ACTION"
 DANGEROUS = [
-    ([], "BROKER UNREGISTER 13", "Broker 13 still has 1 replica, and unregistering moves none"),
+    ([], "BROKER UNREGISTER 13", "Broker 13 still has 1 replica, and unregistering does not move them"),
     ([], "BROKER UNREGISTER 15", "running process"),
     (OFFLINE, "BROKER UNREGISTER 11", "For 1 partition, no other replica is known to have all records"),
     (OFFLINE[:2], "BROKER UNREGISTER 11", "takes 1 partition offline"),
@@ -62,11 +62,11 @@ DANGEROUS = [
     (OFFLINE[:2], "BROKER HEARTBEAT 11 shutdown=true", "takes 1 partition offline"),
     ([MIN_2, "BROKER FENCE 13"], "BROKER FENCE 12", "1 partition below min.insync.replicas"),
     ([UNCLEAN, "ISR [11]"], "BROKER FENCE 11", "unclean leader election for 1 partition"),
-    (["BROKER FENCE 13"], "BROKER HEARTBEAT 13", "is a process"),
+    (["BROKER FENCE 13"], "BROKER HEARTBEAT 13", "is a real broker process"),
     (["BROKER FENCE 13"], "BROKER REGISTER 13 host=h port=1", "belongs to a broker process"),
     (["BROKER UNREGISTER 13"], "BROKER REGISTER 13 host=h port=1 alive=true", "belongs to a broker process"),
     ([], "BROKER REGISTER 16 host=h port=1", "starts none"),
-    ([], "BROKER CHANGE 13 port=1", "is a process"),
+    ([], "BROKER CHANGE 13 port=1", "is a real broker process"),
     ([], "PARTITION DELETE t:0", "Kafka's clients cannot cope"),
     (["ISR [11]"], "PARTITION LEADER t:0 to=12 unclean=true", "lost for good"),
     (["ISR [11]", "BROKER FENCE 11"], "PARTITION LEADER t:0 unclean=true", "lost for good"),

@@ -128,12 +128,12 @@ def configuration() -> str:
 # --- cli.md -----------------------------------------------------------------------------------------------------------
 
 VARIABLES = {
-    "YAKT_SERVER": f"The nodes that clients ask, as `--server`. The default is `{DEFAULT_SERVERS}`.",
-    "YAKT_USER": "The user as whom clients log in, as `--user`.",
-    "YAKT_PASSWORD": "That user's password. Without it, a command at a terminal asks for it.",
-    "YAKT_CA": "The file with the authorities that clients trust, as `--ca`. With it, they use TLS.",
-    "YAKT_CERT": "The file with the client's certificate, as `--cert`.",
-    "YAKT_KEY": "The file with its key, as `--key`.",
+    "YAKT_SERVER": f"The nodes that clients connect to, like `--server`. The default is `{DEFAULT_SERVERS}`.",
+    "YAKT_USER": "The user that clients log in as, like `--user`.",
+    "YAKT_PASSWORD": "That user's password. Without it, a command run in a terminal prompts for it.",
+    "YAKT_CA": "The file with the CAs that clients trust, like `--ca`. Setting it enables TLS.",
+    "YAKT_CERT": "The file with the client's certificate, like `--cert`.",
+    "YAKT_KEY": "The file with the client's private key, like `--key`.",
     "YAKT_NODE_ID": "The id of a node whose configuration has none.",
     "YAKT_KAFKA": "Where `yakt dev --brokers` keeps the releases of Kafka that it downloads.",
     "XDG_CACHE_HOME": "Without `YAKT_KAFKA`, they are kept in `yakt/kafka` below it. The default is `~/.cache`.",
@@ -141,7 +141,7 @@ VARIABLES = {
     "JAVA_HOME": "The Java for `yakt dev --brokers`, instead of the one on `PATH`.",
     "XDG_STATE_HOME": "The shell keeps its history in `yakt/history` below it. The default is `~/.local/state`.",
     "XDG_RUNTIME_DIR": "Swarms keep their sockets in `yakt` below it, or else in the temporary directory.",
-    "PWD": "Set by the shell. `yakt open .` learns from it by which link the directory was entered.",
+    "PWD": "Set by the shell. `yakt open .` uses it to see which symlink led to the directory.",
     "NOTIFY_SOCKET": "Set by systemd. A node reports there that it is ready, and what it does.",
     "PYTHON": "The Python with which the scripts in `tools/` create `.venv`. The default is `python3`.",
 }
@@ -195,7 +195,7 @@ def cli() -> str:
         "## A line for the cluster",
         "Any other words are sent to a node as a line of the line protocol: `yakt topic create orders partitions=6`.\n"
         "`yakt help` lists these commands, and [lines.md](lines.md) introduces them.",
-        _table(("option", "meaning"), [*options, ("`--json`", "print the reply as JSON objects, one a line")]),
+        _table(("option", "meaning"), [*options, ("`--json`", "print the reply as JSON objects, one per line")]),
         *(part for name, one in SUBCOMMANDS.items() for part in _sections(load_subcommand(name, one)[1])),
         *_sections(make_parser()),
     )
@@ -217,8 +217,8 @@ def kafka_apis() -> str:
     return _page(
         "Kafka's APIs and their versions",
         "The Kafka listener of a node answers these requests. *Forwarded* are those that a broker may also pass on\n"
-        "for its clients, in an Envelope. The two of SASL are offered only where clients log in.\n"
-        "[kafka.md](kafka.md) tells how to connect brokers and tools.",
+        "for its clients, in an Envelope. The two SASL APIs are offered only where clients log in.\n"
+        "[kafka.md](kafka.md) explains how to connect brokers and tools.",
         _table(("key", "API", "versions", "forwarded"), rows),
     )
 
@@ -239,7 +239,7 @@ def commands() -> str:
         sections.append(f"### {spec.name}\n\n```text\n" + "\n".join(lines) + f"\n```{also}")
     return _page(
         "Commands and error codes",
-        "All that can be typed at the line port, as `HELP` explains it. [lines.md](lines.md) tells how to type it.",
+        "Every line protocol command, as `HELP` describes it. [lines.md](lines.md) explains the syntax.",
         _table(("command", ""), ((f"[{s.name}](#{'-'.join(s.words).lower()})", s.text) for s in COMMANDS)),
         "## Options that commands share",
         _table(("option", "of", ""), ((f"`{k}={o.type.form}`", takers[k], o.text) for k, o in shared.items())),

@@ -43,7 +43,7 @@ def test_what_is_no_body_of_that_record_is_refused(body: bytes) -> None:
      (2**63, "9223"), ("4_30", '"4_30"'), ("+4", '"\\+4"')],
 )  # fmt: skip
 def test_what_is_no_whole_number_is_refused_and_repeated(value: object, shown: str) -> None:
-    with pytest.raises(RefusedError, match=f"n is a whole number, not {shown}"):
+    with pytest.raises(RefusedError, match=f"n must be a whole number, not {shown}"):
         Fields({"n": value}).required_number("n")
 
 
@@ -55,7 +55,7 @@ def test_whole_numbers_are_read_in_each_form(value: object) -> None:
 
 @pytest.mark.parametrize("value", [7, 1.5, True, ["x"], {"x": 1}])
 def test_a_text_must_be_a_json_string(value: object) -> None:
-    with pytest.raises(RefusedError, match="name is a text"):
+    with pytest.raises(RefusedError, match="name must be a string"):
         Fields({"name": value}).text("name")
 
 
@@ -88,7 +88,7 @@ def test_a_record_can_be_sent_back_as_it_was_shown() -> None:
     ("text", "cause"),
     [
         ("{“name”: 1}", "line 1, column 2: this is a typographic quotation mark"),
-        ("{'name': 1}", "texts are in double quotes"),
+        ("{'name': 1}", "strings need double quotes"),
         ('{\n  "name": "x",\n}', TRAILING_COMMA),
         ('{"name":\u00a0"x"}', "no-break space"),
         ('{"name": "x"} // a comment', "Extra data in line 1, column 15: JSON has no comments"),

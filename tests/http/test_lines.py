@@ -30,7 +30,7 @@ def test_lines_that_ask_for_many_rows_are_run_in_several_groups() -> None:
 def test_too_many_lines_are_refused_before_any_is_parsed(monkeypatch: pytest.MonkeyPatch) -> None:
     """A body of a million wrong lines stopped the node until it had made a refusal for each."""
     monkeypatch.delattr(lines, "parse")
-    with pytest.raises(RefusedError, match="at most 1024 lines, this has 1025"):
+    with pytest.raises(RefusedError, match="at most 1024 lines, but this one has 1025"):
         lines.read(b"x\n" * (lines.LINES_MAX + 1))
 
 

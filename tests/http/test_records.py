@@ -48,5 +48,5 @@ def test_a_time_in_the_place_of_an_offset_is_told_apart(value: object) -> None:
 
 @pytest.mark.parametrize("value", [430.5, "430.5", -1, 2**64])
 def test_what_is_neither_an_offset_nor_a_time_is_refused(value: object) -> None:
-    with pytest.raises(RefusedError, match="offset is"):
+    with pytest.raises(RefusedError, match="offset must be"):
         read_offset(value)

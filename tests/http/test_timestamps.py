@@ -54,11 +54,14 @@ def test_dates_are_read_with_their_time_zone(written: object, shown: str) -> Non
 @pytest.mark.parametrize(
     ("written", "cause"),
     [
-        ("Fri, 18 Dec 2026 04:07:00 CET", "CET is not understood"),  # was read as GMT, so that changes were missed
-        ("Fri, 18 Dec 2026 04:07:00 GMT+1", r"GMT\+1 is not understood"),
-        ("18 Dec 2026 04:07 PM", "PM is not understood"),
-        ("2026", "is a time"),  # was read as 34 minutes past midnight in 1970
-        ("202612", "is a time"),
+        (
+            "Fri, 18 Dec 2026 04:07:00 CET",
+            "CET, which is not understood",
+        ),  # was read as GMT, so that changes were missed
+        ("Fri, 18 Dec 2026 04:07:00 GMT+1", r"GMT\+1, which is not understood"),
+        ("18 Dec 2026 04:07 PM", "PM, which is not understood"),
+        ("2026", "must be a time"),  # was read as 34 minutes past midnight in 1970
+        ("202612", "must be a time"),
         (1_797_554_647_482, "looks like milliseconds"),
         ("1797554647482", "looks like milliseconds"),
         ("4_30", 'not "4_30"'),

@@ -185,7 +185,7 @@ async def test_a_node_is_added_and_removed(tool: Tool) -> None:
     voters, observers, nodes = await tool.describe()
     assert (voters, observers) == (before | {4: tool.directory(4)}, {})
     assert nodes == {1: [7401], 2: [7402], 3: [7403], 4: [7404]}
-    assert await tool.add(4) == (126, "node 4 is a voter already")
+    assert await tool.add(4) == (126, "node 4 is already a voter")
     assert await tool.remove(2) == (0, "")
     leader = tool.quorum.node(1).driver.core
     await tool.quorum.run_until(lambda: len(leader.statistics(tool.quorum.node(1).now()).observers) == 1)
@@ -239,7 +239,7 @@ async def test_one_change_at_a_time(tool: Tool) -> None:
     await tool.quorum.run_until(lambda: leader.driver.core.voter_ids == (1, 2, 3, 4))
     planner = VoterPlanner(leader.driver.core)
     for command in (c.AddVoter(4, tool.directory(4)), c.RemoveVoter(3, tool.directory(3)), c.RemoveVoter(9)):
-        with pytest.raises(RefusedError, match="another change of the voters is not committed yet") as refused:
+        with pytest.raises(RefusedError, match="another change to the voters is not committed yet") as refused:
             planner.plan(command, leader.now())
         assert refused.value.kafka == 7
 

@@ -242,7 +242,7 @@ def test_text_without_quotes_is_named_as_the_cause(line: str, is_about_quotes: b
     found = parse(b"TOPIC CREATE x " + line.encode())
     assert found is not None
     assert isinstance(found.request, RefusedError)
-    assert ("text with blanks needs quotes" in found.request.message) == is_about_quotes
+    assert ("text with spaces needs quotes" in found.request.message) == is_about_quotes
 
 
 def test_a_carriage_return_is_ignored() -> None:

@@ -69,6 +69,6 @@ def test_the_id_of_a_topic_is_told_its_name():
     cluster = Cluster()
     cluster.broker(11)
     topic_id = format_uuid(cluster.topic("orders", [11]))
-    with pytest.raises(RefusedError, match="is the id of a topic") as refused:
+    with pytest.raises(RefusedError, match="is a topic id") as refused:
         answer(cluster.image, ShowTopic(topic_id))
     assert refused.value.details["near"] == ["orders"]

@@ -119,7 +119,7 @@ async def test_a_follower_explains_a_broker_itself_if_the_leader_cannot(autojump
             return await quorum_commands.explain_write(service.node)
 
         monkeypatch.setattr(service, "_answer_admin", answer)
-        assert "Only the leader knows" in " ".join(lines_of(await ask(quorum, 2, "EXPLAIN broker/7")))
+        assert "Only the active controller knows" in " ".join(lines_of(await ask(quorum, 2, "EXPLAIN broker/7")))
 
 
 def test_a_client_that_tries_ever_new_ids_fills_neither_the_memory_nor_the_log():

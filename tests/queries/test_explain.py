@@ -130,19 +130,22 @@ def test_eligible_leader_replicas(cluster: Cluster) -> None:
     cluster.do(c.SetConfigs(Entity("topic", "t"), (("min.insync.replicas", "2"),)))
     alter(cluster, 1)
     lines = of_partition(cluster)
-    assert "Broker 3: alive, out of sync, may lead without loss." in lines
+    assert "Broker 3: alive, out of sync, can lead without data loss." in lines
     assert (
-        "If broker 1 stops, broker 2 becomes the leader. It may lead without loss: since it was in sync, nothing was "
-        "acknowledged to producers with acks=all." in lines
+        "If broker 1 stops, broker 2 becomes the leader. It can lead without data loss: since it left the ISR, "
+        "nothing was acknowledged to producers with acks=all." in lines
     )
     for broker_id in (1, 3, 2):
         cluster.do(c.FenceBroker(broker_id))
     lines = of_partition(cluster)
-    assert "Brokers 1, 2 and 3 may lead without loss: they were the last in sync. None of them is available." in lines
+    assert (
+        "Brokers 1, 2 and 3 can lead without data loss (ELR): they were the last in sync. None of them is available."
+        in lines
+    )
     for broker_id in (1, 3):
         cluster.broker(broker_id, alive=False)
     lines = of_partition(cluster)
-    assert "Broker 2 may lead without loss: it was the last in sync. It is not available." in lines
+    assert "Broker 2 can lead without data loss (ELR): it was the last in sync. It is not available." in lines
     assert "Type: BROKER HEARTBEAT 2" in lines
     cluster.broker(2, alive=False)
     lines = of_partition(cluster)
@@ -162,7 +165,7 @@ def test_a_partition_without_a_leader_waits_for_the_last_in_sync(cluster: Cluste
     left_at = partition(cluster).offset
     cluster.do(c.FenceBroker(1))
     assert of_partition(cluster) == [
-        "t:0 has no leader: clients can neither write to it nor read from it.",
+        "t:0 has no leader, so it is offline: clients can neither write to it nor read from it.",
         "Broker 1 (preferred leader): fenced, in sync.",
         "Broker 2: alive, out of sync.",
         "Broker 3: alive, out of sync.",
@@ -175,7 +178,7 @@ def test_a_partition_without_a_leader_waits_for_the_last_in_sync(cluster: Cluste
         "Brokers 2 and 3 are alive, but out of sync.",
         f"Of these, broker 3 was in sync most recently: it left the ISR at offset {left_at}, 0.0 s ago.",
         "If broker 3 leads, all records that were written since it left the ISR can be lost for good, even "
-        "acknowledged ones. To accept that instead of waiting:",
+        "acknowledged ones. To accept this loss instead of waiting:",
         "Type: PARTITION LEADER t:0 to=3 unclean=true",
         "It last changed at some offset.",
         "Type: HISTORY t:0 say=true",
@@ -200,7 +203,7 @@ def test_a_move_that_is_not_done(cluster: Cluster) -> None:
     cluster.broker(4, session_ms=FOREVER_MS)
     cluster.do(c.ReassignPartition("t", 0, (2, 4)))
     lines = of_partition(cluster)
-    assert "It is being moved to brokers 2 and 4, and waits for broker 4." in lines
+    assert "It is being reassigned to brokers 2 and 4, and waits for broker 4." in lines
     assert "Broker 4 (being added): alive, out of sync." in lines
     assert "Type: PARTITION CANCEL t:0" in lines
 
@@ -224,7 +227,7 @@ def test_producers_that_are_refused(cluster: Cluster) -> None:
     cluster.do(c.SetConfigs(Entity("topic", "t"), (("min.insync.replicas", "2"),)))
     alter(cluster, 1)
     assert (
-        "Producers with acks=all are refused: min.insync.replicas is 2, but only 1 replica is in sync."
+        "Producers with acks=all are refused (under min ISR): min.insync.replicas is 2, but only 1 replica is in sync."
         in of_partition(cluster)
     )
 
@@ -233,7 +236,7 @@ def test_a_broker_alive_fenced_and_gone(cluster: Cluster) -> None:
     assert of_broker(cluster, 1) == [
         "Broker 1 (b1:9092) is alive: it can lead partitions and be in sync.",
         "It last changed at some offset.",
-        "Its session lasts 7 days from each heartbeat, and ends in 7 days if no other arrives.",
+        "Its session lasts 7 days from each heartbeat, and ends in 7 days if no other heartbeat arrives.",
         "It holds 1 replica, of which 1 leads and 1 is in sync.",
         "Type: PARTITION LIST broker=1",
         "Type: HISTORY broker/1 say=true",
@@ -271,7 +274,7 @@ def test_a_broker_that_has_not_caught_up(cluster: Cluster) -> None:
 
 def test_only_the_leader_knows_of_sessions(cluster: Cluster) -> None:
     assert (
-        "Its session lasts 7 days from each heartbeat. Only the leader knows when it ends: node 2 (h:7102)."
+        "Its session lasts 7 days from each heartbeat. Only the active controller knows when it ends: node 2 (h:7102)."
         in of_broker(cluster, 1, leads=False)
     )
 
@@ -281,7 +284,7 @@ def test_a_broker_with_many_replicas_names_a_few(cluster: Cluster) -> None:
     cluster.do(c.FenceBroker(3))
     lines = of_broker(cluster, 3)
     assert "It holds 9 replicas, of which 0 lead and 8 are in sync." in lines
-    assert "Without a leader until this broker leads: many:0, many:1, many:2, many:3, many:4 and 3 more." in lines
+    assert "Offline until this broker leads them: many:0, many:1, many:2, many:3, many:4 and 3 more." in lines
 
 
 @pytest.mark.parametrize(

@@ -23,7 +23,7 @@ def warnings_of(tmp_path, capsys, hosts, advertised):
         f'[quorum]\nkraft_version = 1\n[kafka]\nlisten = "0.0.0.0:9093"\nadvertised = "{advertised}"\n'
     )
     assert main(["check-config", str(file)]) == 0
-    return [line for line in capsys.readouterr().err.splitlines() if "sends Kafka's brokers" in line]
+    return [line for line in capsys.readouterr().err.splitlines() if "to Kafka brokers and tools" in line]
 
 
 def reasons_of(hosts, advertised, kraft_version=1):

@@ -57,7 +57,7 @@ async def until(holds: Callable[[], object]) -> None:
             {},
             "the other nodes refuse the certificate of this node: it is for other.example",
         ),
-        ([HOST], {}, "clients that connect to yakt.example refuse"),
+        ([HOST], {}, "clients that connect to yakt.example will reject"),
         ([HOST, CLIENTS], {"days": -1}, "has expired at"),
         ([HOST, CLIENTS], {"begins_in_s": 3600}, "is not valid before"),
         ([HOST, CLIENTS], {"digest": "sha1"}, "is signed with SHA-1"),
@@ -90,7 +90,7 @@ async def test_a_wrong_name_at_the_start_is_said_and_can_be_mended(issuing: Issu
     async with running(keeper) as lines:
         await until(lambda: not keeper.troubles())
     assert (lines[0]["event"], lines[0]["code"]) == (trouble.text, trouble.code)
-    assert lines[-1]["event"].startswith("clients that connect to yakt.example refuse")
+    assert lines[-1]["event"].startswith("clients that connect to yakt.example will reject")
 
 
 def test_the_log_decides_too_whether_other_nodes_would_refuse(issuing: Issued) -> None:

@@ -53,4 +53,4 @@ async def test_the_log_says_that_nobody_can_get_in_unless_somebody_has_a_passwor
             await set_first_password(parse_config(CLOSED, "f"), server.service)
             await server.service.submit(parse("SCRAM SET admin password=p"))
             await set_first_password(parse_config(CLOSED, "f"), server.service)
-    assert [one["event"].partition(":")[0] for one in logged] == ["no administrator can get in"]
+    assert [one["event"].partition(":")[0] for one in logged] == ["no administrator can log in"]

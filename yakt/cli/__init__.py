@@ -41,32 +41,30 @@ class Subcommand(NamedTuple):
 
 _GROUPS: Mapping[str, Mapping[str, Subcommand]] = {
     "Set up and run a node": {
-        "example-config": Subcommand("yakt.ops.setup.example_config", "write configuration files to start from"),
+        "example-config": Subcommand("yakt.ops.setup.example_config", "write example configuration files"),
         "check-config": Subcommand("yakt.ops.setup.check_config", "check configuration files"),
         "certs": Subcommand(
-            "yakt.ops.setup.certs", "make certificates for a trial or a small installation, and renew them"
+            "yakt.ops.setup.certs", "create or renew TLS certificates for a trial or a small installation"
         ),
         "serve": Subcommand("yakt.server.serve", "run one node in the foreground"),
-        "probe": Subcommand("yakt.client.probe", "ask the node on this machine whether it answers, without a login"),
-        "completion": Subcommand(
-            "yakt.cli.completion", "print a script that completes yakt commands in bash, zsh or fish"
-        ),
+        "probe": Subcommand("yakt.client.probe", "check that the node on this machine responds, without logging in"),
+        "completion": Subcommand("yakt.cli.completion", "print a shell completion script for bash, zsh or fish"),
     },
     "Move replicas between brokers": {
-        "reassign": Subcommand("yakt.ops.reassign.command", "drain, fill and balance the brokers of any Kafka cluster"),
+        "reassign": Subcommand(
+            "yakt.ops.reassign.command", "decommission, add or rebalance the brokers of any Kafka cluster"
+        ),
     },
     "Back up and repair": {
         "snapshot": Subcommand(
-            "yakt.ops.backup.command", "save a running cluster's metadata in a file, check it, or restore it"
+            "yakt.ops.backup.command", "back up a running cluster's metadata, verify a backup, or restore it"
         ),
-        "recover": Subcommand(
-            "yakt.ops.backup.recover", "go on with one node when most of the voters are lost for good"
-        ),
+        "recover": Subcommand("yakt.ops.backup.recover", "recover from quorum loss: continue with one surviving node"),
         "log": Subcommand("yakt.ops.log.command", "show or verify the metadata log of a YAKt or Kafka node, offline"),
     },
-    "Look into a cluster without changing it": {
-        "open": Subcommand("yakt.ops.open.command", "ask questions of a Kafka or YAKt directory, snapshot or backup"),
-        "follow": Subcommand("yakt.ops.follow.command", "serve history and reads beside a running Kafka cluster"),
+    "Inspect a cluster without changing it": {
+        "open": Subcommand("yakt.ops.open.command", "query a Kafka or YAKt data directory, snapshot or backup"),
+        "follow": Subcommand("yakt.ops.follow.command", "serve history and reads alongside a running Kafka cluster"),
     },
     "Try and test": {
         "dev": Subcommand(
@@ -81,11 +79,11 @@ _GROUPS: Mapping[str, Mapping[str, Subcommand]] = {
 }
 SUBCOMMANDS: Mapping[str, Subcommand] = {name: one for group in _GROUPS.values() for name, one in group.items()}
 _QUESTIONS = {
-    "health": "say whether a write would commit, and what needs attention",
-    "explain": "say why a partition (orders:0), a broker (broker/1) or a write is in trouble",
-    "whatif": "say what the loss of brokers would do: whatif down rack=a, whatif each broker",
+    "health": "check whether a write would commit, and what needs attention",
+    "explain": "diagnose a partition (orders:0), a broker (broker/1) or a failing write",
+    "whatif": "predict the effect of an outage: whatif down rack=a, whatif each broker",
     "history": "show who changed something, when and why: history topic/orders say=true",
-    "help": "list all commands that a server takes; help topic create explains one",
+    "help": "list all commands that a server accepts; help topic create explains one",
 }
 """The lines of the protocol that the overview names."""
 
@@ -204,7 +202,7 @@ def _die_of(number: signal.Signals) -> None:
 
 
 def _overview() -> str:
-    groups = {"Ask a running cluster": _QUESTIONS}
+    groups = {"Query a running cluster": _QUESTIONS}
     groups |= {title: {name: one.summary for name, one in group.items()} for title, group in _GROUPS.items()}
     width = max(len(name) for group in groups.values() for name in group)
     lines = []
@@ -221,7 +219,7 @@ def _overview() -> str:
             "  yakt topic create orders partitions=6",
             "  yakt status --json",
             "--server HOST:PORT[,…] or $YAKT_SERVER names the servers; by default, they are 127.0.0.1:7201 to 7203.",
-            "--user USER or $YAKT_USER logs in; the password is $YAKT_PASSWORD, or asked for.",
+            "--user USER or $YAKT_USER logs in; the password is $YAKT_PASSWORD, or is prompted for.",
             "",
             "yakt COMMAND --help explains a command; yakt --version prints the release.",
             "",

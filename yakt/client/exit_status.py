@@ -8,11 +8,11 @@ if TYPE_CHECKING:
 DONE, REFUSED, USAGE, NOT_REACHED, UNKNOWN, TROUBLE = range(6)
 MEANINGS = {
     DONE: "The command was carried out.",
-    REFUSED: "It was refused, or it failed.",
-    USAGE: "It was not understood.",
-    NOT_REACHED: "No node was reached, or there is no leader. Nothing was applied.",
+    REFUSED: "The command was refused, or it failed.",
+    USAGE: "The command line was not understood.",
+    NOT_REACHED: "No node was reached, or there is no active controller. Nothing was applied.",
     UNKNOWN: "The outcome is unknown: a write may have been applied.",
-    TROUBLE: "It was carried out, but a check found trouble, or the output could not be written.",
+    TROUBLE: "The command was carried out, but a check found a problem, or the output could not be written.",
 }
 
 VERDICTS = ("ready", "safe")

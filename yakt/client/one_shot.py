@@ -34,8 +34,8 @@ SILENCE_S = 3.0
 PATIENCE_S = 5.0
 """How long they are asked again: as long as a server itself waits for a leader."""
 _OPTIONS = (
-    "there are --server HOST:PORT[,HOST:PORT…], --user USER and --json, and for TLS --ca FILE, --cert FILE and "
-    "--key FILE"
+    "the options are --server HOST:PORT[,HOST:PORT…], --user USER and --json, and for TLS --ca FILE, --cert "
+    "FILE and --key FILE"
 )
 _NEEDS = {
     "--server": "an address, HOST:PORT",
@@ -115,7 +115,7 @@ def _unknown_option(word: str, following: str) -> str:
     if not word.startswith("--") or not key or find_similar(key, ("json", "server", "cert", "user")):
         return f"there is no option {word}; {_OPTIONS}"
     value = value if equals else "" if following.startswith("-") or "=" in following else following
-    return f"there is no option {word}; did you mean {key}={value or 'VALUE'}? Options of a command have no --"
+    return f"there is no option {word}; did you mean {key}={value or 'VALUE'}? Command options are written without --"
 
 
 def _read_password() -> str:
@@ -145,12 +145,15 @@ def _ask(command: _Command, output: Output) -> int:
             with connection:
                 end = _relay(connection, command, output)
             if end is None:
-                problems[server] = "lost before it answered"
+                problems[server] = "connection lost before the reply"
                 if not _is_safe_to_repeat(command.line):
-                    complain(f"yakt: {server} was lost before it answered; the command may have been carried out")
+                    complain(
+                        f"yakt: the connection to {server} was lost before the reply; the command may have been "
+                        "carried out"
+                    )
                     return UNKNOWN
                 if output.has_written:
-                    complain(f"yakt: {server} was lost before the end of its reply")
+                    complain(f"yakt: the connection to {server} was lost before the end of its reply")
                     return NOT_REACHED
             elif _is_to_be_repeated(command, end):
                 refusal = end

@@ -20,7 +20,7 @@ _LOOPBACK = {"0.0.0.0": "127.0.0.1", "::": "127.0.0.1"}
 
 def add_arguments(parser: argparse.ArgumentParser) -> None:
     """Declare the arguments of `yakt probe`."""
-    parser.add_argument("config", type=Path, help="the configuration of a node on this machine")
+    parser.add_argument("config", type=Path, help="the configuration file of a node on this machine")
 
 
 def run(arguments: argparse.Namespace) -> int:

@@ -52,7 +52,7 @@ class Attempts:
 
     def sent(self, address: Address) -> None:
         """The line is on its way, or part of it."""
-        self._problems = {address: "connected, but without an answer"}
+        self._problems = {address: "connected, but received no reply"}
         self._was_in_doubt = self._is_in_doubt
         self._is_in_doubt |= self._request.is_write
         self.pause_s = 0.0
@@ -62,7 +62,7 @@ class Attempts:
 
         Raises RefusedError if the request must not be sent again.
         """
-        self._problems[address] = "lost before it answered"
+        self._problems[address] = "connection lost before the reply"
         self._routing.failed(address)
         if not self._request.is_repeatable:
             raise self.failure()
@@ -98,7 +98,7 @@ class Attempts:
         if self._is_in_doubt:
             return RefusedError(
                 "TIMEOUT",
-                f"it is not known whether this was done: {problems}",
+                f"the outcome of this command is unknown: {problems}",
                 retry=True,
                 maybe=True,
                 hint="repeat it with the same request=" if self._request.is_repeatable else None,

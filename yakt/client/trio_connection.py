@@ -143,7 +143,7 @@ class TrioConnection:
         await self.send("PING")
         with trio.move_on_after(ANSWER_S):
             return await self.receive()
-        raise TimeoutError("the node does not answer any more")
+        raise TimeoutError("the node has stopped responding")
 
 
 async def _open_plain(address: Address) -> trio.SocketStream:

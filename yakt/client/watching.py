@@ -30,7 +30,7 @@ class WatchPosition:
         """
         match received:
             case Event(kind="lost"):
-                raise ConnectionError("the node no longer has the next changes at hand")
+                raise ConnectionError("the node no longer has the next changes in its log")
             case Event():
                 self._since = received.offset + 1
                 return received
@@ -39,7 +39,7 @@ class WatchPosition:
             case RefusedError() if received.retry or (
                 received.details.get("key") == "since" and isinstance(self._since, int)
             ):
-                raise ConnectionError("the node has not come so far yet, or cannot serve a watch now")
+                raise ConnectionError("the node has not reached this offset yet, or cannot serve a watch now")
             case _:
                 raise received
         return None

@@ -33,8 +33,11 @@ def clients_problems(config: Config, certificate: NodeCertificate) -> dict[str, 
             listeners.setdefault(listener.advertised.host, []).append(f"[{name}]")
     said = ", ".join(names_of(certificate.fields, "DNS", "IP Address")) or "no host"
     return {
-        host: f"clients that connect to {host} refuse the certificate of this node, which is for {said}: add that host "
-        f"to the certificate, or set `advertised` in {', '.join(tables)} to one that it has"
+        host: (
+            f"clients that connect to {host} will reject the certificate of this node, which is for {said}: add "
+            f"that host to the certificate, or set `advertised` in {', '.join(tables)} to a host that the "
+            "certificate names"
+        )
         for host, tables in listeners.items()
         if not certificate.is_accepted_at(host)
     }
@@ -77,8 +80,8 @@ def _joining(config: Config, certificate: NodeCertificate) -> str | None:
     if _hosts(config, me, {}) or name_problem(certificate.fields, config.cluster.id, me, ()) is None:
         return None
     return (
-        f"node {me} is not in `voters`, and its certificate names only its host: unless it votes already, the others "
-        f"refuse it until you type QUORUM ADD id={me} address={config.peer.advertised}"
+        f"node {me} is not in `voters`, and its certificate names only its host: unless it is already a "
+        f"voter, the others refuse it until you type QUORUM ADD id={me} address={config.peer.advertised}"
     )
 
 

@@ -30,14 +30,14 @@ def add_arguments(parser: argparse.ArgumentParser) -> "argparse._MutuallyExclusi
     )
     places.add_argument(
         "--hosts", type=_parse_hosts, default=(), metavar="HOST,HOST,HOST",
-        help="a node on each of these machines, by name or IP address",
+        help="configure one node on each of these machines, given by host name or IP address",
     )  # fmt: skip
     places.add_argument(
         "--join", type=Path, metavar="FILE",
         help="configure a new node for the cluster of this configuration file, with --id",
     )  # fmt: skip
     parser.add_argument("--id", type=int, help="the id of the new node")
-    parser.add_argument("--host", help="the machine of the new node, by name or IP address (default: the same one)")
+    parser.add_argument("--host", help="the machine of the new node, by name or IP address (default: the same machine)")
     return places
 
 
@@ -48,21 +48,23 @@ def _parse_host(text: str) -> str:
         Address.parse(f"{host}:7101")
     except ValueError:
         name = host.strip("[]")
-        raise argparse.ArgumentTypeError(f'"{name}" is no host name or IP address; leave out ports') from None
+        raise argparse.ArgumentTypeError(f'"{name}" is not a host name or IP address; do not include a port') from None
     return host
 
 
 def _parse_hosts(text: str) -> Sequence[str]:
     hosts = list(map(_parse_host, text.split(",")))
     if len(hosts) not in SIZES or len(set(hosts)) < len(hosts):
-        raise argparse.ArgumentTypeError(f'"{text}": name one, three or five machines, with commas between')
+        raise argparse.ArgumentTypeError(f'"{text}": give a comma-separated list of one, three or five machines')
     return hosts
 
 
 def run(arguments: argparse.Namespace) -> int:
     """Write the files, and print how to start the nodes. Raises ConfigError."""
     if arguments.id is not None or arguments.host is not None:
-        raise ConfigError(["--id and --host belong to --join FILE, which configures a new node for a cluster"])
+        raise ConfigError(
+            ["--id and --host can only be used with --join FILE, which configures a new node for a cluster"]
+        )
     directory: Path = arguments.directory.absolute()
     hosts: Sequence[str] = arguments.hosts
     nodes = len(hosts) or arguments.nodes
@@ -73,7 +75,7 @@ def run(arguments: argparse.Namespace) -> int:
     cluster_id = base64.urlsafe_b64encode(uuid.uuid4().bytes).decode().rstrip("=")
     files = [directory / f"node{node}.toml" for node in range(1, nodes + 1)]
     if existing := [file for file in files if file.exists()]:
-        raise ConfigError([f"{existing[0]}: exists already; choose another directory"])
+        raise ConfigError([f"{existing[0]}: already exists; choose another directory"])
     try:
         directory.mkdir(parents=True, exist_ok=True)
         for node, file in enumerate(files, 1):
@@ -84,9 +86,7 @@ def run(arguments: argparse.Namespace) -> int:
     except OSError as exc:
         raise ConfigError([f"{exc.filename}: cannot be written: {exc.strerror}"]) from None
     print(
-        "Copy each file to its machine, and start the node there:"
-        if hosts
-        else "Start each node in a terminal of its own:"
+        "Copy each file to its machine, and start the node there:" if hosts else "Start each node in its own terminal:"
     )
     for node, file in enumerate(files):
         print(f"  {hosts[node]}: yakt serve {file.name}" if hosts else f"  yakt serve {shlex.quote(str(file))}")
@@ -109,9 +109,9 @@ def write_joining(arguments: argparse.Namespace) -> tuple[Path, list[str]]:
     write_new(file, further_node(read_text(source), str(source), node_id, host))
     place = f"Copy the file to {host}, and start" if host else "Start"
     return file, [
-        f"{place} the node; it follows as an observer:",
+        f"{place} the node; it joins as an observer:",
         f"  yakt serve {file.name if host else shlex.quote(str(file))}",
-        f"Then let it vote:\n  yakt quorum add id={node_id}",
+        f"Then make it a voter:\n  yakt quorum add id={node_id}",
     ]
 
 
@@ -122,7 +122,7 @@ def write_new(file: Path, text: str) -> None:
         with file.open("x", encoding="utf-8") as out:
             out.write(text)
     except FileExistsError:
-        raise ConfigError([f"{file}: exists already; choose another directory or id"]) from None
+        raise ConfigError([f"{file}: already exists; choose another directory or id"]) from None
     except OSError as exc:
         raise ConfigError([f"{exc.filename}: cannot be written: {exc.strerror}"]) from None
 

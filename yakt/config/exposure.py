@@ -25,7 +25,7 @@ def lockout_warning(config: Config) -> str | None:
     if tls is not None and any(tls.principal != "subject" or "=" in one for one in config.super_users):
         return None
     return (
-        "no administrator can get in: with required = true in [access], a super user needs a password or a "
+        "no administrator can log in: with required = true in [access], a super user needs a password or a "
         "certificate; set first_user and first_password_file there, and name that user in super_users "
         "(docs/security.md)"
     )
@@ -38,7 +38,7 @@ def _hidden_peer(config: Config) -> str | None:
     if own is None or not is_loopback(listen.host) or is_loopback(own.host):
         return None
     return (
-        f"other machines cannot reach this node at {own}, unless a proxy leads them to {listen}; write "
+        f"other machines cannot reach this node at {own}, unless a proxy forwards them to {listen}; set "
         f'listen = "0.0.0.0:{listen.port}" in [peer]'
     )
 
@@ -63,9 +63,9 @@ def loopback_advertised(node_id: int, advertised: Address, peer_host: str) -> st
     """What is wrong if a node in a cluster of several machines advertises a loopback address in `[kafka]`."""
     reachable = advertised._replace(host="HOST" if is_loopback(peer_host) else peer_host)
     return (
-        f"node {node_id} sends Kafka's brokers and tools to {advertised}, but the voters run on several machines, and "
-        f'on the others that address does not lead to this node; write advertised = "{reachable}" and a `listen` that '
-        "other machines reach in its table [kafka], and restart it"
+        f"node {node_id} advertises {advertised} to Kafka brokers and tools, but the voters run on several "
+        "machines, and the other machines cannot reach this node at that address; set advertised = "
+        f'"{reachable}" and a `listen` that other machines can reach in its [kafka] table, and restart it'
     )
 
 
@@ -88,8 +88,9 @@ def _kafka_refusal(config: Config) -> str | None:
     if not config.access.required or kafka is None or kafka.tls or kafka.has_sasl:
         return None
     return (
-        f"Kafka's brokers and tools will be refused at {kafka.listen}: with required = true in [access], they have to "
-        'say who they are; add protocol = "SASL_PLAINTEXT" to [kafka], or better a table [tls] and "SASL_SSL"'
+        f"Kafka's brokers and tools will be refused at {kafka.listen}: with required = true in [access], "
+        'they have to authenticate; add protocol = "SASL_PLAINTEXT" to [kafka], or better a table [tls] '
+        'and "SASL_SSL"'
     )
 
 
@@ -103,8 +104,8 @@ def _exposure(config: Config) -> str | None:
     if not exposed:
         return None
     return (
-        f"ports are open to all: whoever reaches {', '.join(exposed)} can read and change everything there, and "
-        "nothing is encrypted; add a table [tls], or listen on 127.0.0.1 (docs/security.md)"
+        f"ports are open to all: anyone who can reach {', '.join(exposed)} can read and change everything "
+        "there, and nothing is encrypted; add a table [tls], or listen on 127.0.0.1 (docs/security.md)"
     )
 
 
@@ -121,6 +122,7 @@ def _no_login(config: Config) -> str | None:
     if config.access.required or not exposed:
         return None
     return (
-        f"ports are open to all: whoever reaches {', '.join(exposed)} can read and change everything there, as TLS "
-        "alone keeps no client out; set required = true in [access] (docs/security.md)"
+        f"ports are open to all: anyone who can reach {', '.join(exposed)} can read and change everything "
+        "there, because TLS alone does not authenticate clients; set required = true in [access] "
+        "(docs/security.md)"
     )

@@ -62,8 +62,8 @@ _KAFKAS_PROPERTY = re.compile(r"^[ \t]*(process\.roles|controller\.listener\.nam
 _SYNTAX_ADVICE = {
     "Invalid statement": "a line is [table], key = value, or a comment after #",
     "Expected '=' after a key in a key/value pair": "a setting is written key = value",
-    "Invalid value": "write texts in quotes, and true and false in lower case",
-    "Expected newline or end of document after a statement": "write texts in quotes, and numbers without units",
+    "Invalid value": "write strings in quotes, and true and false in lower case",
+    "Expected newline or end of document after a statement": "write strings in quotes, and numbers without units",
     "Illegal character '\\n'": "the closing quotation mark is missing",
     "Invalid hex value": r"write a backslash as \\",
     "Unescaped '\\' in a string": r"write a backslash as \\",
@@ -182,7 +182,7 @@ def parse_config(text: str, source: str, node_id: int | None = None) -> Config:
         faults += _protocol_faults(tables["kafka"], has_tls="tls" in document)
     access = tables.get("access", AccessConfig())
     if bool(access.first_user) != bool(access.first_password_file):
-        faults.append(_Fault("first_user and first_password_file need one another", ("access",)))
+        faults.append(_Fault("first_user and first_password_file must be set together", ("access",)))
     quorum = tables.get("quorum", QuorumConfig())
     if quorum.kraft_version and listeners.get("kafka") is None and "kafka" not in document:
         faults.append(_Fault(_NO_KAFKA_LISTENER, ("quorum", "kraft_version")))
@@ -209,7 +209,7 @@ def _parse_toml(text: str, source: str) -> dict[str, Any]:
     if _KAFKAS_PROPERTY.search(text):
         command = f"yakt example-config --from-kafka {shlex.quote(source)}"
         raise ConfigError(
-            [f"{source}: has Kafka's properties, which a node does not read; `{command}` translates them"]
+            [f"{source}: is a Kafka properties file, which YAKt does not read; `{command}` translates them"]
         )
     try:
         return tomli.loads(text)
@@ -244,7 +244,7 @@ def _explain_character(character: str) -> str:
     elif meant.isascii():
         advice = f"replace it by {meant}"
     else:
-        advice = "write texts in quotes"
+        advice = "write strings in quotes"
     return f"the character U+{ord(character):04X} ({name}): {advice}"
 
 
@@ -317,7 +317,7 @@ def _faults_of(exc: BaseException, path: TomlPath, kind: Any) -> Iterator[_Fault
 
 def _unknown_key(name: str, known: Mapping[str, object] | Sequence[str], table: TomlPath) -> _Fault:
     near = difflib.get_close_matches(name, known, n=1, cutoff=0.5)
-    hint = f'did you mean "{near[0]}"?' if near else f"possible are {', '.join(known)}"
+    hint = f'did you mean "{near[0]}"?' if near else f"expected one of {', '.join(known)}"
     return _Fault(f'unknown {"key" if table else "table or key"} "{name}", {hint}', (*table, name))
 
 
@@ -503,8 +503,8 @@ def _missing_address(document: Mapping[str, object], voters: Sequence[VoterAddre
     """This node is not among the voters, and does not say where it is reached."""
     known = ", ".join(str(voter.id) for voter in voters if voter)
     return _Fault(
-        f"{_own_id(document)} is not the id of a voter; those are {known}. A node that joins needs an address "
-        'of its own: [peer] listen = "HOST:PORT"',
+        f"{_own_id(document)} is not the id of a voter; the voters are {known}. A node that joins needs an "
+        'address of its own: [peer] listen = "HOST:PORT"',
         ("node", "id"),
     )
 
@@ -584,7 +584,7 @@ def _tls_faults(tables: Mapping[str, Any], *, has_tls: bool) -> Iterator[_Fault]
         if use and not has_tls:
             yield _Fault("TLS needs the table [tls], with certificate, key and authorities", (name, "tls"))
         elif name == "peer" and use is False and has_tls:
-            what = 'with a table [tls], nodes always use TLS among themselves; "optional" is for the change-over'
+            what = 'with a table [tls], nodes always use TLS among themselves; "optional" is for migrating to TLS'
             yield _Fault(what, (name, "tls"))
 
 

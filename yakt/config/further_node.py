@@ -24,7 +24,7 @@ def further_node(text: str, source: str, node_id: int, host: str | None) -> str:
     config = parse_config(text, source)
     named: dict[int, Address] = {voter.id: voter.address for voter in config.cluster.voters}
     if node_id in list(named)[:FIRST_VOTERS] or (node_id == config.node.id and node_id in named):
-        raise ConfigError([f"{source}: node {node_id} is one of its voters: choose an id that no node has"])
+        raise ConfigError([f"{source}: node {node_id} is already one of its voters: choose an unused node id"])
     editor = _Editor(text, source)
     editor.set(("node", "id"), str(node_id))
     old, new = f"node{config.node.id}", f"node{node_id}"

@@ -22,7 +22,7 @@ def notation_warnings(config: Config) -> Iterator[str]:
         if variable := _VARIABLE.search(str(path)):
             yield f'"{path}" is used as it is written: {variable[0]} is not replaced in a path @ $.{key}'
     if re.search("[,;]|:/", str(config.node.data)):
-        yield f'"{config.node.data}" is taken as the name of one directory: a node has no list of them @ $.node.data'
+        yield f'"{config.node.data}" is treated as one directory name: a node has only one data directory @ $.node.data'
     for table, principals in (("controller", config.controller.super_users), ("access", config.access.super_users)):
         for index, principal in enumerate(principals):
             if (remark := _of_principal(principal)) is not None:
@@ -32,7 +32,7 @@ def notation_warnings(config: Config) -> Iterator[str]:
 def _of_principal(principal: str) -> str | None:
     kind, _, name = principal.partition(":")
     if len(parts := re.split(r"\s*;\s*|[,\s]+(?=User:)", principal)) > 1 and "\\;" not in principal:
-        return "is taken as one name: write each in quotes of its own, " + ", ".join(f'"{one}"' for one in parts if one)
+        return "is treated as one name: quote each name separately, " + ", ".join(f'"{one}"' for one in parts if one)
     if variable := _VARIABLE.search(principal):
         return f"is used as it is written: {variable[0]} is not replaced in a principal"
     if name == "*":
@@ -43,4 +43,4 @@ def _of_principal(principal: str) -> str | None:
         name = re.sub(r"(?<!\\)\s*([,=])\s*", r"\1", name)
         name = re.sub(r"(?:^|(?<=,))(?:cn|ou?|l|st|c|dc|uid)(?==)", lambda found: found[0].upper(), name)
     meant = f"{'User' if kind.strip().lower() == 'user' else kind}:{name.strip()}"
-    return None if meant == principal else f'is compared letter by letter, so you may mean "{meant}"'
+    return None if meant == principal else f'must match exactly, so you may mean "{meant}"'

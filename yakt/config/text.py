@@ -14,7 +14,7 @@ def decode_text(data: bytes) -> str:
         text = data.decode(encoding)
     except UnicodeDecodeError as exc:
         if not encoding.startswith("utf-8"):
-            raise ValueError(f"the {encoding.upper()} text is damaged: save it as UTF-8") from None
+            raise ValueError(f"the {encoding.upper()} text is corrupt: save it as UTF-8") from None
         line = data.count(b"\n", 0, exc.start) + 1
         raise ValueError(
             f"line {line} has the byte 0x{data[exc.start]:02x}, which is not UTF-8: save the text as UTF-8"

@@ -48,7 +48,7 @@ _NEEDS_THE_BROKER = (
     "ssl.engine.factory.class",
 )
 """Whether these can be applied depends on the broker's file, or on the classes that it has."""
-_ALL_ARE_LOST = "a broker that cannot apply it applies none of its dynamic configs, not even the retention"
+_ALL_ARE_LOST = "a broker that cannot apply it ignores all of its dynamic configs, including retention"
 
 
 def check_change(
@@ -187,8 +187,8 @@ def unusable_configs(state: State) -> list[Reason]:
     return [
         Reason(
             ReasonCode.BROKER_CONFIG_UNUSABLE,
-            f"brokers cannot use {key[:200]} of broker/{name} ({why}), and fall back to defaults, which may delete "
-            f"records early: set a valid value, or type {_repair(state, name, key)}",
+            f"brokers cannot use {key[:200]} of broker/{name} ({why}), and fall back to defaults, which "
+            f"may delete records early: set a valid value, or type {_repair(state, name, key)}",
         )
         for name, key, why in islice(_unusable(state), REASONS_MAX)
     ]

@@ -84,7 +84,9 @@ def _check(
         why = "Can't downgrade the version of this feature."
     elif name == KRAFT_VERSION and change.level > level and (missing := _missing_voters(change.level, context)):
         voters = f"voter{'s'[: len(missing) > 1]} {', '.join(map(str, missing))}"
-        why = f"The leader does not know yet whether {voters} can read this level, and where brokers reach it."
+        why = (
+            f"The active controller does not know yet whether {voters} can read this level, and where brokers reach it."
+        )
     elif name not in SUPPORTED:
         why = f"Feature {name} not found."
     else:

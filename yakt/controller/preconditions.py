@@ -29,7 +29,7 @@ def check_unchanged(state: MetadataDelta, quorum: QuorumView | None, command: c.
     if 0 < if_offset < known_from:  # at offset 0 nothing existed, so nothing can have been deleted since
         raise errors.conflict(
             f"{subject} may have changed since if-offset={if_offset}: changes are known only from offset "
-            f"{known_from} on, as after a restore, or when old removals were forgotten; read it again",
+            f"{known_from} on, as after a restore, or when old deletions have been forgotten; read it again",
             changed=known_from - 1,
         )
 
@@ -70,7 +70,9 @@ def _last_change(state: State, quorum: QuorumView | None, command: c.Command) ->
             return f"topic/{name}", state.topic_changed_offset(name)
         case c.ElectPreferredLeaders(topic=topic):
             if topic is None:
-                raise errors.invalid_request("if-offset= needs a command about one thing: add topic=", key="if-offset")
+                raise errors.invalid_request(
+                    "if-offset= needs a command about a single entity: add topic=", key="if-offset"
+                )
             return f"topic/{topic}", state.topic_changed_offset(topic)
         case (
             c.RegisterBroker(id=broker_id)
@@ -107,6 +109,6 @@ def _last_change(state: State, quorum: QuorumView | None, command: c.Command) ->
             assert quorum is not None
             return "the set of voters", quorum.changed_offset()
         case c.AlterPartitions() | c.AssignDirectories() | c.Batch():
-            raise errors.invalid_request("if-offset= needs a command about one thing", key="if-offset")
+            raise errors.invalid_request("if-offset= needs a command about a single entity", key="if-offset")
         case _:
             assert_never(command)

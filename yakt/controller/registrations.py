@@ -72,7 +72,8 @@ def register(state: State, command: RegisterBroker, context: DecisionContext) ->
     decision = _register(state, record, tag, command.previous_epoch, context)
     if command.id in context.settings.controller_ids:
         decision.pairs["hint"] = (
-            f"node {command.id} votes in this quorum, and a Kafka broker cannot have a voter's id: give it another"
+            f"node {command.id} is a voter in this quorum, and a Kafka broker cannot have a voter's id: "
+            "give the broker a different id"
         )
     return _unfence(state, command, record, decision, context) if command.alive else decision
 

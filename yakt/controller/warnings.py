@@ -169,12 +169,12 @@ def of_heartbeat(row: BrokerRow, command: c.HeartbeatBroker, context: DecisionCo
     """A process names its epoch, and Kafka's also an offset. A heartbeat without them is from somebody else."""
     if _is_process(row, context) if command.epoch is None else command.at is None and _is_kafka(row, context):
         if command.shutdown:
-            cost = "This does not stop the process, and the broker may not lead again until it is restarted."
+            cost = "This does not stop the broker process, and the broker may not lead again until it is restarted."
         elif command.fence:
-            cost = "Its next one unfences it again."
+            cost = "Its next heartbeat unfences it again."
         else:
             cost = "If it is down, this lets it lead partitions that nobody can then use: start the broker instead."
-        yield f"Broker {row.id} is a process, which sends its own heartbeats. {cost}"
+        yield f"Broker {row.id} is a real broker process, which sends its own heartbeats. {cost}"
 
 
 def _heartbeat(state: State, command: c.HeartbeatBroker, context: DecisionContext, decision: Decision) -> Iterator[str]:
@@ -193,9 +193,10 @@ def _heartbeat(state: State, command: c.HeartbeatBroker, context: DecisionContex
 def _change(state: State, command: c.ChangeBroker, context: DecisionContext, decision: Decision) -> Iterator[str]:
     if decision.records and _is_process(find_broker(state, command.id), context):
         yield (
-            f"Broker {command.id} is a process, and its own settings do not change: clients and other brokers "
-            "are told the new values, and fail if it does not listen there. Its next start undoes this; change "
-            "advertised.listeners or broker.rack in its file instead."
+            f"Broker {command.id} is a real broker process, and its own settings do not change: clients "
+            "and other brokers are told the new values, and fail if it does not listen there. Its next "
+            "start undoes this; change advertised.listeners or broker.rack in its server.properties "
+            "instead."
         )
 
 
@@ -230,9 +231,10 @@ def _unregister(
 def _left_behind(broker_id: int, replicas: int, only: int) -> Iterator[str]:
     if replicas:
         yield (
-            f"Broker {broker_id} still has {_many(replicas, 'replica')}, and unregistering moves none. "
-            f"PARTITION LIST broker={broker_id} lists the partitions: move each with PARTITION REASSIGN, or all with "
-            f"`yakt reassign plan FILE --drain {broker_id}` and `yakt reassign apply`, or start the broker again."
+            f"Broker {broker_id} still has {_many(replicas, 'replica')}, and unregistering does not move "
+            f"them. PARTITION LIST broker={broker_id} lists the partitions: move each with PARTITION "
+            f"REASSIGN, or all with `yakt reassign plan FILE --drain {broker_id}` and `yakt reassign "
+            "apply`, or start the broker again."
         )
     if only:
         yield f"For {_many(only, 'partition')}, no other replica is known to have all records: keep the broker's disks."
@@ -278,9 +280,9 @@ def _enlarged(state: State, name: str) -> Iterator[str]:
     if name in _COORDINATED and find_topic(state, name).partitions:
         owner, stored = _COORDINATED[name]
         yield (
-            f"{name} is an internal topic, and its number of partitions decides where each {owner} is stored. As "
-            f"brokers restart, they disagree about coordinators, and no longer find the {stored}. Partitions cannot "
-            "be taken away again."
+            f"{name} is an internal topic, and its number of partitions decides where each {owner} is "
+            "stored. As brokers restart, they disagree about coordinators, and no longer find the "
+            f"{stored}. The number of partitions cannot be reduced again."
         )
 
 
@@ -348,8 +350,9 @@ def _alter_isr(state: State, command: c.AlterIsr, context: DecisionContext, deci
     row = find_partition(state, command.topic, command.partition)
     if not set(command.isr) <= set(row.isr):
         yield (
-            f"Only the leader of {row.name}, a process, knows which replicas have caught up. If one that this "
-            "adds to the ISR has not, and is elected, acknowledged records are lost."
+            f"Only the leader of {row.name}, a real broker process, knows which replicas have caught up. "
+            "If this adds a replica to the ISR that has not caught up, and that replica is elected, "
+            "acknowledged records are lost."
         )
     yield from _harm(state, context, decision)
 
@@ -371,7 +374,10 @@ def _set_features(state: State, _: c.SetFeatures, context: DecisionContext, deci
                     f"files. If those have another value, set it with CONFIG SET broker/ {MIN_INSYNC_REPLICAS}=N."
                 )
     if removed:
-        yield f"This also removes the {MIN_INSYNC_REPLICAS} of {_many(removed, 'broker')}: that of the cluster applies."
+        yield (
+            f"This also removes the {MIN_INSYNC_REPLICAS} of {_many(removed, 'broker')}: the cluster-wide "
+            "value applies."
+        )
 
 
 def _is_about_brokers(acl: AccessControlEntryRecord) -> bool:
@@ -384,11 +390,14 @@ def _add_acls(_state: State, _command: c.AddAcls, _context: DecisionContext, dec
     denials = [acl for acl in added if acl.permission_type != acls.ALLOW and acl.principal == acls.EVERYBODY]
     everywhere = [acl for acl in denials if acl.host == acls.WILDCARD or acl.host.endswith("/0")]
     if everywhere:
-        yield "A DENY for User:* overrides every ALLOW, also those of single users: only super users are exempt."
+        yield (
+            "A DENY for User:* overrides every ALLOW, including those for individual users: only super users "
+            "are exempt."
+        )
     if any(map(_is_about_brokers, everywhere)):
         yield "Brokers that are not super users lose CLUSTER_ACTION, and are fenced."
     elif any(map(_is_about_brokers, denials)):
-        yield "If a broker that is no super user connects from that host, it loses CLUSTER_ACTION, and is fenced."
+        yield "If a broker that is not a super user connects from that host, it loses CLUSTER_ACTION, and is fenced."
 
 
 def _delete_acls(state: State, _command: c.DeleteAcls, _context: DecisionContext, decision: Decision) -> Iterator[str]:
@@ -410,7 +419,10 @@ def _delete_scram(
 ) -> Iterator[str]:
     is_own = context.origin.principal == f"User:{command.user}"
     if is_own and len(_records(decision)) == len(scram_credentials(state, command.user)):
-        yield "This deletes your own last password: you cannot log in with one until another administrator sets it."
+        yield (
+            "This deletes your own last password: you cannot log in with a password until another "
+            "administrator sets one."
+        )
 
 
 WARN: dict[type, Warn] = {

@@ -109,7 +109,7 @@ class Application:
 
         async def handle(request: Request) -> Response:
             if self._requests >= REQUESTS_MAX:
-                raise RefusedError("OVERLOADED", "too many requests are under way at this node", retry=True)
+                raise RefusedError("OVERLOADED", "too many requests are in progress on this node", retry=True)
             self._requests += 1
             try:
                 return await handler(request)
@@ -171,7 +171,9 @@ class Application:
         api_request = self._api_request(request)
         if api_request.parameters:
             key = next(iter(api_request.parameters))
-            raise RefusedError("BAD_ARGUMENT", f"{key} is an option of the lines: put it there", details={"key": key})
+            raise RefusedError(
+                "BAD_ARGUMENT", f"{key} is a command option: put it into the lines of the body", details={"key": key}
+            )
         found = lines.read(await read_text(request))
         return StreamingResponse(lines.answer(self._service, found, api_request.origin), media_type=lines.MEDIA_TYPE)
 

@@ -44,7 +44,7 @@ def _read_basic(header: str) -> tuple[str, str]:
     """The user and the password. No error repeats any of the header."""
     scheme, _, encoded = header.partition(" ")
     if scheme.lower() != "basic":
-        raise _unauthenticated("the Authorization header is not of the Basic scheme")
+        raise _unauthenticated("the Authorization header does not use the Basic scheme")
     try:
         user, colon, password = base64.b64decode(encoded.strip(), validate=True).decode().partition(":")
     except ValueError:

@@ -72,20 +72,20 @@ class EventStreams:
 
     async def _watch(self, request: ApiRequest, last_event_id: str | None) -> Watcher:
         if self.stopping.is_set():
-            raise RefusedError("STOPPING", "this node stops", retry=True)
+            raise RefusedError("STOPPING", "this node is shutting down", retry=True)
         since = _read_since(request, last_event_id)
         kind, match = request.take_parameter("kind"), request.take_parameter("match")
         kinds = COMMANDS.get("WATCH").option("kind")
         assert kinds is not None
         if kind is not None and kind not in kinds.type.choices:
-            raise bad_field("kind", f"is one of {', '.join(kinds.type.choices)}")
+            raise bad_field("kind", f"must be one of {', '.join(kinds.type.choices)}")
         unknown = next((key for key in request.parameters if key != "timeout"), None)
         if unknown is not None:
             raise unknown_name(unknown, PARAMETERS, "parameter")
         if isinstance(since, int) and since > self.service.applied_end_offset:
             await request.wait_until_current()  # the client may come from a node that has applied more
         if self.count >= STREAMS_MAX:  # checked last: others may have come while this one waited
-            raise RefusedError("OVERLOADED", f"{STREAMS_MAX} clients watch this node already", retry=True)
+            raise RefusedError("OVERLOADED", f"{STREAMS_MAX} clients are already watching this node", retry=True)
         end_offset = self.service.applied_end_offset
         if isinstance(since, int) and since > end_offset:
             raise RefusedError(
@@ -116,13 +116,13 @@ def _read_since(request: ApiRequest, last_event_id: str | None) -> Moment | None
     try:
         return OffsetOrTime().read(since)
     except ValueError:
-        raise bad_value("since", "is an offset, or a time such as 2026-03-01T14:05:00Z", since) from None
+        raise bad_value("since", "must be an offset, or a time such as 2026-03-01T14:05:00Z", since) from None
 
 
 def _read_offset(text: str, name: str) -> int:
     offset = parse_integer(text)
     if offset is None or offset >= 2**63:
-        raise bad_value(name, "is an offset", text)
+        raise bad_value(name, "must be an offset", text)
     return max(offset, -1)
 
 

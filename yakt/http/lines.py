@@ -37,7 +37,9 @@ def read(body: bytes) -> list[bytes]:
     found = _LINE.finditer(body)
     lines = [line.group() for line in islice(found, LINES_MAX)]
     if more := sum(1 for _ in found):
-        raise RefusedError("TOO_LARGE", f"a request has at most {LINES_MAX} lines, this has {LINES_MAX + more}")
+        raise RefusedError(
+            "TOO_LARGE", f"a request may have at most {LINES_MAX} lines, but this one has {LINES_MAX + more}"
+        )
     return lines
 
 
@@ -75,7 +77,7 @@ def _answer_here(request: ParsedRequest) -> Result | None:
     if isinstance(request, Hello):
         return Answer({})
     if isinstance(request, Auth):
-        return RefusedError("BAD_ARGUMENT", "AUTH is for connections: HTTP has Basic authentication")
+        return RefusedError("BAD_ARGUMENT", "AUTH is only for the line protocol: over HTTP, use Basic authentication")
     return RefusedError("BAD_ARGUMENT", "this command needs a connection of the line protocol", hint="GET /v1/watch")
 
 

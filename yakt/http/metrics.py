@@ -116,9 +116,11 @@ class MetricsPage(Collector):
         statistics = self._service.progress()
         leader = self._service.leader_id
         yield _gauge(
-            "yakt_quorum_leader_id", "Id of the leader, or -1 if there is none.", -1 if leader is None else leader
+            "yakt_quorum_leader_id",
+            "Node id of the active controller (the quorum leader), or -1 if there is none.",
+            -1 if leader is None else leader,
         )
-        yield _gauge("yakt_quorum_epoch", "Current epoch.", statistics.epoch)
+        yield _gauge("yakt_quorum_epoch", "Current leader epoch of the quorum.", statistics.epoch)
         role = GaugeMetricFamily(
             "yakt_quorum_role", "1 for the current role of this node, 0 for the others.", labels=["role"]
         )
@@ -126,16 +128,19 @@ class MetricsPage(Collector):
             role.add_metric([name], statistics.role == name)
         yield role
         yield CounterMetricFamily(
-            "yakt_quorum_elections", "Leader changes that this node saw.", value=self._measurements.elections
+            "yakt_quorum_elections",
+            "Number of leader changes that this node has seen.",
+            value=self._measurements.elections,
         )
         lag = GaugeMetricFamily(
             "yakt_quorum_voter_lag_records",
-            "Records by which a voter is behind; at the leader, and at yakt follow.",
+            "Replication lag of each voter, in records. Reported by the active controller and by yakt follow.",
             labels=["voter"],
         )
         silence = GaugeMetricFamily(
             "yakt_quorum_voter_last_fetch_seconds",
-            "Time since a voter last fetched from the leader, +Inf if it has not; at the leader, and at yakt follow.",
+            "Seconds since each voter last fetched from the active controller, or +Inf if it has not "
+            "fetched. Reported by the active controller and by yakt follow.",
             labels=["voter"],
         )
         if statistics.role == "leader":
@@ -162,57 +167,89 @@ class MetricsPage(Collector):
         )
         yield _gauge(
             "yakt_ready",
-            "1 if a write sent to this node would commit; at a node that only reads, if a read is answered.",
+            "1 if a write sent to this node would commit. On a read-only node, 1 if reads are served.",
             int(self._ready),
         )
-        yield _gauge("yakt_health_reasons", "Number of reasons that HEALTH gives.", len(self._codes))
-        by_code = GaugeMetricFamily("yakt_health_codes", "Number of reasons of HEALTH with this code.", labels=["code"])
+        yield _gauge("yakt_health_reasons", "Number of problems that HEALTH reports.", len(self._codes))
+        by_code = GaugeMetricFamily(
+            "yakt_health_codes", "Number of problems that HEALTH reports, by code.", labels=["code"]
+        )
         for code, count in Counter(self._codes).items():
             by_code.add_metric([code], count)
         yield by_code
-        text = "1 for each voter whose configuration lacks other voters, so that an empty disk can start a new cluster."
+        text = (
+            "1 for each voter whose configuration omits other voters, so that it could bootstrap a new "
+            "cluster from an empty disk (split brain)."
+        )
         unsafe = GaugeMetricFamily("yakt_quorum_voter_file_unsafe", text, labels=["voter"])
         for voter in statistics.voters:
             unsafe.add_metric([str(voter.id)], int(voter.id in statistics.unsafe_files))
         yield unsafe
         if self._tolerates is not None:
             yield _gauge(
-                "yakt_quorum_tolerates", "Number of voters that may still fail before writes stop.", self._tolerates
+                "yakt_quorum_tolerates",
+                "Number of additional voters that can fail without quorum loss.",
+                self._tolerates,
             )
         view = self._measurements.commit_seconds
         if view is not None:
-            yield _histogram("yakt_commit_seconds", "Time from a proposal to its commit, at the leader.", view)
+            yield _histogram(
+                "yakt_commit_seconds",
+                "Histogram of the time from proposal to commit on the active controller, in seconds.",
+                view,
+            )
 
     def _load(self) -> Iterator[Metric]:
-        waiting = GaugeMetricFamily("yakt_waiting", "What waits for this node to have time for it.", labels=["work"])
-        waited = GaugeMetricFamily("yakt_waiting_seconds", "For how long the first of it has waited.", labels=["work"])
+        waiting = GaugeMetricFamily(
+            "yakt_waiting",
+            "Number of items that are waiting for this node to process them, by kind of work.",
+            labels=["work"],
+        )
+        waited = GaugeMetricFamily(
+            "yakt_waiting_seconds",
+            "Time for which the oldest item of each kind of work has waited, in seconds.",
+            labels=["work"],
+        )
         for backlog in self._service.backlogs():
             waiting.add_metric([backlog.work], backlog.waiting)
             waited.add_metric([backlog.work], backlog.seconds)
         yield waiting
         yield waited
-        text = "Decisions of this node that failed because of a fault in YAKt."
+        text = "Number of controller decisions on this node that failed because of a bug in YAKt."
         yield CounterMetricFamily("yakt_decisions_failed", text, value=self._service.failed_decisions)
 
     def _disk(self) -> Iterator[Metric]:
         view = self._measurements.fsync_seconds
         if view is not None:
-            yield _histogram("yakt_fsync_seconds", "Time of each sync of the log.", view)
+            yield _histogram("yakt_fsync_seconds", "Histogram of log sync (fsync) times, in seconds.", view)
         sizes = self._measurements.disk_bytes
         if sizes is not None:
-            yield _gauge("yakt_disk_size_bytes", "Size of the file system with the data directory.", sizes[0])
-            yield _gauge("yakt_disk_free_bytes", "Free space there.", sizes[1])
+            yield _gauge(
+                "yakt_disk_size_bytes", "Size of the file system that holds the data directory, in bytes.", sizes[0]
+            )
+            yield _gauge(
+                "yakt_disk_free_bytes",
+                "Free space on the file system that holds the data directory, in bytes.",
+                sizes[1],
+            )
 
     def _certificate(self) -> Iterator[Metric]:
         expires_at = self._measurements.certificate_expires_at
         if expires_at is not None:
-            text = "When the certificate of this node or an authority in its chain expires, in seconds since 1970."
+            text = (
+                "Earliest expiry time of this node's certificate and of the CAs in its chain, as a Unix "
+                "timestamp in seconds."
+            )
             yield _gauge("yakt_certificate_expires_timestamp_seconds", text, expires_at)
 
     def _following(self) -> Iterator[Metric]:
         seconds = self._measurements.last_fetch_seconds
         if seconds is not None:
-            yield _gauge("yakt_follow_last_fetch_seconds", "Time since Kafka's leader last answered a fetch.", seconds)
+            yield _gauge(
+                "yakt_follow_last_fetch_seconds",
+                "Seconds since Kafka's active controller last answered a fetch from yakt follow.",
+                seconds,
+            )
 
     def _metadata(self) -> Iterator[Metric]:
         image = self._service.image
@@ -226,17 +263,19 @@ class MetricsPage(Collector):
         counts = image.partition_table.counts
         yield _gauge("yakt_topics", "Number of topics.", len(image.topics))
         yield _gauge("yakt_partitions", "Number of partitions.", counts.existing)
-        yield _gauge("yakt_partitions_leaderless", "Partitions without a leader.", counts.total_leaderless)
+        yield _gauge(
+            "yakt_partitions_leaderless", "Number of offline partitions, which have no leader.", counts.total_leaderless
+        )
         yield _gauge(
             "yakt_partitions_under_replicated",
-            "Partitions with fewer replicas in sync than they have, not counting replicas that are being added.",
+            "Number of under-replicated partitions. Replicas that a reassignment is adding are not counted.",
             counts.total_under_replicated,
         )
-        text = "Partitions with fewer replicas in sync than min.insync.replicas, which refuse writes with acks=all."
+        text = "Number of partitions under min ISR (min.insync.replicas), which refuse writes with acks=all."
         yield _gauge("yakt_partitions_below_min_isr", text, self._below_min_isr)
         text = "Partitions that PARTITION DELETE has removed, and to which Kafka's clients still try to write."
         yield _gauge("yakt_partitions_deleted", text, counts.total_deleted)
-        text = "Partitions that are led by another replica than their preferred leader."
+        text = "Number of partitions that are not led by their preferred replica."
         yield _gauge("yakt_partitions_not_preferred", text, counts.not_preferred)
         yield _gauge("yakt_partitions_reassigning", "Partitions that are being reassigned.", counts.reassigning)
 
@@ -251,12 +290,18 @@ class MetricsPage(Collector):
             for (asked, result), count in answered.items():
                 requests.add_metric([listener, _name_of(asked), result], count)
         yield requests
-        reached = CounterMetricFamily("yakt_limits_reached", "Clients disconnected by a limit.", labels=["limit"])
+        reached = CounterMetricFamily(
+            "yakt_limits_reached",
+            "Number of clients that were disconnected because they reached a limit.",
+            labels=["limit"],
+        )
         for traffic in self._traffic.values():
             for limit, count in traffic.limits_reached.items():
                 reached.add_metric([limit], count)
         yield reached
-        refused = CounterMetricFamily("yakt_logins_refused", "Logins refused, at all listeners.", labels=["reason"])
+        refused = CounterMetricFamily(
+            "yakt_logins_refused", "Number of failed logins, on all listeners.", labels=["reason"]
+        )
         for reason, count in self._service.refused_logins.items():
             refused.add_metric([reason], count)
         yield refused

@@ -45,7 +45,7 @@ class Monitoring:
         is_ready = health.pairs["ready"] is True
         reasons, codes = _texts(health, "reasons"), _texts(health, "codes")
         if self._stopping.is_set():
-            is_ready, reasons, codes = False, [*reasons, "this node stops"], [*codes, ReasonCode.STOPPING]
+            is_ready, reasons, codes = False, [*reasons, "this node is shutting down"], [*codes, ReasonCode.STOPPING]
         text = "ok\n" if is_ready else "not ready\n"
         if verbose:
             promise = "reads are answered" if health.pairs.get("read_only") else "a write would commit"

@@ -8,7 +8,7 @@ from yakt.line.arguments import ArgumentType, Boolean, Choice, Integer, OffsetOr
 from yakt.line.declarations import COMMANDS
 from yakt.line.registry import Option
 
-_WARNING = {"type": "string", "description": "how a write can lose records or break clients; absent in ordinary use"}
+_WARNING = {"type": "string", "description": "how the write can lose records or break clients; normally absent"}
 
 
 def document(routes: Sequence[RouteSpec], version: str) -> Json:
@@ -55,7 +55,9 @@ def _operation(spec: RouteSpec) -> Json:
     if spec.status == 405:
         operation["responses"]["405"] = _problem()
     elif spec.status == 201:
-        operation["responses"]["200"] = {"description": "With `check=true`: the records that it would write."}
+        operation["responses"]["200"] = {
+            "description": "With `check=true`: the records that the request would write (a dry run)."
+        }
     if spec.record is not None:
         schema = {"$ref": f"#/components/schemas/{spec.record}.in"}
         operation["requestBody"] = {"required": True, "content": {"application/json": {"schema": schema}}}
@@ -145,7 +147,7 @@ def _plain() -> dict[str, Json]:
         {
             "name": "match",
             "in": "query",
-            "description": "only changes of things whose name matches this glob",
+            "description": "only changes of entities whose name matches this glob",
             "schema": TEXT,
         },
         {
@@ -165,9 +167,12 @@ def _plain() -> dict[str, Json]:
         }
     ]
     readyz = get("readyz", "Whether a write sent to this node would commit.", "text/plain", TEXT, verbose)
-    voterz = get("voterz", "Whether this node is ready, votes and has caught up.", "text/plain", TEXT, verbose)
+    voterz = get("voterz", "Whether this node is ready, is a voter and has caught up.", "text/plain", TEXT, verbose)
     for probe in (readyz, voterz):
-        probe["get"]["responses"]["503"] = {"description": "It is not so.", "content": {"text/plain": {"schema": TEXT}}}
+        probe["get"]["responses"]["503"] = {
+            "description": "The check failed.",
+            "content": {"text/plain": {"schema": TEXT}},
+        }
     return {
         "/v1/watch": get(
             "watch",

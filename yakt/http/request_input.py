@@ -51,13 +51,13 @@ def read_origin(request: Request, client: str | None) -> Origin:
     if client is None:
         return origin
     if len(client.encode("utf-8", "surrogatepass")) > _CLIENT_SIZE_MAX:
-        raise bad_field("client", f"has at most {_CLIENT_SIZE_MAX} bytes")
+        raise bad_field("client", f"may have at most {_CLIENT_SIZE_MAX} bytes")
     return replace(origin, client=client)
 
 
 async def read_body(request: Request) -> bytes:
     """The whole body. Raises RefusedError: TOO_LARGE, REQUEST_TIMEOUT."""
-    too_large = RefusedError("TOO_LARGE", f"a body has at most {BODY_SIZE_MAX} bytes")
+    too_large = RefusedError("TOO_LARGE", f"the body may have at most {BODY_SIZE_MAX} bytes")
     length = request.headers.get("content-length", "0")
     if length.isascii() and length.isdigit() and int(length) > DISCARDED_SIZE_MAX:
         raise too_large

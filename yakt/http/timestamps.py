@@ -47,7 +47,7 @@ def parse_timestamp(value: object, field: str = "timestamp") -> int:
         time = _parse_iso(text) or _parse_http_date(text, field)
         if time is not None:
             return _from_seconds(time.timestamp(), field, value)
-    raise bad_value(field, "is a time (Unix seconds, ISO 8601 or an HTTP date)", value)
+    raise bad_value(field, "must be a time (Unix seconds, ISO 8601 or an HTTP date)", value)
 
 
 def _parse_iso(text: str) -> datetime | None:
@@ -66,7 +66,7 @@ def _parse_http_date(text: str, field: str) -> datetime | None:
     for word in _WORD.findall(text.partition("(")[0]):
         if not _KNOWN_WORD.fullmatch(word):
             advice = "use 24 hours, and GMT or an offset such as +0100 as the time zone"
-            raise bad_field(field, f"is a time in which {printable(word)} is not understood: {advice}")
+            raise bad_field(field, f"contains {printable(word)}, which is not understood in a time: {advice}")
     year, month, day, hour, minute, second, _, _, _, offset_s = parts
     try:
         return datetime(year, month, day, hour, minute, second, tzinfo=timezone(timedelta(seconds=offset_s or 0)))
@@ -78,5 +78,5 @@ def _from_seconds(seconds: float, field: str, value: object) -> int:
     if math.isfinite(seconds) and 0 <= seconds * 1000 <= _MS_MAX:
         return round(seconds * 1000)
     if _MS_SINCE_2001 <= seconds <= _MS_UNTIL_2100:
-        raise bad_field(field, "is a time in Unix seconds, and this looks like milliseconds: divide it by 1000")
-    raise bad_value(field, "is a time between 1970 and 9999", value)
+        raise bad_field(field, "must be a time in Unix seconds, but this looks like milliseconds: divide it by 1000")
+    raise bad_value(field, "must be a time between 1970 and 9999", value)

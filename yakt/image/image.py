@@ -143,7 +143,7 @@ class MetadataImage(State):
         """
         if base_offset < self.end_offset:
             raise ReplayError(
-                f"a batch begins at offset {base_offset}, but the image already ends at {self.end_offset}"
+                f"a batch starts at offset {base_offset}, but the image already ends at {self.end_offset}"
             )
         self.begin_batch(timestamp_ms)
         if not goes_on:
@@ -276,7 +276,7 @@ class MetadataImage(State):
     def _replay_in_transaction(self, state: State, held: list[tuple[int, Record]], offset: int, record: Record) -> None:
         match record:
             case r.BeginTransactionRecord():
-                raise ReplayError("a transaction begins within another")
+                raise ReplayError("a transaction starts inside another")
             case r.AbortTransactionRecord():
                 state.transaction = None
             case r.EndTransactionRecord():

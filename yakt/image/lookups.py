@@ -70,6 +70,7 @@ def config_resource(entity: Entity) -> ConfigKey:
     resource_type = RESOURCE_TYPES.get(entity.kind)
     if resource_type is None:
         raise errors.invalid_request(
-            f"{entity.kind}/{entity.name} has no configs; topic, broker, group and client-metrics have", key="entity"
+            f"{entity.kind}/{entity.name} has no configs; only topic, broker, group and client-metrics have configs",
+            key="entity",
         )
     return resource_type, entity.name

@@ -182,7 +182,7 @@ class SnapshotLoader:
                     REPLAY[kind](image, run)
                 else:
                     next(iter(run))  # so that the error names this record
-                    raise ReplayError("records of this type have no place in a snapshot")
+                    raise ReplayError("records of this type are not allowed in a snapshot")
             except (ReplayError, CodecError) as exc:
                 after = len(loaded) - length_hint(offsets)
                 if not image.is_lenient:

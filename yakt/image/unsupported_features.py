@@ -28,8 +28,8 @@ def unsupported_features(levels: Mapping[str, int]) -> Iterator[str]:
         if name == METADATA_VERSION:
             needed = f"Kafka {kafka_release(level)} ({needed})"
         yield (
-            f"{name} is at level {level}, but this release of YAKt {support}: go on with the controllers that "
-            f"wrote this log{way_out}, or use a release of YAKt that supports {needed}"
+            f"{name} is at level {level}, but this release of YAKt {support}: continue with the "
+            f"controllers that wrote this log{way_out}, or use a release of YAKt that supports {needed}"
         )
 
 
@@ -44,14 +44,14 @@ def obstacles_to_moving(level: int | None, migration_state: int, *, has_brokers:
         level = 1  # releases before 3.3 wrote none
     if level is not None and level < least:
         yield (
-            f"{METADATA_VERSION} is at level {level}, but YAKt needs {least} or higher: go on with Kafka's "
-            f"controllers, raise it there (kafka-features.sh upgrade --metadata {kafka_release(least)}), and "
-            "move the cluster then"
+            f"{METADATA_VERSION} is at level {level}, but YAKt needs {least} or higher: continue with "
+            "Kafka's controllers, raise it there (kafka-features.sh upgrade --metadata "
+            f"{kafka_release(least)}), and move the cluster then"
         )
     if migration_state in _MIGRATING:
         yield (
-            "the cluster is in the middle of its migration from ZooKeeper, which YAKt cannot carry on: go on with "
-            "Kafka's controllers, finalize the migration there, and move the cluster then"
+            "the cluster is in the middle of its migration from ZooKeeper, which YAKt cannot complete: "
+            "continue with Kafka's controllers, finalize the migration there, and move the cluster then"
         )
 
 

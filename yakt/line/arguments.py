@@ -140,7 +140,9 @@ class OffsetOrTime(_WrittenPlainly, frozen=True):
             zone = (parts[2] or "").strip().replace("UTC", "Z")
             time = datetime.fromisoformat(parts[1] + (f"+{zone}" if zone[:1].isdigit() else zone))
         except ValueError:
-            raise ValueError(f"must be a time that exists, such as 2026-03-01T14:05:00Z, not {shown(value)}") from None
+            raise ValueError(
+                f"must be a valid date and time, such as 2026-03-01T14:05:00Z, not {shown(value)}"
+            ) from None
         time_ms = (time.replace(tzinfo=time.tzinfo or UTC) - EPOCH) // MILLISECOND
         if not 0 <= time_ms <= TIME_MS_MAX:
             raise ValueError(f"must be a time between 1970 and 9999, not {shown(value)}")
@@ -197,13 +199,13 @@ class Text(_WrittenPlainly, frozen=True):
     def read(self, value: Value) -> str:
         """See `ArgumentType.read`. The message does not repeat the value, which may be a password."""
         if not isinstance(value, str):
-            raise ValueError("must be a text: put it in quotes")
+            raise ValueError("must be a string: put it in quotes")
         try:
             size = len(value.encode())
         except UnicodeEncodeError:
-            raise ValueError("must be a text, and this has half of a surrogate pair") from None
+            raise ValueError("must be a valid string, but contains an unpaired UTF-16 surrogate") from None
         if size > self.high:
-            raise ValueError(f"must have at most {self.high} bytes, and this has {size}")
+            raise ValueError(f"must be at most {self.high} bytes long, but has {size}")
         if size < self.low:
             raise ValueError("must not be empty")
         return value
@@ -281,11 +283,11 @@ class Choices(msgspec.Struct, frozen=True):
         """See `ArgumentType.read`. Each number is there once, in the order of the words."""
         given = value.split(",") if isinstance(value, str) else value
         if not isinstance(given, list) or not given or not all(isinstance(word, str) for word in given):
-            raise ValueError(f"must be some of {', '.join(self.choices)}, with commas between them")
+            raise ValueError(f"must be a comma-separated list of {', '.join(self.choices)}")
         words = [str(word).upper() for word in given]
         for word in words:
             if word not in self.numbers:
-                raise ValueError(f"must be some of {', '.join(self.choices)}, not {shown(word)}")
+                raise ValueError(f"must be one or more of {', '.join(self.choices)}, not {shown(word)}")
         return tuple(self.numbers[word] for word in dict.fromkeys(words))
 
     def write(self, value: object) -> Value:
@@ -449,7 +451,7 @@ class BrokerIds(_WrittenPlainly, frozen=True):
             raise ValueError(f"must be a list of broker ids such as [1,2,3], not {shown(value)}")
         ids = tuple(cast(list[int], value))
         if len(ids) > REPLICAS_MAX:
-            raise ValueError(f"must have at most {REPLICAS_MAX} brokers, and this has {len(ids)}")
+            raise ValueError(f"must have at most {REPLICAS_MAX} brokers, but has {len(ids)}")
         return ids
 
 
@@ -463,7 +465,7 @@ class TopicNames(_WrittenPlainly, frozen=True):
         """See `ArgumentType.read`."""
         names = value.strip("[]").split(",") if isinstance(value, str) else value
         if not isinstance(names, list) or not all(isinstance(name, str) and name.strip() for name in names):
-            raise ValueError(f"must be names of topics with commas between them, such as a,b, not {shown(value)}")
+            raise ValueError(f"must be a comma-separated list of topic names, such as a,b, not {shown(value)}")
         return tuple(str(name).strip() for name in names)
 
 

@@ -105,8 +105,8 @@ def _extra_word(spec: CommandSpec, word: Value, column: int, *, has_pairs: bool)
         extra = ""  # it may be a part of the secret
     return RefusedError(
         "BAD_ARGUMENT",
-        f"{spec.name} has an argument too many{f', {printable(extra)}' if extra else ''}, in column {column}; "
-        f"{'text with blanks needs quotes; ' if has_pairs else ''}usage: {spec.usage}",
+        f"{spec.name} has an extra argument{f', {printable(extra)}' if extra else ''}, in column {column}; "
+        f"{'text with spaces needs quotes; ' if has_pairs else ''}usage: {spec.usage}",
         hint=f"{option}=" if option else f"HELP {spec.name}",
         details={"key": extra},
     )

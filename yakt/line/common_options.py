@@ -11,25 +11,33 @@ TIMEOUT_MS_MAX = 3_600_000
 _TIMEOUT = Option(
     key="timeout",
     type=Integer(0, TIMEOUT_MS_MAX),
-    text="how long to wait at most, in ms (default: 5000)",
+    text="the maximum time to wait, in ms (default: 5000)",
     fields=("timeout_ms",),
 )
 _FORWARD = Option(
     key="forward",
     type=Boolean(),
-    text="false: a node that does not lead answers NOT_LEADER and does not ask the leader",
+    text="false: a node that is not the active controller answers NOT_LEADER instead of forwarding the command",
 )
 _REQUEST = Option(
     key="request", type=Text(128), text="an id of your choice: a command repeated with the same id is applied only once"
 )
-_CHECK = Option(key="check", type=Boolean(), text="true: show the records that the command would write, and write none")
-_IF_OFFSET = Option(
-    key="if-offset", type=Integer(), text="the offset= of a read: CONFLICT if anything changed there or later"
+_CHECK = Option(
+    key="check",
+    type=Boolean(),
+    text="true: dry run; show the records that the command would write, without writing them",
 )
-_BY = Option(key="by", type=Text(256), text="who wants the change; stored with its records")
-_REASON = Option(key="reason", type=Text(1024), text="why; stored with the records")
+_IF_OFFSET = Option(
+    key="if-offset",
+    type=Integer(),
+    text="the offset= of an earlier read: refuse with CONFLICT if the entity changed at or after that offset",
+)
+_BY = Option(key="by", type=Text(256), text="who is making the change; stored with its records for auditing")
+_REASON = Option(key="reason", type=Text(1024), text="why the change is made; stored with its records for auditing")
 _READ = Option(
-    key="read", type=Choice(("fresh", "local")), text="local: answer at once from what this node has applied"
+    key="read",
+    type=Choice(("fresh", "local")),
+    text="local: answer immediately from this node's own state, which may be stale",
 )
 _MIN = Option(
     key="min",
@@ -44,9 +52,9 @@ _AT = Option(
     fields=("at_offset",),
 )
 
-LIMIT = Option(key="limit", type=Integer(1, ROWS_MAX), text="lines of a page (default: 1000)")
-AFTER = Option(key="after", type=Text(1024), text="the next= of the page before")
-FULL = Option(key="full", type=Boolean(), text="true: with the offset= of the last change of each")
+LIMIT = Option(key="limit", type=Integer(1, ROWS_MAX), text="the maximum number of rows per page (default: 1000)")
+AFTER = Option(key="after", type=Text(1024), text="continue a list: the next= value of the previous page")
+FULL = Option(key="full", type=Boolean(), text="true: include the offset= of each entity's last change")
 PAGING: Mapping[str, Option] = {option.key: option for option in (LIMIT, AFTER)}
 
 

@@ -36,11 +36,13 @@ from yakt.metadata.queries import (
 
 _OFFSET = Integer(form="offset")
 _MOMENT = OffsetOrTime()
-_SINCE = Option(key="since", type=_MOMENT, text="the next= of the reply before, or a time (default: everything)")
+_SINCE = Option(
+    key="since", type=_MOMENT, text="the next= value of the previous reply, or a time (default: return everything)"
+)
 _WAIT = Option(
     key="wait",
     type=Integer(0, 3_600_000, form="ms"),
-    text="if nothing has changed, wait for a change for this long, in ms",
+    text="if nothing has changed, how long to wait for a change, in ms",
     fields=("wait_ms",),
     waits=True,
 )
@@ -49,7 +51,7 @@ _CONNECTION = (
     CommandSpec(
         name="HELLO",
         kind="connection",
-        text="Tell the server your name, and choose the format of replies.",
+        text="Identify the client to the server, and choose the reply format.",
         command=Hello,
         arguments=(
             Argument(
@@ -57,7 +59,9 @@ _CONNECTION = (
             ),
         ),
         options=(
-            Option(key="client", type=Text(128), text="your name; it is stored with the records that you write"),
+            Option(
+                key="client", type=Text(128), text="the client's name, which is stored with the records that you write"
+            ),
             Option(key="format", type=Choice(("kv", "json")), text="json: every reply line is a JSON object"),
         ),
         reply=("version", "node", "cluster", "server", "leader", "epoch", "format", "max_line"),
@@ -66,21 +70,22 @@ _CONNECTION = (
     CommandSpec(
         name="AUTH",
         kind="connection",
-        text="Log in as a user. What you may do, and who is named in the history, depends on it.",
+        text="Log in as a user. The user determines your permissions and is recorded in the history of your changes.",
         command=Auth,
         arguments=(Argument(name="user", type=Text(32767, low=1), text="the name of the user"),),
         options=(
             Option(
                 key="password",
                 type=Text(1024, low=1),
-                text="the password that SCRAM SET has set",
+                text="the user's password, as set with SCRAM SET",
                 required=True,
                 secret=True,
             ),
         ),
         reply=("principal",),
         notes=(
-            "A wrong password takes longer with each attempt. A later AUTH replaces the user.",
+            "Each failed attempt is answered more slowly than the last. A later AUTH switches the "
+            "connection to another user.",
             "`yakt --user USER` and `yakt-shell --user USER` do this for you, and ask for the password.",
         ),
         examples=(Example(line="AUTH alice password=secret", text="log in as User:alice"),),
@@ -109,9 +114,9 @@ _CONNECTION = (
         for word, text in (
             ("ruok", "ZooKeeper's health check: answer imok if this node can commit writes, and close."),
             ("srvr", "Describe this node in ZooKeeper's format (Mode: leader), and close."),
-            ("stat", "The same as srvr, in the format that lists clients; the list is always empty."),
+            ("stat", "Like srvr, but in ZooKeeper's format with a client list; the list is always empty."),
             ("isro", "Answer rw if this node can commit writes, otherwise ro, and close."),
-            ("mntr", "Show the figures of this node in ZooKeeper's format (zk_server_state leader), and close."),
+            ("mntr", "Show the statistics of this node in ZooKeeper's format (zk_server_state leader), and close."),
         )
     ),
 )
@@ -120,7 +125,7 @@ _NODE = (
     CommandSpec(
         name="STATUS",
         kind="node",
-        text="Show the state of this node as it knows it, without asking others.",
+        text="Show this node's own view of its state, without contacting other nodes.",
         command=ShowStatus,
         reply=(
             "node",
@@ -137,11 +142,18 @@ _NODE = (
     CommandSpec(
         name="HEALTH",
         kind="node",
-        text="Check with the leader and a majority whether a write sent here now would commit.",
+        text=(
+            "Check whether a write sent to this node now would commit, by contacting the active controller and "
+            "a majority."
+        ),
         command=ShowHealth,
         notes=("If there are reasons=, codes= has a stable code for each; docs/troubleshooting.md explains them.",),
         options=(
-            Option(key="voter", type=Boolean(), text="true: ready only if this node also votes and has caught up"),
+            Option(
+                key="voter",
+                type=Boolean(),
+                text="true: report ready only if this node is also a voter and has caught up",
+            ),
         ),
         reply=("ready", "reasons", "tolerates"),
     ),
@@ -161,13 +173,15 @@ _NODE = (
         rows=("text",),
         reply=("offset",),
         notes=(
-            "It needs no leader. For a broker, it also shows why its last registration was refused.",
-            "For an offline partition, it suggests an unclean election only of the living replica that was in sync "
-            "most recently, and none if the log no longer shows which that is.",
+            "EXPLAIN works without an active controller. For a broker, it also shows why its last "
+            "registration was refused.",
+            "For an offline partition, EXPLAIN suggests an unclean leader election only for the live "
+            "replica that was most recently in sync. If the log no longer shows which replica that is, it "
+            "suggests none.",
         ),
         examples=(
-            Example(line="EXPLAIN orders:0", text="why it has no leader, and what would give it one"),
-            Example(line="EXPLAIN broker/3", text="why it is fenced, and since when"),
+            Example(line="EXPLAIN orders:0", text="why the partition is offline, and how to bring it back"),
+            Example(line="EXPLAIN broker/3", text="why the broker is fenced, and since when"),
             Example(line="EXPLAIN write", text="whether a write sent here would commit now"),
         ),
     ),
@@ -175,7 +189,7 @@ _NODE = (
     CommandSpec(
         name="LOG",
         kind="node",
-        text="List committed records, with Kafka's names.",
+        text="List committed metadata records, with Kafka's record and field names.",
         command=ReadLog,
         options=(
             Option(key="from", type=_OFFSET, text="the offset of the first record", fields=("start",), required=True),
@@ -195,12 +209,16 @@ _NODE = (
             Option(
                 key="read",
                 type=Choice(("fresh", "local")),
-                text="local: of what this node has applied, without asking the leader",
+                text="local: snapshot what this node has applied, without contacting the active controller",
             ),
-            Option(key="partial", type=Boolean(), text="true: at yakt open, also of files that lack records"),
+            Option(
+                key="partial",
+                type=Boolean(),
+                text="true: with yakt open, create the snapshot even if records are missing from the files",
+            ),
         ),
         reply=("id", "offset", "bytes", "records"),
-        notes=("It has everything that was acknowledged before the request, on every node.",),
+        notes=("On any node, the snapshot includes every write that was acknowledged before the request.",),
     ),
     CommandSpec(
         name="SNAPSHOT LIST",
@@ -213,7 +231,7 @@ _NODE = (
     CommandSpec(
         name="SNAPSHOT VERIFY",
         kind="node",
-        text="Read a whole snapshot, and compare its content with the log if that still reaches back.",
+        text="Verify a whole snapshot, and compare it with the log if the log still goes back far enough.",
         command=VerifySnapshot,
         arguments=(Argument(name="id", type=Text(1024, low=1), text="the id that SNAPSHOT LIST shows"),),
         reply=("id", "offset", "bytes", "records"),
@@ -221,7 +239,7 @@ _NODE = (
     CommandSpec(
         name="SNAPSHOT READ",
         kind="node",
-        text="Send a part of the file of a snapshot, in Base64.",
+        text="Download a part of a snapshot file, in Base64.",
         command=ReadSnapshot,
         arguments=(Argument(name="id", type=Text(1024, low=1), text="the id that SNAPSHOT CREATE has returned"),),
         options=(
@@ -230,7 +248,7 @@ _NODE = (
         rows=("part",),
         reply=("id", "bytes"),
         notes=(
-            "next= is the from= of the next part; it is missing in the reply with the last one.",
+            "Pass next= as from= to get the next part. The reply with the last part has no next=.",
             "`yakt snapshot save FILE` does all of this, and checks the file.",
         ),
     ),
@@ -254,12 +272,12 @@ _SUBJECT = Argument(
     text="topic/NAME, broker/ID, a partition (orders:0), user/NAME, another entity, or cluster",
     fields=("subject",),
 )
-_SAY = Option(key="say", type=Boolean(), text="true: each line with a sentence that describes the change")
+_SAY = Option(key="say", type=Boolean(), text="true: add a sentence to each row that describes the change")
 _CHANGES = (
     CommandSpec(
         name="SUMMARY",
         kind="read",
-        text="Count brokers, topics and partitions, and those with problems.",
+        text="Count brokers, topics and partitions, including offline and under-replicated partitions.",
         command=ShowSummary,
         options=(MIN_ISR,),
         reply=(
@@ -279,35 +297,39 @@ _CHANGES = (
         ),
         notes=(
             "time= is when the newest record was written, in ms; null if there is none.",
-            "not_preferred= counts the partitions that are led by another replica than the first: see PARTITION ELECT.",
+            "not_preferred= counts the partitions that are not led by their preferred replica: see PARTITION ELECT.",
         ),
-        examples=(Example(line="SUMMARY read=local", text="at once, from what this node has applied"),),
+        examples=(Example(line="SUMMARY read=local", text="answer immediately from this node's own state"),),
     ),
     CommandSpec(
         name="FETCH",
         kind="read",
-        text="List what has changed since an offset, each entity once, as it is now.",
+        text="List the current state of each entity that has changed since an offset.",
         command=FetchChanges,
         defaults={"since": None},
         options=(
             _SINCE,
             LIMIT,
             _WAIT,
-            Option(key="broker", type=ID, text="count this as a heartbeat of this broker"),
-            Option(key="epoch", type=Integer(-1), text="its broker epoch (default: that of its registration)"),
+            Option(key="broker", type=ID, text="also count the request as a heartbeat from this broker"),
+            Option(
+                key="epoch",
+                type=Integer(-1),
+                text="the broker epoch (default: the epoch of the broker's current registration)",
+            ),
         ),
         rows=_CHANGE_ROWS,
         reply=("next", "high_watermark"),
         notes=(
-            "If the log no longer reaches back to since=, the reply has the whole state, and ends with "
-            "`OK snapshot=true reason= next=`: discard what you had before.",
+            "If the log no longer goes back to since=, the reply has the whole state, and ends with `OK "
+            "snapshot=true reason= next=`: discard your previous state.",
         ),
         examples=(Example(line="FETCH since=0 wait=5000", text="wait up to 5 seconds for a change"),),
     ),
     CommandSpec(
         name="VIEW",
         kind="read",
-        text="The same as FETCH for brokers, topics and partitions only, as clients need them.",
+        text="Like FETCH, but only for what clients need: brokers, topics and partitions.",
         command=FetchChanges,
         defaults={"since": None, "view": True},
         options=(
@@ -321,25 +343,25 @@ _CHANGES = (
     CommandSpec(
         name="HISTORY",
         kind="read",
-        text="List all changes of one entity, the oldest first: when, by whom and why.",
+        text="Show the audit trail of one entity, oldest change first: what changed, when, by whom and why.",
         command=ReadHistory,
         arguments=(_SUBJECT,),
-        options=(_SAY, Option(key="newest", type=Boolean(), text="true: the newest change first")),
+        options=(_SAY, Option(key="newest", type=Boolean(), text="true: list the newest change first")),
         paged=True,
         rows=_CHANGE_ROWS,
         reply=("count", "offset", "since"),
         notes=(
-            "The history of a topic includes its partitions and configs, and that of a broker its configs.",
-            "That of a user consists of quotas, credentials, ACLs and tokens, that of a client-id or an ip of quotas.",
+            "A topic's history includes its partitions and configs. A broker's history includes its configs.",
+            "A user's history covers quotas, credentials, ACLs and tokens. That of a client-id or an ip covers quotas.",
             "Deleted entities have a history too.",
-            "That of the cluster has all changes, and always begins with the newest.",
-            "since= in the OK is the offset that the log still reaches back to.",
+            "The cluster's history includes all changes, and always lists the newest first.",
+            "since= in the OK line is the oldest offset that is still in the log.",
         ),
         examples=(
             Example(line="HISTORY topic/orders say=true", text="with a sentence for each change"),
-            Example(line="HISTORY orders:0", text="one partition, for instance to see its leaders"),
-            Example(line="HISTORY user/alice", text="all permissions and limits of a user"),
-            Example(line="HISTORY cluster say=true limit=20", text="the last 20 changes of anything"),
+            Example(line="HISTORY orders:0", text="one partition, for example to see its leader changes"),
+            Example(line="HISTORY user/alice", text="all changes to a user's ACLs, quotas and credentials"),
+            Example(line="HISTORY cluster say=true limit=20", text="the last 20 changes in the cluster"),
         ),
     ),
     CommandSpec(
@@ -351,12 +373,12 @@ _CHANGES = (
         options=(_SAY,),
         rows=_CHANGE_ROWS,
         reply=("count", "offset"),
-        examples=(Example(line="BLAME topic/orders", text="the last line of its history"),),
+        examples=(Example(line="BLAME topic/orders", text="the latest change to the topic"),),
     ),
     CommandSpec(
         name="DIFF",
         kind="read",
-        text="List the differences between two states: each entity once, as it is in the later state.",
+        text="List the entities that differ between two states, as they are in the later state.",
         command=Compare,
         arguments=(
             Argument(
@@ -378,43 +400,50 @@ _CHANGES = (
     CommandSpec(
         name="TIMELINE",
         kind="read",
-        text="Count the changes in equal spans of time, to find out when something happened.",
+        text="Count the changes in equal time intervals, to find out when something happened.",
         command=ShowTimeline,
         options=(
-            Option(key="since", type=_MOMENT, text="where the first span begins (default: with the kept log)"),
-            Option(key="parts", type=Integer(1, 1000), text="the number of spans (default: 24)"),
+            Option(
+                key="since",
+                type=_MOMENT,
+                text="the start of the first interval (default: the start of the retained log)",
+            ),
+            Option(key="parts", type=Integer(1, 1000), text="the number of intervals (default: 24)"),
         ),
         rows=("span",),
         reply=("count", "offset", "since", "time", "after_first", "before_last"),
         notes=(
-            "A span ends at its time=, with the state below its offset=. brokers= of its changes= are of brokers.",
-            "The first span begins at time= of the OK, and the last ends with at=, or with the log.",
+            "Each interval ends at its time=; pass its offset= as at= to read the state at that moment. "
+            "changes= counts all its changes, and brokers= those to brokers.",
+            "The first interval starts at the time= of the OK line. The last one ends at at=, or at the end "
+            "of the log.",
             "after_first= and before_last= are the offsets after the first batch of changes, and before the last.",
         ),
-        examples=(Example(line="TIMELINE parts=10", text="the whole log in ten spans"),),
+        examples=(Example(line="TIMELINE parts=10", text="the whole log in ten intervals"),),
     ),
     CommandSpec(
         name="WATCH",
         kind="connection",
-        text="Send an event for each change, in the order of the log.",
+        text="Stream an event for each change, in log order.",
         command=Watch,
         options=(
-            Option(key="since", type=_MOMENT, text="begin at this offset or time (default: now)"),
+            Option(key="since", type=_MOMENT, text="start at this offset or time (default: now)"),
             Option(key="kind", type=Choice(_CHANGE_ROWS), text="only entities of this kind"),
             Option(key="match", type=Text(1024), text="only entities whose name matches this pattern"),
-            Option(key="say", type=Boolean(), text="true: each event with a sentence that describes the change"),
+            Option(key="say", type=Boolean(), text="true: add a sentence to each event that describes the change"),
         ),
         reply=("watching", "since"),
         notes=(
-            "A connection has at most 8 watches.",
-            "A watch that falls behind the log, or whose user has a new password, ends with `* lost since=`.",
+            "A connection can have at most 8 watches.",
+            "A watch ends with `* lost since=` if the log no longer has its next change, or if its user's "
+            "password changes.",
         ),
         examples=(Example(line="@w WATCH say=true", text="events look like this: @w * partition offset=8 … say=…"),),
     ),
     CommandSpec(
         name="UNWATCH",
         kind="connection",
-        text="End one watch of this connection, or all.",
+        text="Stop one or all of this connection's watches.",
         command=Unwatch,
         arguments=(
             Argument(

@@ -290,7 +290,7 @@ def unknown_command(words: tuple[str, ...]) -> RefusedError:
     `words` are the first two of the line, in upper case.
     """
     if not words or not words[0]:
-        return RefusedError("UNKNOWN_COMMAND", "a line must begin with a command", hint="HELP", details={"command": ""})
+        return RefusedError("UNKNOWN_COMMAND", "a line must start with a command", hint="HELP", details={"command": ""})
     name = COMMANDS.asked_name(words)
     details: dict[str, object] = {"command": name}
     meant = COMMANDS.find_meant(words)

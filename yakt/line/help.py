@@ -60,7 +60,7 @@ def _one_command(spec: CommandSpec) -> Iterator[str]:
     yield from (f"  {note}" for note in spec.notes)
     permission = PERMISSIONS.get(spec.command)
     if permission is not None:
-        yield f"  Where users have to log in, it needs {permission.text}."
+        yield f"  If logins are required, this command needs {permission.text}."
     for argument in spec.arguments:
         yield f"    {argument.name + ' (' + argument.type.form + ')':<28} {argument.text}"
     for option in spec.options:

@@ -233,7 +233,7 @@ def _parse_pairs(text: str) -> Pairs:
             word = bare.group() if bare else ""
             value, position = _literal(word), position + len(word)
         if position < len(text) and text[position] != " ":
-            raise RefusedError("BAD_SYNTAX", f"a blank is needed at {text[position : position + 16]!r}")
+            raise RefusedError("BAD_SYNTAX", f"a space is needed at {text[position : position + 16]!r}")
         pairs[key.group()] = value
     return pairs
 

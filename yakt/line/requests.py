@@ -27,7 +27,7 @@ def format_line(command: str, words: Iterable[Argument] = (), pairs: Iterable[tu
             raise RefusedError(
                 "BAD_ARGUMENT",
                 f"{json.dumps(key[:64])} cannot be a key; nothing was sent",
-                hint="a key begins with a letter, and has only letters, digits and . _ -",
+                hint="a key starts with a letter, and has only letters, digits and . _ -",
                 details={"key": key[:64]},
             )
         items.append(f"{key}={format_argument(value)}")

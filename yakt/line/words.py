@@ -230,7 +230,7 @@ class _Decoder(json.JSONDecoder):
         value, end = super().raw_decode(s, idx)
         # UTF-8 has no surrogates, so only an escape can make one.
         if "\\u" in s[idx:end] and not _is_text(value):
-            raise _JsonLimitError("a string has half of a surrogate pair")
+            raise _JsonLimitError("a string contains an unpaired UTF-16 surrogate")
         return value, end
 
 

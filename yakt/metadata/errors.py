@@ -61,7 +61,7 @@ def unknown_topic(name: str, end_offset: int, near: Sequence[str] = ()) -> Refus
 
 def topic_id_for_name(given: str, name: str) -> RefusedError:
     """The name is only in `near`, which is hidden from those who may not see it."""
-    message = f"{given} is the id of a topic: give its name instead"
+    message = f"{given} is a topic id: give the topic name instead"
     return RefusedError("UNKNOWN_TOPIC", message, kafka=3, hint="TOPIC LIST", details={"topic": given, "near": [name]})
 
 
@@ -148,7 +148,7 @@ def not_controller(why: str, **details: object) -> RefusedError:
 def fenced_leader_epoch(name: str, sent: int, current: int) -> RefusedError:
     return RefusedError(
         "FENCED_LEADER_EPOCH",
-        f"{name} is at leader epoch {current}: a new one has begun since leader epoch {sent}",
+        f"{name} is at leader epoch {current}: the leader epoch has changed since {sent}",
         kafka=74,
         details={"sent": sent, "current": current},
     )
@@ -297,7 +297,7 @@ def unknown_token(token_id: str, end_offset: int) -> RefusedError:
 
 def duplicate_voter(node: int, hint: str | None) -> RefusedError:
     return RefusedError(
-        "DUPLICATE_VOTER", f"node {node} is a voter already", kafka=126, hint=hint, details={"node": node}
+        "DUPLICATE_VOTER", f"node {node} is already a voter", kafka=126, hint=hint, details={"node": node}
     )
 
 
@@ -310,7 +310,7 @@ def voter_not_found(why: str, node: int, voters: Sequence[int]) -> RefusedError:
 def change_in_progress() -> RefusedError:
     return RefusedError(
         "CHANGE_IN_PROGRESS",
-        "another change of the voters is not committed yet; repeat this one in a moment",
+        "another change to the voters is not committed yet; retry this one in a moment",
         kafka=7,
         hint="QUORUM SHOW",
         retry=True,

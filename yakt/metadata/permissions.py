@@ -108,14 +108,15 @@ def _of_subject(command: q.Explain | q.ReadHistory | q.Blame) -> Needs:
 
 
 _SUBJECT = "DESCRIBE on the topic or group, or on cluster/ for other entities"
-_NOTHING = "nothing but a known user"
-_OWN_ROWS = "nothing but a known user; the reply has what you may DESCRIBE"
+_NOTHING = "only an authenticated user"
+_OWN_ROWS = "only an authenticated user; the reply includes only what you may DESCRIBE"
 _KNOWN = Permission(_NOTHING, lambda _command: ())
 _ROWS = Permission(_OWN_ROWS, lambda _command: (), has_own_rows=True)
-_FOUND = Permission("nothing but a known user; only topics that you may DESCRIBE are found", lambda _command: ())
+_FOUND = Permission("only an authenticated user; only topics that you may DESCRIBE are found", lambda _command: ())
 _BROKER_ACTION = _cluster("CLUSTER_ACTION")
 _OF_EACH = Permission(
-    "what each of its commands needs", lambda batch: tuple(need for one in batch.commands for need in needs_of(one))
+    "the permissions of each of its commands",
+    lambda batch: tuple(need for one in batch.commands for need in needs_of(one)),
 )
 _ALTER, _DESCRIBE = _cluster("ALTER"), _cluster("DESCRIBE")
 

@@ -26,7 +26,8 @@ class HeldHistory(History):
         if 0 <= offset < self.start_offset and self._store.next_record(offset) == offset:
             raise RefusedError(
                 "OFFSET_COMPACTED",
-                f"the state at offset {offset} is not known, since no snapshot leads to it; the records are there",
+                f"the state at offset {offset} is not known, because no snapshot leads to it; the records "
+                "themselves are available",
                 hint=f"LOG from={offset}",
                 details={"oldest": self.start_offset},
             )

@@ -111,12 +111,16 @@ class History:
                     while is_quiet and trio.current_time() < until and await self.grow_index():
                         pass
             except Exception as exc:
-                logger.warning("the past cannot be indexed, so questions about it may be slow", reason=repr(exc))
+                logger.warning(
+                    "the log history cannot be indexed, so queries about the past may be slow", reason=repr(exc)
+                )
                 until += RETRY_S
             try:
                 await self.save_index()
             except Exception as exc:
-                logger.warning("the index of the past is not saved, so a restart has to rebuild it", reason=repr(exc))
+                logger.warning(
+                    "the history index could not be saved, so it will be rebuilt after a restart", reason=repr(exc)
+                )
                 until += RETRY_S
             await trio.sleep_until(until)
             is_quiet = self.end_offset - before < QUIET_RECORDS and not budget.is_anybody_waiting()

@@ -141,7 +141,7 @@ class PastIndex:
             is_true = False
             await self._pause()
         if not is_true:
-            logger.info("a part of the index of the past is rebuilt", file=self._own.index_file.path)
+            logger.info("rebuilding a part of the history index", file=self._own.index_file.path)
         self._log, self._snapshots, self._unchecked = log, snapshots, set(snapshots)
         self._frames, self._is_loaded = frames if is_true else None, True
 

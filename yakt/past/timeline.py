@@ -65,7 +65,7 @@ class Timeline:
         end = history.offset_of(at, "at")
         since = 0 if query.since is None else history.locate(query.since)
         if since > end:
-            raise errors.bad_argument("since", f"since= is after the end of the time line, which is at offset {end}")
+            raise errors.bad_argument("since", f"since= is after the end of the timeline, which is at offset {end}")
         start = max(since, history.start_offset)  # beyond `end` if that is a snapshot before the log's start
         marks = self._marks[bisect_right(self._marks, start, key=_END) : bisect_right(self._marks, end, key=_END)]
         pairs: Pairs = {"count": 0, "offset": end, "since": start, "time": None}

@@ -74,7 +74,7 @@ def _acl(record: AccessControlEntryRecord) -> str:
     operation = acls.OPERATION_NAMES.get(record.operation, record.operation)
     resource = acls.resource_text(record)
     if record.pattern_type == acls.PREFIXED:
-        resource = f"every resource that begins with {resource}"
+        resource = f"every resource that starts with {resource}"
     host = "any host" if record.host == acls.WILDCARD else record.host
     return f"{record.principal} {may} {operation} {resource} from {host}"
 
@@ -119,7 +119,7 @@ def _partition(change: Change) -> str:
         else:
             was = ""
             if row.leader in old.elr:
-                was = ", which was among the last in sync"
+                was = ", an eligible leader replica"
             elif row.leader not in old.isr and not _has_caught_up(old, row):
                 was = ", which was out of sync"
             said.append(f"{name} is now led by broker {row.leader}{was}{why}")
@@ -137,7 +137,7 @@ def _partition(change: Change) -> str:
         said.append(f"replicas of {name} are now in other log directories")
     if not said and row.elr != old.elr:
         who = f"only {brokers(row.elr)}" if row.elr else "no replica"
-        said.append(f"outside the in-sync replicas of {name}, {who} may lead it without loss")
+        said.append(f"{who} outside the in-sync replicas of {name} can lead it without data loss")
     if not said and row.leader_epoch != old.leader_epoch:
         said.append(f"{name} is now at leader epoch {row.leader_epoch}")
     return "; ".join(said) or f"{name} was changed"

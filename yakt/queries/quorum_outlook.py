@@ -18,12 +18,13 @@ Reports: TypeAlias = Mapping[int, Reason | None]
 """What the leader says of each voter: why it does not count, or None if it does."""
 
 NO_VOTERS = (
-    "nothing here names the voters, and any broker may be one: open a directory that has the log, or ask yakt follow, "
-    "whose user needs Describe on the cluster"
+    "the voters are unknown here, and any broker could be one: open a directory that has the log, or ask "
+    "yakt follow, whose user needs Describe on the cluster"
 )
 ASSUMED_VOTERS = (
-    "nothing here names the voters, and the registered controllers lack any that has never started: open a directory "
-    "that has the log and quorum-state, or ask yakt follow, whose user needs Describe on the cluster"
+    "the voters are unknown here, and a voter that has never started is missing from the registered "
+    "controllers: open a directory that has the log and quorum-state, or ask yakt follow, whose user "
+    "needs Describe on the cluster"
 )
 
 
@@ -92,9 +93,12 @@ def survey(state: State, named: Collection[int] | None, reports: Reports | None,
                 ": start that server, or wait until it has started"
             )
         elif is_present and not reports:
-            unheard[voter] = f"the leader has not said whether voter {voter} follows it: see HEALTH, and then ask again"
+            unheard[voter] = (
+                f"the active controller has not reported whether voter {voter} follows it: see HEALTH, and "
+                "then ask again"
+            )
         elif not is_present and broker is None:
-            unheard[voter] = f"the log does not tell whether voter {voter} was running: ask a running node, without at="
+            unheard[voter] = f"the log does not show whether voter {voter} was running: ask a running node, without at="
     is_assumed = not known and bool(voters)
     may_be_any = is_assumed and any(state.brokers.get(voter) is not None for voter in voters)
     return Outlook(voters, absent, unheard, is_assumed, may_be_any)
@@ -112,5 +116,5 @@ def tolerance(reports: Reports) -> tuple[int, list[Reason]]:
 
 def no_spare_voter(voters: int) -> Reason:
     """That writes stop if one more of so many voters is lost."""
-    text = f"no further voter may be lost: writes need {voters // 2 + 1} of {voters} voters"
+    text = f"losing another voter would mean quorum loss: writes need {voters // 2 + 1} of {voters} voters"
     return Reason(ReasonCode.NO_SPARE_VOTER, text)

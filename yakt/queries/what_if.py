@@ -41,8 +41,9 @@ _RANKS = {effect: rank for rank, effect in enumerate((*EFFECTS, None))}
 _LEVEL_OF_3_7, _LEVEL_OF_4_1 = 19, 27
 """The highest metadata.version that these releases of Kafka support."""
 UNKNOWN_MIN_ISR = (
-    "whether enough replicas stay in sync depends on min.insync.replicas of the brokers' files, which the log does not "
-    "have: give it as min-isr=, which is 1 if the files do not set it"
+    "whether enough replicas stay in sync depends on min.insync.replicas in the brokers' "
+    "server.properties, which the metadata log does not include: give it as min-isr=, which is 1 if the "
+    "files do not set it"
 )
 PIECE = 50
 """How many partitions are looked at between two pauses: about a millisecond of work."""
@@ -237,7 +238,7 @@ def _outages(state: State, question: Question) -> list[Outage]:
         return [Outage(_selected(state, question))]
     if question.unit == "broker":
         if not state.broker_ids():
-            message = f"no broker is registered at offset {state.end_offset}, so there is nothing to judge"
+            message = f"no broker is registered at offset {state.end_offset}, so there is nothing to evaluate"
             raise RefusedError("BAD_ARGUMENT", message, details={"key": "unit"}, hint="HEALTH")
         return [Outage((broker_id,), broker_id) for broker_id in state.broker_ids()]
     racks = _racks(state)

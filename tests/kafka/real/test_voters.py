@@ -112,7 +112,7 @@ async def test_voters_change_with_kafkas_own_tool(
         assert [node for node, _ in replicas["Follower"]] == [1, 2, 3, 4]
         assert "Observer" not in replicas
         again = await quorum.run(*add)
-        assert (again.status, "node 4 is a voter already" in again.err) == (1, True)
+        assert (again.status, "node 4 is already a voter" in again.err) == (1, True)
 
         # The new node leads, whom no configuration names. The tool finds it, and removes it.
         async with open_client(str(cluster.node(1).line_address)) as client:

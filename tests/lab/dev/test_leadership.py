@@ -66,7 +66,9 @@ def test_a_new_cluster_names_the_node_that_it_waits_for() -> None:
     assert cluster.hear(0, 1, "unattached", None, 0) == []
     assert cluster.hear(2, 2, "unattached", None, 0) == []
     [line] = cluster.hear(3, 1, "unattached", None, 0)
-    assert line.startswith("a new cluster begins when all its nodes have started once, and node 3 cannot be reached; ")
+    assert line.startswith(
+        "a new cluster is bootstrapped only when all its nodes have started once, and node 3 cannot be reached; "
+    )
     assert cluster.hear(4, 2, "prospective", None, 0) == []
     assert cluster.hear(5, 3, "leader", 3, 1) == ["node 3 leads, epoch 1"]
 

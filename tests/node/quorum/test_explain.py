@@ -92,8 +92,8 @@ def test_a_new_cluster_names_the_node_that_has_not_started() -> None:
     cluster.troubles[late.id] = "connection refused"
     cluster.run(5)
     waits = (
-        "new cluster begins when all its nodes have started once, and node 3{} cannot be reached; if this cluster had "
-        "data before, its disks are lost, and `yakt recover` or `yakt snapshot restore` helps"
+        "new cluster is bootstrapped only when all its nodes have started once, and node 3{} cannot be reached; "
+        "if this cluster had data before, its disks are lost: use `yakt recover` or `yakt snapshot restore`"
     )
     explainer = cluster.nodes[NodeId(1)].explainer
     assert f"A {waits.format('')}." in explainer.explain_write(None)
@@ -125,12 +125,12 @@ def test_a_change_has_its_time_and_who_made_it() -> None:
     assert re.fullmatch(r"It was fenced at offset \d+, 65 s ago, by ann \(new disk\)\.", told)
     for node in cluster.up():
         lines = node.explainer.explain(TopicPartition("t", 0))
-        assert lines[0] == "t:0 has no leader: clients can neither write to it nor read from it."
+        assert lines[0] == "t:0 has no leader, so it is offline: clients can neither write to it nor read from it."
         assert re.fullmatch(r"It last changed at offset \d+, 65 s ago, by ann \(new disk\)\.", lines[-2])
     [where] = [
         line
         for line in cluster.others(leader)[0].explainer.explain(Entity("broker", "1"))
-        if "Only the leader knows" in line
+        if "Only the active controller knows" in line
     ]
     assert where.endswith(f"node {leader.id} (127.0.0.1:{7200 + leader.id}).")
 

@@ -115,9 +115,9 @@ async def test_every_node_says_how_many_losses_the_quorum_bears(quorum: Quorum) 
         first, second = health.pairs["reasons"]  # type: ignore[misc]
         assert str(first).startswith("node 3 (127.0.0.1:7103) has not fetched from the leader for ")
         assert health.pairs["codes"] == ["voter_silent", "no_spare_voter"]
-        assert second == "no further voter may be lost: writes need 2 of 3 voters"
+        assert second == "losing another voter would mean quorum loss: writes need 2 of 3 voters"
         lines = [row.pairs["text"] for row in (await ask(quorum, node_id, "EXPLAIN write")).rows]
-        assert "No further voter may be lost: writes need 2 of 3 voters." in lines
+        assert "Losing another voter would mean quorum loss: writes need 2 of 3 voters." in lines
 
 
 async def test_a_leader_without_a_majority_names_the_missing_voters(

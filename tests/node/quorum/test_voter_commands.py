@@ -176,17 +176,17 @@ async def test_the_disk_that_runs_was_replaced_by_one_that_was_tried_before() ->
         await quorum.start(3)
         await quorum.run_until(lambda: disk.driver.high_watermark == quorum.node(1).driver.high_watermark)
         refusal = await refused(quorum, 1, "QUORUM REPLACE id=3")
-        assert (refusal.code, refusal.message) == ("DUPLICATE_VOTER", "node 3 is a voter already")
+        assert (refusal.code, refusal.message) == ("DUPLICATE_VOTER", "node 3 is already a voter")
 
 
 async def test_each_change_that_cannot_be_made_says_what_to_do() -> None:
     async with three_voters(others=[4]) as quorum:
         for line, code, advice in (
             ("QUORUM ADD id=9", "VOTER_NOT_READY", "the leader has never met node 9: start it"),
-            ("QUORUM ADD id=2", "DUPLICATE_VOTER", "node 2 is a voter already"),
+            ("QUORUM ADD id=2", "DUPLICATE_VOTER", "node 2 is already a voter"),
             ("QUORUM REMOVE id=4", "VOTER_NOT_FOUND", "node 4 is not a voter"),
             ("QUORUM REPLACE id=9", "VOTER_NOT_FOUND", "node 9 is not a voter, and the leader has not met it"),
-            ("QUORUM REPLACE id=2", "DUPLICATE_VOTER", "node 2 is a voter already"),
+            ("QUORUM REPLACE id=2", "DUPLICATE_VOTER", "node 2 is already a voter"),
         ):
             refusal = await refused(quorum, 3, line)
             assert refusal.code == code, line

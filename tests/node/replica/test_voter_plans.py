@@ -90,7 +90,7 @@ def test_a_node_whose_log_has_another_history_was_made_a_voter() -> None:
 
 def test_a_voter_is_not_added_again_and_its_new_disk_is_replaced_instead() -> None:
     replica = leading()
-    assert refusal(replica, AddVoter(3)) == ("DUPLICATE_VOTER", "node 3 is a voter already", None)
+    assert refusal(replica, AddVoter(3)) == ("DUPLICATE_VOTER", "node 3 is already a voter", None)
     replica.step(PeerMet(key(3, "b"), (), (0, 1)))
     assert refusal(replica, AddVoter(3))[2] == "QUORUM REPLACE id=3"
 

@@ -58,7 +58,9 @@ def test_an_address_of_another_machine_is_mentioned_and_no_fault(
     file.write_text((CONF / "node1.toml").read_text().replace('listen = "127.0.0.1:7201"', 'listen = "192.0.2.1:7201"'))
     assert main(["check-config", str(file)]) == 0
     [exposed, line] = capsys.readouterr().err.splitlines()
-    assert exposed.startswith(f"{file}: ports are open to all: whoever reaches line 192.0.2.1:7201 can read and change")
+    assert exposed.startswith(
+        f"{file}: ports are open to all: anyone who can reach line 192.0.2.1:7201 can read and change"
+    )
     assert line.startswith(f"{file}: on this machine: cannot listen on 192.0.2.1:7201: ")
     assert line.endswith(" @ $.line.listen")
 
@@ -76,8 +78,8 @@ def test_nodes_on_machines_of_their_own_may_have_the_same_directory(tmp_path: Pa
 @pytest.mark.parametrize(
     ("more", "remark"),
     [
-        ("", "no administrator can get in"),
-        ('first_user = "ann"\nfirst_password_file = "/dev/null"', "no administrator can get in"),
+        ("", "no administrator can log in"),
+        ('first_user = "ann"\nfirst_password_file = "/dev/null"', "no administrator can log in"),
         ('first_user = "admin"\nfirst_password_file = "missing"', '"missing" cannot be read'),
     ],
 )

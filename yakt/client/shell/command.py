@@ -32,21 +32,21 @@ def make_parser() -> argparse.ArgumentParser:
     """The arguments of `yakt-shell`."""
     parser = argparse.ArgumentParser(
         prog="yakt-shell",
-        description="Type commands to a cluster. If standard input is a pipe, carry out its lines and exit.",
+        description="Run commands on a cluster interactively. If standard input is a pipe, run its lines and exit.",
     )
     parser.add_argument(
         "--server",
         default="",
         metavar="HOST:PORT[,…]",
-        help="the servers to ask (default: those of $YAKT_SERVER, else 127.0.0.1:7201 to 7203)",
+        help="the servers to connect to (default: those of $YAKT_SERVER, otherwise 127.0.0.1:7201 to 7203)",
     )
     add_tls_options(parser)
     parser.add_argument(
         "--user",
         default="",
-        help="log in as this user (default: $YAKT_USER); the password is $YAKT_PASSWORD, or asked for",
+        help="log in as this user (default: $YAKT_USER); the password is $YAKT_PASSWORD, or is prompted for",
     )
-    parser.add_argument("--json", action="store_true", help="print replies as JSON objects, one a line")
+    parser.add_argument("--json", action="store_true", help="print replies as JSON objects, one per line")
     return parser
 
 
@@ -177,7 +177,7 @@ async def _run_prompt(servers: Sequence[Address], as_json: bool, login: Login | 
         async with trio.open_nursery() as nursery:
             try:
                 await cluster.connect(nursery)
-                name = "a node that only reads" if cluster.node == -1 else f"node {cluster.node}"
+                name = "a read-only node" if cluster.node == -1 else f"node {cluster.node}"
                 console.print(f"Connected to {name} at {cluster.server}. HELP lists the commands.")
             except NotReachedError as exc:
                 _complain(exc)

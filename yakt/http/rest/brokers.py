@@ -54,7 +54,7 @@ async def list_all(request: ApiRequest, *, only_active: bool = False) -> RouteRe
     """The registered brokers; with `active=true` only those that are ALIVE, with `active=false` only the others."""
     active = "true" if only_active else request.take_parameter("active")
     if active not in (None, "true", "false"):
-        raise bad_field("active", "is true or false")
+        raise bad_field("active", "must be true or false")
     fenced = None if active is None else active != "true"
     return await list_reply(request, await request.run(ListBrokers(fenced=fenced, full=True)), "/v1/brokers")
 
@@ -162,7 +162,7 @@ def _read_status(fields: Fields) -> str | None:
     if status is None:
         return None
     if status not in _STATUSES:
-        raise bad_field("brokerStatus", f"is one of {', '.join(_STATUSES)}")
+        raise bad_field("brokerStatus", f"must be one of {', '.join(_STATUSES)}")
     return {"UNFENCED": "ALIVE", "INIT": "FENCED"}.get(status, status)
 
 

@@ -21,7 +21,7 @@ ENVELOPE_NAMES: dict[str | None, tuple[str, ...]] = {
 _JSON_ADVICE = {
     **dict.fromkeys("“”„‟«»‘’‚", 'this is a typographic quotation mark; replace it by "'),
     "`": "remove the code fence around the JSON",
-    "'": 'texts are in double quotes, "like this"',
+    "'": 'strings need double quotes, "like this"',
     **dict.fromkeys("\u00a0\u2007\u202f", "this is a no-break space; replace it by a normal one"),
     **dict.fromkeys("\u200b\u2060\ufeff", "this is an invisible character; remove it"),
     **dict.fromkeys("/#", "JSON has no comments"),
@@ -59,7 +59,7 @@ class Fields:
         value = self.get(*keys)
         if value is None or isinstance(value, str):
             return value
-        raise bad_value(keys[0], "is a text", value)
+        raise bad_value(keys[0], "must be a string", value)
 
     def required_text(self, *keys: str) -> str:
         """A required text. Raises RefusedError (BAD_ARGUMENT)."""
@@ -91,7 +91,7 @@ class Fields:
         if value is None:
             return None
         if not isinstance(value, list):
-            raise bad_value(key, "is a list", value)
+            raise bad_value(key, "must be a list", value)
         return value or None
 
 
@@ -102,7 +102,7 @@ def read_number(value: object, key: str) -> int:
         number = int(value)
     if number is not None and -(2**63) <= number < 2**63:
         return number
-    raise bad_value(key, "is a whole number", value)
+    raise bad_value(key, "must be a whole number", value)
 
 
 def decode_json(body: bytes) -> object:
@@ -152,12 +152,12 @@ def parse_body(body: bytes, record: str | None = None) -> Fields:
     """The fields of a JSON body, or those in its envelope. Raises RefusedError if the envelope is of another record."""
     found = decode_json(body) if body.strip() else {}
     if not isinstance(found, dict):
-        raise RefusedError("BAD_SYNTAX", "the body is a JSON object: the fields, or an envelope around them")
+        raise RefusedError("BAD_SYNTAX", "the body must be a JSON object: the fields, or an envelope around them")
     inner = found.get("fields")
     if not isinstance(inner, dict):
         return Fields(found)
     Fields(found).check_names(_ENVELOPE_FIELDS)
     name = found.get("name")
     if record in ENVELOPE_NAMES and name not in (None, "", *ENVELOPE_NAMES[record]):
-        raise bad_field("name", f"is {record} here")
+        raise bad_field("name", f"must be {record} here")
     return Fields(inner)

@@ -81,7 +81,7 @@ async def find_brokers(request: ApiRequest, given: Sequence[object], field: str)
         elif isinstance(one, str):
             found.append(int(one) if _is_id(one) else await find_broker(request, one))
         else:
-            raise bad_field(field, "is a list of brokers")
+            raise bad_field(field, "must be a list of brokers")
     return tuple(found)
 
 

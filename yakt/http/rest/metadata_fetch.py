@@ -79,7 +79,7 @@ def read_offset(value: object) -> int | None:
     if not isinstance(value, int) or isinstance(value, bool):
         return None
     if not 0 <= value < 2**63:
-        raise bad_value("offset", "is an offset, from 0", value)
+        raise bad_value("offset", "must be an offset of 0 or more", value)
     return value
 
 

@@ -98,7 +98,7 @@ async def change_replicas(request: ApiRequest, fields: Fields, key: str) -> Rout
     partition = fields.required_number("partitionId")
     brokers = fields.items(key)
     if brokers is None or len(brokers) != 1:
-        raise bad_field(key, "holds one broker")
+        raise bad_field(key, "must hold one broker")
     topic = fields.text(*_TOPIC_FIELDS) or await _only_topic_with(request, partition)
     change = add_replica if key == "addingReplicas" else remove_replica
     return await change(request, topic, partition, brokers[0])
@@ -188,7 +188,7 @@ def _read_partition_id(given: object) -> int:
         raise bad_field("partitionId", "is required")
     number = read_number(given, "partitionId")
     if not 0 <= number < 2**31:
-        raise bad_field("partitionId", "is a partition's number")
+        raise bad_field("partitionId", "must be a partition number")
     return number
 
 

@@ -86,18 +86,18 @@ async def fetch_for_client(request: ApiRequest, given: RouteInput) -> RouteReply
     return await metadata_fetch.fetch(request, Fields(position), view=True, heartbeat=False)
 
 
-_ACTIVE = {"active": "true: only those that are ALIVE; false: only the others"}
+_ACTIVE = {"active": "true: only brokers that are ALIVE; false: only the others"}
 _POSITION = {
     "offset": "the `offset` of the last answer",
     "timestamp": "a time instead: Unix seconds, ISO 8601 or an HTTP date",
 }
 _PARTITION_ID = {"partitionId": "the number of the partition"}
-_WHICH = {"topicUUID": "the topic, by uuid or name", "topic": "the same", **_PARTITION_ID}
+_WHICH = {"topicUUID": "the topic, by uuid or name", "topic": "an alias of `topicUUID`", **_PARTITION_ID}
 _PARTITION_FILTERS = ("broker", "leader", "leaderless", "under-replicated")
 
 ROUTES = (
     RouteSpec(
-        method="POST", path="/v1/brokers", text="Register a broker. It is ALIVE at once.", status=201,
+        method="POST", path="/v1/brokers", text="Register a broker. The broker is ALIVE immediately.", status=201,
         command="BROKER REGISTER", options=("incarnation",), record="RegisterBrokerRecord",
         answers="RegisterBrokerRecord",
         handle=lambda request, given: brokers.register(request, given.fields),
@@ -108,7 +108,7 @@ ROUTES = (
         handle=lambda request, given: brokers.list_all(request),
     ),
     RouteSpec(
-        method="GET", path="/v1/brokers/{id}", text="Show a broker by id or uuid, also one that was unregistered.",
+        method="GET", path="/v1/brokers/{id}", text="Show a broker by id or uuid, even if it was unregistered.",
         command="BROKER SHOW", options=("counts",), answers="RegisterBrokerRecord",
         handle=lambda request, given: brokers.show(request, given.path["id"]),
     ),
@@ -127,7 +127,7 @@ ROUTES = (
         handle=lambda request, given: brokers.list_changes(request, given.path["id"]),
     ),
     RouteSpec(
-        method="DELETE", path="/v1/brokers/{id}/changes", text="Always refused: the log keeps the changes of a broker.",
+        method="DELETE", path="/v1/brokers/{id}/changes", text="Always refused: a broker's history cannot be deleted.",
         status=405,
         command="STATUS", handle=_refuse_deletion,
     ),
@@ -173,7 +173,7 @@ ROUTES = (
     ),
     RouteSpec(
         method="PUT", path="/v1/topics/{name}/partitions/{partition}/replicas/{broker}",
-        text="Add a replica. It is in `addingReplicas` until the leader has taken it into the ISR.",
+        text="Add a replica. It is in `addingReplicas` until the leader has added it to the ISR.",
         command="PARTITION REASSIGN", answers="PartitionRecord",
         handle=lambda request, given: partitions.add_replica(
             request, given.path["name"], given.path["partition"], given.path["broker"]

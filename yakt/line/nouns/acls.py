@@ -20,7 +20,7 @@ _RESOURCE = ("resource_type", "resource_name")
 _WHERE = Argument(
     name="resource",
     type=AclResource(is_open=True),
-    text="only ACLs of this resource; topic/ alone: of every topic",
+    text="only ACLs on this resource; topic/ without a name means all topics",
     fields=_RESOURCE,
     required=False,
 )
@@ -29,7 +29,7 @@ _FILTER = (
     Option(
         key="pattern",
         type=Choice.of_numbers({**acls.PATTERNS, "MATCH": acls.MATCH}),
-        text="only this kind of pattern; MATCH: whatever applies to the resource, with topic/* and prefixes",
+        text="only this pattern type; MATCH: all ACLs that apply to the resource, including wildcard and prefixed ones",
     ),
     Option(key="principal", type=_PRINCIPAL, text="only this principal, such as User:alice"),
     Option(key="host", type=_HOST, text="only this host"),
@@ -62,7 +62,7 @@ def _split_filter(wanted: AclFilter) -> Mapping[str, object]:
 
 def _refuse_without_filter(fields: Mapping[str, object]) -> None:
     if not any(name in fields for name in _FILTER_PARTS):
-        raise KeysError("principal", ", a resource or another part is needed: it says which ACLs are meant")
+        raise KeysError("principal", ", a resource or another filter is needed to select the ACLs")
 
 
 ACLS = (
@@ -91,34 +91,44 @@ ACLS = (
             Option(
                 key="principal",
                 type=_PRINCIPAL,
-                text="whom it is about, such as User:alice; User:* is everyone",
+                text="the principal that the ACL applies to, such as User:alice; User:* means everyone",
                 required=True,
             ),
             Option(
                 key="operation",
                 type=Choices(acls.OPERATIONS),
-                text="which operations, such as READ,WRITE",
+                text="the operations to allow or deny, such as READ,WRITE",
                 required=True,
             ),
-            Option(key="permission", type=_PERMISSION, text="DENY is stronger than any ALLOW (default: ALLOW)"),
+            Option(
+                key="permission",
+                type=_PERMISSION,
+                text="whether to allow or deny; a DENY overrides any ALLOW (default: ALLOW)",
+            ),
             Option(
                 key="host",
                 type=_HOST,
-                text="only from this address, or from metadata.version 32 on a range such as 10.0.0.0/8 (default: *)",
+                text=(
+                    "the client address that the ACL applies to; with metadata.version 32 or later, also a CIDR "
+                    "range such as 10.0.0.0/8 (default: *)"
+                ),
             ),
             Option(
                 key="pattern",
                 type=Choice.of_numbers(acls.PATTERNS),
-                text="PREFIXED: all names that begin with this one (default: LITERAL)",
+                text="PREFIXED: apply to all resources whose names start with the given name (default: LITERAL)",
             ),
         ),
         reply=("offset", "added", "skipped"),
-        notes=("Each operation is an ACL of its own. If one is refused, none is added. Existing ones are skipped.",),
+        notes=(
+            "One ACL is created for each operation. If any is refused, none is added. ACLs that already exist "
+            "are skipped.",
+        ),
         examples=(
             Example(line="ACL ADD topic/orders principal=User:alice operation=READ,WRITE", text="adds two ACLs"),
             Example(
                 line="ACL ADD group/app- principal=User:alice operation=READ pattern=PREFIXED",
-                text="for all groups whose names begin with app-",
+                text="for all groups whose names start with app-",
             ),
         ),
     ),
@@ -141,7 +151,7 @@ ACLS = (
     CommandSpec(
         name="ACL DELETE",
         kind="write",
-        text="Delete ACLs. ACL LIST with the same arguments shows which ones.",
+        text="Delete the matching ACLs. To preview them, run ACL LIST with the same arguments.",
         command=DeleteAcls,
         joint=(
             JointField(

@@ -10,12 +10,15 @@ from yakt.metadata.queries import ListBrokers, ShowBroker
 _COUNTS = Option(
     key="counts",
     type=Boolean(),
-    text="true: with the numbers of its partitions, as leads=, replicas= and out_of_sync=; "
-    "being_added= counts those out of sync that a reassignment adds, if any",
+    text=(
+        "true: include each broker's partition counts as leads=, replicas= and out_of_sync=; being_added=, if "
+        "present, counts the out-of-sync replicas that a reassignment is adding"
+    ),
 )
 _CORDONS = (
-    "If log directories of a broker are cordoned (cordoned.log.dirs), its row has their number as cordoned_dirs=.",
-    "It then has cordoned= too: true if all of them are, so that the broker gets no new replicas.",
+    "If a broker has cordoned log directories (cordoned.log.dirs), cordoned_dirs= in its row counts them.",
+    "Such a row also has cordoned=, which is true if all its directories are cordoned, so that the broker "
+    "gets no new replicas.",
 )
 
 BROKERS = (
@@ -27,39 +30,49 @@ BROKERS = (
         arguments=(BROKER_ID,),
         options=(
             Option(key="host", type=Host(), text="the host that clients connect to", required=True),
-            Option(key="port", type=Integer(0, 65535), text="its port", required=True),
-            Option(key="rack", type=Text(), text="the rack, for the placement of replicas"),
+            Option(key="port", type=Integer(0, 65535), text="the port that clients connect to", required=True),
+            Option(key="rack", type=Text(), text="the broker's rack, for rack-aware replica placement"),
             Option(
-                key="protocol", type=Text(256, low=1), text="the security protocol of its listener (default: PLAINTEXT)"
+                key="protocol",
+                type=Text(256, low=1),
+                text="the security protocol of the broker's listener (default: PLAINTEXT)",
             ),
             Option(
-                key="incarnation", type=UuidText(), text="identifies this start of the broker (default: a new uuid)"
+                key="incarnation",
+                type=UuidText(),
+                text="the incarnation id, which identifies this run of the broker process (default: a new uuid)",
             ),
             Option(
                 key="session",
                 type=Integer(1, 86_400_000, form="ms"),
-                text="fence it when it sends no heartbeat for this long, in ms",
+                text="the session timeout: fence the broker if it sends no heartbeat for this long, in ms",
                 fields=("session_ms",),
             ),
             Option(
-                key="alive", type=Boolean(), text="true: count this as its first heartbeat, so that it is not fenced"
+                key="alive",
+                type=Boolean(),
+                text="true: count the registration as the first heartbeat, so that the broker starts unfenced",
             ),
             Option(
                 key="previous-epoch",
                 type=Integer(0),
-                text="the epoch in which it shut down in an orderly way: it stays eligible to lead without loss",
+                text=(
+                    "the broker epoch of its last clean shutdown, so that the broker remains an eligible leader "
+                    "replica (ELR)"
+                ),
             ),
         ),
         reply=("offset", "epoch", "uuid", "fenced"),
         notes=(
-            "This starts no process, and is for trying YAKt without Kafka. Kafka's brokers register by themselves.",
-            "If the id is that of a voter, the OK has a hint=: a Kafka broker cannot have such an id.",
+            "This command starts no process; it is meant for trying YAKt without Kafka. Kafka brokers "
+            "register themselves.",
+            "If a voter has the same id, the OK line has a hint=, because a Kafka broker cannot share a voter's id.",
         ),
         examples=(
-            Example(line="BROKER REGISTER 11 host=b1.local port=9092 rack=r1", text="as a broker does"),
+            Example(line="BROKER REGISTER 11 host=b1.local port=9092 rack=r1", text="register as a real broker would"),
             Example(
                 line="BROKER REGISTER 11 host=b1.local port=9092 session=600000",
-                text="by hand: ten minutes between heartbeats",
+                text="for manual testing: allow ten minutes between heartbeats",
             ),
         ),
     ),
@@ -70,14 +83,18 @@ BROKERS = (
         command=HeartbeatBroker,
         arguments=(BROKER_ID,),
         options=(
-            Option(key="epoch", type=Integer(-1), text="its broker epoch (default: that of its registration)"),
+            Option(
+                key="epoch",
+                type=Integer(-1),
+                text="the broker epoch (default: the epoch of the broker's current registration)",
+            ),
             Option(
                 key="at",
                 type=Integer(-1, form="offset"),
-                text="the last offset that it has applied (default: it has applied everything)",
+                text="the last metadata offset that the broker has applied (default: it is fully caught up)",
             ),
             Option(key="fence", type=Boolean(), text="true: the broker asks to be fenced"),
-            Option(key="shutdown", type=Boolean(), text="true: the broker asks to shut down"),
+            Option(key="shutdown", type=Boolean(), text="true: the broker requests a controlled shutdown"),
         ),
         reply=("fenced", "caught_up", "shutdown"),
         notes=("A record is written only if the state of the broker changes.",),
@@ -90,21 +107,24 @@ BROKERS = (
         command=ChangeBroker,
         arguments=(BROKER_ID,),
         options=(
-            Option(key="host", type=Host(), text="its new host"),
-            Option(key="port", type=Integer(0, 65535), text="its new port"),
-            Option(key="protocol", type=Text(256, low=1), text="the new security protocol of its listener"),
-            Option(key="rack", type=Text(), text="its new rack; rack= alone: none"),
+            Option(key="host", type=Host(), text="the broker's new host"),
+            Option(key="port", type=Integer(0, 65535), text="the broker's new port"),
+            Option(key="protocol", type=Text(256, low=1), text="the new security protocol of the broker's listener"),
+            Option(key="rack", type=Text(), text="the broker's new rack; rack= without a value removes the rack"),
         ),
         reply=("offset", "epoch"),
     ),
     CommandSpec(
         name="BROKER UNREGISTER",
         kind="write",
-        text="Remove the registration of a broker. BROKER SHOW then shows it as CLOSED.",
+        text="Unregister a broker, the last step of decommissioning it. BROKER SHOW then shows it as CLOSED.",
         command=UnregisterBroker,
         arguments=(BROKER_ID,),
         reply=("offset",),
-        notes=("Its replicas are not moved: reassign them first. If it still has some, the OK has a warning=.",),
+        notes=(
+            "The broker's replicas are not moved, so reassign them first. If it still has any, the OK line has "
+            "a warning=.",
+        ),
     ),
     CommandSpec(
         name="BROKER FENCE",
@@ -120,7 +140,7 @@ BROKERS = (
         text="List the registered brokers.",
         command=ListBrokers,
         options=(
-            Option(key="fenced", type=Boolean(), text="true: only fenced brokers; false: only the others"),
+            Option(key="fenced", type=Boolean(), text="true: only fenced brokers; false: only unfenced brokers"),
             Option(key="match", type=Text(1024), text="only brokers whose id, host or rack matches this pattern"),
             _COUNTS,
             FULL,
@@ -133,7 +153,7 @@ BROKERS = (
     CommandSpec(
         name="BROKER SHOW",
         kind="read",
-        text="Show one broker, which may be unregistered.",
+        text="Show one broker, even if it has been unregistered.",
         command=ShowBroker,
         arguments=(BROKER_ID,),
         options=(_COUNTS, FULL),

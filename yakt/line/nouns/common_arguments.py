@@ -8,9 +8,14 @@ NAME = Text(1024, low=1, form="name")  # the controller decides which names are 
 BROKER_ID = Argument(name="id", type=ID, text="the id of the broker")
 TOPIC_NAME = Argument(name="name", type=NAME, text="the name of the topic")
 BROKER = Option(key="broker", type=ID, text="the id of the broker", required=True)
-BROKER_EPOCH = Option(key="epoch", type=Integer(-1), text="its broker epoch, from its registration", required=True)
+BROKER_EPOCH = Option(
+    key="epoch", type=Integer(-1), text="the broker epoch that the broker received when it registered", required=True
+)
 PARTITION = Argument(
-    name="partition", type=PartitionName(), text="the topic and the number, orders:0", fields=("topic", "partition")
+    name="partition",
+    type=PartitionName(),
+    text="the topic and partition number, such as orders:0",
+    fields=("topic", "partition"),
 )
 ENTITY = Argument(
     name="entity",

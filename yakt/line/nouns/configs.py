@@ -12,7 +12,7 @@ CONFIGS = (
     CommandSpec(
         name="CONFIG SET",
         kind="write",
-        text="Set configs, by Kafka's names.",
+        text="Set dynamic configs, using Kafka's config names.",
         command=SetConfigs,
         arguments=(ENTITY,),
         free=FreeOptions(
@@ -28,7 +28,7 @@ CONFIGS = (
             Example(
                 line="CONFIG SET topic/orders retention.ms=60000 cleanup.policy=compact,delete", text="two configs"
             ),
-            Example(line="CONFIG SET broker/ message.max.bytes=2000000", text="the default of all brokers"),
+            Example(line="CONFIG SET broker/ message.max.bytes=2000000", text="a cluster-wide default for all brokers"),
         ),
     ),
     CommandSpec(
@@ -39,12 +39,12 @@ CONFIGS = (
         arguments=(ENTITY,),
         rows=("config",),
         reply=("count", "offset"),
-        examples=(Example(line="CONFIG GET topic/orders", text="its own configs, without the defaults"),),
+        examples=(Example(line="CONFIG GET topic/orders", text="the topic's overrides, without the defaults"),),
     ),
     CommandSpec(
         name="CONFIG DELETE",
         kind="write",
-        text="Set configs back to their defaults.",
+        text="Delete config overrides, so that the defaults apply again.",
         command=DeleteConfigs,
         arguments=(
             ENTITY,

@@ -21,14 +21,17 @@ FEATURES = (
     CommandSpec(
         name="FEATURE SET",
         kind="write",
-        text="Set the levels of features. If one is refused, none is changed.",
+        text="Upgrade or downgrade feature levels. If any change is refused, none is applied.",
         command=SetFeatures,
         joint=(JointField(field="changes", parts=("levels", "downgrade"), join=_join_changes, split=_split_changes),),
         options=(
             Option(
                 key="downgrade",
                 type=Choice(("safe", "unsafe")),
-                text="needed for a lower level; both words do the same, as neither allows a change that loses metadata",
+                text=(
+                    "required to lower a level; safe and unsafe are equivalent, because neither allows a "
+                    "downgrade that loses metadata"
+                ),
             ),
         ),
         free=FreeOptions(
@@ -40,8 +43,9 @@ FEATURES = (
         ),
         reply=("offset",),
         notes=(
-            "Every registered broker and controller must support the new level. The level of kraft.version can only be "
-            "raised, and metadata.version cannot go back from 23 or more to less, nor from 30 to less.",
+            "Every registered broker and controller must support the new level. kraft.version can only be "
+            "raised. metadata.version cannot be downgraded from 23 or later to below 23, or from 30 or "
+            "later to below 30.",
         ),
         examples=(
             Example(
@@ -52,7 +56,7 @@ FEATURES = (
                 line="FEATURE SET metadata.version=25 group.version=1 transaction.version=2",
                 text="the features of Kafka 4.0, if no broker is older",
             ),
-            Example(line="FEATURE SET metadata.version=20 downgrade=safe", text="a lower level"),
+            Example(line="FEATURE SET metadata.version=20 downgrade=safe", text="downgrade metadata.version"),
         ),
     ),
     CommandSpec(
@@ -63,14 +67,14 @@ FEATURES = (
         rows=("feature",),
         reply=("count", "offset", "hint"),
         notes=(
-            "`hint` is the command that sets the highest levels all brokers and nodes support, if they are higher. "
-            "Brokers of earlier releases cannot join after that.",
+            "If all brokers and nodes support higher levels, `hint` is the command that sets them. After "
+            "that, brokers of earlier releases cannot join.",
         ),
     ),
     CommandSpec(
         name="CONTROLLER LIST",
         kind="read",
-        text="List the nodes of the quorum as they registered: uuid of the process, and address for Kafka's brokers.",
+        text="List the registered controllers, each with its incarnation id and its address for Kafka brokers.",
         command=ListControllers,
         rows=("controller",),
         reply=("count", "offset"),

@@ -27,39 +27,46 @@ PARTITIONS = (
         text="Add partitions to a topic.",
         command=AddPartitions,
         arguments=(_TOPIC,),
-        options=(Option(key="count", type=Integer(0, INT32_MAX), text="the new total", required=True),),
+        options=(
+            Option(key="count", type=Integer(0, INT32_MAX), text="the new total number of partitions", required=True),
+        ),
         reply=("offset",),
         examples=(Example(line="PARTITION ADD orders count=12", text="12 partitions in total"),),
     ),
     CommandSpec(
         name="PARTITION CREATE",
         kind="write",
-        text="Create one partition by hand: the next one, or one that was deleted.",
+        text="Create a single partition: the topic's next one, or one that was deleted.",
         command=CreatePartition,
         arguments=(_TOPIC,),
         options=(
-            Option(key="partition", type=Integer(0, INT32_MAX), text="its number (default: the next)"),
+            Option(
+                key="partition", type=Integer(0, INT32_MAX), text="the partition number (default: the next unused one)"
+            ),
             Option(
                 key="replicas",
                 type=BrokerIds(),
-                text="the brokers of its replicas, the preferred leader first (default: placed by the controller)",
+                text="the replica assignment, with the preferred leader first (default: placed by the controller)",
             ),
-            Option(key="isr", type=BrokerIds(), text="the replicas that are in sync (default: all on active brokers)"),
-            Option(key="leader", type=ID, text="the leader (default: the first replica in sync)"),
+            Option(key="isr", type=BrokerIds(), text="the in-sync replicas (default: all replicas on active brokers)"),
+            Option(key="leader", type=ID, text="the leader (default: the first in-sync replica)"),
         ),
         reply=("offset", "partition"),
-        examples=(Example(line="PARTITION CREATE orders replicas=[1,2]", text="the next one, on the brokers 1 and 2"),),
+        examples=(
+            Example(line="PARTITION CREATE orders replicas=[1,2]", text="add the next partition, on brokers 1 and 2"),
+        ),
     ),
     CommandSpec(
         name="PARTITION DELETE",
         kind="write",
-        text="Remove all replicas of a partition. No list shows it until it is created again.",
+        text="Remove all replicas of a partition. The partition is hidden from lists until it is created again.",
         command=DeletePartition,
         arguments=(PARTITION,),
         reply=("offset",),
         notes=(
             "Kafka has no record that removes a single partition, so its tools show it without replicas.",
-            "Kafka's clients still send records to it, which time out. SUMMARY counts it in deleted_partitions=.",
+            "Kafka clients still send records to a deleted partition, and these requests time out. SUMMARY "
+            "counts such partitions in deleted_partitions=.",
         ),
     ),
     CommandSpec(
@@ -72,21 +79,23 @@ PARTITIONS = (
             Option(
                 key="replicas",
                 type=BrokerIds(),
-                text="all brokers that it shall have, the preferred leader first",
+                text="the complete new replica list, with the preferred leader first",
                 required=True,
             ),
         ),
         reply=("offset", "adding", "removing", "done"),
         notes=(
             "The reassignment is complete when the new replicas are in sync.",
-            "Another PARTITION REASSIGN replaces one that is not complete.",
+            "Another PARTITION REASSIGN replaces a reassignment that is still in progress.",
         ),
-        examples=(Example(line="PARTITION REASSIGN orders:0 replicas=[2,3]", text="to the brokers 2 and 3"),),
+        examples=(
+            Example(line="PARTITION REASSIGN orders:0 replicas=[2,3]", text="move the partition to brokers 2 and 3"),
+        ),
     ),
     CommandSpec(
         name="PARTITION CANCEL",
         kind="write",
-        text="Cancel a reassignment that is not complete.",
+        text="Cancel a reassignment that is in progress.",
         command=CancelReassignment,
         arguments=(PARTITION,),
         reply=("offset", "adding", "removing", "done"),
@@ -94,20 +103,23 @@ PARTITIONS = (
     CommandSpec(
         name="PARTITION LEADER",
         kind="write",
-        text="Elect the leader of a partition: the preferred one, or the one you name.",
+        text="Elect the leader of a partition: the preferred replica, or one that you name.",
         command=ElectLeader,
         arguments=(PARTITION,),
         options=(
-            Option(key="to", type=ID, text="the replica that shall lead (default: the first replica)"),
+            Option(key="to", type=ID, text="the replica to elect (default: the preferred replica, which is the first)"),
             Option(
                 key="unclean",
                 type=Boolean(),
-                text="true: allow a leader that is not in sync; records that it has not copied are lost",
+                text=(
+                    "true: allow an unclean election of an out-of-sync replica; records that it has not copied are lost"
+                ),
             ),
         ),
         reply=("offset", "leader"),
         notes=(
-            "With unclean=true and without to=, any replica on an active broker is elected if there is no leader.",
+            "With unclean=true and without to=, any replica on an active broker is elected if the partition "
+            "is offline.",
             "PARTITION ELECT elects the preferred leaders of many partitions.",
         ),
         examples=(
@@ -118,7 +130,7 @@ PARTITIONS = (
     CommandSpec(
         name="PARTITION ELECT",
         kind="write",
-        text="Elect the preferred leaders of all partitions, or of those of a topic or a broker.",
+        text="Run a preferred leader election for all partitions, or for those of one topic or broker.",
         command=ElectPreferredLeaders,
         options=(
             Option(key="topic", type=NAME, text="only partitions of this topic"),
@@ -126,16 +138,17 @@ PARTITIONS = (
             Option(
                 key="max",
                 type=Integer(1, ELECTIONS_MAX),
-                text=f"hold at most so many elections (default: {ELECTIONS_MAX})",
+                text=f"the maximum number of elections (default: {ELECTIONS_MAX})",
                 fields=("max_elections",),
             ),
         ),
         reply=("offset", "elected", "skipped", "remaining"),
         notes=(
             "The preferred leader is the first replica. It is elected only if it is alive and in sync.",
-            "skipped= counts the partitions where it is not, and unavailable= names up to 20 of these brokers.",
-            "remaining= counts those that were left because of max=. Repeat the command until it is 0.",
-            "check=true gives the same counts, and shows the first 100 records.",
+            "skipped= counts the partitions whose preferred leader could not be elected, and unavailable= "
+            "names up to 20 of those brokers.",
+            "remaining= counts the partitions left over because of max=. Repeat the command until it is 0.",
+            "check=true is a dry run: it gives the same counts, and shows the first 100 records.",
         ),
         examples=(
             Example(line="PARTITION ELECT", text="in all partitions"),
@@ -146,7 +159,7 @@ PARTITIONS = (
     CommandSpec(
         name="PARTITION ISR",
         kind="write",
-        text="Set the in-sync replicas of a partition, as its leader does.",
+        text="Set the in-sync replicas (ISR) of a partition, as its leader does with AlterPartition.",
         command=AlterIsr,
         arguments=(PARTITION,),
         options=(
@@ -161,16 +174,16 @@ PARTITIONS = (
             Option(
                 key="partition-epoch",
                 type=Integer(0, INT32_MAX),
-                text="the partition epoch; refused if it has changed (default: not checked)",
+                text="the expected partition epoch; the command is refused if it differs (default: not checked)",
             ),
-            Option(key="isr", type=BrokerIds(), text="all replicas in sync, with the leader", required=True),
+            Option(key="isr", type=BrokerIds(), text="the complete new ISR, including the leader", required=True),
         ),
         reply=("offset", "partition_epoch"),
-        notes=("If this completes a reassignment and another replica leads now, the OK has leader= too.",),
+        notes=("If this completes a reassignment and the leader changes, the OK line also has leader=.",),
         examples=(
             Example(
                 line="PARTITION ISR orders:0 broker=1 epoch=5 leader-epoch=0 isr=[1,2]",
-                text="the replicas on the brokers 1 and 2 are in sync",
+                text="the replicas on brokers 1 and 2 are in sync",
             ),
         ),
     ),
@@ -183,16 +196,16 @@ PARTITIONS = (
             Option(key="topic", type=NAME, text="only partitions of this topic"),
             Option(key="broker", type=ID, text="only partitions with a replica on this broker"),
             Option(key="leader", type=ID, text="only partitions that this broker leads"),
-            Option(key="leaderless", type=Boolean(), text="true: only partitions without a leader"),
+            Option(key="leaderless", type=Boolean(), text="true: only offline partitions, which have no leader"),
             Option(
                 key="under-replicated",
                 type=Boolean(),
-                text="true: only partitions with fewer replicas in sync than they have, without those being added",
+                text="true: only under-replicated partitions; replicas that a reassignment is adding are not counted",
             ),
             Option(
                 key="below-min-isr",
                 type=Boolean(),
-                text="true: only partitions with too few replicas in sync for writes with acks=all",
+                text="true: only partitions under min ISR, which refuse writes with acks=all",
             ),
             Option(key="reassigning", type=Boolean(), text="true: only partitions that are being reassigned"),
             MIN_ISR,

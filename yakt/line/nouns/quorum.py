@@ -7,15 +7,19 @@ from yakt.metadata.commands import AddVoter, RemoveVoter
 from yakt.metadata.queries import EnsureVoter, ReplaceVoter, ShowFigures, ShowQuorum, TransferLeadership
 
 _NODE = Option(key="id", type=ID, text="the id of the node", required=True)
-_DIRECTORY = Option(key="directory", type=UuidText(), text="the id of its data directory (default: the one it has)")
-_ADDRESS = Option(key="address", type=AddressText(), text="where the other nodes reach it (default: as it says itself)")
-_RAISED = "The first change in a cluster raises kraft.version to 1; the OK then says so."
+_DIRECTORY = Option(key="directory", type=UuidText(), text="the directory id of the node (default: its current one)")
+_ADDRESS = Option(
+    key="address",
+    type=AddressText(),
+    text="the address at which the other nodes reach this node (default: the one that it advertises)",
+)
+_RAISED = "The first change to a cluster's voters raises kraft.version to 1, which the OK line reports."
 
 QUORUM = (
     CommandSpec(
         name="QUORUM SHOW",
         kind="node",
-        text="Show the voters and observers as the leader sees them.",
+        text="Show the voters and observers of the quorum, as the active controller sees them.",
         command=ShowQuorum,
         rows=("voter", "observer"),
         reply=("leader", "epoch", "high_watermark"),
@@ -23,30 +27,33 @@ QUORUM = (
     CommandSpec(
         name="QUORUM FIGURES",
         kind="node",
-        text="Show how often and how fast the leader has committed since its process started.",
+        text="Show the active controller's commit count and commit latency since its process started.",
         command=ShowFigures,
-        options=(Option(key="history", type=Boolean(), text="true: also a line for each of the last 300 seconds"),),
+        options=(Option(key="history", type=Boolean(), text="true: add a row for each of the last 300 seconds"),),
         rows=("second",),
         reply=("node", "leader", "epoch", "elections", "commits", "commit_ms", "bounds_ms", "counts"),
         notes=(
             "commit_ms= is the total time of all commits.",
-            "counts= is a histogram: a number for each upper bound in bounds_ms=, and one for longer times.",
-            "The difference between two replies of one node shows what happened between them.",
+            "counts= is a histogram, with one count for each upper bound in bounds_ms= and a last one for "
+            "slower commits.",
+            "Subtract two replies from the same node to get the figures for the time between them.",
         ),
     ),
     CommandSpec(
         name="QUORUM TRANSFER",
         kind="node",
-        text="Transfer the leadership to another voter.",
+        text="Make another voter the active controller.",
         command=TransferLeadership,
-        options=(Option(key="to", type=ID, text="the new leader (default: the voter with the most records)"),),
+        options=(
+            Option(key="to", type=ID, text="the new active controller (default: the voter with the most records)"),
+        ),
         reply=("leader", "epoch", "warning"),
-        examples=(Example(line="QUORUM TRANSFER to=2", text="make node 2 the leader"),),
+        examples=(Example(line="QUORUM TRANSFER to=2", text="make node 2 the active controller"),),
     ),
     CommandSpec(
         name="QUORUM ADD",
         kind="write",
-        text="Let a node vote that follows as an observer.",
+        text="Add a node to the quorum: promote an observer to a voter.",
         command=AddVoter,
         options=(
             _NODE,
@@ -55,20 +62,24 @@ QUORUM = (
         ),
         reply=("offset", "voters"),
         notes=(
-            "Start the node first, with the id of this cluster, the addresses of its nodes, an id of its own and an "
-            "empty directory. The command waits, within its timeout=, until the node has the whole log.",
+            "Start the node first, with this cluster's id, the addresses of the other nodes, an unused node "
+            "id and an empty data directory. The command waits up to timeout= for the node to catch up.",
             _RAISED,
         ),
-        examples=(Example(line="QUORUM ADD id=4", text="node 4 votes from now on"),),
+        examples=(Example(line="QUORUM ADD id=4", text="make node 4 a voter"),),
     ),
     CommandSpec(
         name="QUORUM REMOVE",
         kind="write",
-        text="Take the vote from a node, which may be the leader. It follows on as an observer.",
+        text="Remove a voter from the quorum, even the active controller. The node continues as an observer.",
         command=RemoveVoter,
         options=(
             _NODE,
-            Option(key="force", type=Boolean(), text="true: also if too few of the others are alive to commit this"),
+            Option(
+                key="force",
+                type=Boolean(),
+                text="true: remove the voter even if too few of the remaining voters are alive to commit the change",
+            ),
             _DIRECTORY,
         ),
         reply=("offset", "voters"),
@@ -78,33 +89,36 @@ QUORUM = (
     CommandSpec(
         name="QUORUM REPLACE",
         kind="write",
-        text="Let a node vote again whose disk was lost or replaced.",
+        text="Make a node a voter again after its disk was lost or replaced.",
         command=ReplaceVoter,
         options=(_NODE,),
         reply=("offset", "voters"),
         notes=(
-            "Start the node first, with an empty directory.",
-            "These are two changes: the old disk is removed, and then the new one added. If the command is "
-            "interrupted, repeat it: it goes on where it was.",
+            "Start the node first, with an empty data directory.",
+            "The command makes two changes: it removes the voter with the old disk, then adds it with the "
+            "new one. If the command is interrupted, repeat it: it resumes where it stopped.",
         ),
         examples=(Example(line="QUORUM REPLACE id=3", text="node 3 votes again, with its new disk"),),
     ),
     CommandSpec(
         name="QUORUM ENSURE",
         kind="write",
-        text="Let a node vote with the disk that it has, or take its vote. It is OK also if that is so already.",
+        text=(
+            "Ensure that a node is a voter with its current disk, or that it is not a voter. Succeeds if that "
+            "is already so."
+        ),
         command=EnsureVoter,
         options=(
             _NODE,
-            Option(key="votes", type=Boolean(), text="false: the node is not to vote (default: true)"),
+            Option(key="votes", type=Boolean(), text="false: ensure that the node is not a voter (default: true)"),
             _ADDRESS,
         ),
         reply=("offset", "voters", "changed"),
         notes=(
-            "It does what QUORUM ADD, QUORUM REPLACE or QUORUM REMOVE does, and waits for the node within its "
-            "timeout=. A script can repeat it.",
-            "It always looks at the voters as they are now, so request= is not remembered.",
+            "The command runs QUORUM ADD, QUORUM REPLACE or QUORUM REMOVE as needed, and waits up to "
+            "timeout= for the node. It is idempotent, so a script can repeat it.",
+            "The command always acts on the current voters, so request= is not remembered.",
         ),
-        examples=(Example(line="QUORUM ENSURE id=1", text="node 1 votes, whether or not it did before"),),
+        examples=(Example(line="QUORUM ENSURE id=1", text="make node 1 a voter, unless it already is one"),),
     ),
 )

@@ -9,17 +9,37 @@ from yakt.metadata.commands import AlterQuota, DeleteQuotas, QuotaChange
 from yakt.metadata.queries import ListQuotas
 
 _CLIENT = (
-    Option(key="user", type=Text(32767), text="this user; user= alone: every user without a quota of its own"),
-    Option(key="client-id", type=Text(32767), text="this client id; client-id= alone: every other client id"),
-    Option(key="ip", type=Text(256), text="this address; ip= alone: every other address"),
+    Option(
+        key="user",
+        type=Text(32767),
+        text="the user; user= without a value is the default for users without their own quota",
+    ),
+    Option(
+        key="client-id",
+        type=Text(32767),
+        text="the client id; client-id= without a value is the default for all other client ids",
+    ),
+    Option(key="ip", type=Text(256), text="the IP address; ip= without a value is the default for all other addresses"),
 )
 """The parts of the entity that a quota belongs to."""
 _QUOTAS = (
-    Option(key="producer_byte_rate", type=Number(), text="bytes per second that it may produce"),
-    Option(key="consumer_byte_rate", type=Number(), text="bytes per second that it may fetch"),
-    Option(key="request_percentage", type=Number(), text="per cent of a broker's time for its requests"),
-    Option(key="controller_mutation_rate", type=Number(), text="partitions per second that it may create or delete"),
-    Option(key="connection_creation_rate", type=Number(), text="new connections per second, for an ip only"),
+    Option(key="producer_byte_rate", type=Number(), text="the maximum produce rate, in bytes per second"),
+    Option(key="consumer_byte_rate", type=Number(), text="the maximum fetch rate, in bytes per second"),
+    Option(
+        key="request_percentage",
+        type=Number(),
+        text="the percentage of a broker's request handling time that may be used",
+    ),
+    Option(
+        key="controller_mutation_rate",
+        type=Number(),
+        text="the maximum number of partitions created or deleted per second",
+    ),
+    Option(
+        key="connection_creation_rate",
+        type=Number(),
+        text="the maximum number of new connections per second; only with ip=",
+    ),
 )
 _QUOTA_KEYS = tuple(option.key for option in _QUOTAS)
 
@@ -46,7 +66,7 @@ _CHANGES = JointField(
 
 def _refuse_without_entity(fields: Mapping[str, object]) -> None:
     if not any(part.fields[0] in fields for part in _CLIENT):
-        raise KeysError("user", ", client-id= or ip= is needed: it says whose quota is meant")
+        raise KeysError("user", ", client-id= or ip= is needed to select the quota entity")
 
 
 def _refuse_without_quota(fields: Mapping[str, object]) -> None:
@@ -59,7 +79,7 @@ QUOTAS = (
     CommandSpec(
         name="QUOTA SET",
         kind="write",
-        text="Limit what a user, a client id or an address may use of each broker.",
+        text="Set client quotas for a user, a client id or an IP address. Each broker enforces them separately.",
         command=AlterQuota,
         joint=(_ENTITY, _CHANGES),
         options=_CLIENT + _QUOTAS,
@@ -67,7 +87,7 @@ QUOTAS = (
         reply=("offset",),
         notes=(
             "user= and client-id= together mean this client id of this user. ip= cannot be combined with them.",
-            "An empty name, as in user=, is the default for all that have no quota of their own.",
+            "An empty name, as in user=, is the default for entities that have no quota of their own.",
         ),
         examples=(
             Example(line="QUOTA SET user=alice producer_byte_rate=1048576", text="1 MiB per second"),
@@ -92,14 +112,14 @@ QUOTAS = (
     CommandSpec(
         name="QUOTA DELETE",
         kind="write",
-        text="Delete quotas of a user, a client id or an address: those named, or all.",
+        text="Delete the named quotas, or all quotas, of a user, a client id or an IP address.",
         command=DeleteQuotas,
         joint=(_ENTITY,),
         arguments=(
             Argument(
                 name="KEY",
                 type=Choice(_QUOTA_KEYS),
-                text="which quota (default: all)",
+                text="the quota to delete (default: all)",
                 fields=("keys",),
                 required=False,
                 repeated=True,

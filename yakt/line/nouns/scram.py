@@ -15,7 +15,7 @@ SCRAM = (
     CommandSpec(
         name="SCRAM SET",
         kind="write",
-        text="Set the password with which a user logs in at brokers.",
+        text="Create or change the SCRAM password with which a user logs in.",
         command=SetScramCredential,
         defaults={"mechanism": _DEFAULT_MECHANISM, "iterations": ITERATIONS_MIN},
         arguments=(_USER,),
@@ -23,7 +23,7 @@ SCRAM = (
             Option(
                 key="password",
                 type=Text(1024, low=1),
-                text="the password, which is stored nowhere; `yakt scram set USER password=` asks for it",
+                text="the password, which is never stored; `yakt scram set USER password=` prompts for it",
                 required=True,
                 secret=True,
             ),
@@ -35,13 +35,14 @@ SCRAM = (
             Option(
                 key="iterations",
                 type=Integer(ITERATIONS_MIN, ITERATIONS_MAX),
-                text=f"more of them make it harder to guess the password (default: {ITERATIONS_MIN})",
+                text=f"hash iterations; more make the password harder to guess (default: {ITERATIONS_MIN})",
             ),
         ),
         reply=("offset",),
         notes=(
-            "The leader makes a salt and keys from the password, and stores only these. The line itself is not "
-            "encrypted on its way to this node, and from there to the leader.",
+            "The active controller generates a salt, derives keys from the password, and stores only those. "
+            "Without TLS, the password is sent in clear text to this node, and from there to the active "
+            "controller.",
             "A user has one credential for each mechanism. Setting it again replaces it.",
         ),
         examples=(

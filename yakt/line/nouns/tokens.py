@@ -10,18 +10,18 @@ TOKENS = (
     CommandSpec(
         name="TOKEN LIST",
         kind="read",
-        text="List the delegation tokens, with their times in ms.",
+        text="List the delegation tokens. Their timestamps are in ms.",
         command=ListTokens,
         options=(
-            Option(key="owner", type=Text(32767, low=1, form="TYPE:NAME"), text="only those of this owner"),
+            Option(key="owner", type=Text(32767, low=1, form="TYPE:NAME"), text="only tokens of this owner"),
             FULL,
         ),
         paged=True,
         rows=("token",),
         reply=("count", "offset"),
         notes=(
-            "YAKt creates no tokens, as it does not have the brokers' delegation.token.secret.key. It keeps those of a "
-            "log that came from Kafka.",
+            "YAKt does not create tokens, because it does not have the brokers' "
+            "delegation.token.secret.key. It keeps the tokens of a log that was migrated from Kafka.",
             "An expired token is removed within an hour.",
         ),
     ),

@@ -48,19 +48,19 @@ TOPICS = (
             Option(
                 key="replication",
                 type=Integer(-1, REPLICAS_MAX),
-                text="the number of replicas of each partition (default: from the configuration)",
+                text="the replication factor (default: from the configuration)",
             ),
             Option(
                 key="assignment",
                 type=ReplicaAssignment(),
-                text="the replicas of each partition, the preferred leader first",
+                text="a manual replica assignment: the brokers of each partition, with the preferred leader first",
             ),
         ),
         free=FreeOptions(
             prefix="config.",
             field="configs",
             type=Text(LINE_SIZE_MAX),  # the controller says which values are too long, with Kafka's error
-            text="a config of the topic, by Kafka's name",
+            text="a topic config, using Kafka's config name",
             known=frozenset(f"config.{key}" for key in TOPIC_KEYS),
         ),
         refuse=_refuse_counts_with_assignment,
@@ -69,7 +69,7 @@ TOPICS = (
             Example(line="TOPIC CREATE orders partitions=6 replication=3", text="6 partitions with 3 replicas each"),
             Example(
                 line="TOPIC CREATE log assignment=[[1,2],[2,1]] config.retention.ms=60000",
-                text="2 partitions on the brokers 1 and 2",
+                text="2 partitions on brokers 1 and 2",
             ),
         ),
     ),
@@ -91,13 +91,15 @@ TOPICS = (
             Option(
                 key="problems",
                 type=Boolean(),
-                text="true: only topics with offline, under-replicated or deleted partitions, or below min ISR",
+                text="true: only topics with offline, under-replicated, under min ISR or deleted partitions",
             ),
             Option(
                 key="counts",
                 type=Boolean(),
-                text="true: with the numbers of such partitions, as leaderless=, under_replicated=, below_min_isr= "
-                "and, if there are any, deleted_partitions=",
+                text=(
+                    "true: include each topic's partition counts as leaderless= (offline), under_replicated=, "
+                    "below_min_isr= and, if there are any, deleted_partitions="
+                ),
             ),
             FULL,
         ),

@@ -10,39 +10,43 @@ from yakt.metadata.queries import WhatIfDown, WhatIfEach
 MIN_ISR = Option(
     key="min-isr",
     type=Integer(1, REPLICAS_MAX),
-    text="min.insync.replicas of the brokers' files, where the log has none (default: the node's setting, or 1)",
+    text=(
+        "the min.insync.replicas in the brokers' server.properties, used if the metadata log has no value "
+        "(default: the node's setting, or 1)"
+    ),
 )
 _OPTIONS = (
     MIN_ISR,
-    Option(key="except", type=TopicNames(), text="these topics do not count", fields=("except_topics",)),
+    Option(key="except", type=TopicNames(), text="topics to ignore", fields=("except_topics",)),
     Option(
         key="except-unavoidable",
         type=Boolean(),
-        text="true: partitions do not count that are fully in sync, but have too few replicas to spare one",
+        text="true: ignore partitions that are fully in sync, but have too few replicas to lose one",
     ),
 )
 _NOTES = (
-    "reasons= says why it is not safe, apart from partitions: the quorum, or something that is not known.",
-    "at_risk= counts partitions whose minimum is not known; it is not safe without min-isr=.",
-    "left_out= counts the partitions that would suffer but do not count, and left_out_topics= their topics.",
-    "With safe=false, `yakt whatif` exits with status 5. Without timeout=, it may work for two minutes.",
+    "reasons= lists why the outage is unsafe apart from the partitions: quorum loss, or missing information.",
+    "at_risk= counts the partitions whose min ISR is unknown; if there are any, the answer is unsafe until "
+    "you give min-isr=.",
+    "left_out= counts the affected partitions that were ignored, and left_out_topics= counts their topics.",
+    "With safe=false, `yakt whatif` exits with status 5. Without timeout=, the command may run for up to two minutes.",
 )
 
 
 def _refuse_no_selection(fields: Mapping[str, object]) -> None:
     if not fields.get("brokers") and fields.get("rack") is None:
-        raise KeysError("brokers", " or rack= must say which brokers are away, such as brokers=[11,12] or rack=r1")
+        raise KeysError("brokers", " or rack= must say which brokers are down, such as brokers=[11,12] or rack=r1")
 
 
 WHAT_IF = (
     CommandSpec(
         name="WHATIF DOWN",
         kind="read",
-        text="List the partitions that would suffer if some brokers were all away. It changes nothing.",
+        text="List the partitions that would be affected if the given brokers were all down. Changes nothing.",
         command=WhatIfDown,
         options=(
-            Option(key="brokers", type=BrokerIds(), text="the brokers that are away"),
-            Option(key="rack", type=Text(low=1), text="all brokers of this rack are away"),
+            Option(key="brokers", type=BrokerIds(), text="the brokers that are assumed to be down"),
+            Option(key="rack", type=Text(low=1), text="assume that all brokers of this rack are down"),
             *_OPTIONS,
         ),
         paged=True,
@@ -62,30 +66,40 @@ WHAT_IF = (
             "offset",
         ),
         notes=(
-            "effect= is offline (no leader), unclean (a leader that may lack records) or below_min_isr (no acks=all).",
-            "leader= and isr= are the state afterwards. moved= counts all partitions that get another leader.",
-            "quorum= is kept if a majority of the voters is known to work without these ids, else lost or unknown.",
-            "The log lacks the brokers' files: assumed_min_isr= is min-isr= if that was needed, otherwise null.",
+            "effect= is offline (no leader), unclean (the new leader may lack records) or below_min_isr "
+            "(under min ISR: writes with acks=all are refused).",
+            "leader= and isr= show the state afterwards. moved= counts all partitions whose leader would change.",
+            "quorum= is kept if a majority of the voters is known to be running without these node ids; "
+            "otherwise it is lost or unknown.",
+            "The metadata log does not include the brokers' server.properties. assumed_min_isr= is the "
+            "min-isr= value if the answer depends on it, and null otherwise.",
             *_NOTES,
         ),
         examples=(
-            Example(line="WHATIF DOWN brokers=[11]", text="may broker 11 be restarted now?"),
-            Example(line="WHATIF DOWN rack=r1 min-isr=2", text="if the brokers' files have min.insync.replicas=2"),
+            Example(line="WHATIF DOWN brokers=[11]", text="is it safe to restart broker 11 now?"),
+            Example(
+                line="WHATIF DOWN rack=r1 min-isr=2",
+                text="if the brokers' server.properties have min.insync.replicas=2",
+            ),
             Example(line="WHATIF DOWN brokers=[11] except=scratch", text="if the topic scratch may be offline"),
         ),
     ),
     CommandSpec(
         name="WHATIF EACH",
         kind="read",
-        text="Count the partitions that would suffer if each broker or rack alone were away, as in a rolling restart.",
+        text="For each broker or rack, count the partitions affected if it alone were down, as in a rolling restart.",
         command=WhatIfEach,
-        arguments=(Argument(name="unit", type=Choice(("broker", "rack")), text="what is away at a time"),),
+        arguments=(
+            Argument(
+                name="unit", type=Choice(("broker", "rack")), text="whether one broker or one rack is down at a time"
+            ),
+        ),
         options=_OPTIONS,
         paged=True,
         works_ms=WHAT_IF_MS,
         rows=("broker", "rack"),
         reply=("safe", "assumed_min_isr", "count", "offset"),
-        notes=("Each line has the counts of WHATIF DOWN. safe= in the OK is about all pages.", *_NOTES),
+        notes=("Each row has the same counts as WHATIF DOWN. safe= in the OK line covers all pages.", *_NOTES),
         examples=(Example(line="WHATIF EACH broker", text="would a rolling restart harm any partition?"),),
     ),
 )

@@ -139,7 +139,7 @@ class Acceptor:
                     continue
                 if exc.errno not in _NO_CAPACITY:
                     raise
-                logger.warning("no clients are accepted for now", reason=str(exc), clients=self._count)
+                logger.warning("cannot accept client connections for now", reason=str(exc), clients=self._count)
                 self._pause(True)
                 self._poller.call_at(listening.fileno(), trio.current_time() + PAUSE_S)
                 return

@@ -246,7 +246,10 @@ class _Listener:
             for one in sorted(self._connections, key=lambda one: one.held_size, reverse=True):
                 if self._held_size <= self._limits.held_size * 3 // 4:
                     break
-                self._turn_out(one, "this node keeps too many requests and replies, and most of them were yours")
+                self._turn_out(
+                    one,
+                    "this node is buffering too many requests and replies, and most of them belong to this connection",
+                )
 
     def _submit(self, connection: LineConnection, submission: LineSubmission[LineConnection]) -> None:
         connection.submission = submission
@@ -288,7 +291,7 @@ class _Listener:
         if self._row_budget.is_blocked_by_replies:
             for one in [one for one in self._connections if one.reply_rows]:
                 if one.deadline - self._limits.stall + BLOCKING_S <= trio.current_time():
-                    self._turn_out(one, "you have not read your replies, and others wait because of that")
+                    self._turn_out(one, "this connection has not read its replies, which delays other clients")
 
     # --- to the client ------------------------------------------------------------------------------------------------
 
@@ -435,7 +438,10 @@ class _Listener:
         now = self._poller.now
         if connection.deadline <= now:
             if connection.phase is OPEN:
-                logger.info("a client does not read its replies: closed", address=connection.reader.origin.address)
+                logger.info(
+                    "closed the connection of a client that does not read its replies",
+                    address=connection.reader.origin.address,
+                )
             self._drop(connection)
             return
         if connection.line_deadline <= now:
@@ -446,14 +452,18 @@ class _Listener:
                 connection.line_deadline = now + self._limits.line_time
         submission = connection.submission
         if connection.rows_deadline <= now and submission is not None and not self._give_rows_back(submission):
-            message = "other requests for many rows took all the time; nothing was applied"
+            message = "timed out behind other requests for many rows; nothing was applied"
             submission.answer([RefusedError("TIMEOUT", message, retry=True)] * len(submission.requests))
         if connection.phase is not CLOSED:
             self._watch_deadline(connection)
 
     def _turn_out(self, connection: LineConnection, why: str) -> None:
         """Disconnect a client that uses more than its share."""
-        logger.warning("a client uses too much memory: closed", address=connection.reader.origin.address, reason=why)
+        logger.warning(
+            "closed the connection of a client that uses too much memory",
+            address=connection.reader.origin.address,
+            reason=why,
+        )
         refusal = RefusedError("OVERLOADED", why, retry=True)
         if not connection.is_busy:  # otherwise the outcome of its requests is unknown
             with contextlib.suppress(OSError):

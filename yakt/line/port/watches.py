@@ -38,11 +38,11 @@ class Watches:
     def start(self, connection: LineConnection, tag: str, command: Watch, reply: Callable[[Result], None]) -> None:
         """Start a watch. `reply` is called once, now or soon, before the first event."""
         if len(connection.watches) >= WATCHES_MAX:
-            message = f"a connection has at most {WATCHES_MAX} watches"
+            message = f"a connection can have at most {WATCHES_MAX} watches"
             reply(RefusedError("OVERLOADED", message, hint="UNWATCH", details={"watches": WATCHES_MAX}))
             return
         if tag and any(tag == other.tag for other in connection.watches.values()):
-            reply(RefusedError("CONFLICT", f"a watch @{tag} runs already", hint=f"UNWATCH {tag}"))
+            reply(RefusedError("CONFLICT", f"a watch with the tag @{tag} is already running", hint=f"UNWATCH {tag}"))
             return
         self._last_number += 1
         watch = connection.watches[self._last_number] = RunningWatch(tag)
@@ -54,7 +54,11 @@ class Watches:
         found = [number for number, other in connection.watches.items() if tag is None or other.tag == tag]
         if tag is not None and not found:
             running = [other.tag for other in connection.watches.values() if other.tag]
-            return RefusedError("BAD_ARGUMENT", f"no watch @{tag} runs here", details={"key": "tag", "near": running})
+            return RefusedError(
+                "BAD_ARGUMENT",
+                f"this connection has no watch with the tag @{tag}",
+                details={"key": "tag", "near": running},
+            )
         for number in found:
             connection.watches.pop(number).scope.cancel()
         return Answer({"count": len(found)})

@@ -49,6 +49,7 @@ def broker(state: MetadataImage, context: ExplainContext, broker_id: int) -> lis
 def new_cluster_waits(missing: str) -> str:
     """Why nodes without a log elect no leader. `missing` names the nodes that are away."""
     return (
-        f"a new cluster begins when all its nodes have started once, and {missing} cannot be reached; if this cluster "
-        "had data before, its disks are lost, and `yakt recover` or `yakt snapshot restore` helps"
+        f"a new cluster is bootstrapped only when all its nodes have started once, and {missing} cannot be "
+        "reached; if this cluster had data before, its disks are lost: use `yakt recover` or `yakt "
+        "snapshot restore`"
     )

@@ -16,8 +16,10 @@ NAMES_MAX = 5
 """Partitions that are named; others are only counted."""
 _REMEDIES = {
     "UNSUPPORTED_VERSION": "Run a release of Kafka on it that supports the cluster's feature levels.",
-    "DUPLICATE_BROKER": "If the broker was restarted after a crash, it registers by itself once the old session has "
-    "ended. Otherwise two processes have the same node.id: give one of them another.",
+    "DUPLICATE_BROKER": (
+        "If the broker was restarted after a crash, it registers by itself once the old session has ended. "
+        "Otherwise two processes have the same node.id: give one of them a different id."
+    ),
     "INCONSISTENT_CLUSTER_ID": "Its directories were formatted for another cluster, or it was given the addresses of "
     "the wrong controllers. Compare cluster.id in its meta.properties with STATUS.",
     "INVALID_REGISTRATION": "Check its log.dirs. A directory that was copied from another broker must be emptied and "
@@ -77,8 +79,8 @@ def _registered(
         else:
             yield Finding(f"It was fenced {changed}.")
     elif row.shutting_down:
-        yield Finding(f"{name} is shutting down: it may stop once it leads no partition.")
-        yield Finding(f"That began {changed}.")
+        yield Finding(f"{name} is in controlled shutdown: it may stop once it leads no partition.")
+        yield Finding(f"The shutdown started {changed}.")
     else:
         yield Finding(f"{name} is alive: it can lead partitions and be in sync.")
         yield Finding(f"It last changed {changed}.")
@@ -107,7 +109,7 @@ def _moving_replicas(state: MetadataImage, context: ExplainContext, row: BrokerR
     elif row.fenced:
         yield from _gone_for_good(state, context, row.id)
     elif row.is_cordoned:
-        yield from draining(context, [row.id], "A cordon moves no replica. To empty the broker")
+        yield from draining(context, [row.id], "Cordoning does not move replicas. To empty the broker")
 
 
 def _gone_for_good(state: MetadataImage, context: ExplainContext, broker_id: int) -> Iterator[Advice]:
@@ -115,7 +117,9 @@ def _gone_for_good(state: MetadataImage, context: ExplainContext, broker_id: int
     yield from advice
     offline = (row for rows in state.partition_table.counts.leaderless.values() for row in rows.values())
     if advice and any(broker_id in row.replicas for row in offline):
-        yield Finding("A partition without a leader cannot be copied, so keep the broker's disks until each has one.")
+        yield Finding(
+            "An offline partition cannot be copied, so keep the broker's disks until every partition has a leader."
+        )
 
 
 def _session(context: ExplainContext, row: BrokerRow) -> Finding:
@@ -123,10 +127,10 @@ def _session(context: ExplainContext, row: BrokerRow) -> Finding:
     length = duration((default_ms if row.session_ms is None else row.session_ms) / 1000)
     lasts = f"Its session lasts {length} from each heartbeat"
     if context.sessions is None:
-        return Finding(f"{lasts}. Only the leader knows when it ends: {context.leader}.")
+        return Finding(f"{lasts}. Only the active controller knows when it ends: {context.leader}.")
     left_s = context.sessions.left_s(row.id, row.epoch, context.now)
     if left_s > 0:
-        return Finding(f"{lasts}, and ends in {duration(left_s)} if no other arrives.")
+        return Finding(f"{lasts}, and ends in {duration(left_s)} if no other heartbeat arrives.")
     if lost_epoch(context, row) is not None:
         return Finding("It has no session: its heartbeats are refused.")
     return Finding(f"It has no session: no heartbeat has arrived within the last {length}.")
@@ -136,7 +140,7 @@ def _replicas(state: MetadataImage, context: ExplainContext, broker_id: int) -> 
     """How many replicas the broker has, and those that have a problem."""
     counts, held = state.partition_table.counts, state.partition_table.count_of(broker_id)
     if not held:
-        yield Finding("It holds no replica.")
+        yield Finding("It holds no replicas.")
         return
     short = (row for rows in counts.under_replicated.values() for row in rows.values())
     behind = [row for row in short if broker_id in row.replicas and broker_id not in row.isr]
@@ -148,7 +152,7 @@ def _replicas(state: MetadataImage, context: ExplainContext, broker_id: int) -> 
         f"{in_sync} {'is' if in_sync == 1 else 'are'} in sync."
     )
     if waiting:
-        yield Finding(f"Without a leader until this broker leads: {_names(context, waiting)}.")
+        yield Finding(f"Offline until this broker leads them: {_names(context, waiting)}.")
     if behind:
         yield Finding(f"Its replicas of these partitions are out of sync: {_names(context, behind)}.")
     if (broker := state.brokers.get(broker_id)) is not None:

@@ -44,7 +44,7 @@ def explain_offline(state: MetadataImage, context: ExplainContext, row: Partitio
         was = (
             "it was the last in sync. It is not" if len(row.elr) == 1 else "they were the last in sync. None of them is"
         )
-        yield Finding(f"{brokers(row.elr).capitalize()} may lead without loss: {was} available.")
+        yield Finding(f"{brokers(row.elr).capitalize()} can lead without data loss (ELR): {was} available.")
         if row.last_known_elr:
             yield Finding(
                 "A broker that returns after a crash may lack records, and is no longer eligible. If none is left, "
@@ -118,8 +118,8 @@ def _automatic_election(context: ExplainContext, alive: Sequence[int]) -> Findin
         return Finding(f"{setting}: any replica leads as soon as its broker is alive, even if it lacks records.")
     return Finding(
         f"{setting}, but the controller checks for such elections only every "
-        f"{duration(context.settings.unclean_election_interval_s)}. It will then elect broker {alive[0]}, the first "
-        "replica that is alive, whichever records that lacks."
+        f"{duration(context.settings.unclean_election_interval_s)}. It will then elect broker {alive[0]}, "
+        "the first replica that is alive, even if it lacks records."
     )
 
 
@@ -143,8 +143,9 @@ def _unclean_election(context: ExplainContext, row: PartitionRow, alive: Sequenc
         is_better = member in departures and departures[member].offset > departures[best].offset
         if is_better and member not in row.isr + row.elr + row.last_known_elr:
             yield Finding(
-                f"Broker {member} is not available, but left the ISR later, {_when(context, departures[member])}. "
-                "Fewer records are lost if you can bring it back, and elect it instead."
+                f"Broker {member} is not available, but left the ISR later, "
+                f"{_when(context, departures[member])}. Fewer records are lost if you can bring it back "
+                "and elect it instead."
             )
     risk = (
         f"If broker {best} leads, all records that were written since it left the ISR can be lost for good, even "
@@ -158,7 +159,7 @@ def _unclean_election(context: ExplainContext, row: PartitionRow, alive: Sequenc
         )
     yield Suggestion(
         command=f"PARTITION LEADER {row.name} to={best} unclean=true",
-        purpose="To accept that instead of waiting:",
+        purpose="To accept this loss instead of waiting:",
         risk=risk,
         tool=election_tool(row, "unclean") if best == alive[0] else None,
     )
@@ -168,10 +169,10 @@ def _unknown_loss(context: ExplainContext, row: PartitionRow, alive: Sequence[in
     it = "it" if len(alive) == 1 else "any of them"
     why = "The log that this node has kept does not show"
     if context.isr_history is None:
-        why = "The log could not be read in time (a larger timeout= helps) to see"
+        why = "The log could not be read in time (a larger timeout= helps) to find out"
     yield Finding(
-        f"{why} when {it} was last in sync with the data that it has now. So it is unknown how many records an unclean "
-        "election would lose, which can be all, and no replica is suggested."
+        f"{why} when {it} was last in sync with the data that it has now. So it is unknown how many "
+        "records an unclean election would lose, possibly all of them, and no replica is suggested."
     )
     how = f"PARTITION LEADER {row.name} to=ID unclean=true" if context.takes_writes else "an unclean election"
     yield Finding(

@@ -58,7 +58,7 @@ def _existing(state: MetadataImage, context: ExplainContext, row: PartitionRow) 
     out = [member for member in row.replicas if member not in row.isr]
     count = len(row.replicas)
     if row.leader == NO_LEADER:
-        yield Finding(f"{row.name} has no leader: clients can neither write to it nor read from it.")
+        yield Finding(f"{row.name} has no leader, so it is offline: clients can neither write to it nor read from it.")
     elif out:
         are = f"{len(out)} of its {count} replicas {'is' if len(out) == 1 else 'are'}"
         yield Finding(f"{row.name} is led by broker {row.leader}, but {are} out of sync.")
@@ -76,7 +76,10 @@ def _existing(state: MetadataImage, context: ExplainContext, row: PartitionRow) 
     yield from _reassignment(state, context, row)
     if least := _unmet_minimum(state, context, row):
         are = "1 replica is" if len(row.isr) == 1 else f"{len(row.isr)} replicas are"
-        yield Finding(f"Producers with acks=all are refused: {MIN_INSYNC_REPLICAS} is {least}, but only {are} in sync.")
+        yield Finding(
+            f"Producers with acks=all are refused (under min ISR): {MIN_INSYNC_REPLICAS} is {least}, but "
+            f"only {are} in sync."
+        )
     if row.recovery == RECOVERING:
         yield Finding(
             "Its leader was elected while it was out of sync, and has not finished its recovery: records may be lost."
@@ -103,7 +106,7 @@ def _replica(state: MetadataImage, row: PartitionRow, member: int) -> Finding:
         condition = f"alive, but {condition}"
     sync = "in sync" if member in row.isr else "out of sync"
     if member in row.elr:
-        sync += ", may lead without loss"
+        sync += ", can lead without data loss"
     return Finding(f"Broker {member}{shown}: {condition}, {sync}.")
 
 
@@ -147,7 +150,7 @@ def _succession(state: MetadataImage, context: ExplainContext, row: PartitionRow
     if effect in ("offline", "unclean") and not context.sees_configs(row.topic):
         return Finding(f"{start} no other replica is alive and in sync.")
     if effect == "offline":
-        return Finding(f"{start} {row.name} has no leader: no other replica is alive and in sync.")
+        return Finding(f"{start} {row.name} goes offline: no other replica is alive and in sync.")
     if effect == "unclean":
         return Finding(
             f"{start} broker {after.leader} becomes the leader in an unclean election, and the records that it has not "
@@ -155,11 +158,11 @@ def _succession(state: MetadataImage, context: ExplainContext, row: PartitionRow
         )
     if after.leader not in row.isr:
         return Finding(
-            f"{start} broker {after.leader} becomes the leader. It may lead without loss: since it was in sync, "
-            "nothing was acknowledged to producers with acks=all."
+            f"{start} broker {after.leader} becomes the leader. It can lead without data loss: since it "
+            "left the ISR, nothing was acknowledged to producers with acks=all."
         )
     is_refusing = effect == "below_min_isr" and context.sees_configs(row.topic)
-    end = ", but has too few replicas in sync for writes with acks=all." if is_refusing else "."
+    end = ", but has too few replicas in sync (under min ISR) for writes with acks=all." if is_refusing else "."
     return Finding(f"{start} broker {after.leader} becomes the leader{end}")
 
 
@@ -226,10 +229,10 @@ def _catching_up(
         yield Suggestion(
             command=f"PARTITION ISR {row.name} broker={row.leader} epoch={leader.epoch} "
             f"leader-epoch={row.leader_epoch} partition-epoch={row.partition_epoch} isr={id_list(isr)}",
-            purpose="These brokers were registered by hand, so that takes a command too:",
+            purpose="These brokers were registered by hand, so the ISR must be changed by hand too:",
         )
     else:
-        yield Finding("If that takes long, the log of that broker, or the log of the leader, says why.")
+        yield Finding("If that takes long, check the logs of that broker and of the leader.")
         yield Lookup(f"EXPLAIN broker/{ready[0]}")
 
 
@@ -245,8 +248,8 @@ def _throttles(
         rate = state.config(BROKER_CONFIG, str(member), key) or state.config(BROKER_CONFIG, "", key)
         if rate is not None and ("*" in listed or f"{row.partition}:{member}" in listed):
             yield Finding(
-                f"Copying is throttled at broker {member}: {key} is {rate} bytes a second. A replica never catches up "
-                "while producers write faster than that."
+                f"Replication is throttled at broker {member}: {key} is {rate} bytes per second. A replica "
+                "never catches up while producers write faster than that."
             )
 
 
@@ -256,23 +259,25 @@ def _reassignment(state: MetadataImage, context: ExplainContext, row: PartitionR
     staying = [member for member in row.replicas if member not in row.removing]
     missing = [member for member in row.adding if member not in row.isr]
     waits = f", and waits for {brokers(missing)}" if missing else ""
-    yield Finding(f"It is being moved to {brokers(staying)}{waits}.")
+    yield Finding(f"It is being reassigned to {brokers(staying)}{waits}.")
     if row.leader == NO_LEADER:
         return  # A cancellation brings no leader, and deletes replicas that may be needed for one.
     earlier = tuple(one for one in row.replicas if one not in row.adding)
     isr = tuple(one for one in row.isr if one in earlier)
     leader = next((one for one in (row.leader, *earlier) if one in isr and is_available(state, row, one)), None)
     if leader is None:
-        yield Finding("Do not cancel the move now: none of the earlier replicas is in sync, so records would be lost.")
+        yield Finding(
+            "Do not cancel the reassignment now: none of the original replicas is in sync, so records would be lost."
+        )
         return
     risk = ""
     if len(isr) < len(row.isr):
-        risk = f"If the move is cancelled, only {brokers(isr)} {'stays' if len(isr) == 1 else 'stay'} in sync"
+        risk = f"If the reassignment is cancelled, only {brokers(isr)} {'stays' if len(isr) == 1 else 'stay'} in sync"
         is_refusing = _unmet_minimum(state, context, replace(row, replicas=earlier, isr=isr, leader=leader))
         risk += ", which is too few for writes with acks=all." if is_refusing else "."
     yield Suggestion(
         command=f"PARTITION CANCEL {row.name}",
-        purpose=f"To stop the move, and keep the partition on {brokers(earlier)}:",
+        purpose=f"To cancel the reassignment and keep the partition on {brokers(earlier)}:",
         risk=risk,
         tool="kafka-reassign-partitions.sh --bootstrap-server BROKER --cancel --reassignment-json-file FILE",
     )
