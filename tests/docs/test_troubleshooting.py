@@ -26,12 +26,12 @@ RELEASED_CODES = """
 
 def entries(heading):
     """The name, the meaning and the advice in each row of the tables whose first column has this heading."""
-    tables = re.findall(rf"^\| {heading} \| what it means \| what to type \|\n.*\n((?:\|.*\n)+)", PAGE, re.MULTILINE)
+    tables = re.findall(rf"^\| {heading} \| what it means \| what to do \|\n.*\n((?:\|.*\n)+)", PAGE, re.MULTILINE)
     return [[cell.strip() for cell in row.strip("|").split("|")] for table in tables for row in table.splitlines()]
 
 
 @pytest.mark.parametrize(("heading", "names"), [("code", list(ReasonCode)), ("alert", ALERTS)])
-def test_each_has_one_entry_that_says_what_it_means_and_what_to_type(heading, names):
+def test_each_has_one_entry_that_says_what_it_means_and_what_to_do(heading, names):
     found = entries(heading)
     assert sorted(name for name, _, _ in found) == sorted(f"`{name}`" for name in names)
     assert [name for name, meaning, advice in found if not meaning.endswith((".", ".**")) or "`" not in advice] == []
