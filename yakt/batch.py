@@ -23,8 +23,9 @@ Tags: TypeAlias = tuple[tuple[int, bytes], ...]
 class LeaderChange(msgspec.Struct, frozen=True):
     """The first record of every leader epoch (Kafka's LeaderChangeMessage).
 
-    `lineage_id` is zero if an earlier release or Kafka began the cluster (see `yakt.raft.trust`). `mark` is a random
-    number that tells this epoch from another with its number (see `yakt.raft.log`); Kafka and earlier releases write 0.
+    `lineage_id` is zero if an earlier release or Kafka bootstrapped the cluster (see `yakt.raft.trust`). `mark` is
+    a random number that distinguishes this epoch from another with the same number (see `yakt.raft.log`); Kafka and
+    earlier releases write 0.
     """
 
     leader_id: NodeId
@@ -93,7 +94,7 @@ class SnapshotFooter(msgspec.Struct, frozen=True):
 
 
 class UnknownControl(msgspec.Struct, frozen=True):
-    """A control record of a type that is newer than this release. Only a node that only reads goes on after one."""
+    """A control record of a type that is newer than this release. Only read-only nodes continue after one."""
 
     type: int
     key: bytes

@@ -27,7 +27,7 @@ class CodecError(YaktError):
 
 
 class RemoteProtocolError(YaktError):
-    """The other side of a connection violated the protocol. The connection must be closed; the node goes on."""
+    """The other side of a connection violated the protocol. The connection must be closed; the node keeps running."""
 
 
 class NotReachedError(YaktError):
@@ -35,7 +35,7 @@ class NotReachedError(YaktError):
 
 
 class StorageError(YaktError):
-    """Reading or writing the data directory failed, or its contents are damaged. The node must stop.
+    """Reading or writing the data directory failed, or its contents are corrupt. The node must stop.
 
     `advice` follows `fault`. In it, `{setting}` stands for the setting or the option that names the directory.
     """
@@ -73,7 +73,7 @@ class RefusedError(YaktError):
 
     `code` is stable: an error code of the line protocol, or the name of one of Kafka's errors, whose number is
     `kafka`. `hint` says what to do; `retry` is true if the same request may succeed later; `maybe` is true if a write
-    may have been applied nevertheless. `details` are further `key=value` pairs of the reply, in order.
+    may have been applied nevertheless. `details` are additional `key=value` pairs of the reply, in order.
     """
 
     def __init__(

@@ -25,15 +25,15 @@ class Logger:
         self.write: Write = _print
 
     def info(self, event: str, /, **details: object) -> None:
-        """What an operator may want to know."""
+        """Log something that an operator may want to know."""
         self.write("info", event, details)
 
     def warning(self, event: str, /, **details: object) -> None:
-        """What an operator should look at."""
+        """Log something that an operator should look at."""
         self.write("warning", event, details)
 
     def error(self, event: str, /, **details: object) -> None:
-        """What should not happen, with `exc_info` if there is an exception."""
+        """Log something that should not happen, with `exc_info` if there is an exception."""
         self.write("error", event, details)
 
     def exception(self, event: str, /, **details: object) -> None:

@@ -52,7 +52,10 @@ def start_supervised(
 
 
 class ContainFailure:
-    """Logs an error of its `with` block, at a limited rate, and goes on after it. StorageError and ReplayError pass."""
+    """Logs an error of its `with` block, at a limited rate, and continues after it.
+
+    StorageError and ReplayError propagate.
+    """
 
     def __init__(self, name: str) -> None:
         self._name = name

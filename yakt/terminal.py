@@ -16,7 +16,7 @@ import trio
 ENDING_SIGNALS = (signal.SIGINT, signal.SIGTERM, signal.SIGHUP, signal.SIGQUIT)
 """Ctrl-C, `kill`, a closed terminal and Ctrl-\\ end `yakt dev` and `yakt swarm` in order, and leave nothing behind."""
 TWICE_S = 0.5
-"""A person needs longer to press Ctrl-C again. The command `timeout` sends its signal twice at once."""
+"""A second signal within this time is ignored: a person is slower, but the `timeout` command sends its signal twice."""
 
 _LINE_SIZE_MAX = 1 << 16
 _STDIN = 0
@@ -79,7 +79,7 @@ def open_ending_signals() -> Iterator[AsyncIterator[int]]:
 
 
 def _decode(line: bytes) -> str:
-    """The text of a line; a file may begin with a byte order mark."""
+    """The text of a line; a file may start with a byte order mark."""
     return line.removeprefix(codecs.BOM_UTF8).decode("utf-8", "replace")
 
 

@@ -29,7 +29,9 @@ class SubcommandModule(Protocol):
         """Declare the arguments."""
 
     def run(self, arguments: "argparse.Namespace") -> int:
-        """Run it; the exit status. A YaktError that it raises is printed as one line, and the exit status is 1."""
+        """Run the subcommand and return its exit status. A YaktError that it raises is printed as one line, and the
+        exit status is 1.
+        """
 
 
 class Subcommand(NamedTuple):
@@ -85,14 +87,14 @@ _QUESTIONS = {
     "history": "show who changed something, when and why: history topic/orders say=true",
     "help": "list all commands that a server accepts; help topic create explains one",
 }
-"""The lines of the protocol that the overview names."""
+"""The line protocol commands that `yakt --help` lists."""
 
 
 _SNAPSHOT_ID = re.compile(r"[0-9]+(-[0-9]+)?")
 
 
 def main(argv: Sequence[str] | None = None) -> int:
-    """Run the subcommand that `argv` names, by default the arguments of this process; the exit status."""
+    """Run the subcommand that `argv` names, by default the arguments of this process, and return the exit status."""
     if os.getpid() == 1:  # The kernel drops a signal to the first process of a container, unless that has a handler.
         signal.signal(signal.SIGTERM, lambda number, _frame: os._exit(128 + number))
     words = list(sys.argv[1:] if argv is None else argv)
@@ -144,7 +146,7 @@ def _run_subcommand(name: str, subcommand: Subcommand, words: Sequence[str]) -> 
 
 def load_subcommand(name: str, subcommand: Subcommand) -> tuple[SubcommandModule, "argparse.ArgumentParser"]:
     """The module of a subcommand, and the parser of its arguments."""
-    import argparse  # a line of the protocol needs none
+    import argparse  # imported here, because line protocol commands do not need it
 
     module = cast(SubcommandModule, importlib.import_module(subcommand.module))
     parser = argparse.ArgumentParser(prog=f"yakt {name}", description=_sentence(subcommand.summary))
@@ -153,7 +155,7 @@ def load_subcommand(name: str, subcommand: Subcommand) -> tuple[SubcommandModule
 
 
 def is_for_server(words: Sequence[str]) -> bool:
-    """Whether these words begin with the name of a subcommand, but are a line of the line protocol.
+    """Whether these words start with the name of a subcommand, but are a line of the line protocol.
 
     `log from=0` and `snapshot verify ID` ask a server; `log PATH` and `snapshot verify FILE` read files.
     """
@@ -166,7 +168,7 @@ def is_for_server(words: Sequence[str]) -> bool:
 
 
 def _guard(work: Callable[[], int]) -> int:
-    """Call `work`; what goes wrong on purpose, or with standard output, becomes one line on standard error.
+    """Call `work`; report a YaktError or a failure of standard output as one line on standard error.
 
     Everything slow is imported in here, so that Ctrl-C meanwhile shows no traceback.
     """
@@ -196,7 +198,7 @@ def _guard(work: Callable[[], int]) -> int:
 
 
 def _die_of(number: signal.Signals) -> None:
-    """End by this signal, as a program without a handler does, so that a shell loop around it ends too."""
+    """Terminate with this signal, as a program without a handler would, so that an enclosing shell loop also ends."""
     signal.signal(number, signal.SIG_DFL)
     signal.raise_signal(number)
 

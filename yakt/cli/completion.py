@@ -77,7 +77,7 @@ def run(arguments: argparse.Namespace) -> int:
 
 
 def complete_arguments(text: str) -> list[Suggestion]:
-    """What the last word after `yakt` can become."""
+    """Suggest completions for the last word of a `yakt` command line."""
     words = text.split()
     last = "" if not words or text[-1].isspace() else words.pop()
     if not words:
@@ -110,7 +110,7 @@ def complete_arguments(text: str) -> list[Suggestion]:
             items.append(word)
     servers, ca, cert, key, user = map(options.get, VALUED)
     if not os.environ.get("YAKT_PASSWORD"):
-        user = ""  # nobody can be asked for the password here
+        user = ""  # completion cannot prompt for a password
     with BlockingClient(servers, timeout=ANSWER_S, ca=ca, cert=cert, key=key, user=user) as client:
 
         def ask(line: str) -> Sequence[Row]:
@@ -148,8 +148,8 @@ def _format(shell: str, line: str, candidate: Suggestion) -> str:
     """A candidate as the script of that shell needs it."""
     last = "" if line[-1:].isspace() else line.split()[-1]
     word = last[: len(last) - candidate.replaces] + candidate.text
-    if shell == "bash":  # it replaces only what follows the last = or :
+    if shell == "bash":  # bash replaces only what follows the last = or :
         return word[max(last.rfind("="), last.rfind(":")) + 1 :]
-    if shell == "fish":  # it adds the blank itself
+    if shell == "fish":  # fish adds the space itself
         return f"{word.rstrip()}\t{candidate.hint}"
     return word

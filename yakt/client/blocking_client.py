@@ -41,7 +41,7 @@ if TYPE_CHECKING:
 TIMEOUT_S = 10.0
 HELLO_S = 2.0
 WATCH_PING_S = 2.0
-"""A watch that brings nothing for so long asks whether the node is still there: one that hangs is silent too."""
+"""A watch that is idle for this long pings the node, because a hung node is just as silent as an idle one."""
 
 
 class BlockingClient:
@@ -50,10 +50,10 @@ class BlockingClient:
     Without `servers`, they are those of `$YAKT_SERVER`, else 127.0.0.1:7201 to 7203, as on the command line.
 
     `name` is kept with what this client writes; request ids are unique within it. `timeout` is in seconds, for one
-    request with all its repeats. Nothing is connected until something is asked. Raises ValueError for a wrong address,
+    request including its retries. Nothing is connected until something is asked. Raises ValueError for a wrong address,
     for a file that cannot be used, or for a user without a password.
 
-    `ca` is a file with the authorities whose nodes are believed, `cert` and `key` say who this client is; with any of
+    `ca` is a file with the trusted CAs, and `cert` and `key` are the client's certificate and key for mTLS; with any of
     them, the connections use TLS. By default they are those of `$YAKT_CA`, `$YAKT_CERT` and `$YAKT_KEY`. With
     `tls=False`, all of these are ignored.
 
@@ -102,7 +102,7 @@ class BlockingClient:
             self._drop(connection)
 
     def ask(self, command: str, *words: Argument, timeout: float | None = None, **keys: Argument) -> Reply:
-        """Send a command and wait for the reply that stands, whatever happens to nodes meanwhile.
+        """Send a command and wait for its final reply, retrying across node failures and leader changes.
 
         `timeout` is in seconds, for all attempts together. Raises RefusedError, whose `maybe` is true if the outcome is
         unknown, and NotReachedError if no server took the command.
@@ -121,8 +121,8 @@ class BlockingClient:
     ) -> Generator[Event, None, None]:
         """Each change from the offset or time `since` on (None: now), in the order of the log, each exactly once.
 
-        It waits for changes until the client is closed, which another thread may do. Raises RefusedError
-        OFFSET_COMPACTED if the log no longer goes back so far; `details["oldest"]` is where it begins.
+        The generator waits for changes until the client is closed, which another thread may do. Raises RefusedError
+        OFFSET_COMPACTED if the log no longer goes back so far; `details["oldest"]` is where it starts.
         """
         position = WatchPosition(since=since, kind=kind, match=match, say=say)
         pause_s = PAUSE_MIN_S
@@ -176,7 +176,7 @@ class BlockingClient:
     # --- connections --------------------------------------------------------------------------------------------------
 
     def _connect(self, attempts: Attempts, deadline: float) -> "ReplyConnection | None":
-        """A connection for one request, to the first server that takes one; None if there is none."""
+        """Get a connection for one request, to the first server that accepts one. Returns None if none does."""
         servers = self._routing.in_turn()
         while (connection := self._take_idle()) is not None:
             if connection.address == servers[0] and connection.is_quiet:
@@ -202,7 +202,7 @@ class BlockingClient:
         connection = ReplyConnection(server, self._name, deadline, self._tls, self._login)
         with self._lock:
             self._connections.add(connection)
-        if self._is_closed.is_set():  # just now, by another thread, which did not see this one
+        if self._is_closed.is_set():  # another thread closed the client just now, and did not see this connection
             connection.shut_down()
         return connection
 

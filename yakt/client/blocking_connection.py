@@ -51,12 +51,12 @@ class BlockingConnection:
         self.close()
 
     def close(self) -> None:
-        """Close it; the thread that owns it calls this."""
+        """Close the connection. Only the thread that owns it may call this."""
         self.socket.close()
 
     def shut_down(self) -> None:
-        """End it from another thread: whoever waits here finds the connection lost."""
-        with contextlib.suppress(OSError):  # it is lost already
+        """Shut the connection down from another thread. A thread that is waiting on it sees a lost connection."""
+        with contextlib.suppress(OSError):  # the connection is already lost
             self.socket.shutdown(socket.SHUT_RDWR)
 
     def send(self, *lines: str, deadline: float | None = None) -> None:
@@ -83,7 +83,7 @@ class BlockingConnection:
 
     @property
     def is_quiet(self) -> bool:
-        """Whether nothing has come, not even the end: so it is while a connection that nobody uses is alive."""
+        """Whether nothing has arrived, not even EOF. This is true of an idle connection that is still alive."""
         try:
             poll = select.poll()
             poll.register(self.socket, select.POLLIN)
@@ -92,7 +92,7 @@ class BlockingConnection:
             return False
 
     def _explain(self, exc: OSError) -> OSError:
-        """The same error, or what it means if it comes from TLS."""
+        """Replace a TLS error by one that explains it. Other errors are returned unchanged."""
         if self._tls is None or isinstance(exc, TimeoutError):
             return exc
         from yakt.net.certificates import explain_tls_error
@@ -101,7 +101,7 @@ class BlockingConnection:
 
 
 def _left_s(deadline: float) -> float:
-    """Raises TimeoutError if there is nothing left."""
+    """Return the seconds until the deadline. Raises TimeoutError if it has passed."""
     left_s = deadline - time.monotonic()
     if left_s <= 0:
         raise TimeoutError("timed out")

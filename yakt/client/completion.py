@@ -16,9 +16,9 @@ Ask: TypeAlias = Callable[[str], Sequence[Row]]
 
 NAMES_MAX = 1000
 _PLAIN_NAME = re.compile(r"[A-Za-z0-9_.][A-Za-z0-9_.-]*")
-"""Other names of the cluster are not offered. Whoever chose one could make it a shell's command, or an option."""
+"""Only names of this form are offered as completions. Any other name could inject a shell command or an option."""
 _NEW = frozenset({"TOPIC CREATE", "BROKER REGISTER"})
-"""Their first argument is a name that does not exist yet."""
+"""Commands whose first argument is a name that does not exist yet."""
 _CONFIG_KEYS: Mapping[str, Sequence[str]] = {
     "topic": tuple(TOPIC_KEYS),
     "group": tuple(GROUP_KEYS),
@@ -27,7 +27,7 @@ _CONFIG_KEYS: Mapping[str, Sequence[str]] = {
 
 
 def complete_line(text: str, ask: Ask) -> list[Suggestion]:
-    """What the last word of `text`, which may be empty, can become. A candidate that completes it ends with a blank."""
+    """Suggest completions for the last word of `text`, which may be empty. A complete word ends with a space."""
     words, last = _split(text)
     is_command = _find_command(words) is None or words[0].upper() == "HELP"
     if words and is_command and text.islower():  # commands in the case in which they are typed
@@ -39,7 +39,7 @@ def complete_line(text: str, ask: Ask) -> list[Suggestion]:
 
 
 def _end(text: str) -> str:
-    """Add a blank, unless more is to be typed: after `partitions=`, `config.`, `topic/` and `orders:`."""
+    """Add a space, unless more is to be typed: after `partitions=`, `config.`, `topic/` and `orders:`."""
     return text if text.endswith(("=", ".", "/", ":")) else f"{text} "
 
 
@@ -141,7 +141,7 @@ def _entities(kind: str, name: str, ask: Ask) -> Iterator[str]:
 
 
 def _configs(command: str, entity: str, ask: Ask) -> Iterator[str]:
-    """Those that Kafka knows for a CONFIG SET, those that are set for a CONFIG DELETE."""
+    """Yield config names: all that Kafka knows for CONFIG SET, and those that are set for CONFIG DELETE."""
     if command == "CONFIG SET":
         yield from (f"{key}=" for key in _CONFIG_KEYS.get(entity.partition("/")[0], ()))
     elif command == "CONFIG DELETE":

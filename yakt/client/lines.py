@@ -5,7 +5,7 @@ from collections.abc import Sequence
 from typing import Literal
 
 LINE_SIZE_MAX = 1 << 20
-"""Bytes: the protocol allows no longer line in a reply."""
+"""The maximum length of a reply line that the protocol allows, in bytes."""
 
 
 class LineTooLongError(ValueError):
@@ -13,7 +13,7 @@ class LineTooLongError(ValueError):
 
 
 def encode_lines(lines: Sequence[str]) -> bytes:
-    """The bytes to send. Raises ValueError if a line has a line feed in it, which would begin another command."""
+    """The bytes to send. Raises ValueError if a line has a line feed in it, which would start another command."""
     text = "".join([f"{line}\n" for line in lines])
     if text.count("\n") != len(lines):
         raise ValueError("a line to send has a line feed in it; nothing was sent")
@@ -21,7 +21,7 @@ def encode_lines(lines: Sequence[str]) -> bytes:
 
 
 class LineReader:
-    """Keeps the beginning of a line until its end has come."""
+    """Keeps the start of a line until its end has come."""
 
     def __init__(self) -> None:
         self._rest = b""
@@ -35,7 +35,7 @@ class LineReader:
 
 
 def end_word(line: bytes) -> Literal["ok", "err", ""]:
-    """How a reply ends with this line, in either form; "" if it does not end with it."""
+    """Return "ok" or "err" if this line ends a reply, in either format, and "" otherwise."""
     if line.startswith(b"{"):
         kind = json.loads(line).get("_")
         return kind if kind in ("ok", "err") else ""

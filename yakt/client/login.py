@@ -1,4 +1,4 @@
-"""As whom a client logs in: a user and a password, from options, the environment or a prompt. Imports little."""
+"""Finds a client's login: a user and a password, from options, the environment or a prompt. Imports little."""
 
 import os
 import sys
@@ -23,7 +23,7 @@ class Login(NamedTuple):
 
 
 def choose_login(user: str | None, password: str | None) -> Login | None:
-    """The login of a program: what it says, else `$YAKT_USER` and `$YAKT_PASSWORD`; None without a user.
+    """Choose the login of a program: its arguments, otherwise `$YAKT_USER` and `$YAKT_PASSWORD`; None without a user.
 
     Raises ValueError for a user without a password.
     """

@@ -28,11 +28,11 @@ if TYPE_CHECKING:
 PASSWORD = "password="
 """Without a value, the password is asked for."""
 PAUSE_S = 0.1
-"""Before the servers are asked again, if one said that this is worthwhile."""
+"""The pause before the servers are asked again, after one has said that a retry may succeed."""
 SILENCE_S = 3.0
 """After this time without a line, the node is asked whether it is still there."""
 PATIENCE_S = 5.0
-"""How long they are asked again: as long as a server itself waits for a leader."""
+"""How long to keep retrying: as long as a server itself waits for a leader."""
 _OPTIONS = (
     "the options are --server HOST:PORT[,HOST:PORT…], --user USER and --json, and for TLS --ca FILE, --cert "
     "FILE and --key FILE"
@@ -47,7 +47,7 @@ _NEEDS = {
 
 
 class UsageError(Exception):
-    """The arguments are no command line."""
+    """The command-line arguments are invalid."""
 
 
 class _Command(NamedTuple):
@@ -59,7 +59,9 @@ class _Command(NamedTuple):
 
 
 def run(words: Sequence[str]) -> int:
-    """Send the line that these words make to the first server that answers, and print the reply; the exit status."""
+    """Send the line that these words make to the first server that answers, and print the reply. Returns the exit
+    status.
+    """
     if words[0].lower() == "help" or not {"-h", "--help"}.isdisjoint(words):
         return _help([word for word in words if not word.startswith("-") and word.lower() != "help"])
     try:
@@ -76,7 +78,7 @@ def run(words: Sequence[str]) -> int:
 
 
 def _read(words: Sequence[str]) -> _Command:
-    """Raises UsageError, and ValueError for a wrong address."""
+    """Parse the arguments. Raises UsageError, or ValueError for an invalid address."""
     items: list[str] = []
     options: dict[str, str] = {}
     as_json = False
@@ -103,7 +105,7 @@ def _read(words: Sequence[str]) -> _Command:
 
 
 def _unknown_option(word: str, following: str) -> str:
-    """`--partitions 3` is how other tools write `partitions=3`."""
+    """Build the message for an unknown option. Users often type `--partitions 3` for `partitions=3`."""
     from yakt.line.registry import find_similar
 
     key, equals, value = word.lstrip("-").partition("=")
@@ -119,7 +121,7 @@ def _unknown_option(word: str, following: str) -> str:
 
 
 def _read_password() -> str:
-    """Typed unseen, or a line of standard input: so it is neither in a shell's history nor in a list of processes."""
+    """Prompt for the password, or read it from standard input, to keep it out of shell history and process lists."""
     if sys.stdin.isatty():
         import getpass
 
@@ -128,7 +130,7 @@ def _read_password() -> str:
 
 
 def _ask(command: _Command, output: Output) -> int:
-    """Ask the servers in turn until one answers; the exit status."""
+    """Ask the servers in turn until one answers, and return the exit status."""
     deadline = time.monotonic() + PATIENCE_S
     routing = Routing(command.servers)
     problems: dict[Address, str] = {}
@@ -176,7 +178,7 @@ def _ask(command: _Command, output: Output) -> int:
 
 
 def _connect(server: Address, command: _Command) -> BlockingConnection:
-    """With TLS, the first answer tells whether the node accepts this client's certificate. Raises OSError."""
+    """Connect to a server. With TLS, the first reply shows whether it accepts our certificate. Raises OSError."""
     connection = BlockingConnection(server, tls=command.tls)
     if command.tls is not None:
         try:
@@ -206,11 +208,11 @@ def _relay(connection: BlockingConnection, command: _Command, output: Output) ->
                 if due:
                     due -= 1
                     if word == "err":
-                        return line  # the user is not known, so there is no point in the reply to the command
+                        return line  # the login failed, so the reply to the command is of no use
                 elif word == "err" or (word == "ok" and not is_watch):
                     return line
                 else:
-                    output.write(f"{printable_line(line.removeprefix(b'  '))}\n")  # blanks mark text for people
+                    output.write(f"{printable_line(line.removeprefix(b'  '))}\n")  # spaces mark text for people
     except OSError:
         return None
     return b"OK"
@@ -238,14 +240,14 @@ def _is_to_be_repeated(command: _Command, end: bytes) -> bool:
 
 
 def _finish(command: _Command, end: bytes, output: Output) -> int:
-    """Print the last line of the reply; the exit status that it stands for."""
+    """Print the last line of the reply, and return the corresponding exit status."""
     text = printable_line(end)
     if end_word(end) == "ok" or command.as_json:
         output.write(f"{text}\n")
     else:
         complain(text)
     if end_word(end) == "ok" and not any(key in text for key in (*VERDICTS, "warning")):
-        return DONE  # as most do, and without the time that it takes to import the parser
+        return DONE  # the common case, which avoids the time to import the parser
     from yakt.client.replies import parse_line
 
     line = parse_line(end)

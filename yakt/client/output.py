@@ -1,4 +1,4 @@
-"""What a command prints, where standard output may be closed (`| head -1`) or full.
+"""Handles a command's output when standard output may be closed (`| head -1`) or full.
 
 Neither has anything to do with the server: the command goes on to its end, and its exit status says how it went.
 """
@@ -12,7 +12,7 @@ import sys
 from yakt.metadata.printable import printable
 
 OUTPUT_ERRORS = (errno.EPIPE, errno.ENOSPC, errno.EDQUOT, errno.EFBIG, errno.EIO)
-"""Of a write to a closed pipe, or a full or broken disk."""
+"""The errors of a write to a closed pipe, or to a full or broken disk."""
 
 
 class Output:
@@ -20,10 +20,10 @@ class Output:
 
     def __init__(self) -> None:
         self.is_open = sys.stdout is not None
-        """Whether somebody still gets what is written."""
+        """Whether output still reaches a reader."""
         self.has_written = False
         self.failure: OSError | None = None
-        """Why something that should have been written was not; None too if the reader closed the pipe."""
+        """The error that made a write fail. None if there was none, or if the reader just closed the pipe."""
 
     def write(self, text: str) -> None:
         """Write and flush."""
@@ -63,7 +63,9 @@ class Progress:
 
 
 def printable_line(line: bytes) -> str:
-    """A line that a node sent, so that it cannot control a terminal. Tabs stay: MNTR has them between its columns."""
+    """Escape a line that a node sent, so that it cannot control a terminal. Tabs stay: MNTR has them between its
+    columns.
+    """
     return "\t".join(map(printable, line.decode("utf-8", "replace").split("\t")))
 
 
@@ -74,7 +76,7 @@ def escape_unknown_characters() -> None:
 
 
 def drop_output() -> None:
-    """Let standard output go nowhere: Python writes what is left once more when it exits, and would fail again."""
+    """Redirect standard output to /dev/null. Otherwise Python would flush it again at exit, and fail again."""
     with contextlib.suppress(OSError, ValueError):
         os.dup2(os.open(os.devnull, os.O_WRONLY), sys.stdout.fileno())
 

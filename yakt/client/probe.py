@@ -1,7 +1,7 @@
 """`yakt probe FILE`: asks the node of a configuration whether it answers. It is the health check of a container.
 
-It needs no secret, however the node is secured. It sends none either, so it need not check the node's certificate,
-which is seldom made for the address of the loopback interface.
+The probe needs no secret, however the node is secured. It sends none either, so it need not check the node's
+certificate, which is seldom made for the address of the loopback interface.
 """
 
 import argparse
@@ -24,7 +24,7 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
 
 
 def run(arguments: argparse.Namespace) -> int:
-    """The exit status is 0 or 1, as container engines want it. Raises ConfigError."""
+    """Probe the node, and return 0 or 1, as container engines expect. Raises ConfigError."""
     line = parse_config(read_text(arguments.config), str(arguments.config)).line
     address = line.listen._replace(host=_LOOPBACK.get(line.listen.host, line.listen.host))
     tls = None

@@ -61,7 +61,7 @@ class Reply(Answer, Values):
 
     @property
     def warning(self) -> str | None:
-        """What the command can cost, if it can lose records or break clients in a way that its name does not say."""
+        """The warning, if the command can lose records or break clients in a way that its name does not suggest."""
         return self.optional("warning", str)
 
 
@@ -85,11 +85,11 @@ def parse_line(line: bytes) -> ReplyLine:
 
 
 class ReplyReader:
-    """Puts the lines of one connection together to replies, which come in the order of their requests."""
+    """Assembles the lines of one connection into replies, which come in the order of their requests."""
 
     def __init__(self) -> None:
         self._rows: list[ReplyRow] = []
-        """Of the reply whose end has not come yet."""
+        """The rows of the reply that is still incomplete."""
 
     def read(self, lines: Iterable[bytes]) -> list[Result | Event]:
         """The replies, refusals and events that are complete with these lines. Raises RemoteProtocolError."""

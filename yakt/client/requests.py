@@ -37,7 +37,7 @@ class ClientRequest:
     is_for_leader: bool
     is_repeatable: bool
     answer_s: float
-    """A node that stays silent for longer hangs."""
+    """A node that stays silent for longer than this is considered hung."""
 
 
 def command_request(
@@ -57,7 +57,9 @@ def command_request(
 
 
 def _answer_s(spec: CommandSpec, keys: Mapping[str, Argument]) -> float:
-    """Within which time a node answers. Without `timeout=`, what the command is told to wait adds to the default."""
+    """Return the time within which a node must answer. Without `timeout=`, what the command is told to wait adds to
+    the default.
+    """
 
     def given_ms(key: str) -> int | None:
         return parse_integer(str(keys.get(key, keys.get(f"{key}_"))))
@@ -76,12 +78,12 @@ def typed_request(line: str) -> ClientRequest:
 
 
 def hello_line(name: str, form: str = "json") -> str:
-    """What a client says first: its name, if it has one, and the form of replies that it reads."""
+    """Return the HELLO line, with the client's name, if any, and its reply format."""
     return format_line("HELLO", [1], [("client", name), ("format", form)] if name else [("format", form)])
 
 
 def check_login(result: Result) -> None:
-    """Take the reply to AUTH. Raises RefusedError, or ConnectionRefusedError if another server may well accept it."""
+    """Check the reply to AUTH. Raises RefusedError, or ConnectionRefusedError if another server may well accept it."""
     if isinstance(result, RefusedError):
         if result.retry:
             raise ConnectionRefusedError(str(result))

@@ -1,9 +1,9 @@
-"""What is done about each outcome of a request, until an answer stands. Pure.
+"""The retry logic of the clients: decides what to do after each outcome of a request, until the answer is final. Pure.
 
 The clients do the sending and waiting: they connect to the first of `Routing.in_turn()` that takes a connection, send
 `Attempts.line`, and report how it went. Writes are sent with `forward=false`: a node that does not lead then names the
-leader, which is asked next, and all later requests go there at once. Where the leader takes no connection from here,
-for instance because its address is one of an inner network, the other nodes forward the writes.
+leader, which is asked next, and all later requests go there at once. Where the leader cannot be reached from here,
+for instance because its address is one of a private network, the other nodes forward the writes.
 """
 
 from yakt.client.replies import Reply, Result
@@ -13,22 +13,22 @@ from yakt.errors import NotLeaderError, NotReachedError, RefusedError, YaktError
 from yakt.net.address import Address
 
 PAUSE_MIN_S, PAUSE_MAX_S = 0.05, 1.0
-"""Before a request is repeated: the first pause, and the longest; each is twice as long as the one before it."""
+"""The first and the longest pause before a retry. The pause doubles with each attempt."""
 _ENDS_BY_ITSELF = frozenset({"NO_LEADER", "TIMEOUT", "OVERLOADED"})
 """Refusals after which the same request may well be accepted a little later."""
 
 
 class Attempts:
-    """One request until an answer to it stands. `pause_s` is how long to wait before the next attempt."""
+    """The attempts to send one request, until its answer is final. `pause_s` is the wait before the next attempt."""
 
     def __init__(self, request: ClientRequest, routing: Routing) -> None:
         self._request = request
         self._routing = routing
         self._must_forward = False
-        """The leader is not known or not there: a node that may forward the request waits for the next leader."""
+        """Set if the leader is unknown or unreachable. A node that is allowed to forward waits for the next leader."""
         self._refusal: RefusedError | None = None
         self._is_in_doubt = self._was_in_doubt = False
-        """Whether something may have been written, with the present attempt and without it."""
+        """Whether something may have been written: including the current attempt, and before it."""
         self._problems = dict.fromkeys(routing.servers, "no connection yet")
         self._next_pause_s = PAUSE_MIN_S
         self.pause_s = 0.0
@@ -41,17 +41,17 @@ class Attempts:
         return self._request.line
 
     def unreachable(self, address: Address, error: OSError) -> None:
-        """This server takes no connection; the next one may."""
+        """Record that this server could not be reached, so that the next one is tried."""
         self._problems[address] = error.strerror or str(error)
         self._must_forward |= address == self._routing.leader
         self._routing.failed(address)
 
     def none_reachable(self) -> None:
-        """No server takes a connection."""
+        """Record that no server could be reached."""
         self._wait()
 
     def sent(self, address: Address) -> None:
-        """The line is on its way, or part of it."""
+        """Record that the line, or part of it, was sent."""
         self._problems = {address: "connected, but received no reply"}
         self._was_in_doubt = self._is_in_doubt
         self._is_in_doubt |= self._request.is_write
@@ -68,7 +68,9 @@ class Attempts:
             raise self.failure()
 
     def answered(self, address: Address, result: Result) -> Reply | None:
-        """The answer if it stands; None if the request is to be sent again. Raises RefusedError if that stands."""
+        """Return the reply if it is final, or None if the request must be sent again. Raises RefusedError if that is
+        final.
+        """
         if isinstance(result, Reply):
             return result
         self._refusal = result
@@ -88,7 +90,7 @@ class Attempts:
         return None
 
     def failure(self) -> YaktError:
-        """What to raise now that the time is up.
+        """Return the exception to raise once the timeout has expired.
 
         A refusal that says `applied=no` speaks only for its own attempt, and an earlier one may have been lost.
         """

@@ -21,7 +21,7 @@ def parse_addresses(text: str) -> tuple[Address, ...]:
 
 
 def find_servers(option: str) -> tuple[Address, ...]:
-    """Those that `--server` names, else those of `$YAKT_SERVER`, else DEFAULT_SERVERS. Raises ValueError."""
+    """Return the servers of `--server`, otherwise of `$YAKT_SERVER`, otherwise DEFAULT_SERVERS. Raises ValueError."""
     for name, text in (("--server", option), ("$YAKT_SERVER", os.environ.get("YAKT_SERVER", ""))):
         if text:
             try:
@@ -51,7 +51,7 @@ class Routing:
 
     @property
     def servers(self) -> tuple[Address, ...]:
-        """Those that the client was given, the one to ask next first."""
+        """The servers that the client was given, starting with the one to ask next."""
         return self._servers
 
     def in_turn(self) -> list[Address]:
@@ -66,11 +66,11 @@ class Routing:
         return self._leader
 
     def leads(self, leader: Address) -> None:
-        """A node named the leader."""
+        """Record the leader that a node has named."""
         self._leader = leader
 
     def failed(self, address: Address) -> None:
-        """This server takes no connection, does not answer, or cannot help: it is the last to be asked again."""
+        """Move a server to the end of the list, because it is unreachable, does not answer, or cannot help."""
         if address in self._servers:
             others = [server for server in self._servers if server != address]
             self._servers = (*others, address)

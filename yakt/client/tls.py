@@ -18,11 +18,11 @@ _HOSTNAME_MISMATCH = 62
 
 
 def find_tls(ca: File = None, cert: File = None, key: File = None) -> "ssl.SSLContext | None":
-    """What connections of a client use; None without TLS.
+    """Create the TLS context of a client, or return None if it does not use TLS.
 
-    `ca` has the authorities whose nodes are believed, by default those of the system. `cert` and `key` say who the
-    client is, for nodes that ask; both may be in one file. What is not given is taken from `$YAKT_CA`, `$YAKT_CERT` and
-    `$YAKT_KEY`. Without any of them there is no TLS. Raises ValueError for a file that cannot be used.
+    `ca` has the trusted CAs, by default those of the system. `cert` and `key` are the client's certificate and key
+    for mTLS; both may be in one file. What is not given is taken from `$YAKT_CA`, `$YAKT_CERT` and `$YAKT_KEY`.
+    Without any of them there is no TLS. Raises ValueError for a file that cannot be used.
     """
     ca, cert, key = (
         given or os.environ.get(name) for given, name in ((ca, "YAKT_CA"), (cert, "YAKT_CERT"), (key, "YAKT_KEY"))

@@ -51,10 +51,10 @@ async def open_client(
     Without `servers`, they are those of `$YAKT_SERVER`, else 127.0.0.1:7201 to 7203, as on the command line.
 
     `name` is kept with what this client writes; request ids are unique within it. `timeout` is in seconds, for one
-    request with all its repeats. Nothing is connected until something is asked. Raises ValueError for a wrong address,
+    request including its retries. Nothing is connected until something is asked. Raises ValueError for a wrong address,
     a file that cannot be used or a user without a password, and RuntimeError outside of Trio.
 
-    `ca` is a file with the authorities whose nodes are believed, `cert` and `key` say who this client is; with any of
+    `ca` is a file with the trusted CAs, and `cert` and `key` are the client's certificate and key for mTLS; with any of
     them, the connections use TLS. By default they are those of `$YAKT_CA`, `$YAKT_CERT` and `$YAKT_KEY`.
 
     Each connection logs in as `user`; without one, as `$YAKT_USER` with the password in `$YAKT_PASSWORD`, if there is
@@ -72,7 +72,8 @@ async def open_client(
     async with trio.open_nursery() as nursery:
         try:
             yield Client(addresses, name, timeout, nursery, tls, login)
-        except Exception as exc:  # raised below, where no nursery makes a group of it
+        # raised again below, outside the nursery, so that it is not wrapped in an exception group
+        except Exception as exc:
             failure = exc
         finally:
             nursery.cancel_scope.cancel()
@@ -102,7 +103,7 @@ class Client:
         self._connecting = trio.Lock()
 
     async def ask(self, command: str, *words: Argument, timeout: float | None = None, **keys: Argument) -> Reply:
-        """Send a command and wait for the reply that stands, whatever happens to nodes meanwhile.
+        """Send a command and wait for its final reply, retrying across node failures and leader changes.
 
         `timeout` is in seconds, for all attempts together. Raises RefusedError, whose `maybe` is true if the outcome is
         unknown, and NotReachedError if no server took the command.
@@ -123,7 +124,7 @@ class Client:
         """Each change from the offset or time `since` on (None: now), in the order of the log, each exactly once.
 
         Close it with `contextlib.aclosing`. Raises RefusedError OFFSET_COMPACTED if the log no longer goes back so far;
-        `details["oldest"]` is where it begins.
+        `details["oldest"]` is where it starts.
         """
         position = WatchPosition(since=since, kind=kind, match=match, say=say)
         pause_s = PAUSE_MIN_S
@@ -168,7 +169,9 @@ class Client:
         raise attempts.failure()
 
     async def _connect(self, attempts: Attempts) -> "Pipeline | None":
-        """The connection that all tasks share, made anew if need be; None if no server takes one."""
+        """Return the connection that all tasks share, reconnecting if necessary. Returns None if no server is
+        reachable.
+        """
         async with self._connecting:
             if self._pipeline is not None:
                 return self._pipeline
@@ -188,7 +191,7 @@ class Client:
         self._leave(pipeline)
 
     def _leave(self, pipeline: "Pipeline") -> None:
-        """Send nothing more over it; what waits for replies there still gets them."""
+        """Stop sending over this pipeline. Requests that are already waiting still get their replies."""
         if self._pipeline is pipeline:
             self._pipeline = None
             pipeline.finish()

@@ -18,7 +18,7 @@ if TYPE_CHECKING:
 
 CONNECT_S = 2.0
 WATCH_PING_S = 2.0
-"""A watch that brings nothing for so long asks whether the node is still there: one that hangs is silent too."""
+"""A watch that is idle for this long pings the node, because a hung node is just as silent as an idle one."""
 _RECEIVE_SIZE = 1 << 18
 
 
@@ -82,7 +82,7 @@ class TrioConnection:
         await self.aclose()
 
     async def aclose(self) -> None:
-        """Close it at once; whoever waits for something here finds the connection lost."""
+        """Close the connection immediately. A task that is waiting on it sees a lost connection."""
         await trio.aclose_forcefully(self._stream)
 
     async def send(self, *lines: str) -> None:
@@ -129,7 +129,7 @@ class TrioConnection:
         raise _lost()
 
     async def ask(self, line: str) -> Result:
-        """Send a line and wait for its reply. Nothing else may be under way on this connection."""
+        """Send a line and wait for its reply. Nothing else may be in progress on this connection."""
         await self.send(line)
         while True:
             for received in await self.receive():

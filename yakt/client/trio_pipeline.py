@@ -83,7 +83,7 @@ class Pipeline:
                 on_result(None)
 
     async def _send(self) -> None:
-        """Send what has gathered in one piece. A task that is cancelled meanwhile leaves no half line behind."""
+        """Send all queued lines in one write. A task that is cancelled meanwhile cannot leave half a line behind."""
         try:
             while True:
                 await self._has_unsent.wait()

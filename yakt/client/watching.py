@@ -8,11 +8,11 @@ from yakt.client.requests import find_command, format_command
 from yakt.errors import RefusedError
 
 Since: TypeAlias = int | str | datetime | None
-"""Where a watch begins: at an offset, at a time, or now."""
+"""Where a watch starts: at an offset, at a time, or now."""
 
 
 class WatchPosition:
-    """What to ask a node for, and which of the things that it sends are events for the program."""
+    """Builds the WATCH line for a node, and picks the events for the program out of what the node sends."""
 
     def __init__(self, *, since: Since, kind: str | None, match: str | None, say: bool) -> None:
         self._since = since
@@ -24,7 +24,7 @@ class WatchPosition:
         return format_command(find_command("WATCH"), (), {"since": self._since, **self._filter})
 
     def take(self, received: Result | Event) -> Event | None:
-        """The event to hand out, or None for what is no change.
+        """Return the event for the program, or None if what was received is not a change.
 
         Raises RefusedError if the watch cannot continue anywhere, and ConnectionError if another node is to be asked.
         """

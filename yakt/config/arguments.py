@@ -6,7 +6,9 @@ from pathlib import Path
 
 
 def parsed_by(parse: Callable[[str], object]) -> Callable[[str], object]:
-    """The type of an argument that shows the message of a ValueError, which argparse would replace by its own."""
+    """Wrap a parser as an argparse type that shows the message of its ValueError, which argparse would otherwise
+    replace.
+    """
 
     def read(text: str) -> object:
         try:

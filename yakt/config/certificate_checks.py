@@ -1,4 +1,4 @@
-"""What other nodes and clients would refuse of a certificate that a node can load. None of it stops a start."""
+"""Finds reasons why other nodes or clients would reject a certificate that loads correctly. None prevents a start."""
 
 import time
 from collections.abc import Iterator, Mapping
@@ -13,7 +13,8 @@ from yakt.net.pem_files import CredentialsError
 
 
 def peers_problem(config: Config, certificate: NodeCertificate, logged: Mapping[NodeId, str]) -> str | None:
-    """Why the other nodes would not take this certificate for this node's; None if they would, or if there are none.
+    """Why the other nodes would reject this certificate as this node's; None if they would accept it, or if there are
+    no other nodes.
 
     `logged` has the hosts of the voters that the log names.
     """
@@ -26,7 +27,7 @@ def peers_problem(config: Config, certificate: NodeCertificate, logged: Mapping[
 
 
 def clients_problems(config: Config, certificate: NodeCertificate) -> dict[str, str]:
-    """By host, that clients would refuse the certificate where they are told to connect."""
+    """Return a warning for each advertised host at which clients would reject the certificate."""
     listeners: dict[str, list[str]] = {}
     for name, listener in config.listeners.items():
         if name != "peer" and listener.tls:
@@ -75,7 +76,7 @@ def _refusal(config: Config, certificate: NodeCertificate, other: Config, theirs
 
 
 def _joining(config: Config, certificate: NodeCertificate) -> str | None:
-    """How a node gets in that the others know neither by its id nor by its host."""
+    """Explain how to add a node that the others know neither by its id nor by its host."""
     me = config.node.id
     if _hosts(config, me, {}) or name_problem(certificate.fields, config.cluster.id, me, ()) is None:
         return None

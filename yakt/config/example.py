@@ -94,7 +94,9 @@ def run(arguments: argparse.Namespace) -> int:
 
 
 def write_joining(arguments: argparse.Namespace) -> tuple[Path, list[str]]:
-    """Write the file of a further node. Returns it, and how the node becomes a voter. Raises ConfigError."""
+    """Write the file of an additional node. Returns its path, and the steps that make the node a voter. Raises
+    ConfigError.
+    """
     source: Path = arguments.join
     node_id: int | None = arguments.id
     if node_id is None or node_id < 0:

@@ -1,4 +1,4 @@
-"""Says if the ports of a node are open to everybody who reaches them, or closed to those whom they are for."""
+"""Warns if the ports of a node are open to anyone, or unreachable for their intended clients."""
 
 import socket
 from collections.abc import Iterable, Iterator
@@ -10,7 +10,7 @@ from yakt.net.listening import find_address_problem, is_loopback, is_name
 
 
 def port_warnings(config: Config) -> Iterator[str]:
-    """What is allowed but hardly wanted, a sentence each."""
+    """Yield a warning for each listener setting that is allowed, but probably not intended."""
     for check in (_exposure, _no_login, _kafka_refusal, _hidden_peer, _hidden_kafka):
         if (found := check(config)) is not None:
             yield found
@@ -18,7 +18,7 @@ def port_warnings(config: Config) -> Iterator[str]:
 
 
 def lockout_warning(config: Config) -> str | None:
-    """A sentence if no super user can get in as long as no user has a password."""
+    """Return a warning if no super user can log in while no user has a password."""
     access, tls = config.access, config.tls
     if not access.required or f"User:{access.first_user}" in config.super_users:
         return None
@@ -32,7 +32,7 @@ def lockout_warning(config: Config) -> str | None:
 
 
 def _hidden_peer(config: Config) -> str | None:
-    """A sentence if the other voters are to reach this node at an address on which it does not listen."""
+    """Return a warning if the node does not listen on the address at which the other voters expect it."""
     listen = config.peer.listen
     own = next((voter.address for voter in config.cluster.voters if voter.id == config.node.id), None)
     if own is None or not is_loopback(listen.host) or is_loopback(own.host):
@@ -60,7 +60,7 @@ def _is_this_machine(host: str) -> bool:
 
 
 def loopback_advertised(node_id: int, advertised: Address, peer_host: str) -> str:
-    """What is wrong if a node in a cluster of several machines advertises a loopback address in `[kafka]`."""
+    """Return the warning for a node in a multi-machine cluster that advertises a loopback address in `[kafka]`."""
     reachable = advertised._replace(host="HOST" if is_loopback(peer_host) else peer_host)
     return (
         f"node {node_id} advertises {advertised} to Kafka brokers and tools, but the voters run on several "
@@ -70,9 +70,9 @@ def loopback_advertised(node_id: int, advertised: Address, peer_host: str) -> st
 
 
 def _hidden_kafka(config: Config) -> str | None:
-    """A sentence if Kafka's clients on other machines would be sent to their own machine.
+    """Return a warning if Kafka's clients on other machines would be sent to their own machine.
 
-    That concerns brokers from kraft.version 1 on, which the first change of voters brings, and tools at any level.
+    This affects brokers from kraft.version 1 on, which the first change of voters enables, and tools at any level.
     """
     hosts = {config.node.id: config.peer.advertised.host}
     hosts |= {voter.id: voter.address.host for voter in config.cluster.voters}
@@ -83,7 +83,7 @@ def _hidden_kafka(config: Config) -> str | None:
 
 
 def _kafka_refusal(config: Config) -> str | None:
-    """A sentence if Kafka's clients have to say who they are, and have no way to do so."""
+    """Return a warning if Kafka clients must authenticate, but the listener gives them no way to do so."""
     kafka = config.kafka
     if not config.access.required or kafka is None or kafka.tls or kafka.has_sasl:
         return None
@@ -95,7 +95,7 @@ def _kafka_refusal(config: Config) -> str | None:
 
 
 def _exposure(config: Config) -> str | None:
-    """A sentence if the node listens beyond this machine without TLS, or takes peers without TLS; None if not."""
+    """Return a warning if the node listens beyond this machine without TLS, or accepts peers without TLS."""
     exposed = [
         f"{name} {listener.listen}"
         for name, listener in config.listeners.items()
@@ -110,7 +110,7 @@ def _exposure(config: Config) -> str | None:
 
 
 def _no_login(config: Config) -> str | None:
-    """A sentence if the node serves clients beyond this machine with TLS, but does not ask who they are."""
+    """Return a warning if the node serves remote clients over TLS, but does not authenticate them."""
     exposed = [
         f"{name} {listener.listen}"
         for name, listener in config.listeners.items()

@@ -56,7 +56,7 @@ _LOOKALIKES = {
     **dict.fromkeys("‘’‚‛`´′", "'"),
     **dict.fromkeys("‐‑‒–—−", "-"),
 }
-"""Characters of word processors and web pages that look like those of TOML, which Unicode does not tell."""
+"""Characters from word processors and web pages that look like TOML syntax, and that Unicode does not map to it."""
 _INVISIBLE = re.compile(r"[\x00-\x1f\x7f-\xa0\xad\u200b-\u200f\u2028-\u202f\u2060-\u206f\ufeff]")
 _KAFKAS_PROPERTY = re.compile(r"^[ \t]*(process\.roles|controller\.listener\.names|log\.dirs)[ \t=:]", re.MULTILINE)
 _SYNTAX_ADVICE = {
@@ -69,7 +69,7 @@ _SYNTAX_ADVICE = {
     "Unescaped '\\' in a string": r"write a backslash as \\",
     "Unclosed array": "] or a comma is missing",
 }
-"""What to do about the commonest messages of the parser."""
+"""Advice for the most common messages of the TOML parser."""
 
 
 @attrs.frozen
@@ -162,7 +162,7 @@ def read_text(path: Path) -> str:
 
 
 def parse_config(text: str, source: str, node_id: int | None = None) -> Config:
-    """Parse a configuration. Raises ConfigError, whose messages begin with `source`, the name of the file."""
+    """Parse a configuration. Raises ConfigError, whose messages start with `source`, the name of the file."""
     document = _parse_toml(text, source)
     if not document:
         raise ConfigError(
@@ -258,7 +258,7 @@ def _format_faults(faults: Sequence[_Fault], source: str, lines: KeyLines) -> li
 
 
 def _escaped(text: str) -> str:
-    """The text, with what could not be seen in it escaped."""
+    """Escape the invisible characters in a string."""
     return _INVISIBLE.sub(lambda found: found[0].encode("unicode_escape").decode(), text)
 
 
@@ -325,7 +325,7 @@ def _unknown_key(name: str, known: Mapping[str, object] | Sequence[str], table: 
 
 
 def _is_a(value: object) -> str:
-    """A value in words, for messages."""
+    """Describe a value for an error message."""
     match value:
         case bool():
             return "true" if value else "false"
@@ -500,7 +500,7 @@ def _has_own_id(document: Mapping[str, object], voters: Sequence[VoterAddress | 
 
 
 def _missing_address(document: Mapping[str, object], voters: Sequence[VoterAddress | None]) -> _Fault:
-    """This node is not among the voters, and does not say where it is reached."""
+    """Return the fault for a node that is not among the voters and has no peer address."""
     known = ", ".join(str(voter.id) for voter in voters if voter)
     return _Fault(
         f"{_own_id(document)} is not the id of a voter; the voters are {known}. A node that joins needs an "
@@ -534,7 +534,7 @@ def _listeners(
     """The listeners with their defaults, without those whose table is `faulty`.
 
     A listener on a wildcard address advertises the host at which peers reach the node. It is left out if that host is
-    unknown, which is a fault that is reported elsewhere; a further node (`is_further`) must name the host itself.
+    unknown, which is a fault that is reported elsewhere; an additional node (`is_further`) must name the host itself.
     """
     listeners: dict[str, Listener | None] = {}
     for name in ("peer", "line", "http", "kafka"):

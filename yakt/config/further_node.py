@@ -1,5 +1,6 @@
-"""The configuration of a further node, made from that of another node of its cluster: it keeps all settings and
-comments, and changes only what must differ."""
+"""Derives the configuration of an additional node from that of an existing one. All settings and comments are kept,
+and only what must differ is changed.
+"""
 
 import re
 
@@ -11,8 +12,9 @@ from yakt.net.address import Address
 
 LISTENERS = ("peer", "line", "http", "kafka")
 FIRST_VOTERS = 3
-"""The ids of so many voters at the start of the list are refused. `--join` itself may have added a later one, and the
-command can be repeated for that node, for instance to correct its host."""
+"""A new node may not reuse the id of the first voters in the list, up to this many. `--join` itself may have added a
+later one, and the command can be repeated for that node, for instance to correct its host.
+"""
 
 
 def further_node(text: str, source: str, node_id: int, host: str | None) -> str:
@@ -42,7 +44,7 @@ def further_node(text: str, source: str, node_id: int, host: str | None) -> str:
 
 
 def _move(editor: "_Editor", table: str, listener: Listener, distance: int, host: str | None) -> None:
-    """Let the listener have an address of its own."""
+    """Give the listener an address of its own."""
 
     def moved(address: Address) -> Address:
         if host is None:

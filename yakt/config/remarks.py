@@ -1,4 +1,4 @@
-"""Values that are allowed, but look like the notation of another program, and mean something else here."""
+"""Warns about valid values that look like another program's notation, but mean something else here."""
 
 import re
 from collections.abc import Iterator
@@ -11,7 +11,7 @@ _VARIABLE = re.compile(r"\$\{[^}]*\}|\$\([^)]*\)|\$[A-Za-z_]\w*|\{\{[^}]*\}\}|%[
 
 
 def notation_warnings(config: Config) -> Iterator[str]:
-    """A sentence for each such value, with its place in the file."""
+    """Yield a warning for each such value, with its place in the file."""
     paths: dict[str, Path | None] = {
         "node.data": config.node.data,
         "access.first_password_file": config.access.first_password_file,

@@ -65,7 +65,7 @@ class VoterAddress:
 
 @attrs.frozen
 class ClusterConfig:
-    """What is the same on every node: the id of the cluster, and its voters in the order of the file."""
+    """The settings that are the same on every node: the id of the cluster, and its voters in the order of the file."""
 
     id: _ClusterId
     voters: tuple[VoterAddress, ...]
@@ -81,17 +81,19 @@ class NodeConfig:
 
 @attrs.frozen
 class TlsConfig:
-    """Files in PEM form: the certificate of this node with its chain, its key, and the authorities that it believes."""
+    """The PEM files with this node's certificate chain, its private key, and the CAs that it trusts."""
 
     certificate: FilePath
     key: FilePath
     authorities: FilePath
     principal: PrincipalRule = "subject"
-    """What of a client's certificate says who it is."""
+    """How a client certificate is mapped to a principal."""
 
 
 TlsUse: TypeAlias = bool | Literal["optional"]
-"""Whether a listener uses TLS. That for peers can take both kinds of connections while a cluster changes over."""
+"""Whether a listener uses TLS. With "optional", the peer listener accepts both kinds of connection during a
+migration.
+"""
 
 
 @attrs.frozen
@@ -102,11 +104,11 @@ class Listener:
     advertised: Address
     tls: TlsUse = False
     has_sasl: bool = False
-    """Whether clients log in with SASL, which Kafka's do."""
+    """Whether clients authenticate with SASL. Only for the Kafka listener."""
     listener_name: str = ""
     """What Kafka's brokers call this listener, in capitals; "" if it is not set."""
     names: tuple[str, ...] = ()
-    """Further host names under which HTTP is served."""
+    """Additional host names under which HTTP is served."""
 
     @property
     def security_protocol(self) -> SecurityProtocol:
@@ -135,7 +137,7 @@ class ControllerConfig:
     default_partitions: _Partitions = 1
     default_replication: _Replication = 1
     min_insync_replicas: _Replication = 1
-    """What Kafka's min.insync.replicas becomes with eligible leader replicas, unless it is set."""
+    """The cluster-wide min.insync.replicas that is set when eligible leader replicas are enabled, unless one exists."""
     unclean_leader_election: bool = False
     """The default for Kafka's unclean.leader.election.enable."""
     tiered_storage: bool = False
@@ -152,10 +154,10 @@ class ControllerConfig:
 
 @attrs.frozen
 class AccessConfig:
-    """Who may use this cluster."""
+    """Authentication and authorization settings."""
 
     required: bool = False
-    """Whether clients must say who they are, on every listener, and may do only what ACLs permit them."""
+    """Whether clients must authenticate on every listener, and may do only what ACLs allow."""
     first_user: _UserName = ""
     first_password_file: FilePath | None = None
     """While no user has a password, `first_user` gets the one in this file."""
@@ -182,7 +184,7 @@ class LogConfig:
 
 @attrs.frozen
 class LimitsConfig:
-    """What the clients of this node may use together."""
+    """Limits on the resources of all clients of this node together."""
 
     kafka_connections: _Count = 6000
     observers: _Count = 5000
@@ -211,7 +213,7 @@ class Config:
 
     @property
     def listeners(self) -> dict[str, Listener]:
-        """Those that there are, by the names of their tables."""
+        """The configured listeners, by table name."""
         listeners = {"peer": self.peer, "line": self.line, "http": self.http, "kafka": self.kafka}
         return {name: listener for name, listener in listeners.items() if listener is not None}
 

@@ -1,4 +1,4 @@
-"""Finds the line of a key in a TOML text, which TOML parsers do not tell.
+"""Finds the line of a key in a TOML text, which TOML parsers do not report.
 
 The text is parsed a second time with every value replaced by the number of its line. Below a header, and in an array,
 the number of its own line is inserted as the first item.

@@ -1,7 +1,7 @@
-"""What lets all nodes share one file: `${NAME}` in ids and addresses, and a node's id from outside the file.
+"""Lets all nodes share one file, by supporting `${NAME}` in ids and addresses, and a node's id from outside the file.
 
-Paths and principals are left as they are. There `${NAME}` has always stood for itself, and to replace it would take a
-node away from its data directory.
+Paths and principals are left as they are. Earlier releases took `${NAME}` literally there, so replacing it would
+separate a node from its data directory.
 """
 
 import re

@@ -1,1 +1,1 @@
-"""What the leader alone does: it decides commands, and what has to be done of itself, as records. Pure."""
+"""The active controller: turns commands, and its own background work, into metadata records. Pure."""

@@ -10,7 +10,7 @@ from yakt.metadata.commands import AddAcls, DeleteAcls
 from yakt.metadata.records import AccessControlEntryRecord, Record, RemoveAccessControlEntryRecord
 
 COMPARISONS_MAX = 200_000
-"""Filters times ACLs in one deletion: a tenth of a second, in which nobody else is served."""
+"""The limit on filters times ACLs in one deletion. This many take 0.1 s, during which no other client is served."""
 ROWS_MAX = 10_000
 """Rows in the answer to a deletion, which has a row for each filter that selects an ACL."""
 

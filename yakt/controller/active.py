@@ -1,8 +1,8 @@
 """ActiveController: the controller of the node that leads, for as long as it leads.
 
-It decides commands on the metadata as it will be once everything decided before is committed, and acts by itself when
-sessions end or elections are due. It knows no log: its decisions are taken as encoded batches (`take_batches`), in the
-order of their offsets, and reported back with `commit` when a majority has them.
+The controller decides commands on the metadata as it will be once everything decided before is committed, and acts
+by itself when sessions end or elections are due. It does not access the log: its decisions are taken as encoded
+batches (`take_batches`), in the order of their offsets, and reported back with `commit` when a majority has them.
 """
 
 import math
@@ -56,9 +56,11 @@ PIECE_RECORDS = PIECE_CHANGES // 2
 BULK_RECORDS_SHOWN = 100
 """Records that `check=true` shows of a bulk decision. They are encoded, replayed and described in one piece."""
 IDLE_S = 0.5
-"""After so long without a record, a NoOpRecord is written (Kafka's metadata.max.idle.interval.ms) …"""
+"""After this long without a record, a NoOpRecord is written (Kafka's metadata.max.idle.interval.ms). See OBSERVED_S."""
 OBSERVED_S = 1.0
-"""… if an observer has fetched within this time. Without observers the log of an idle cluster does not grow."""
+"""Idle records are written only if an observer has fetched within this time, so an unobserved idle log does
+not grow.
+"""
 SUGGESTIONS_MAX = 4
 """Unknown names per turn for which similar ones are looked up: one request may contain thousands."""
 
@@ -80,7 +82,7 @@ SlicedCommand: TypeAlias = Generator[None, None, CommandOutcome]
 
 
 class ActiveController:
-    """Decides while this node leads `epoch`. `next_offset` is the end of the log when the leadership begins."""
+    """Decides while this node leads `epoch`. `next_offset` is the end of the log when the leadership starts."""
 
     def __init__(
         self,
@@ -99,11 +101,15 @@ class ActiveController:
         self.listener_names = (
             (settings.listener_name,) if settings.listener_name else listener_names(image, settings.node_id)
         )
-        """The names under which the nodes are written down for brokers; none: as each describes itself."""
+        """The listener names under which the nodes are registered for brokers. If empty, each node's own name
+        is used.
+        """
         self.on_refused_broker: Callable[[int, str, RefusedError, int], None] = lambda *_: None
         """Called with the broker's id and address, the refusal of its registration, and the end of the log."""
         self.on_fault: Callable[[str, Exception], None] = _raise_bug
-        """Called when a decision has failed, with a few words on what was decided. If it returns, deciding goes on."""
+        """Called when a decision has failed, with a few words on what was decided. If the callback returns, the
+        controller continues.
+        """
         self.sessions = BrokerSessions(now)
         self.delta = MetadataDelta(image)
         self.delta.end_offset = next_offset
@@ -116,7 +122,7 @@ class ActiveController:
         self._sliced: SlicedCommand | None = None
         """The rest of a large command that is being decided."""
         self._command_offset = next_offset
-        """Where the records of the last command begin."""
+        """Where the records of the last command start."""
         self._hashes = ImageHashes(self.delta, now)
         self._background = BackgroundWork(image, self._context, self._writer.write_own)
         self._observed_until = Instant(-math.inf)
@@ -124,7 +130,9 @@ class ActiveController:
         self._write_first_records()
 
     def _write_first_records(self) -> None:
-        """Abort what the last leader left open, and give a new cluster its level (ActivationRecordsGenerator)."""
+        """Abort any transaction that the last leader left open, and set a new cluster's metadata.version (as Kafka's
+        ActivationRecordsGenerator does).
+        """
         if self.image.transaction is not None:
             abort = AbortTransactionRecord("Controller failover")
             self._writer.write_own([abort], "the previous controller left a transaction open")
@@ -181,7 +189,7 @@ class ActiveController:
             return self._refuse(request, exc, wrote=self._context.next_offset != self._command_offset)
 
     def _refuse(self, request: Request, exc: Exception, *, wrote: bool) -> CommandOutcome:
-        """The outcome of a command that has raised. What it has replayed and not written is taken back."""
+        """Return the outcome of a command that raised. Records that it has replayed but not written are rolled back."""
         if isinstance(exc, RefusedError) and exc.code != FAULT and not wrote:
             if isinstance(request.command, RegisterBroker | RegisterKafkaBroker) and not request.options.check:
                 self.on_refused_broker(request.command.id, request.origin.address, exc, self.end_offset)
@@ -197,12 +205,15 @@ class ActiveController:
         self.on_fault(work, exc)
 
     def note_arrival(self, heartbeat: HeartbeatBroker, now: Instant) -> None:
-        """A heartbeat that its sender may send has to wait for its decision. It counts for the session from now on."""
+        """Renew the session for an authorized heartbeat on arrival, because it may have to wait for its decision."""
         self.sessions.note_arrival(heartbeat.id, heartbeat.epoch, now)
 
     def may_pass(self, request: Request, now: Instant) -> bool:
-        """Whether a request need not wait for the commands before it: a routine heartbeat of a broker that has a
-        session, and that no record under way changes. It counts as decided before all of those."""
+        """Whether a request may overtake the commands before it.
+
+        This is true of a routine heartbeat from a broker that has a session, and that no pending record changes.
+        The heartbeat counts as decided before all of those commands.
+        """
         command, options = request.command, request.options
         if type(command) is not HeartbeatBroker or request.origin.request or options.check:
             return False
@@ -389,14 +400,15 @@ class ActiveController:
         return min(deadline, Instant(idle_until)) if idle_until <= self._observed_until else deadline
 
     def overdue_s(self, now: Instant) -> float:
-        """For how long the oldest of its own work has been due, and is not finished."""
+        """How long the controller's oldest unfinished background work has been due, in seconds."""
         return max(0.0, now - self._background.due_since)
 
     def on_deadline(self, now: Instant, now_ms: int) -> None:
         """Do what is due, or a piece of it."""
         context, writer = self._context, self._writer
         context.now, context.now_ms = now, now_ms
-        # If it kept this method, the cycle would keep a former leader's controller in memory, with its image.
+        # If the background work stored this method, the reference cycle would keep a former leader's controller and its
+        # image in memory.
         self._background.run(self.delta, self._take_back)
         try:
             if now >= self._hashes.deadline:

@@ -97,7 +97,9 @@ def delete(state: State, command: DeletePartition, context: DecisionContext) -> 
 
 
 def reassign(state: State, command: ReassignPartition, context: DecisionContext) -> Decision:
-    """PARTITION REASSIGN. It replaces a reassignment that is under way, and completes at once if nothing is copied."""
+    """PARTITION REASSIGN. It replaces a reassignment that is in progress, and completes at once if nothing is
+    copied.
+    """
     row = find_partition(state, command.topic, command.partition)
     wanted = command.replicas
     check_assignment(state, (wanted,))

@@ -1,9 +1,9 @@
-"""What the active controller does without being asked, one operation at a time.
+"""The background work of the active controller, which is done one operation at a time.
 
-It fences brokers whose sessions have ended, finishes what the coming and going of brokers left to do, holds periodic
-elections, and removes expired delegation tokens.
+The controller fences brokers whose sessions have ended, finishes the partition changes that follow when brokers
+join or leave, holds periodic elections, and removes expired delegation tokens.
 
-An operation can fail, as a command can. It is then taken back and reported, and tried again later; the others go on.
+An operation can fail, as a command can. It is then rolled back and reported, and tried again later; the others go on.
 """
 
 import math
@@ -26,7 +26,7 @@ from yakt.metadata.records import NO_LEADER, Record
 from yakt.metadata.rows import BrokerRow, PartitionKey, PartitionRow
 
 JOB_COST = 20
-"""The work that a job takes beside its partitions, expressed in partitions."""
+"""The fixed cost of a job, in addition to its partitions, expressed as a number of partitions."""
 RETRY_S = 1.0
 """The pause before work that has failed is tried again."""
 
@@ -43,7 +43,7 @@ class OwnOperation:
 
 
 class BackgroundWork:
-    """`write` takes the records of an operation and their reason."""
+    """Schedules and runs the background work. `write` is called with the records of each operation and their reason."""
 
     def __init__(
         self,
@@ -138,7 +138,8 @@ class BackgroundWork:
             job.keys = list(state.partitions.keys_of(job.broker_id))[::-1]
         match job.kind:
             case JobKind.FENCE if broker is not None and is_same:
-                # A broker that sends heartbeats again stays. It gets its partitions back as any replica that lagged.
+                # A broker that sends heartbeats again is not fenced. It rejoins the ISRs like any replica that has
+                # lagged.
                 if self._context.sessions.get(broker.id, broker.epoch) is None:
                     return self._fence(state, job, broker)
             case JobKind.SHUT_DOWN if broker is not None and is_same and broker.shutting_down and not broker.fenced:

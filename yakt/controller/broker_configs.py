@@ -31,7 +31,7 @@ KAFKA_4_LEVEL = 22
 """From this metadata.version on, no broker of 3.9 can register."""
 REASONS_MAX = 5
 _SPELLED_KEYS_MAX = 8
-"""Looking for a similar name is slow, so it is done only in commands with at most so many keys."""
+"""Looking for a similar name is slow, so it is done only in commands with at most this many keys."""
 _DYNAMIC_FORMS = {
     "log.retention.hours": "log.retention.ms",
     "log.retention.minutes": "log.retention.ms",
@@ -47,7 +47,7 @@ _NEEDS_THE_BROKER = (
     "principal.builder.class",
     "ssl.engine.factory.class",
 )
-"""Whether these can be applied depends on the broker's file, or on the classes that it has."""
+"""Keys for which only the broker can tell whether a value applies, because that depends on its file or its classes."""
 _ALL_ARE_LOST = "a broker that cannot apply it ignores all of its dynamic configs, including retention"
 
 
@@ -57,7 +57,7 @@ def check_change(
     """Check a change of the configs of the broker `name`, or of all brokers (""), and return the warnings.
 
     `given` are the values to set, or None to delete. Raises RefusedError (INVALID_CONFIG) for a value that brokers
-    cannot use. A deletion is never refused, and stored values that the change does not touch are not judged.
+    cannot use. A deletion is never refused, and stored values that the change does not touch are not checked.
     """
     defaults = state.configs_set(BROKER_CONFIG, "") if name else {}
     warnings: list[str] = []
@@ -208,12 +208,14 @@ def _unusable(state: State) -> Iterator[tuple[str, str, str]]:
                 if conflict.key in configs:
                     yield name, conflict.key, conflict.why
                 elif conflict.other_key in configs:
-                    # Deleting the broker's own retention could shorten it, so the default's key goes instead.
+                    # Deleting the broker's own retention could shorten it, so the cluster-wide default is deleted
+                    # instead.
                     yield "", conflict.key, f"{conflict.why} at broker {name}"
 
 
 def _repair(state: State, name: str, key: str) -> str:
     if key == MIN_INSYNC_REPLICAS and eligible_leaders.is_enabled(state):
-        return f"CONFIG SET broker/ {key}=2"  # It cannot be deleted, and 1 could lower what the brokers' files have.
+        # The config cannot be deleted, and 1 could be lower than the value in the brokers' files.
+        return f"CONFIG SET broker/ {key}=2"
     word = key if re.fullmatch(r"[\w.-]+", key, re.ASCII) else json.dumps(key)
     return f"CONFIG DELETE broker/{name} {word[:1100]}"

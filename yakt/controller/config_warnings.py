@@ -28,7 +28,7 @@ _UNITS = (("days", 86_400_000), ("hours", 3_600_000), ("minutes", 60_000), ("sec
 class _Change(NamedTuple):
     """The configs of a topic, or the defaults that brokers give topics, before and after a command.
 
-    Its methods take the key of the topic's config, also for brokers.
+    The methods take the name of the topic config, even for broker configs.
     """
 
     state: State
@@ -79,7 +79,7 @@ def risks(state: State, resource: ConfigKey, given: Mapping[str, str | None], be
 
 
 def _is_similar_limit(old: str | None, new: str | None) -> bool:
-    """A quick test for the commonest change: one plain number replaces another, and is not much smaller."""
+    """A quick test for the most common change: one plain number replaces another, and is not much smaller."""
     if old is None or new is None or not (old.isdecimal() and new.isdecimal()) or len(old) + len(new) > 36:
         return False
     return 0 < int(old) <= 2 * int(new)

@@ -19,7 +19,7 @@ from yakt.wire.schema import STRING_SIZE_MAX
 _THROTTLED_REPLICAS = ("follower.replication.throttled.replicas", "leader.replication.throttled.replicas")
 """Configs of topics. Brokers do not use them as their own, but they can be stored for brokers, and appended to."""
 BROKER_CONFIGS_MAX = 1000
-"""Configs of one broker. Unknown names are accepted, so this limit bounds them; Kafka has fewer."""
+"""The maximum number of configs of one broker. Unknown names are accepted, so they need a bound; Kafka has fewer."""
 WARNINGS_MAX = 8
 
 

@@ -1,4 +1,4 @@
-"""Decides about the registrations of Kafka controllers that follow the log without a vote (KIP-919).
+"""Decides about the registrations of Kafka controllers that follow the log as observers (KIP-919).
 
 Nodes of the quorum do not send this command: the leader registers them by what they tell their peers
 (`ActiveController.register_controllers`).

@@ -26,7 +26,7 @@ from yakt.image.state import State
 from yakt.metadata import commands as c
 
 Decide = Callable[[State, Any, DecisionContext], Decision]
-"""Leaves the state as it is. Raises RefusedError."""
+"""A decision function must not change the state. It raises RefusedError to refuse the command."""
 
 _DECIDE: dict[type, Decide] = {
     c.SetConfigs: configs.set_configs,

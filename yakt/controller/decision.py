@@ -1,4 +1,4 @@
-"""What decisions are made from beside the state, and what they result in."""
+"""The inputs of a decision other than the state, and its result."""
 
 import math
 from collections.abc import Callable, Iterator, Sequence
@@ -27,7 +27,7 @@ it is until then. An empty piece lets other work have its turn."""
 
 
 class VoterChange(msgspec.Struct, frozen=True, gc=False):
-    """One voter more, or one less. `voters` are the ids of the set afterwards."""
+    """The addition or removal of one voter. `voters` are the voter ids after the change."""
 
     voter: ReplicaKey
     is_added: bool
@@ -69,7 +69,7 @@ class QuorumView(Protocol):
 
 
 class DecisionContext(msgspec.Struct, gc=False):
-    """Brings ids, times and chance into decisions, which are otherwise functions of the state and the command.
+    """Supplies ids, times and randomness to decisions, which are otherwise functions of the state and the command.
 
     `next_offset` is the offset of the first record that is decided; `now_ms` is wall time. `operation_offset` is the
     offset of the first record of the whole operation while several commands make up one. `sessions`, `jobs` and
@@ -98,13 +98,15 @@ class DecisionContext(msgspec.Struct, gc=False):
     quorum: QuorumView | None = None
     """None in tests that are not about the quorum."""
     controllers_met: set[int] = msgspec.field(default_factory=set)
-    """The controllers that have said since this leader began what they support."""
+    """The controllers that have reported their supported features since this leadership started."""
     has_quorum_records: bool = False
     """Whether records are decided that the core has not written yet. Until then, it knows nothing of them."""
     usable_brokers: UsableBrokers = msgspec.field(default_factory=UsableBrokers)
 
     def brokers_of(self, state: State) -> UsableBrokers:
-        """What new partitions need to know of the brokers. It is worked out again only after a broker has changed."""
+        """What new partitions need to know of the brokers. The result is computed again only after a broker has
+        changed.
+        """
         registered = list(state.brokers.rows())
         if registered != self.usable_brokers.registered:
             self.usable_brokers = UsableBrokers(registered)
@@ -151,7 +153,7 @@ class Decision(msgspec.Struct, gc=False):
 
 
 def make_uuid(new_uuid: Callable[[], Uuid]) -> Uuid:
-    """A random id that Kafka does not reserve, and whose text does not begin with `-` (Kafka's Uuid.randomUuid)."""
+    """A random id that Kafka does not reserve, and whose text does not start with `-` (Kafka's Uuid.randomUuid)."""
     while True:
         made = new_uuid()
         # The six bits 0b111110 are written as `-`. Uuids with a zero upper half include all reserved ones.

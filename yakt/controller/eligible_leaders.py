@@ -1,9 +1,9 @@
 """The rules of eligible leader replicas (KIP-966), which the feature eligible.leader.replicas.version turns on.
 
-While a partition has fewer replicas in sync than min.insync.replicas, producers with acks=all are refused. A replica
-that leaves the ISR then lacks nothing that was acknowledged. It becomes eligible: once the ISR is empty, it can lead
-without loss. It stops being eligible when the ISR is large enough for writes to go on without it, or when its broker
-fails in a way that may have cost it records.
+While a partition has fewer replicas in sync than min.insync.replicas, producers with acks=all are refused. A
+replica that leaves the ISR then lacks nothing that was acknowledged. The replica becomes eligible: once the ISR is
+empty, it can lead without data loss. It stops being eligible when the ISR is large enough for writes to go on
+without it, or when its broker fails in a way that may have cost it records.
 """
 
 from yakt.image.effective_configs import MIN_INSYNC_REPLICAS
@@ -65,7 +65,7 @@ def find(row: PartitionRow, replicas: tuple[int, ...], isr: tuple[int, ...], fai
 def records_to_enable(state: State, default: int) -> list[Record]:
     """Give the cluster its own min.insync.replicas, if it has none, and remove those of single brokers.
 
-    Otherwise brokers could accept writes with fewer replicas than the controller reckons with.
+    Otherwise brokers could accept writes with fewer replicas than the controller assumes.
     """
     records: list[Record] = []
     if state.config(BROKER_CONFIG, "", MIN_INSYNC_REPLICAS) is None:
@@ -100,7 +100,7 @@ def check_config(state: State, resource: ConfigKey, value: str | None) -> None:
 
 
 def records_after_change(state: State, resource: ConfigKey) -> list[ClearElrRecord]:
-    """What follows a change of min.insync.replicas: who was eligible by the old number is not by the new one."""
+    """Clear the ELR after a change of min.insync.replicas, because eligibility under the old value no longer holds."""
     if not is_enabled(state):
         return []
     resource_type, name = resource

@@ -109,7 +109,7 @@ def _why_unsupported(state: State, name: str, level: int, context: DecisionConte
         return _unsupported_by(f"Local controller {settings.node_id}", own_levels)
     for broker in state.brokers.rows():
         if is_directory_of_broker(settings.cluster_id, broker.id, broker.directories):
-            continue  # registered with BROKER REGISTER: it has no process that reads records
+            continue  # a broker registered with BROKER REGISTER has no process that reads records
         levels = supported_levels(broker.features, name)
         if level not in levels:
             return _unsupported_by(f"Broker {broker.id}", levels)

@@ -26,11 +26,11 @@ from yakt.metadata.records import BrokerRegistrationChangeRecord, Record
 from yakt.metadata.rows import BrokerRow, PartitionRow
 
 CAUGHT_UP = 2**63 - 1
-"""The applied offset of a broker that does not name one: it counts as caught up, whatever is written."""
+"""The applied offset assumed for a broker that does not report one, so that it always counts as caught up."""
 
 
 class BrokerControlState(Enum):
-    """What a heartbeat leaves a broker as; Kafka's names."""
+    """The state of a broker after a heartbeat, with Kafka's names."""
 
     FENCED = "fenced"
     UNFENCED = "unfenced"
@@ -44,7 +44,7 @@ def session_ms(row: BrokerRow, context: DecisionContext) -> int:
 
 
 def open_sessions(state: State, context: DecisionContext) -> None:
-    """Begin a leadership: every broker that is not fenced has a whole session to send its next heartbeat.
+    """At the start of a leadership, give every unfenced broker a full session to send its next heartbeat.
 
     This includes brokers that are shutting down. Without a session such a broker would never be fenced if it died.
     """
@@ -70,12 +70,14 @@ def fence(state: State, command: FenceBroker, context: DecisionContext) -> Decis
 
 
 def fence_record(row: BrokerRow) -> BrokerRegistrationChangeRecord:
-    """The record that fences a broker. Its leaderships and places in ISRs must have been removed before."""
+    """The record that fences a broker. Its leaderships and ISR memberships must have been removed before."""
     return BrokerRegistrationChangeRecord(row.id, row.epoch, fenced=1)
 
 
 def _find_registration(state: State, broker_id: int, epoch: int, context: DecisionContext) -> BrokerRow:
-    """Raises RefusedError for another epoch than that of the registration. A later one is remembered for EXPLAIN."""
+    """Return the broker's registration. Raises RefusedError if `epoch` differs; a later epoch is remembered for
+    EXPLAIN.
+    """
     row = state.brokers.get(broker_id)
     if row is not None and epoch > row.epoch:
         context.sessions.lost_epochs[broker_id] = epoch
@@ -148,8 +150,9 @@ def heartbeat(state: State, command: HeartbeatBroker, context: DecisionContext) 
 
     def update_session(last_offset: int) -> None:
         if is_shut_down:
-            # A restarted broker can register without waiting for its old session. In Kafka it waits. It is fenced again
-            # when that session ends, and so leaves an ISR that a cancelled reassignment has put it in since.
+            # End the session, so that a restarted broker can register at once. Kafka makes it wait for the old session
+            # instead. When that session ends, the broker is fenced again, and so leaves any ISR that a cancelled
+            # reassignment has put it in since.
             context.sessions.end(row.id)
             return
         renewed = renew_session()

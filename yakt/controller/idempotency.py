@@ -1,4 +1,4 @@
-"""Commands with a request id: a repeated command is answered as the first time, and nothing is done again."""
+"""Commands with a request id: a repeated command gets its original answer, and is not applied again."""
 
 import google_crc32c
 import msgspec
@@ -12,7 +12,7 @@ from yakt.metadata.rows import RememberedRequest
 
 
 def command_crc(command: object) -> int:
-    """CRC-32C of a command, by which a request id that comes with another command is noticed.
+    """CRC-32C of a command, used to detect a request id that is reused for a different command.
 
     The log keeps this number, so a command must always give the same one: it is made from the name of the command's
     class, and from its fields with their names. A password is left out, because whoever reads the log could otherwise
@@ -27,7 +27,8 @@ def command_crc(command: object) -> int:
 def find_first(state: State, origin: Origin, crc: int) -> RememberedRequest | None:
     """The user's request as it was answered before; None if it is new. Raises RefusedError (CONFLICT)."""
     known = state.requests.get((origin.principal, origin.client, origin.request))
-    known = known or state.requests.get((None, origin.client, origin.request))  # of an earlier release
+    # stored by an earlier release, without a principal
+    known = known or state.requests.get((None, origin.client, origin.request))
     if known is not None and known.crc != crc:
         raise errors.conflict(
             f"request id {origin.request} was already used for another command, at offset {known.offset}; "

@@ -13,7 +13,7 @@ INTERVAL_S = 1.0
 
 
 class ImageHashes:
-    """Says when a report is due: once a second at most, and only if the metadata has changed since the last one."""
+    """Decides when a report is due: once a second at most, and only if the metadata has changed since the last one."""
 
     def __init__(self, delta: MetadataDelta, now: Instant) -> None:
         self._delta = delta

@@ -1,9 +1,9 @@
 """Enforces the quota controller_mutation_rate: the partitions that a Kafka client may create and delete a second.
 
-Each user, client id, or pair of both that a quota is for has a bucket of tokens, as in Kafka (KIP-599). An operation
-takes one token for each partition, and may take more than there are. The next one is refused until the bucket has made
-up for it. Clients that cannot know that error, because they send an older version of a request, are let through and
-told how long to wait instead. The buckets are the leader's own: a new leader begins with full ones.
+Each user, client id, or pair of both that a quota is for has a bucket of tokens, as in Kafka (KIP-599). An
+operation takes one token for each partition, and may take more than there are. The next one is refused until the
+bucket has refilled. Clients that do not understand that error, because they send an older version of a request, are
+let through and told how long to wait instead. The buckets are the leader's own: a new leader starts with full ones.
 """
 
 from collections.abc import Iterator
@@ -49,7 +49,7 @@ class MutationQuotas:
 
 
 def _time_to_refill_ms(tokens: float, rate: float) -> int:
-    """How long it takes until there are no longer fewer than 0 tokens."""
+    """The time until the token count is no longer negative, in ms."""
     return round(min(max(-tokens / rate * 1000, 0), THROTTLE_MAX_MS))
 
 

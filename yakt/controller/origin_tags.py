@@ -12,7 +12,7 @@ from yakt.wire.interpreter import encode_tags
 CACHED_MAX = 4096
 """Origins that are kept encoded: about one per connection."""
 CACHED_S = 30.0
-"""For how long, as long as new ones come: each request by HTTP or in an Envelope has an origin of its own."""
+"""How long an origin stays cached while new ones arrive. Each HTTP request or Envelope has an origin of its own."""
 TEXT_SIZE_MAX = 4096
 """The most bytes that each text of an origin may have: above the limits of the line protocol, far below Kafka's."""
 
@@ -32,7 +32,7 @@ class EncodedOrigin:
 
 
 NO_TAG = EncodedOrigin(0, ())
-"""For records that no operation begins with."""
+"""For records that no operation starts with."""
 
 
 class OriginTags:

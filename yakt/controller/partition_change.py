@@ -36,11 +36,13 @@ class Completion(Enum):
     """Which replicas must be in sync for a reassignment to end. The values are the releases of Kafka with each rule."""
 
     ADDED = "3.7"
-    """Those that it adds, up to this release."""
+    """The replicas being added. This is the rule up to Kafka 3.7."""
     ALL = "3.8-4.1"
-    """All that stay."""
+    """All replicas that remain after the reassignment."""
     ADDED_OR_ALL = "4.2"
-    """All that stay if there will be fewer than before, else those that it adds; from this release on, and here."""
+    """All remaining replicas if the replication factor shrinks, otherwise those being added. YAKt uses this
+    rule too.
+    """
 
 
 _PREFERRED = ElectionType.PREFERRED  # An Enum's members are slow to look up, and this is compared for every partition.
@@ -167,7 +169,8 @@ class PartitionChangeBuilder:
     ) -> tuple[int, bool]:
         """The new leader, or -1, and whether the election is unclean: whether the leader may lack records.
 
-        `candidates` lack none. If there are none, `last_leader` lacks fewer than others, and is elected in any case.
+        `candidates` have all committed records. If there is no candidate, `last_leader` is elected regardless,
+        because it lacks the fewest.
         """
         known = self._may_lead
         stays = wanted is None and election is not _PREFERRED and leader in candidates and leader in replicas

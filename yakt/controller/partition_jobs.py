@@ -1,4 +1,4 @@
-"""Changes of many partitions that a broker's coming or going requires, as jobs that are done a piece at a time.
+"""Changes of many partitions that are needed when a broker joins or leaves, as jobs that are done a piece at a time.
 
 A broker may lead ten thousand partitions. Moving them all at once takes a tenth of a second, in which no other client
 is answered. So what exceeds a piece is queued here, and `background` does it in pieces between other commands; Kafka's
@@ -34,7 +34,7 @@ class JobKind(Enum):
 
 @attrs.define(eq=False)
 class PartitionJob:
-    """A job for one broker, or for all if `broker_id` is -1. Once the broker has another epoch, the job is void."""
+    """A job for one broker, or for all if `broker_id` is -1. Once the broker has another epoch, the job is obsolete."""
 
     kind: JobKind
     broker_id: int = -1
@@ -42,7 +42,7 @@ class PartitionJob:
     keys: list[PartitionKey] | None = None
     """The partitions still to look at, in reverse order; None if they have not been looked up yet."""
     is_repeated: bool = False
-    """All partitions were looked at once, and now those that have been added since are looked up."""
+    """Whether all partitions were processed once, and the job now handles those that were added in the meantime."""
     due_at: float | None = None
     """When the controller first found it to be due."""
 
@@ -53,7 +53,7 @@ class PartitionJob:
 
 
 class PartitionJobs:
-    """Jobs in the order in which they were added. The first one is under way."""
+    """Jobs in the order in which they were added. The first one is in progress."""
 
     def __init__(self) -> None:
         self._jobs: deque[PartitionJob] = deque()
@@ -66,7 +66,7 @@ class PartitionJobs:
 
     @property
     def first(self) -> PartitionJob:
-        """The job that is under way; there must be one."""
+        """The job that is in progress; there must be one."""
         return self._jobs[0]
 
     def add(self, kind: JobKind, broker_id: int = -1, epoch: int = -1, keys: list[PartitionKey] | None = None) -> None:
@@ -81,9 +81,9 @@ class PartitionJobs:
             job.due_at = now
 
     def repeat(self, job: PartitionJob) -> None:
-        """Begin a job anew, for all partitions of its broker."""
+        """Start a job again, for all partitions of its broker."""
         self._jobs.append(PartitionJob(job.kind, job.broker_id, job.epoch, due_at=job.due_at))
 
     def drop_first(self) -> None:
-        """The first job is done or void."""
+        """Remove the first job, which is done or obsolete."""
         self._jobs.popleft()

@@ -169,7 +169,7 @@ def _list(ids: tuple[int, ...] | list[int]) -> str:
 
 
 def _state_after(row: PartitionRow, record: PartitionChangeRecord | None) -> Pairs:
-    """What the leader is answered: the partition with the change."""
+    """The state of the partition after the change, which is the answer to its leader."""
     if record is None:
         return {
             "error": 0,

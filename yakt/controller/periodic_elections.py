@@ -1,6 +1,6 @@
-"""Elections that the controller holds periodically: of preferred leaders, and unclean ones where nobody leads.
+"""Elections that the controller holds periodically: of preferred leaders, and unclean ones for offline partitions.
 
-A round looks at all partitions that meet a condition when the round begins, a piece in each call, so that other
+A round looks at all partitions that meet a condition when the round starts, a piece in each call, so that other
 work gets its turn in between. What one piece changes is an operation of its own.
 """
 
@@ -24,7 +24,7 @@ Elect = Callable[[State, ControllerSettings, PartitionRow, PartitionChangeBuilde
 
 
 class PeriodicElection:
-    """One kind of election. A round begins every `interval_s`, or never if that is infinite."""
+    """One kind of election. A round starts every `interval_s`, or never if that is infinite."""
 
     def __init__(self, now: Instant, interval_s: float, condition: int, elect: Elect, reason: str) -> None:
         self.reason = reason
@@ -62,7 +62,7 @@ class PeriodicElection:
 
 
 def preferred(now: Instant, settings: ControllerSettings) -> PeriodicElection:
-    """Return leaderships to the first replicas, where these may lead."""
+    """The preferred leader election: return each leadership to the first replica, if that replica can lead."""
     return PeriodicElection(
         now, settings.preferred_election_interval_s, NOT_PREFERRED, _elect_preferred, "preferred leaders lead again"
     )
@@ -77,7 +77,7 @@ def _elect_preferred(
 
 
 def unclean(now: Instant, settings: ControllerSettings) -> PeriodicElection:
-    """Let any available replica lead where nobody does, if the topic's config prefers that to waiting.
+    """The unclean election: let any available replica lead an offline partition, if the topic's config allows it.
 
     The config may have changed after the last member of the ISR stopped. Then no other event leads to this election.
     """

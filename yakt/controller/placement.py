@@ -65,7 +65,7 @@ class UsableBrokers:
 class _Rack:
     """The brokers of one rack. Each partition takes them in turn, the unfenced ones first, and none of them twice.
 
-    Which broker is the first moves on by one with each partition.
+    The starting broker advances by one with each partition.
     """
 
     __slots__ = ("fenced", "fenced_start", "unfenced", "unfenced_start")
@@ -110,7 +110,7 @@ def place(brokers: Racks, partitions: int, replication: int, random: Random) -> 
 def _place_one(racks: list[_Rack], start: int, number: int, replication: int) -> tuple[int, ...]:
     """Partition `number`: the first replica on an unfenced broker, the others on one rack after another.
 
-    In the first round over the racks, that of the first replica is passed over.
+    In the first round over the racks, the rack of the first replica is skipped.
     """
     order = racks[start:] + racks[:start]
     for first in order:

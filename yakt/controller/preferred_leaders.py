@@ -22,7 +22,9 @@ from yakt.metadata.records import PartitionChangeRecord, Record
 from yakt.metadata.rows import PartitionKey, PartitionRow
 
 NAMED_BROKERS_MAX = 20
-"""Brokers in `unavailable=`. The answer is stored in the log with a request id, so it must stay short."""
+"""The maximum number of brokers in `unavailable=`. The answer may be stored with a request id, so it must stay
+short.
+"""
 
 
 def elect_one(row: PartitionRow, builder: PartitionChangeBuilder) -> PartitionChangeRecord | None:

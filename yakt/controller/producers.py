@@ -10,7 +10,7 @@ from yakt.metadata.tags import ProducerState, StateTag, state_record
 
 BLOCK_SIZE = 1000
 PRODUCER_ID_MAX = 2**53 - 1
-"""The largest id that a client may choose: JSON readers take larger numbers for other ones."""
+"""The largest id that a client may choose: JSON readers lose precision above it."""
 BLOCK_START_MAX = 2**63 - 1 - BLOCK_SIZE
 
 

@@ -1,6 +1,6 @@
 """RecordWriter: takes the records of decisions into the leader's state, and encodes them into batches for the log.
 
-An operation's records are replayed on the delta before they count. A record that does not fit the state is a fault in
+An operation's records are replayed on the delta before they count. A record that does not fit the state is a bug in
 the decision, and must not reach the log.
 """
 
@@ -18,7 +18,7 @@ from yakt.metadata.request import Origin
 from yakt.metadata.tags import with_tags
 
 FAULT = "UNKNOWN_SERVER_ERROR"
-"""The code of a refusal that is this program's fault."""
+"""The error code of a refusal that is caused by a bug in YAKt."""
 RECORDS_MAX = 10_000
 """Records in one operation, and in one batch."""
 PIECE_CHANGES = 2500
@@ -88,10 +88,11 @@ class RecordWriter:
         untagged = codec.encode_quickly(record)
         if untagged is None:
             return codec.encode(with_tags(record, origin.tags), self._delta.metadata_version), None
-        return untagged[:-1] + origin.section, untagged  # Its last byte says that it has no tagged fields.
+        # The last byte of the untagged value is its empty section of tagged fields.
+        return untagged[:-1] + origin.section, untagged
 
     def _add_to_batch(self, values: list[bytes], size: int) -> None:
-        """Add an operation to the last batch if that has room for it, or else begin a new one."""
+        """Add an operation to the last batch if that has room for it, or else start a new one."""
         last = self._batches[-1] if self._batches else None
         if (
             type(last) is list
@@ -123,7 +124,9 @@ class RecordWriter:
             yield records[start:], encoded[start:]
 
     def write_own(self, records: list[Record], reason: str) -> None:
-        """Write what the controller does without being asked, as several operations if one may not have as much."""
+        """Write records of the controller's own work, split into several operations if they exceed the limits
+        of one.
+        """
         for part, encoded in self.split(records):
             self.write(part, encode_tag(Origin(reason=reason), len(part)), encoded)
 
@@ -155,7 +158,7 @@ class RecordWriter:
             for part in parts:
                 for piece in divide_deletions(delta, context.next_offset, part):
                     encoded = [codec.encode(record, level) for record in part[piece]]
-                    # Only new topics depend on where an operation begins, and those operations are never split.
+                    # Only new topics depend on where an operation starts, and those operations are never split.
                     delta.replay(context.next_offset, part[piece], encoded, is_continued=bool(records))
                     context.next_offset += len(encoded)
                     records += part[piece]

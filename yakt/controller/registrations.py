@@ -1,4 +1,6 @@
-"""Decides about the registrations of brokers: made, changed and removed (KIP-631, ClusterControlManager)."""
+"""Decides about the registrations of brokers: registering, changing and unregistering (KIP-631,
+ClusterControlManager).
+"""
 
 from itertools import chain
 
@@ -45,7 +47,7 @@ SESSION_MS_MAX = 7 * 24 * 3600 * 1000
 
 
 def register(state: State, command: RegisterBroker, context: DecisionContext) -> Decision:
-    """BROKER REGISTER. A new incarnation begins fenced; one that registers again keeps its epoch and state."""
+    """BROKER REGISTER. A new incarnation starts fenced; one that registers again keeps its epoch and state."""
     _check_id(command.id)
     _check_endpoint(command.port, command.rack, command.protocol)
     host = _host(command.host)
@@ -115,7 +117,7 @@ def _end_point(host: str, port: int, protocol: str) -> BrokerEndpoint:
 def _unfence(
     state: State, command: RegisterBroker, record: RegisterBrokerRecord, registered: Decision, context: DecisionContext
 ) -> Decision:
-    """Let the registration count as a heartbeat: unfence the broker in the same operation, and begin its session."""
+    """Let the registration count as a heartbeat: unfence the broker in the same operation, and start its session."""
     epoch = registered.pairs["epoch"]
     assert isinstance(epoch, int)
     later: list[PartitionKey] = []
@@ -123,7 +125,9 @@ def _unfence(
 
     def decide() -> Pieces:
         left: dict[PartitionKey, None] = {}
-        """Those that the old incarnation leaves. The state still shows it there, as if it had all their records."""
+        """The partitions that the old incarnation leaves. The state still lists it there, as if it had all their
+        records.
+        """
         for part in registered.pieces:
             left.update(((one.topic_id, one.partition_id), None) for one in part if type(one) is PartitionChangeRecord)
             yield part
@@ -161,7 +165,7 @@ def _unfence(
 
 
 def change(state: State, command: ChangeBroker, context: DecisionContext) -> Decision:
-    """BROKER CHANGE: write the registration anew, with the same epoch, incarnation and state."""
+    """BROKER CHANGE: write the registration again, with the same epoch, incarnation and state."""
     row = find_broker(state, command.id)
     _check_endpoint(command.port, command.rack, command.protocol)
     point = row.end_points[0] if row.end_points else BrokerEndpoint("PLAINTEXT", "", 0, 0)
@@ -183,7 +187,8 @@ def change(state: State, command: ChangeBroker, context: DecisionContext) -> Dec
 def unregister(state: State, command: UnregisterBroker, context: DecisionContext) -> Decision:
     """BROKER UNREGISTER: remove the broker from every ISR, then remove its registration.
 
-    It stays eligible to lead. But as in Kafka, such partitions are looked at again, which can complete a reassignment.
+    The broker stays eligible to lead. But as in Kafka, such partitions are looked at again, which can complete a
+    reassignment.
     """
     row = find_broker(state, command.id)
     removal = remove_broker_everywhere(state, context.settings, row.id, also_where_eligible=True)
@@ -280,10 +285,10 @@ def _check_features(state: State, features: tuple[BrokerFeature, ...]) -> None:
 def _end_incarnation(
     state: State, broker_id: int, before: BrokerRow | None, previous_epoch: int | UnsetType, context: DecisionContext
 ) -> Pieces:
-    """Remove what ran with this id before from the ISRs.
+    """Remove the broker's previous incarnation from the ISRs.
 
-    If the broker has not shut down in an orderly way since `before`, its machine may have lost records that were not on
-    disk yet, and it is not eligible to lead any more. It proves an orderly shutdown with its epoch from that time.
+    If the broker has not shut down cleanly since `before`, its machine may have lost records that were not on
+    disk yet, and it is not eligible to lead any more. It proves a clean shutdown with its epoch from that time.
     """
     is_unclean_shutdown = eligible_leaders.is_enabled(state) and (before is None or before.epoch != previous_epoch)
     if before is None and not is_unclean_shutdown:

@@ -11,7 +11,7 @@ from yakt.metadata.records import Record, RemoveUserScramCredentialRecord, UserS
 from yakt.metadata.scram import HASHES, SCRAM_MECHANISMS, check_credential, no_credential, stored_key_of
 
 TURN_ITERATIONS_MAX = 65_536
-"""Iterations for all passwords in one turn: some 40 ms, in which nobody else is served."""
+"""The limit on hash iterations for all passwords in one turn: about 40 ms, during which no other client is served."""
 
 
 def set_password(state: State, command: SetScramCredential, context: DecisionContext) -> Decision:
@@ -22,7 +22,8 @@ def set_password(state: State, command: SetScramCredential, context: DecisionCon
     if context.hash_iterations + command.iterations > TURN_ITERATIONS_MAX:
         raise RefusedError("OVERLOADED", "too many passwords are being set at the same time; try again", retry=True)
     context.hash_iterations += command.iterations
-    # Without the fixed bits of UUIDs, by which one could tell it from the salt that an unknown user seems to have.
+    # Hashing removes the fixed bits of the UUIDs, which would distinguish this salt from the fake salt of an unknown
+    # user.
     salt = hashlib.sha256(context.new_uuid() + context.new_uuid()).digest()
     hash_name = HASHES[command.mechanism]
     salted = hashlib.pbkdf2_hmac(hash_name, command.password.encode(), salt, command.iterations)

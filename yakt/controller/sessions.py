@@ -7,7 +7,7 @@ Time in which the leader itself did not run does not count. A leader that was st
 with a long replay has not read the heartbeats that arrived meanwhile. The leader checks sessions at least
 every `check_interval_s`. Of a longer gap between two checks, twice that interval counts, and the rest is added to every
 session. So a broker that keeps sending heartbeats is never fenced because the leader is overloaded, and a dead one is
-fenced later by as long as the leader stood still.
+fenced later by as long as the leader was paused.
 """
 
 import heapq
@@ -20,16 +20,16 @@ from yakt.ids import Instant
 CHECK_INTERVAL_MAX_S = 1.0
 CHECK_INTERVAL_MIN_S = 0.02
 CHECKS_PER_SESSION = 8
-"""Kafka's controller looks for stale brokers as often."""
+"""Kafka's controller checks for stale brokers at the same rate."""
 
 
 @attrs.define
 class BrokerSession:
     """The contact with one broker. It ends `length_s` after the last heartbeat, at `ends_at` on the sessions' clock.
 
-    `applied_offset` is the last offset that the broker says it has applied. `shutdown_offset` is the offset of the last
-    record with which its controlled shutdown began. It is None outside of a shutdown, and after a change of the leader
-    until the broker asks for the shutdown again.
+    `applied_offset` is the last offset that the broker says it has applied. `shutdown_offset` is the offset of the
+    last record with which its controlled shutdown started. It is None outside of a shutdown, and after a change of
+    the leader until the broker asks for the shutdown again.
     """
 
     broker_id: int
@@ -50,7 +50,7 @@ class BrokerSessions:
         """By broker, its valid entry in the heap; other entries are skipped."""
         self._checked_at: float = now
         self._missed_s = 0.0
-        """All the time in which the leader stood still. The sessions' clock is behind by that much."""
+        """The total time for which the leader was paused. The sessions' clock is behind by this much."""
         self._shortest_s = math.inf
         """The length of the shortest session."""
         self.check_interval_s = CHECK_INTERVAL_MAX_S
@@ -62,7 +62,7 @@ class BrokerSessions:
         return len(self._sessions)
 
     def check(self, now: Instant) -> float:
-        """The leader is running now; return for how many seconds it had stood still before."""
+        """Note that the leader is running now. Returns the number of seconds for which it was paused before."""
         if now == self._checked_at:
             return 0.0
         missed_s = self._missed_since_check_s(now)

@@ -176,7 +176,7 @@ def delete(state: State, command: DeleteTopic, context: DecisionContext) -> Deci
 
 
 def delete_by_id(state: State, command: DeleteTopicById, context: DecisionContext) -> Decision:
-    """The same, unless the name belongs to another topic by now."""
+    """Delete a topic by its id, unless its name now belongs to another topic."""
     row = state.topics.get(command.name)
     if row is None or row.id != command.id:
         raise errors.unknown_topic_id()
@@ -215,7 +215,8 @@ def add_partitions(state: State, command: AddPartitions, context: DecisionContex
                 f"Attempted to add {added} additional partition(s), but only {len(placed)} assignment(s) "
                 "were specified."
             )
-        # During a reassignment, Kafka and earlier releases demand as many as partition 0 has with the old replicas.
+        # During a reassignment, Kafka and earlier releases require the replica count of partition 0, including old
+        # replicas.
         first = state.partitions.get((row.id, 0))
         allowed = (replication, len(first.replicas)) if first is not None and first.removing else (replication,)
         if any(len(replicas) not in allowed for replicas in placed):

@@ -1,7 +1,7 @@
 """Decides about adding and removing voters (KIP-853).
 
-The quorum itself knows whether a change is possible, and writes the new set of voters. A record without content comes
-before it, which holds who asked for the change and why, and the request id.
+The quorum itself knows whether a change is possible, and writes the new set of voters. An otherwise empty record
+precedes it, and holds who asked for the change and why, and the request id.
 """
 
 from yakt.controller.decision import Decision, DecisionContext
@@ -32,7 +32,7 @@ def change(state: State, command: AddVoter | RemoveVoter, context: DecisionConte
 
 
 def _check_id(state: State, node: int) -> None:
-    """Raise RefusedError if a broker of Kafka's has this id: it would not start again."""
+    """Raise RefusedError if a Kafka broker has this id, because that broker could not start again."""
     broker = state.brokers.get(node)
     if broker is not None and broker.features:
         raise errors.conflict(
@@ -43,7 +43,7 @@ def _check_id(state: State, node: int) -> None:
 
 
 def check_brokers(state: State, kraft_version: int) -> None:
-    """Raise RefusedError if a broker of Kafka's could not read the log any more. Others do not read it."""
+    """Raise RefusedError if a Kafka broker could no longer read the log. Other kinds of broker do not read it."""
     for broker in state.brokers.rows():
         known = {feature.name: feature for feature in broker.features}
         level = known.get(KRAFT_VERSION)

@@ -1,4 +1,4 @@
-"""Warnings of commands that can lose records or break clients in a way that their names do not make plain.
+"""Warnings of commands that can lose records or break clients in a way that their names do not suggest.
 
 Such a command is carried out all the same, and its answer has `warning=`. Each function here looks at the state before
 the command and at its decision, and yields the sentences of the warning; ordinary use yields none. A warning is also
@@ -148,7 +148,8 @@ def _is_process(row: BrokerRow, _context: DecisionContext) -> bool:
 
 
 def _register(state: State, command: c.RegisterBroker, context: DecisionContext, _: Decision) -> Iterator[str]:
-    # Simulated brokers send this command too, and name their incarnation. They are only out of place among Kafka's.
+    # Simulated brokers send this command too, and name their incarnation. They get a warning only in a cluster with
+    # Kafka brokers.
     is_harmed = _is_process if command.incarnation is None else _is_kafka
     before, closed = state.brokers.get(command.id), state.closed.get(command.id)
     was_process = command.incarnation is None and closed is not None and not is_by_hand(closed.incarnation)
@@ -166,7 +167,9 @@ def _register(state: State, command: c.RegisterBroker, context: DecisionContext,
 
 
 def of_heartbeat(row: BrokerRow, command: c.HeartbeatBroker, context: DecisionContext) -> Iterator[str]:
-    """A process names its epoch, and Kafka's also an offset. A heartbeat without them is from somebody else."""
+    """Warn about a heartbeat that was not sent by the broker process. A process sends its epoch, and Kafka also an
+    offset.
+    """
     if _is_process(row, context) if command.epoch is None else command.at is None and _is_kafka(row, context):
         if command.shutdown:
             cost = "This does not stop the broker process, and the broker may not lead again until it is restarted."
@@ -244,7 +247,9 @@ def _left_behind(broker_id: int, replicas: int, only: int) -> Iterator[str]:
 
 
 def _cordoned(state: State, assignment: Iterable[Iterable[int]] | None) -> Iterator[str]:
-    """From the first metadata.version of Kafka 4.4 on, such an assignment is refused before it gets here."""
+    """Warn about an assignment to a cordoned broker. From Kafka 4.4's first metadata.version on, it is refused
+    earlier.
+    """
     named = sorted({one for replicas in assignment or () for one in replicas})
     for row in filter(None, map(state.brokers.get, named)):
         if row.is_cordoned:
@@ -406,7 +411,8 @@ def _delete_acls(state: State, _command: c.DeleteAcls, _context: DecisionContext
     grants = [acl for acl in existing if acl.permission_type == acls.ALLOW and _is_about_brokers(acl)]
     kept = {acl.principal for acl in grants if acl.id not in deleted}
     lost = [acl for acl in grants if acl.principal not in kept and acls.EVERYBODY not in kept]
-    # ALL on the cluster is also what administrators have. It is taken for that of brokers only if no other is left.
+    # Administrators also have ALL on the cluster, so such an ACL is assumed to be the brokers' only if no other
+    # remains.
     if state.broker_ids() and any(acl.operation != acls.ALL or not kept for acl in lost):
         yield (
             "This takes CLUSTER_ACTION on the cluster away from a principal. Brokers that log in as that principal "

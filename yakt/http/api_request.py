@@ -72,8 +72,8 @@ class ApiRequest:
     async def run_related(self, command: ServiceCommand, *, min_offset: int | None = None) -> Answer:
         """Run another command that the request needs. Only `timeout` and `forward` apply to it. Raises RefusedError.
 
-        `min_offset`: a query waits until this node has applied that offset. It is that of a write of this request,
-        whose result the client gets to see whether or not it may read anything else.
+        `min_offset`: a query waits until this node has applied that offset. The offset is that of a write of this
+        request, whose result the client gets to see whether or not it may read anything else.
         """
         options = self._waiting_options()
         if min_offset is None:
@@ -81,7 +81,7 @@ class ApiRequest:
         return await self._submit(command, msgspec.structs.replace(options, min_offset=min_offset), THIS_NODE)
 
     async def run_for_node(self, command: Query | AdminCommand) -> Answer:
-        """Ask what this node needs to know, and the client does not get to see. Raises RefusedError."""
+        """Run a query on behalf of this node, whose result the client does not see. Raises RefusedError."""
         return await self._submit(command, self._waiting_options(), THIS_NODE)
 
     async def look_up(self, query: Query) -> Answer:
@@ -142,7 +142,9 @@ class ApiRequest:
 
 
 def _after_write(refusal: RefusedError) -> RefusedError:
-    """The same refusal for a request that has written something before, and so must not be told that it has not."""
+    """Adapt a refusal for a request that has already written something, so that it does not claim that nothing was
+    applied.
+    """
     message = f"a write of this request was applied, but what had to follow it failed: {refusal.message}"
     hint = "check first what was applied"
     return RefusedError(
@@ -151,6 +153,6 @@ def _after_write(refusal: RefusedError) -> RefusedError:
 
 
 def _by_field_name(command: msgspec.Struct, refusal: BadValueError) -> RefusedError:
-    """The same refusal, with the JSON field in place of the line's argument."""
+    """Adapt a refusal so that it names the JSON field instead of the line's argument."""
     field = _FIELD_NAMES.get(COMMANDS.of(type(command))[0].words[0], {}).get(refusal.key)
     return refusal if field is None else BadValueError(field, refusal.complaint, "GET /docs")

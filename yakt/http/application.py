@@ -35,7 +35,7 @@ from yakt.metadata.request import NO_ORIGIN
 from yakt.node.interface import MetadataService, Traffic
 
 REQUESTS_MAX = 256
-"""Requests under way at once. Event streams have a limit of their own."""
+"""The maximum number of concurrent requests. Event streams have their own limit."""
 DOCS = Path(__file__).with_name("docs.html")
 PROBES = frozenset({"/livez", "/readyz", "/voterz"})
 """Paths that tell only yes or no, and so need no login, unless they are asked for their reasons."""
@@ -91,7 +91,7 @@ class Application:
             *(self._route(spec.method, spec.path, self._run_route(spec)) for spec in (*ROUTES, *ALIASES)),
             *(self._route("GET", path, handler) for path, handler in handlers.items()),
             self._route("POST", "/v1/lines", self._lines),
-            # It is answered under any load, since a node that does not answer it is killed.
+            # /livez is answered under any load, because a node that does not answer it is killed.
             Route("/livez", self._answered("/livez", self._livez), methods=["GET"]),
             Route("/v1/watch", self._answered("/v1/watch", self._watch, self._refuse_watch), methods=["GET"]),
         ]
@@ -99,13 +99,13 @@ class Application:
         self._starlette.router.redirect_slashes = False  # an empty 307 would not say what is wrong
 
     async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
-        """Speak ASGI."""
+        """The ASGI entry point."""
         await self._starlette(scope, receive, send)
 
     # --- around each handler
 
     def _route(self, method: str, path: str, handler: Handler) -> Route:
-        """A route that counts as a request under way while its handler runs."""
+        """A route that counts as a request in progress while its handler runs."""
 
         async def handle(request: Request) -> Response:
             if self._requests >= REQUESTS_MAX:

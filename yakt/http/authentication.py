@@ -1,4 +1,6 @@
-"""Who sends an HTTP request: the user of its Basic authentication (RFC 7617), or of the connection's certificate."""
+"""Authenticates an HTTP request as the user of its Basic authentication (RFC 7617), or of the connection's
+certificate.
+"""
 
 import base64
 
@@ -8,7 +10,9 @@ from yakt.errors import RefusedError
 from yakt.node.interface import MetadataService
 
 CERTIFICATE_PRINCIPAL = "certificate_principal"
-"""The key of the connection's state, in the ASGI scope, under which the listener puts whom its certificate names."""
+"""The key of the connection's state, in the ASGI scope, under which the listener puts the principal of its
+certificate.
+"""
 _HINT = "curl -u USER, or another client with Basic authentication"
 
 

@@ -3,7 +3,7 @@
 A browser's EventSource reconnects by itself when a stream ends, but never after a response that is not a stream. So it
 gets even a refusal as an event of a stream that then ends, unless the request itself is wrong:
 
-- `lost`: changes were missed. The stream after the next connection begins with what comes from now on.
+- `lost`: changes were missed. The stream after the next connection starts with what comes from now on.
 - `unavailable`: the node cannot serve the stream at the moment. Nothing is missed if the next connection succeeds.
 """
 
@@ -54,8 +54,8 @@ class EventStreams:
         """The streams that are open."""
 
     async def open(self, request: ApiRequest, last_event_id: str | None, user: str = "") -> "EventStream":
-        """A stream from where the parameters or the `Last-Event-ID` header say. It ends when the password of `user` is
-        not valid any more; "" if the request came without one.
+        """A stream from where the parameters or the `Last-Event-ID` header say. The stream ends when the password of
+        `user` is not valid any more; "" if the request came without one.
 
         Raises RefusedError: BAD_ARGUMENT, OFFSET_COMPACTED, OVERLOADED, STOPPING.
         """
@@ -127,8 +127,9 @@ def _read_offset(text: str, name: str) -> int:
 
 
 class EventStream(Response):
-    """The response to one client. It ends when the client goes or falls too far behind, when the node stops, or at
-    `login_end`."""
+    """The response to one client. The stream ends when the client disconnects or falls too far behind, when the node
+    stops, or at `login_end`.
+    """
 
     def __init__(
         self,
@@ -147,7 +148,7 @@ class EventStream(Response):
         self._close_login = close_login
 
     async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
-        """Speak ASGI."""
+        """The ASGI entry point."""
         self._streams.count += 1
         try:
             async with aclosing(self._watcher):

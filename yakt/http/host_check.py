@@ -46,7 +46,7 @@ def _name_of(host: str) -> str:
 
 
 def _is_fixed(name: str) -> bool:
-    """Whether it is an IP address or stands for this machine, so that no DNS record can point it elsewhere."""
+    """Whether the name is an IP address or stands for this machine, so that no DNS record can point it elsewhere."""
     if name == "localhost" or name.endswith(".localhost"):
         return True
     try:

@@ -17,13 +17,13 @@ from yakt.node.interface import MetadataService
 
 MEDIA_TYPE = "application/x-ndjson"
 LINES_MAX = 1024
-"""The lines in one request."""
+"""The maximum number of lines in one request."""
 GROUP_MAX = 128
-"""The lines that are submitted together."""
+"""The maximum number of lines that are submitted together."""
 GROUP_SIZE_MAX = 1024 * 1024
-"""The memory that they may take."""
+"""The maximum memory that the lines of one group may take."""
 GROUP_ROWS_MAX = 2 * ROWS_MAX
-"""The rows that they may ask for together."""
+"""The maximum number of rows that the lines of one group may request."""
 PIECE_ROWS = 500
 """The rows that are sent at a time."""
 _LINE = re.compile(rb"(?<![^\r\n])[ \t]*[^ \t\r\n#][^\r\n]*")

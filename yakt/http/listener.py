@@ -34,11 +34,11 @@ NEEDS_HTTPS = (
     b"This port speaks HTTPS only: write https:// instead of http://\n"
 )
 GRACE_S = 2.0
-"""The time that requests under way still have when the node stops."""
+"""How long requests in progress may continue when the node stops."""
 _HAS_HUNG_UP = "yakt.has_hung_up"
 """In the state of a connection: a function that tells whether its client has closed it."""
 _SMALL_WORK = "yakt.small_work"
-"""There too: a function that tells which kind of work a small request is now."""
+"""In the state of a connection: a function that returns the class of work that a small request currently belongs to."""
 
 
 @attrs.frozen(kw_only=True)
@@ -105,7 +105,7 @@ class _Server:
         async def watched_send(message: Message) -> None:
             nonlocal is_complete
             is_complete = message["type"] == "http.response.body" and not message.get("more_body", False)
-            # Of a stream, only the beginning goes before others.
+            # Only the start of a stream has priority over other work.
             await budget.wait(work, is_begun=not message.get("more_body", False))
             await send(message)
 
@@ -163,7 +163,8 @@ class _Server:
             connection = _HttpConnection(self._app, self._config, self._context, state, secured, self._limits.stall)
             await connection.run()
             host = connection.kafka_host
-            vars(connection).clear()  # Its parts refer to it, and a busy node seldom collects garbage.
+            # The connection's parts refer back to it, and a busy node seldom collects garbage.
+            vars(connection).clear()
             if host is not None:
                 now = Instant(trio.current_time())
                 self._log_limiter.log(logger.warning, host, now, KAFKA_CLIENT_AT_WRONG_PORT, client=host, port="http")
@@ -187,7 +188,7 @@ class _Server:
 
 
 def _work_of(scope: Scope) -> budget.Work:
-    """A GET may be a list, unless it is a probe."""
+    """Classify a request for the budget. Any GET other than a probe may be a long list."""
     if scope.get("method") != "GET" or scope["path"] in ANY_HOST:
         small: budget.Work = scope["state"][_SMALL_WORK]()
         return small
@@ -195,14 +196,14 @@ def _work_of(scope: Scope) -> budget.Work:
 
 
 def _answer_in_the_clear(received: bytes) -> bytes:
-    return NEEDS_HTTPS if received[:1].isalpha() else b""  # nothing for a client of Kafka's
+    return NEEDS_HTTPS if received[:1].isalpha() else b""  # a Kafka client gets no reply
 
 
 class _HttpsStream(TlsStream):
-    """With what Hypercorn asks of a `trio.SSLStream`."""
+    """A TLS stream with the methods that Hypercorn expects of a `trio.SSLStream`."""
 
     async def do_handshake(self) -> None:
-        """It was done before."""
+        """Do nothing, because the handshake is already complete."""
 
     async def send_eof(self) -> None:
         """Do nothing. Hypercorn calls this just before `aclose`, which needs the sending half for close_notify.
@@ -221,9 +222,10 @@ class _HttpsStream(TlsStream):
 class _HttpConnection(TCPServer):
     """A connection of Hypercorn's with four additions.
 
-    It keeps to the budget. It is closed if the client reads nothing for `stall` seconds, so that no such client delays
-    a stop. It ends when the client has left, whereas Hypercorn would wait for its idle timeout. And a client of Kafka's
-    protocol gets no answer: it would take the first four letters of "HTTP" for a size, and allocate a gigabyte.
+    The connection keeps to the budget. It is closed if the client reads nothing for `stall` seconds, so that no
+    such client delays a stop. It ends when the client has left, whereas Hypercorn would wait for its idle timeout.
+    And a client of Kafka's protocol gets no answer: it would take the first four letters of "HTTP" for a size, and
+    allocate a gigabyte.
     """
 
     def __init__(
@@ -246,7 +248,7 @@ class _HttpConnection(TCPServer):
         """The client's host, if it speaks Kafka's protocol."""
 
     def _small_work(self) -> budget.Work:
-        """A first request is part of connecting, so a crowd of new clients does not delay those that are there."""
+        """Count a first request as part of connecting, so that a flood of new clients does not delay existing ones."""
         return budget.REQUESTS if self._reads > 1 else budget.CONNECTIONS
 
     async def _read_data(self) -> None:

@@ -60,7 +60,7 @@ class Monitoring:
         """The metrics in Prometheus' text format."""
         health = await request.run(ShowHealth())
         tolerates = health.pairs.get("tolerates")
-        # A node that only reads is never the leader, so it asks what the leader knows of the voters.
+        # A read-only node is never the leader, so it asks what the leader knows of the voters.
         is_monitor = health.pairs.get("read_only") and tolerates is not None
         replicas = (await request.run_related(ShowQuorum())).rows if is_monitor else ()
         summary = await request.look_up(ShowSummary())

@@ -1,4 +1,4 @@
-"""The OpenAPI document, made from the routes and from the declarations of the commands that they run."""
+"""The OpenAPI document, generated from the routes and from the declarations of the commands that they run."""
 
 from collections.abc import Sequence
 

@@ -91,7 +91,7 @@ def unknown_name(name: str, known: Iterable[str], what: str = "field", advice: s
 
 
 def bad_value(field: str, why: str, value: object) -> RefusedError:
-    """BAD_ARGUMENT that repeats the value of a field: `partitions is a whole number, not "many"`."""
+    """BAD_ARGUMENT that repeats the value of a field: `partitions must be a whole number, not "many"`."""
     if isinstance(value, list | dict):
         shown = "a list" if isinstance(value, list) else "an object"
     else:

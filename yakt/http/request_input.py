@@ -1,4 +1,4 @@
-"""Reads what an HTTP request brings: who sends it, its query parameters, and its body."""
+"""Reads the parts of an HTTP request: its sender, its query parameters, and its body."""
 
 import codecs
 import json

@@ -13,7 +13,7 @@ _MS_MAX = 253_402_300_799_999
 _TEXT_SIZE_MAX = 64
 _SECONDS = re.compile(r"[0-9]+(\.[0-9]*)?")
 _DATE = re.compile(r"(19[789]|2[01][0-9])[0-9]([01][0-9]([0-3][0-9])?)?")
-"""A date such as 20261219, or a part of one, 202612 or 2026. As Unix seconds that would be a time in 1970."""
+"""A date such as 20261219, or a part of one, 202612 or 2026. As Unix seconds, that would be a time in 1970."""
 _MS_SINCE_2001 = 1_000_000_000_000
 _MS_UNTIL_2100 = 4_102_444_800_000
 _WORD = re.compile(r"(?:GMT|UTC?)[+-][0-9:]+|[A-Za-z]+")
@@ -23,7 +23,7 @@ _KNOWN_WORD = re.compile(
     re.IGNORECASE,
 )
 _LOST_PLUS = re.compile(r"(T[0-9:.]+) ([0-9:]+)$")
-"""A time zone whose + became a blank, since the query was not percent-encoded."""
+"""A time zone whose + became a space, since the query was not percent-encoded."""
 
 
 def format_timestamp(time_ms: int) -> str:

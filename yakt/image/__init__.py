@@ -1,1 +1,3 @@
-"""The metadata image: the state that the log's records make, the same on every node. Its tables and snapshots. Pure."""
+"""The metadata image: the state that results from the log's records, the same on every node, with its tables and
+snapshots. Pure.
+"""

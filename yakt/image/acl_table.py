@@ -1,4 +1,4 @@
-"""The table of ACLs, which also knows what they permit each principal."""
+"""The table of ACLs, with a cache of what they permit each principal."""
 
 from collections.abc import Iterable
 from itertools import chain
@@ -10,15 +10,18 @@ from yakt.metadata.records import AccessControlEntryRecord
 from yakt.metadata.rows import AclRow
 
 RIGHTS_MAX = 4096
-"""Principals and hosts whose rights are remembered until the next change."""
+"""The maximum number of (principal, host) pairs whose rights are cached until the next ACL change."""
 RIGHTS_SIZE_MAX = 200_000
-"""The ACLs in all these rights together, about 50 MB. Those of everybody are in the rights of each host."""
+"""The limit on ACLs in all cached rights together, about 50 MB. ACLs for `User:*` count once in every entry."""
 
 
 class AclTable(Table[Uuid, AclRow]):
-    """Theory of operation. Somebody's rights follow from the ACLs of the principal and those of everybody, which are
-    found through an index by principal. The index is made at the first question, so that a cluster that asks for no
-    permissions does not pay for it. Rights are kept until an ACL changes."""
+    """The table of ACLs, with an index by principal and a cache of rights.
+
+    A client's rights follow from the ACLs of its principal and those of `User:*`, which the index finds. The index
+    is built at the first lookup, so that a cluster that checks no permissions does not pay for it. Rights are
+    cached until an ACL changes.
+    """
 
     __slots__ = ("_all", "_by_principal", "_rights", "_rights_size")
 
@@ -52,7 +55,7 @@ class AclTable(Table[Uuid, AclRow]):
         self._by_principal.setdefault(record.principal, {})[key] = record
 
     def rights(self, principal: str, host: str) -> Rights:
-        """What the ACLs permit this principal at this host now. Do not keep it."""
+        """What the ACLs permit this principal at this host now. Do not keep the result."""
         found = self._rights.get((principal, host))
         if found is None:
             if self._by_principal is None:

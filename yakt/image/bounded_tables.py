@@ -16,7 +16,7 @@ class RequestTable(Table[RequestKey, RememberedRequest]):
     """Request ids with the answers that were given, oldest first.
 
     A request is remembered for ten minutes, unless its client has sent 1024 others as the same user since, or all
-    clients 200,000. Ages are measured on the image's clock, which is made from the log alone: every node forgets the
+    clients 200,000. Ages are measured on the image's clock, which is derived from the log alone: every node forgets the
     same requests.
     """
 
@@ -73,7 +73,7 @@ class RequestTable(Table[RequestKey, RememberedRequest]):
 
 
 class ClosedBrokerTable(Table[int, ClosedBroker]):
-    """The 1000 brokers that were unregistered last."""
+    """The 1000 most recently unregistered brokers."""
 
     __slots__ = ("timestamp_ms",)
 

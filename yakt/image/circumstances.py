@@ -1,4 +1,6 @@
-"""What a sentence about a change needs beside the change: how things stood at its offset, however long ago that is."""
+"""The context needed to describe a change in words: the state of the brokers at its offset, however long ago
+that was.
+"""
 
 from bisect import bisect_right
 from collections import defaultdict
@@ -10,11 +12,11 @@ ZK_MIGRATION = "ZK Migration"
 
 
 class ChangeCircumstances:
-    """Those of the changes that one image has made."""
+    """The context of the changes that one image has applied."""
 
     def __init__(self) -> None:
         self.brokers: dict[int, BrokerRow] = {}
-        """As they are now."""
+        """The current registrations."""
         self.transaction_name: str | None = None
         self.migration_offset: int | None = None
         """Where the metadata from ZooKeeper took effect."""
@@ -22,7 +24,7 @@ class ChangeCircumstances:
         """By broker, for each of its changes: the offset, that of its batch, and the row before."""
 
     def note_broker(self, broker_id: int, offset: int, batch_offset: int, old: BrokerRow | None, oldest: int) -> None:
-        """A broker has changed. Nobody asks about offsets below `oldest` any more."""
+        """Record a change of a broker. Offsets below `oldest` will no longer be queried."""
         changes = self._before[broker_id]
         del changes[: bisect_right(changes, oldest - 1, key=lambda change: change[0])]
         changes.append((offset, batch_offset, old))

@@ -30,7 +30,7 @@ from yakt.metadata.scram import SCRAM_MECHANISMS
 
 
 def broker(row: BrokerRow) -> Pairs:
-    """The keys about cordons are left out unless a log directory is cordoned."""
+    """Describe a broker. The keys about cordoning are omitted unless a log directory is cordoned."""
     point = row.end_points[0] if row.end_points else None
     pairs: Pairs = {
         "id": row.id,
@@ -75,7 +75,7 @@ def topic(row: TopicRow) -> Pairs:
 
 
 def partition(row: PartitionRow) -> Pairs:
-    """The eligible leader replicas are left out where there are none."""
+    """Describe a partition. The eligible leader replicas are omitted if there are none."""
     pairs: Pairs = {
         "topic": row.topic,
         "partition": row.partition,
@@ -122,7 +122,7 @@ def producer(row: ProducerRow) -> Pairs:
 
 
 def quota(record: ClientQuotaRecord) -> Pairs:
-    """A part that the entity does not have is null, and the name of a default entity is empty."""
+    """Describe a quota. A part that the entity does not have is null, and the name of a default entity is empty."""
     return {**_quota_key(record), "value": quota_value(record.value)}
 
 
@@ -137,7 +137,7 @@ def _quota_key(record: ClientQuotaRecord) -> Pairs:
 
 
 def scram(record: UserScramCredentialRecord) -> Pairs:
-    """Who may log in and by which mechanism, without the keys that are made from the password."""
+    """Describe a credential: its user and mechanism, without the keys that are derived from the password."""
     return {**_scram_key(record), "iterations": record.iterations}
 
 
@@ -158,7 +158,7 @@ def acl(record: AccessControlEntryRecord) -> Pairs:
 
 
 def token(record: DelegationTokenRecord) -> Pairs:
-    """Times are in ms since 1970."""
+    """Describe a delegation token. Times are in ms since 1970."""
     return {
         "id": record.token_id,
         "owner": record.owner,

@@ -1,4 +1,4 @@
-"""The way from record batches to an image: `replay` for those of a log, and `SnapshotImage` for those of a snapshot.
+"""Builds an image from record batches: `replay` for those of a log, and `SnapshotImage` for those of a snapshot.
 
 A snapshot is loaded a piece at a time: a large one takes seconds, and other events go on meanwhile.
 """
@@ -44,7 +44,7 @@ def replay(image: MetadataImage, batch: RecordBatch, end_offset: int | None = No
 
 
 class SnapshotImage:
-    """The image of one snapshot, while it is being made.
+    """The image of one snapshot, while it is being loaded.
 
     `batches` are those of the snapshot. `old_images` frees the image after its use, even if it was never finished.
     For `lenient` and `packed`, see `MetadataImage`.
@@ -64,7 +64,7 @@ class SnapshotImage:
         self._old_images = old_images
         self.snapshot_id = snapshot_id
         self.record_count = 0
-        """Of the batches that were read so far, control records included."""
+        """The number of records in the batches read so far, including control records."""
         self._image: MetadataImage | None = None
         self._batches = iter(batches)
         self._loader: SnapshotLoader | None = None
@@ -72,7 +72,7 @@ class SnapshotImage:
         """The rest of the batch that was read last."""
 
     def load_slice(self) -> bool:
-        """Load some records. Returns whether there may be more. Raises StorageError if the snapshot is damaged."""
+        """Load some records. Returns whether there may be more. Raises StorageError if the snapshot is corrupt."""
         try:
             return self._image is None and self._load_slice()
         except (CodecError, ReplayError) as exc:
@@ -116,7 +116,7 @@ class SnapshotImage:
 
 
 def load_image(snapshot_id: OffsetAndEpoch, batches: Iterable[RecordBatch], *, lenient: bool = False) -> MetadataImage:
-    """The image of a snapshot, loaded at once. Raises StorageError if the snapshot is damaged."""
+    """The image of a snapshot, loaded at once. Raises StorageError if the snapshot is corrupt."""
     loading = SnapshotImage(snapshot_id, batches, lenient=lenient)
     while loading.load_slice():
         pass
@@ -124,5 +124,5 @@ def load_image(snapshot_id: OffsetAndEpoch, batches: Iterable[RecordBatch], *, l
 
 
 def snapshot_name(snapshot_id: OffsetAndEpoch) -> str:
-    """The name of its file, without the ending; also its id in commands."""
+    """The name of a snapshot's file without its extension, which is also the snapshot's id in commands."""
     return f"{snapshot_id.offset:020}-{snapshot_id.epoch:010}"

@@ -48,11 +48,11 @@ CLOCK_STEP_MAX_MS = 1000
 class MetadataImage(State):
     """The committed state below `end_offset`.
 
-    `timestamp_ms` is the largest timestamp of any batch in it. `clock_ms` is a clock by which rows expire. It is made
-    from the timestamps as well, but advances by at most a second per batch and never goes back: so a leader whose wall
-    clock is wrong, or jumps, makes nothing expire. It stands still while nothing is written.
+    `timestamp_ms` is the largest timestamp of any batch in it. `clock_ms` is a clock by which rows expire. The
+    clock is derived from the timestamps as well, but advances by at most a second per batch and never goes back: so
+    a leader whose wall clock is wrong, or jumps, makes nothing expire. It stands still while nothing is written.
 
-    A `lenient` image is that of a node that only reads. It skips each record that is unknown or does not fit.
+    A `lenient` image is used by read-only nodes, and skips each record that is unknown or does not fit.
     A `packed` one keeps its partitions in less memory, and is slower: see `yakt.image.packed_partitions`.
     """
 
@@ -61,23 +61,23 @@ class MetadataImage(State):
         self.skipped = 0
         """How many records were skipped. If any were, the image may differ from the cluster's metadata."""
         self.is_partial = False
-        """Whether records are left out on purpose, so that its hash cannot be that of the leader's image."""
+        """Whether records are left out on purpose, so that this image's hash cannot match the leader's."""
         self.end_offset = 0
         self.epoch = 0
         """The leader epoch of the last record; 0 before the first."""
         self.batch_offset: int | None = None
-        """Where the current batch begins. Only whoever replays a batch in several calls must set it."""
+        """Where the current batch starts. Only whoever replays a batch in several calls must set it."""
         self.exact_from = 0
         """Rows that changed at or after this offset have exact offsets; older ones come from a snapshot."""
         self.reported_from = 0
-        """`replay` tells nobody of the changes of batches that begin below this offset, which saves time."""
+        """`replay` does not report the changes of batches that start below this offset, which saves time."""
         self.timestamp_ms = 0
         self.clock_ms = 0
         self._last_timestamp_ms = 0
         self.kraft_version = 0
         self.voters = None
         self._journal = journal = Journal()
-        """Has the changes of the current batch."""
+        """Holds the changes of the current batch."""
         self.hash_agreed_offset = 0
         self.hash_agreed = 0
         """The leader's last hash that this image agreed with, which is that of the image below `hash_agreed_offset`."""
@@ -217,11 +217,11 @@ class MetadataImage(State):
         return changed
 
     def stop_reporting(self) -> None:
-        """Tell nobody of the changes of this batch: `recent_changes` will begin after it."""
+        """Do not report the changes of this batch: `recent_changes` will start after it."""
         self._journal.is_reported = False
 
     def forget_changes(self) -> None:
-        """Keep the effects of the changes since the last batch, but tell nobody of them."""
+        """Keep the effects of the changes since the last batch, but do not report them."""
         self._journal.take(len(self._journal.changes))
 
     def forget_removals(self, end_offset: int) -> None:
@@ -230,7 +230,9 @@ class MetadataImage(State):
             table.forget_removals(min(end_offset, self.recent_changes.start_offset))
 
     def abandon_batch(self) -> None:
-        """A record did not fit. Forget the changes before it, which would keep their tables in memory for ever."""
+        """Discard the pending changes after a record failed to replay. They would otherwise keep their tables in
+        memory.
+        """
         self._journal.undo(0)
 
     def replay_on(self, state: State, base_offset: int, records: Sequence[Record], values: Sequence[bytes]) -> None:
@@ -310,7 +312,7 @@ class MetadataImage(State):
     def _compare_hash(self, state: State, form: int, offset: int, leaders_hash: int) -> None:
         """Compare this image with the leader's hash of the image below `offset`. Raises ReplayError if they differ."""
         if form != HASH_FORM or self.skipped or self.is_partial:
-            return  # computed by another release, in a way that this one does not know; or known to differ
+            return  # the hash was computed by another release in an unknown form, or is known to differ
         if leaders_hash != state.hash:
             raise ReplayError(
                 f"this node's metadata differs from the leader's: the hash of the image below offset {offset} is "
@@ -327,7 +329,7 @@ class MetadataImage(State):
 
 
 class PinnedImage(State):
-    """An image as it was when it was pinned. It may be read until it is closed."""
+    """A read-only view of an image as it was when it was pinned, valid until it is closed."""
 
     def __init__(self, image: MetadataImage) -> None:
         self.image = image

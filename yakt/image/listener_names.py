@@ -1,9 +1,9 @@
 """The name of the listener through which brokers reach the nodes.
 
-A broker looks the leader up in the VotersRecord by the first name of its own `controller.listener.names`, and finds no
-controller if that name is missing. Users choose it. So a leader writes the name that it is configured with, or else
-keeps those that the log has. A controller of Kafka's may have had several listeners: all their names then lead to the
-node's one address.
+A broker looks the leader up in the VotersRecord by the first name of its own `controller.listener.names`, and finds
+no controller if that name is missing. Users choose the name, so a leader writes the name that it is configured
+with, or else keeps those that the log has. A controller of Kafka's may have had several listeners: all their names
+then point to the node's one address.
 """
 
 from collections.abc import Iterator

@@ -1,4 +1,6 @@
-"""Finds what a command or query names, in any version of the metadata, or refuses with a hint at what was meant."""
+"""Finds what a command or query names, in any version of the metadata, or refuses with a suggestion of what was
+probably meant.
+"""
 
 from contextlib import suppress
 

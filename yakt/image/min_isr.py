@@ -13,9 +13,9 @@ _KEY = TOPIC_KEYS[MIN_INSYNC_REPLICAS]
 
 
 class Minimums:
-    """min.insync.replicas as a leader finds it: the topic's value, else its own, else that of all brokers.
+    """Looks up min.insync.replicas as a partition leader does: the topic's value, the broker's, then the cluster's.
 
-    If the log has none of them, the leader takes the value in its file, for which `fallback` stands.
+    If the log has none of them, the leader uses its server.properties, for which `fallback` stands in.
     """
 
     def __init__(self, state: State, fallback: int) -> None:
@@ -45,7 +45,7 @@ class Minimums:
         return self._value(TOPIC_CONFIG, row.topic) or self._own_value(row.leader) or self._of_cluster
 
     def of(self, row: PartitionRow) -> int:
-        """The minimum of a partition. It is never more than the number of its replicas, with those being added."""
+        """The min ISR of a partition, which is never more than its number of replicas, including those being added."""
         return min(self.in_log(row) or self.fallback, len(row.replicas))
 
     def count_below(self, rows: Collection[PartitionRow]) -> int:
@@ -59,5 +59,5 @@ class Minimums:
         return sum([len(row.isr) < least for row in rows])
 
     def topics_below(self, short: Mapping[Uuid, dict[int, PartitionRow]]) -> dict[Uuid, dict[int, PartitionRow]]:
-        """Of the partitions with replicas out of sync by topic, the topics that have one below its minimum."""
+        """Given the partitions with out-of-sync replicas by topic, return the topics that have one under min ISR."""
         return {topic_id: rows for topic_id, rows in short.items() if self.count_below(rows.values())}

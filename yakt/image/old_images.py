@@ -16,7 +16,8 @@ class OldImages:
 
     def add(self, image: MetadataImage) -> None:
         """Leave it to `free_slice` to free the rows of this image, which may still be used and changed."""
-        tables = (table for table in image.tables if table is not image.brokers)  # sentences about changes need those
+        # descriptions of changes still need these
+        tables = (table for table in image.tables if table is not image.brokers)
         self._kept += [(ref(table), contents) for table in tables for contents in table.contents()]
 
     def free_slice(self) -> bool:

@@ -1,7 +1,9 @@
-"""A table of partitions in about a tenth of the memory, for the image of a past state that stands beside the present.
+"""A table of partitions in about a tenth of the memory, for the image of a past state that is held alongside the
+current one.
 
 Most partitions have their lists of replicas and directories in common with many others. Each such *shape* is stored
-once, and a partition is four numbers in an array of its topic. A row is made when it is asked for, so replay is slower.
+once, and a partition is four numbers in an array of its topic. A row is built when it is asked for, so replay is
+slower.
 """
 
 from array import array
@@ -88,8 +90,9 @@ class _PackedRows(MutableMapping[PartitionKey, PartitionRow]):
 
 
 class PackedPartitions(PartitionTable):
-    """It has no index by broker, and of the conditions only one for HAS_ELR, which replay needs. `name_of` returns the
-    name of a topic by its id."""
+    """A compact partition table. There is no index by broker, and the only indexed condition is HAS_ELR, which replay
+    needs. `name_of` returns the name of a topic by its id.
+    """
 
     __slots__ = ("_held", "_rows")
 

@@ -1,10 +1,10 @@
 """Partitions, with indexes by broker and by condition, so that no decision has to look at all partitions.
 
 The index of a broker is a list of keys, at eight bytes each; a set of keys per broker took a third of the image's
-memory. Keys are only appended: a key that no longer belongs there is skipped by readers. Once half of a list is stale,
-it is swept, a few keys for each further one that gets stale: all brokers reach that point together, and sweeping their
-lists at once would stop a node for longer than an election timeout. Partitions are listed in the order in which they
-were added. Decisions do not depend on it.
+memory. Keys are only appended: a key that no longer belongs there is skipped by readers. Once half of a list is
+stale, it is swept, a few keys for each additional key that becomes stale: all brokers reach that point together,
+and sweeping their lists at once would stop a node for longer than an election timeout. Partitions are listed in the
+order in which they were added. Decisions do not depend on it.
 """
 
 from abc import abstractmethod
@@ -25,7 +25,7 @@ NOT_PREFERRED = 2
 """The partition has a leader, which is not its first replica."""
 REASSIGNING = 4
 HAS_ELR = 8
-"""The partition has eligible leader replicas, or replicas that were."""
+"""The partition has eligible leader replicas, or last known eligible ones."""
 CONDITIONS = (LEADERLESS, NOT_PREFERRED, REASSIGNING, HAS_ELR)
 """Conditions by which decisions look for partitions. Conditions that are only displayed are in PartitionCounts."""
 STALE_KEYS_MIN = 64
@@ -34,9 +34,11 @@ SWEPT_PER_STALE = 2
 SWEPT_MAX = 4000
 """Keys that are looked at in one piece, which takes some milliseconds. A node sweeps the rest in the background."""
 NEGLECTED = 8
-"""A list that is so many times too long shows that nobody does that. Then each change sweeps its whole share."""
+"""A list that is this many times too long is evidently not swept in the background. Each change then sweeps its full
+share.
+"""
 LOOKUP_COST = 8
-"""To look a row up takes about as long as to go through so many in the order of the table."""
+"""Looking up one row takes about as long as iterating over this many rows in table order."""
 
 
 def conditions_of(row: PartitionRow) -> int:
@@ -57,7 +59,7 @@ class Partitions(Rows[PartitionKey, PartitionRow]):
 
     @abstractmethod
     def keys_of(self, broker_id: int) -> Collection[PartitionKey]:
-        """The keys of all partitions in `of_broker`, each once, and possibly others. Do not keep it."""
+        """The keys of all partitions in `of_broker`, each once, and possibly others. Do not keep the result."""
 
     def of_broker(self, broker_id: int) -> list[PartitionRow]:
         """A new list of the partitions with a replica on the broker."""
@@ -66,7 +68,7 @@ class Partitions(Rows[PartitionKey, PartitionRow]):
 
     @abstractmethod
     def keys_having(self, condition: int) -> dict[PartitionKey, None]:
-        """The keys of all partitions in `having`, and possibly others. Do not change it, or keep it."""
+        """The keys of all partitions in `having`, and possibly others. Do not modify or keep the result."""
 
     def having(self, condition: int) -> list[PartitionRow]:
         """A new list of the partitions that meet the condition."""
@@ -151,7 +153,7 @@ class PartitionTable(Table[PartitionKey, PartitionRow], Partitions):
             self._to_sweep[broker_id] = None
 
     def sweep(self, most: int = SWEPT_MAX) -> bool:
-        """Look at so many keys; returns whether more are left. A list stays as it is until it is swept to its end."""
+        """Sweep up to `most` keys, and return whether more are left. A list is replaced only once it is fully swept."""
         get = self.items.get
         while self._to_sweep and most > 0:
             broker_id = next(iter(self._to_sweep))
@@ -166,7 +168,7 @@ class PartitionTable(Table[PartitionKey, PartitionRow], Partitions):
         return bool(self._to_sweep)
 
     def _replace_keys(self, broker_id: int, kept: list[PartitionKey]) -> None:
-        """Some of those that were kept may have got stale since."""
+        """Replace a broker's list with the swept one, in which some keys may have become stale again."""
         stale = len(kept) - self.count_of(broker_id)
         del self._by_broker[broker_id], self._stale[broker_id]
         if kept:

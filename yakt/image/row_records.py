@@ -39,9 +39,9 @@ from yakt.metadata.rows import (
 )
 
 PARTITION_PREFIX = b"\x01\x03\x01"
-"""How the value of a PartitionRecord begins: frame version 1, record type 3, record version 1."""
+"""How the value of a PartitionRecord starts: frame version 1, record type 3, record version 1."""
 ELR_PARTITION_PREFIX = b"\x01\x03\x02"
-"""The same with record version 2, which only adds tagged fields."""
+"""How the value of a PartitionRecord of version 2 starts. That version only adds tagged fields."""
 SHORT_ARRAY_SIZE_MAX = 126
 """The size of longer arrays takes more than one byte."""
 HASH_FORM = 2
@@ -153,7 +153,9 @@ def hash_partition(_key: object, row: PartitionRow, _part: str | None) -> int:
 
 
 def hashed_partition_value(record: PartitionRecord, value: bytes | None) -> bytes | None:
-    """The value of a PartitionRecord as `hash_partition` would encode its row; None if that cannot be told from it."""
+    """The value of a PartitionRecord as `hash_partition` would encode its row; None if that cannot be derived from the
+    value.
+    """
     if value is None or not record.directories:
         return None
     if value[:3] == PARTITION_PREFIX:

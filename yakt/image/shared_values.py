@@ -9,7 +9,8 @@ SHARED_MAX = 8192
 class SharedValues(dict[Any, Any]):
     """`setdefault(value, value)` is an equal value that was given before, or else the value itself.
 
-    `shared[ids]` does the same for a tuple, in which each id is stored once as well; a new one takes longer so.
+    `shared[ids]` does the same for a tuple, in which each id is stored once as well; this makes adding a new value
+    slower.
     """
 
     def __missing__(self, ids: tuple[Any, ...]) -> tuple[Any, ...]:

@@ -81,7 +81,7 @@ def _state_tags(state: MetadataImage | PinnedImage) -> Iterator[StateTag]:
     closed = (one for key in state.closed.all_keys() if (one := state.closed.get(key)) is not None)
     for some_closed in _grouped(closed, lambda row: 128 + len(row.host) * 3 + len(row.rack or "") * 3):
         yield StateTag(closed_brokers=some_closed)
-    # Readers compare a request's time with the snapshot's timestamp, and know nothing of the clock if they are older.
+    # Readers compare a request's time with the snapshot's timestamp, and older releases do not know the clock.
     behind_ms = state.timestamp_ms - state.clock_ms
     requests = (
         msgspec.structs.replace(row, time_ms=row.time_ms + behind_ms)
@@ -158,7 +158,7 @@ class SnapshotLoader:
         packed: bool = False,
     ) -> None:
         self.image = MetadataImage(lenient=lenient, packed=packed)
-        """It is not complete before `finish`."""
+        """The image, which is incomplete until `finish` is called."""
         self.image.take_control(control)
         self.image.begin_batch(timestamp_ms)
         self.image.stop_reporting()
@@ -197,7 +197,7 @@ class SnapshotLoader:
         image.forget_changes()  # or the changes of the whole snapshot would be kept until the end
 
     def _restore(self, tag: StateTag) -> None:
-        """Take over rows that Kafka has no record for; the reverse of `_state_tags`."""
+        """Restore the rows that Kafka has no record for; the reverse of `_state_tags`."""
         image = self.image
         if tag.clock_ms:
             image.set_clock(tag.clock_ms)

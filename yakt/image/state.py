@@ -35,7 +35,7 @@ from yakt.metadata.rows import (
 
 
 class State(ABC):
-    """One version of the metadata. It holds the effects of all records below `end_offset`."""
+    """One version of the metadata. The state holds the effects of all records below `end_offset`."""
 
     brokers: Rows[int, BrokerRow]
     closed: Rows[int, ClosedBroker]
@@ -73,7 +73,7 @@ class State(ABC):
     suggestions_left: float = inf
     """How many more unknown names may be compared with all existing ones to suggest the right name."""
     operation_offset: int = 0
-    """Where the operation that is being replayed begins: at a record with an origin, or else with its batch."""
+    """Where the operation that is being replayed starts: at a record with an origin, or else with its batch."""
     shared: SharedValues
     transaction: list[tuple[int, Record]] | None
     """The records of an open transaction with their offsets, which have no effect yet; None if none is open."""

@@ -2,7 +2,7 @@
 
 The first two take changes: one with `put`, or many with `apply`. An image's table carries a change out at once. An
 overlay keeps it until the record's offset is committed; then the same change is applied to the image, so that nothing
-is decoded or worked out twice. All tables of one state note their changes in one `Journal`.
+is decoded or computed twice. All tables of one state note their changes in one `Journal`.
 """
 
 from abc import ABC, abstractmethod
@@ -80,7 +80,7 @@ class Journal:
         self.changes: list[Change] = []
         """Tables append to this list."""
         self.circumstances: ChangeCircumstances
-        """Only the journal of an image has them."""
+        """Set only on the journal of an image."""
         self.is_reported = True
         """False while nobody will ask for the changes: then tables may add rows without one."""
         self._hash = first_hash
@@ -116,7 +116,7 @@ class Journal:
         return watched
 
     def undo(self, kept: int) -> None:
-        """Forget all but so many of the oldest changes, in the hash too."""
+        """Forget all but the oldest `kept` changes, and remove the others from the hash too."""
         self._hash = self.hash - sum(change.hashed for change in self.changes[kept:]) & HASH_MASK
         del self.changes[kept:]
         self._hashed_count = len(self.changes)
@@ -338,7 +338,7 @@ class Table(Rows[K, R]):
 
 
 class CountingTable(Table[K, R]):
-    """A table whose `changes` tell whether anything in it has changed."""
+    """A table that counts its `changes`, so that a caller can tell whether anything in it has changed."""
 
     __slots__ = ("changes",)
 

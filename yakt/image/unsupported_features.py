@@ -56,7 +56,7 @@ def obstacles_to_moving(level: int | None, migration_state: int, *, has_brokers:
 
 
 def obstacles_in(state: State) -> list[str]:
-    """The same for the metadata of a whole log."""
+    """Like `obstacles_to_moving`, for the state that a whole log has produced."""
     level, migration = state.features.get(METADATA_VERSION), state.zk_migration.get(0)
     migration_state = 0 if migration is None else migration.record.zk_migration_state
     has_brokers = len(state.brokers) > 0

@@ -24,13 +24,13 @@ from yakt.net.address import Address
 INT32_MAX = 2**31 - 1
 INT64_MAX = 2**63 - 1
 REPLICAS_MAX = 2**15 - 1
-"""Kafka counts the replicas of a partition in 16 bits."""
+"""Kafka stores the number of replicas of a partition in 16 bits."""
 ENTITY_KINDS = ("topic", "broker", "group", "client-metrics")
-"""What configs belong to."""
+"""The kinds of entity that can have configs."""
 NAMED_KINDS = frozenset(ENTITY_KINDS) - {"broker"}
 """The kinds whose entities may have any name."""
 SHOWN_SIZE_MAX = 64
-"""Characters of a wrong value that its refusal repeats."""
+"""The maximum number of characters of an invalid value that an error message repeats."""
 
 _INTEGER = re.compile(r"-?[0-9]{1,40}")
 _NUMBER = re.compile(r"[0-9]{1,19}(\.[0-9]{1,19})?")
@@ -39,11 +39,13 @@ _TOPIC = re.compile(r"[A-Za-z0-9._-]{1,249}")
 _TIME = re.compile(r"([0-9]{4}-[0-9]{2}-[0-9]{2}(?:[T ][0-9:.,]{2,18})?)( ?Z| UTC| ?[-+ ][0-9:]{2,5})?")
 """The + of a time zone arrives as a space if the query of a URL was not percent-encoded."""
 TIMES_MS = range(1_500_000_000_000, 4_200_000_000_000)
-"""These numbers are times, from 2017 to 2103, as replies have them. No log has such offsets."""
+"""Numbers in this range are read as Unix times in ms (2017 to 2103), because no log has offsets this large."""
 
 
 def plain_value(value: object) -> Value:
-    """A value as a line has it: a text, or a JSON list or object. Numbers and `true` are texts there."""
+    """Convert a value to its form in a line: a string, or a JSON list or object. Numbers and booleans become
+    strings.
+    """
     match value:
         case str() | dict() | list():
             return value
@@ -58,7 +60,7 @@ def plain_value(value: object) -> Value:
 
 
 def shown(value: Value) -> str:
-    """The beginning of a wrong value, for its refusal."""
+    """Shorten an invalid value for use in an error message."""
     text = printable(value if isinstance(value, str) else json.dumps(value, ensure_ascii=False, separators=(",", ":")))
     if not text:
         return "empty"
@@ -66,9 +68,9 @@ def shown(value: Value) -> str:
 
 
 def parse_integer(value: object) -> int | None:
-    """The whole number that a text consists of, in lines and in HTTP requests alike; None for anything else.
+    """Parse a whole number, in a line or an HTTP request. Returns None if the value is not one.
 
-    It has ASCII digits and at most a minus before them. Blanks around it do not matter.
+    Only ASCII digits with an optional minus sign are accepted. Surrounding spaces are ignored.
     """
     return int(value) if isinstance(value, str) and _INTEGER.fullmatch(value.strip()) else None
 
@@ -78,7 +80,7 @@ class ArgumentType(Protocol):
 
     @property
     def form(self) -> str:
-        """What to write, in a word or two, as HELP shows it."""
+        """A word or two that HELP shows as the placeholder for this argument."""
         ...
 
     @property
@@ -87,7 +89,7 @@ class ArgumentType(Protocol):
         ...
 
     def read(self, value: Value) -> object:
-        """What the command holds for a value of a line. Raises ValueError."""
+        """Convert a value from a line to the value of the command's field. Raises ValueError."""
         ...
 
     def write(self, value: object) -> Value:
@@ -96,7 +98,7 @@ class ArgumentType(Protocol):
 
 
 class _WrittenPlainly(msgspec.Struct, frozen=True):
-    """A type whose values are written as `plain_value` has them."""
+    """A type whose values are written with `plain_value`."""
 
     def write(self, value: object) -> Value:
         """See `ArgumentType.write`."""
@@ -189,7 +191,7 @@ class Boolean(_WrittenPlainly, frozen=True):
 
 
 class Text(_WrittenPlainly, frozen=True):
-    """A text of `low` to `high` bytes of UTF-8. Which texts are valid is for the command to decide."""
+    """A string of `low` to `high` bytes of UTF-8. The command decides which strings are valid."""
 
     high: int = 32767
     low: int = 0
@@ -238,7 +240,7 @@ class AddressText(_WrittenPlainly, frozen=True):
 
 
 class Choice(msgspec.Struct, frozen=True):
-    """One of a few words. `numbers` has what each of them stands for, if the command holds a number."""
+    """One of a fixed set of words. If the command's field is a number, `numbers` gives the number for each word."""
 
     choices: tuple[str, ...]
     numbers: Mapping[str, int] | None = None
@@ -265,7 +267,9 @@ class Choice(msgspec.Struct, frozen=True):
 
 
 class Choices(msgspec.Struct, frozen=True):
-    """Some of a few words, in any case, with commas between them or as a list. The command holds their numbers."""
+    """One or more of a fixed set of words, in any case, comma-separated or as a list. The command holds their
+    numbers.
+    """
 
     numbers: Mapping[str, int]
 
@@ -276,7 +280,7 @@ class Choices(msgspec.Struct, frozen=True):
 
     @property
     def form(self) -> str:
-        """One of the choices, and that there may be more."""
+        """Show one of the choices, and indicate that several can be given."""
         return "WORD,…"
 
     def read(self, value: Value) -> tuple[int, ...]:
@@ -317,7 +321,7 @@ class UuidText(msgspec.Struct, frozen=True):
 
 
 class EntityName(msgspec.Struct, frozen=True):
-    """What configs belong to, `kind/name`. `broker/` is the default of all brokers."""
+    """An entity that can have configs, written `kind/name`. `broker/` is the default for all brokers."""
 
     form: str = "kind/name"
     choices: tuple[str, ...] = tuple(f"{kind}/" for kind in ENTITY_KINDS)
@@ -408,7 +412,7 @@ class AclHost(_WrittenPlainly, frozen=True):
 
 
 class HistorySubject(msgspec.Struct, frozen=True):
-    """Whatever has a history: a partition, what configs belong to, a client, or the cluster."""
+    """The subject of HISTORY: a partition, an entity with configs, a client, or the cluster."""
 
     form: str = "kind/name|topic:partition"
     choices: tuple[str, ...] = tuple(f"{kind}/" for kind in (*ENTITY_KINDS, *CLIENT_KINDS))
@@ -509,7 +513,8 @@ class PartitionName(msgspec.Struct, frozen=True):
     def read(self, value: Value) -> tuple[str, int]:
         """See `ArgumentType.read`. Two fields: the name of the topic, and the number."""
         topic, colon, number = value.rpartition(":") if isinstance(value, str) else ("", "", "")
-        if (meant := _named_by_kafka(value)) is not None:  # It may be a topic's name, so nothing is changed by it.
+        # The value could be a topic name, so it is only suggested, not corrected.
+        if (meant := _named_by_kafka(value)) is not None:
             raise ValueError(f"must have a colon before the number, as in {shown(str(meant))}, not {shown(value)}")
         if not colon or not topic or not _ID.fullmatch(number) or int(number) > INT32_MAX:
             raise ValueError(f"must be a topic and the number of a partition, such as orders:0, not {shown(value)}")
@@ -522,7 +527,7 @@ class PartitionName(msgspec.Struct, frozen=True):
 
 
 class KeysError(ValueError):
-    """The options of a line are wrong together. The message begins with `key=`, and `rest` follows."""
+    """The options of a line are invalid in combination. The message starts with `key=`, followed by `rest`."""
 
     def __init__(self, key: str, rest: str) -> None:
         super().__init__(f"{key}={rest}")

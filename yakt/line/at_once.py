@@ -14,7 +14,7 @@ CHECKED: frozenset[type] = frozenset({CreateTopic})
 
 
 def answer_at_once(request: ParsedRequest) -> Result | None:
-    """The answer to a line; None if it is for the service, or about the connection."""
+    """Answer a line without the service. Returns None if the service or the connection must handle it."""
     match request:
         case Request(command=CreateTopic() as command):
             return refuse_empty_topic(command)

@@ -1,4 +1,4 @@
-"""Declarations applied: from the arguments of a line to the fields of its command, and back.
+"""Converts the arguments of a line to the fields of its command and back, according to the command's declaration.
 
 This also serves commands that did not come as lines. `read_options` reads `key=value` pairs from wherever they are, and
 `check_command` refuses a command that no line could have.
@@ -42,7 +42,7 @@ def _bad_argument(spec: CommandSpec, key: str, message: str) -> RefusedError:
 
 
 def _read_argument(spec: CommandSpec, declared: Declared, key: str, value: Value) -> object:
-    """What the command holds for a value of a line. Raises RefusedError (BAD_ARGUMENT)."""
+    """Convert a value from a line to the value of the command's field. Raises RefusedError (BAD_ARGUMENT)."""
     try:
         return declared.type.read(value)
     except ValueError as exc:
@@ -64,7 +64,7 @@ def read_by_declaration(
 ) -> Request | ConnectionCommand:
     """The request of a line with these words after the command's name, and these `key=value` pairs.
 
-    `columns` says where the words begin. Raises RefusedError (BAD_ARGUMENT) for the first thing that is wrong.
+    `columns` says where the words start. Raises RefusedError (BAD_ARGUMENT) for the first thing that is wrong.
     """
     fields = _read_words(spec, words, columns, has_pairs=bool(pairs))
     more, options, origin = read_options(spec, pairs, origin)
@@ -102,7 +102,7 @@ def _extra_word(spec: CommandSpec, word: Value, column: int, *, has_pairs: bool)
     extra = (word if isinstance(word, str) else json.dumps(word))[:WORD_SIZE_MAX]
     option = find_similar(extra, keys_of(spec))
     if any(one.secret for one in spec.options):
-        extra = ""  # it may be a part of the secret
+        extra = ""  # the extra argument may be part of the secret
     return RefusedError(
         "BAD_ARGUMENT",
         f"{spec.name} has an extra argument{f', {printable(extra)}' if extra else ''}, in column {column}; "
@@ -115,10 +115,11 @@ def _extra_word(spec: CommandSpec, word: Value, column: int, *, has_pairs: bool)
 def read_options(
     spec: CommandSpec, pairs: Mapping[str, Value], origin: Origin
 ) -> tuple[dict[str, object], Options, Origin]:
-    """What `key=value` pairs mean to a command: some of its fields, its options, and its origin.
+    """Convert `key=value` pairs to some of a command's fields, its options, and its origin.
 
-    The keys are those that a line of the command takes: its own, and those that commands share. `origin` is what is
-    known of the client otherwise. Raises RefusedError (BAD_ARGUMENT) for an unknown key and for a wrong value.
+    The keys are those that a line of the command takes: its own, and those that commands share. `origin` is what
+    the connection already knows about the client. Raises RefusedError (BAD_ARGUMENT) for an unknown key and for a
+    wrong value.
     """
     fields: dict[str, object] = {}
     options: dict[str, object] = {"timeout_ms": DEFAULT_OPTIONS.timeout_ms + spec.works_ms} if spec.works_ms else {}
@@ -196,7 +197,7 @@ def arguments_of(command: msgspec.Struct) -> tuple[CommandSpec, list[GivenArgume
 
 @cache
 def _declared_fields(spec: CommandSpec) -> tuple[tuple[str, object, JointField | None], ...]:
-    """Each field of a command with its default, and with its parts if it has any."""
+    """Return each field of a command with its default and, for a joint field, its parts."""
     joints = {joint.field: joint for joint in spec.joint}
     return tuple(
         (field.name, spec.defaults.get(field.name, field.default), joints.get(field.name))

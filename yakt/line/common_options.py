@@ -73,7 +73,7 @@ ORIGIN_KEYS = frozenset({"request", "by", "reason"})
 
 
 def option_of(spec: CommandSpec, key: str) -> Option | None:
-    """The option that `key=` is in a line of this command: its own, that of a page, or one that commands share."""
+    """Look up the option `key=` of this command: one of its own, a paging option, or a shared option."""
     own = spec.option(key)
     if own is not None:
         return own
@@ -83,7 +83,7 @@ def option_of(spec: CommandSpec, key: str) -> Option | None:
 
 
 def keys_of(spec: CommandSpec) -> list[str]:
-    """All keys that a line of this command may have, those of its own first."""
+    """All keys that a line of this command accepts, with the command's own keys first."""
     keys = [option.key for option in spec.options]
     if spec.paged:
         keys += PAGING

@@ -1,9 +1,9 @@
-"""For each declaration, functions that read the lines of its command: source text, compiled on first use.
+"""Generates a parser function for each command declaration, as source text that is compiled on first use.
 
-A compiled function takes a line that was split, and returns what it asks. There are two: one for lines that were split
-at their blanks, as most can be, and one for all others. They have no error messages and as few checks as possible: for
-whatever is wrong they raise one of `UNUSUAL`, and `grammar` then reads the same line by the declaration itself, which
-says what is wrong with it.
+A compiled function takes a line that has been split into words, and returns the request. Each command has two: one
+for lines that can simply be split at spaces, which most can, and one for all others. They produce no error messages
+and check as little as possible. For any invalid input they raise one of `UNUSUAL`; `grammar` then parses the same
+line again directly from the declaration, which reports what is wrong.
 """
 
 from collections.abc import Callable, Iterable, Mapping, Sequence
@@ -57,7 +57,7 @@ def accepts(kind: ArgumentType, value: str) -> bool:
 
 
 class _LineReaderSource:
-    """The lines of one function, and the objects that they name.
+    """The source lines of one generated function, and the objects that they refer to.
 
     Each field of the command has a local variable, `of_…`, which is None until an argument gives it a value. The parts
     of a joint field are in a dictionary instead, in the order of the line; `common_…` are the options that commands
@@ -101,17 +101,17 @@ class _LineReaderSource:
             self._line(indent, " = ".join((*names, "None")))
 
     def _name(self, stem: str, value: object) -> str:
-        """A name of its own for an object."""
+        """Return a unique name by which the generated code can refer to an object."""
         name = f"{stem}{len(self.names)}"
         self.names[name] = value
         return name
 
     def _place(self, field: str) -> str:
-        """Where the value of a field is kept."""
+        """Return the expression in which the generated code stores the value of a field."""
         return f"parts_of_{self.joint_of[field]}[{field!r}]" if field in self.joint_of else f"of_{field}"
 
     def _is_missing(self, option: Option) -> str:
-        """The test whether this option was not given yet."""
+        """Return an expression that is true if this option has not been given yet."""
         field = option.fields[0]
         return f"{field!r} not in parts_of_{self.joint_of[field]}" if field in self.joint_of else f"of_{field} is None"
 
@@ -122,7 +122,9 @@ class _LineReaderSource:
         self._line(indent, target + self._expression(declared.type, value))
 
     def _expression(self, kind: ArgumentType, value: str) -> str:
-        """What `kind.read` makes of a value; without a call for the usual values of the commonest types."""
+        """Return an expression equivalent to `kind.read(value)`, which avoids the call for typical values of common
+        types.
+        """
         read = f"{self._name('read', kind.read)}({value})"
         match kind:
             case Text(low=low, high=high):
@@ -150,7 +152,7 @@ class _LineReaderSource:
         first = len(self.spec.words)
         for place, argument in enumerate(arguments, first):
             if self.is_plain and (accepts(argument.type, "a=b") or accepts(argument.type, "a=b:0")):
-                self._line(1, f"if '=' in words[{place}]: raise ValueError")  # it may be a pair
+                self._line(1, f"if '=' in words[{place}]: raise ValueError")  # the word may be a pair
             indent = 1
             if not argument.required:
                 self._line(1, f"if len(words) > {place}:")
@@ -204,7 +206,7 @@ class _LineReaderSource:
             self._line(4, "continue")
 
     def _check_fields(self) -> None:
-        """End here if something is missing or does not go together."""
+        """Generate the checks for missing or conflicting arguments."""
         for option in self.options:
             if option.required:
                 self._line(1, f"if {self._is_missing(option)}: raise ValueError")

@@ -18,7 +18,7 @@ class Suggestion(msgspec.Struct, frozen=True):
 
 
 def complete(text: str) -> list[Suggestion]:
-    """What the last word of `text`, which may be empty, can become; nothing inside quotes or after a comment."""
+    """Suggest completions for the last word of `text`, which may be empty. There are none inside quotes or comments."""
     stripped = text.lstrip()
     if stripped.startswith("#") or text.count('"') % 2:
         return []
@@ -54,7 +54,7 @@ def _candidates(words: list[str], last: str) -> Iterator[Suggestion]:
 
 
 def _command_words(words: tuple[str, ...], last: str) -> Iterator[Suggestion]:
-    """The next words of commands that begin with these."""
+    """The next words of commands that start with these."""
     seen = set()
     for spec in COMMANDS.starting_with(words):
         if len(spec.words) <= len(words):

@@ -15,7 +15,7 @@ class Hello(msgspec.Struct, frozen=True, gc=False):
 
 
 class Auth(msgspec.Struct, frozen=True, gc=False):
-    """AUTH: who the client is, and the password that proves it."""
+    """AUTH: the user's name and password."""
 
     user: str
     password: str
@@ -39,7 +39,7 @@ class Quit(msgspec.Struct, frozen=True, gc=False):
 
 
 class Watch(msgspec.Struct, frozen=True, gc=False):
-    """WATCH. Without `since` it begins now."""
+    """WATCH. Without `since` it starts now."""
 
     since: Moment | None = None
     kind: str | None = None

@@ -1,7 +1,7 @@
-"""Commands as lines: the reverse of `grammar.parse`, from the same declarations.
+"""Formats commands as lines: the reverse of `grammar.parse`, from the same declarations.
 
 A follower formats each write that it forwards. So a function is generated for each command, as in `compiled`, unless
-its fields are made of several arguments. It leaves whatever is unusual to `binding.arguments_of`.
+its fields are made of several arguments. The generated function leaves unusual cases to `binding.arguments_of`.
 """
 
 import json
@@ -52,8 +52,8 @@ def format_by_declaration(request: Request) -> bytes:
 def _writer(command: type[msgspec.Struct]) -> Callable[[Any], str | None] | None:
     """The function that writes a command as its first declaration says, without the common options.
 
-    It returns None for a command with a field that this declaration cannot say. There is no such function if the
-    declaration has joint fields or repeated words, or changes the default of `timeout=`.
+    The function returns None for a command with a field that this declaration cannot express. There is no such
+    function if the declaration has joint fields or repeated words, or changes the default of `timeout=`.
     """
     spec = next(iter(COMMANDS.of(command)), None)
     if spec is None or spec.joint or spec.works_ms or any(option.waits for option in spec.options):
@@ -108,7 +108,9 @@ def _common_options(spec: CommandSpec, request: Request) -> list[str]:
 
 
 def _format_value(value: Value) -> str:
-    """What stands after `key=`. No longer than a client may have written it, so that a line never grows too long."""
+    """Format the value after `key=`. The result is never longer than the client's form, so the line stays within its
+    limit.
+    """
     if isinstance(value, str):
         is_bare_ascii = value.isascii() and (encoded := value.encode()).translate(_BARE_ASCII) == encoded
         if is_bare_ascii or BARE.fullmatch(value):

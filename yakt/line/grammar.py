@@ -1,7 +1,7 @@
 """Parses lines into requests, and results into text and back.
 
 A command's compiled readers (`compiled`) make the request of a line that was split into words and pairs. Most lines can
-be split at their blanks. All others, with quotes or characters beyond ASCII, are split by `words`.
+be split at their spaces. All others, with quotes or characters beyond ASCII, are split by `words`.
 """
 
 import re
@@ -25,9 +25,9 @@ from yakt.metadata.request import NO_ORIGIN, Origin, Request
 
 ParsedRequest: TypeAlias = Request | ConnectionCommand | RefusedError
 WORD_SIZE = 128
-"""The memory that a word of a line, or an item of a list, takes at most once it is parsed, besides its text."""
+"""The maximum memory that a parsed word or list item takes in addition to its text, in bytes."""
 REFUSAL_SIZE = 1024
-"""The same for a refusal."""
+"""The maximum memory that a refusal takes in addition to its text, in bytes."""
 
 
 class ParsedLine(msgspec.Struct, frozen=True, gc=False):
@@ -67,8 +67,8 @@ def are_plain(lines: bytes) -> bool:
 def parse_plain(lines: Iterable[str], origin: Origin, parsed: MutableSequence[ParsedLine]) -> tuple[int, str | None]:
     """Parse plain lines and add them to `parsed`. Returns their size, and the line at which this has stopped, if any.
 
-    `parse` must read that one. It is wrong, or the first of its command since the process started, or changes how the
-    lines after it are read.
+    The caller must pass that line to `parse`. It is either invalid, or the first of its command since the process
+    started, or changes how the lines after it are read.
     """
     size = 0
     for line in lines:
@@ -93,7 +93,8 @@ def parse_forwarded(
 ) -> Request | RefusedError:
     """Parse a command that another node forwarded for that client. Lines that nodes do not forward are refused.
 
-    It may be longer and have more words than a client's line, as it may have come by HTTP.
+    A forwarded line may be longer and have more words than a client's line, because the command may have arrived
+    over HTTP.
     """
     origin = Origin(client, address, principal=principal, login=login)
     parsed = parse(line, origin)
@@ -139,7 +140,7 @@ _PLAIN_LINES = bytes(byte if byte in b"\n" else plain for byte, plain in enumera
 _PLAIN_OR_LIST = bytes(byte if byte in b"[]" else plain for byte, plain in enumerate(_PLAIN))
 
 _PlainForm: TypeAlias = tuple[PlainReader, LineReader, int]
-"""The functions that read the lines of a command without and with lists, and how many words these begin with."""
+"""The functions that read the lines of a command without and with lists, and how many words these start with."""
 
 _plain_forms: dict[str, _PlainForm | dict[str, _PlainForm]] = {}
 """By the words of the command's name, in upper and in lower case. A command is added when its first line is read."""
@@ -148,7 +149,7 @@ _CHANGING_INPUT = (Hello, Auth, Quit, ZooKeeperWord)
 
 
 def _add_plain_form(spec: CommandSpec) -> None:
-    """Let the lines of this command be split at blanks, if they all have the same number of words."""
+    """Let the lines of this command be split at spaces, if they all have the same number of words."""
     read = plain_reader(spec)
     if read is None or spec.command in _CHANGING_INPUT:
         return
@@ -180,13 +181,13 @@ def _size_of(line: str) -> int:
 
 
 def _refused(tag: str, refusal: RefusedError, size: int) -> ParsedLine:
-    """A line that is refused. Where the refusal was raised is forgotten, as that would keep the line in memory."""
+    """Return a refused line. The refusal's traceback is dropped, because it would keep the line in memory."""
     refusal.__traceback__ = refusal.__context__ = None
     return ParsedLine(tag, refusal, REFUSAL_SIZE + size)
 
 
 def _take_tag(words: list[str]) -> str:
-    """Take the tag away. Raises ValueError if there is none."""
+    """Remove and return the tag. Raises ValueError if there is none."""
     word = words.pop(0)
     if word[:1] != "@" or not TAG.fullmatch(word, 1):
         raise ValueError
@@ -215,7 +216,7 @@ def _read_lists(words: Sequence[str], count: int) -> list[tuple[str, Value]]:
 def _parse_unusual(line: bytes, origin: Origin) -> ParsedLine | None:
     """Parse a line that has quotes, is not ASCII or is wrong, and the first line of each command.
 
-    A line that would be refused is read once more with plain quotes and blanks in place of typographic ones. Lines that
+    A line that would be refused is read once more with plain quotes and spaces in place of typographic ones. Lines that
     are right as they stand keep these characters, as they may belong to a value.
     """
     try:
@@ -274,7 +275,7 @@ def _with_cause(refusal: RefusedError, text: str) -> RefusedError:
 
 
 def find_command(words: Sequence[Value]) -> tuple[CommandSpec, int]:
-    """The command that these words begin with, and how many of them are its name. Raises RefusedError."""
+    """The command that these words start with, and how many of them are its name. Raises RefusedError."""
     upper = tuple(word.upper() if isinstance(word, str) else "" for word in words[:2])
     if upper and upper[0] == "?":
         return COMMANDS.get("HELP"), 1
@@ -285,7 +286,7 @@ def find_command(words: Sequence[Value]) -> tuple[CommandSpec, int]:
 
 
 def unknown_command(words: tuple[str, ...]) -> RefusedError:
-    """The refusal of words that are no command, with what was probably meant.
+    """Build the error for an unknown command, with a suggestion of what was probably meant.
 
     `words` are the first two of the line, in upper case.
     """

@@ -1,4 +1,4 @@
-"""HELP in plain lines, made of the declarations."""
+"""Generates the text of HELP from the command declarations."""
 
 from collections.abc import Iterator, Sequence
 from functools import lru_cache
@@ -20,12 +20,12 @@ def answer_help(topic: tuple[str, ...]) -> Answer | RefusedError:
 
 @lru_cache(64)
 def _rows_of(topic: tuple[str, ...]) -> Sequence[Row]:
-    """All replies share these, so that those which a client does not read take no memory."""
+    """The rows are cached and shared by all replies, so that unread replies take no extra memory."""
     return [Row("text", {"text": line}) for line in help_lines(topic)]
 
 
 def help_lines(topic: Sequence[str]) -> list[str]:
-    """All commands, those that begin with these words, or one in full; nothing if there is none."""
+    """All commands, those that start with these words, or one in full; nothing if there is none."""
     words = tuple("HELP" if word == "?" else word.upper() for word in topic)
     if not words:
         return list(_all_commands())

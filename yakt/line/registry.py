@@ -1,7 +1,7 @@
-"""What a command's declaration consists of, and look-ups among all of them. The commands are in `declarations`.
+"""The classes that declare a command, and the registry of all declarations. The commands are in `declarations`.
 
-The parser, the formatting of lines, HELP, completion, the clients' usage and the description of the HTTP API are made
-from the declarations.
+The parser, the formatting of lines, HELP, completion, the clients' usage and the description of the HTTP API are
+generated from the declarations.
 """
 
 import functools
@@ -102,7 +102,7 @@ class CommandSpec:
 
     `defaults` are values of fields that no argument fills, or whose argument may be left out although the class has no
     default. `paged`: it takes `limit=` and `after=`. `refuse` raises KeysError for fields that cannot be used
-    together; the message begins with the key that is wrong. `reply` has the keys of its `OK`, `rows` the kinds of its
+    together; the message starts with the key that is wrong. `reply` has the keys of its `OK`, `rows` the kinds of its
     data lines. `works_ms` is added to the default of `timeout=`, for a command that may compute for so long.
     """
 
@@ -163,7 +163,7 @@ def _usage_of(option: Option) -> str:
 
 
 def find_similar(word: str, words: Collection[str]) -> str | None:
-    """The word itself if it is one of `words`; or one that differs in one character, or one that begins with it.
+    """The word itself if it is one of `words`; or one that differs in one character, or one that starts with it.
 
     This is cheap enough for clients that send nothing but nonsense.
     """
@@ -176,7 +176,7 @@ def find_similar(word: str, words: Collection[str]) -> str | None:
 
 
 def _without_one_character(word: str) -> list[str]:
-    """The word itself, and what is left of it without one of its characters.
+    """Return the word itself, and each variant of it with one character removed.
 
     Two words that differ in one character, by a typing mistake of any kind, have one of these in common.
     """
@@ -185,7 +185,9 @@ def _without_one_character(word: str) -> list[str]:
 
 @functools.lru_cache(1024)
 def _forms_of(words: tuple[str, ...]) -> tuple[Mapping[str, str], Mapping[str, str]]:
-    """The word that each form without one character belongs to, and each beginning; the first if there are several."""
+    """Index the words by their variants with one character removed, and by their prefixes. The first word wins
+    a tie.
+    """
     shorter = {form: word for word in reversed(words) for form in _without_one_character(word)}
     return shorter, {word[:size]: word for word in reversed(words) for size in range(3, len(word))}
 
@@ -199,7 +201,7 @@ _ALIKE = (
     frozenset({"DELETE", "UNREGISTER", "REMOVE", "RM", "DROP"}),
     frozenset({"SET", "CHANGE", "ALTER", "UPDATE"}),
 )
-"""Second words of commands, ours and those of other programs, that mean the same."""
+"""Groups of verbs that mean the same as the second word of a command, in YAKt or in other programs."""
 
 
 class Registry:
@@ -229,20 +231,22 @@ class Registry:
         return self._by_command.get(command, ())
 
     def find(self, words: tuple[str, ...]) -> CommandSpec | None:
-        """The command whose name these words begin with, in upper case."""
+        """The command whose name these words start with, in upper case."""
         return self._by_words.get(words[:2]) or self._by_words.get(words[:1])
 
     def starting_with(self, words: tuple[str, ...]) -> Sequence[CommandSpec]:
-        """All commands whose names begin with these words."""
+        """All commands whose names start with these words."""
         return self._by_beginning.get(words, ())
 
     def asked_name(self, words: tuple[str, ...]) -> str:
-        """The part of a line that was meant as the name of a command. `words` are its first two, in upper case."""
+        """Return the part of a line that was meant as the command name. `words` are its first two words, in
+        upper case.
+        """
         count = 2 if words[0] in self._nouns else 1
         return " ".join(word[:WORD_SIZE_MAX] for word in words[:count])
 
     def find_meant(self, words: tuple[str, ...]) -> str | None:
-        """The name of the command that was probably meant by words that are no command, in upper case."""
+        """Guess which command was meant by these unknown upper-case words. Returns None if no command is similar."""
         first = words[0]
         if len(words) == 1:
             if first[-1:] == "S" and first[:-1] in self._nouns:  # TOPICS

@@ -1,4 +1,4 @@
-"""Replies and events as text, both ways: what a server says and what a client reads; in `kv` or `json` form."""
+"""Formats replies and events for the server, and parses them for clients, in `kv` or `json` form."""
 
 import json
 import re
@@ -30,7 +30,7 @@ _COUNTS_ONLY = re.compile(rb"OK(?: [a-z]+=(?:0|[1-9][0-9]{0,18}))*\n")
 """The reply to most writes, which a follower reads for each one that it has forwarded."""
 NAME_SIZE_MAX = 64
 NAMES_MAX = 4096
-"""How many texts of up to `NAME_SIZE_MAX` characters are kept with what they look like in a reply."""
+"""The maximum number of formatted strings that are cached. Only strings of up to `NAME_SIZE_MAX` characters are."""
 
 
 def _format_text(value: str) -> str:
@@ -48,7 +48,7 @@ def _format_text(value: str) -> str:
 
 
 class _FormattedTexts(dict[str, str]):
-    """Texts as they stand in a reply. Many short ones occur again and again, so these are kept."""
+    """A cache of strings in their reply form, because many short strings occur again and again."""
 
     def __missing__(self, value: str) -> str:
         text = _format_text(value)
@@ -182,7 +182,7 @@ class ReplyLine(msgspec.Struct, frozen=True, gc=False):
 
     @property
     def is_end(self) -> bool:
-        """Whether a reply ends with it."""
+        """Whether this is the last line of a reply."""
         return self.kind in ("ok", "err")
 
 
@@ -282,7 +282,7 @@ def error_of(code: str, pairs: Pairs) -> RefusedError:
 
 
 def result_of(lines: Sequence[ReplyLine]) -> Result:
-    """The result that these lines of one reply tell. Raises RemoteProtocolError if the last one does not end it."""
+    """Convert the lines of one reply to a result. Raises RemoteProtocolError if the last one does not end it."""
     if not lines or not lines[-1].is_end:
         raise RemoteProtocolError("a reply without its OK or ERR")
     *rows, end = lines

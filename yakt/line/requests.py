@@ -1,4 +1,4 @@
-"""Lines as a client writes them; nothing but the standard library, so that a one-shot client starts at once."""
+"""Formats request lines for clients. Imports only the standard library, so that a one-shot client starts quickly."""
 
 import json
 import re

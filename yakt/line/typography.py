@@ -1,4 +1,4 @@
-"""What word processors, web pages and chat programs put in place of plain quotes and blanks. Pure."""
+"""Replaces the typographic quotes and spaces that word processors, web pages and chat programs insert. Pure."""
 
 import json
 import re
@@ -14,7 +14,7 @@ _TYPOGRAPHIC = re.compile(
 
 
 def with_plain_characters(line: str) -> str:
-    """The line with straight quotes around its values, and plain blanks between its words."""
+    """The line with straight quotes around its values, and plain spaces between its words."""
     return _TYPOGRAPHIC.sub(_plain, line) if _ANY.search(line) else line
 
 

@@ -31,7 +31,7 @@ _BRACKETS = re.compile(r'"(?:[^"\\]|\\.)*"?|[\[\]{}]')
 
 
 class SplitLine(msgspec.Struct, gc=False):
-    """The parts of a line. `columns` says in which column each of `words` begins, counted in characters from 1.
+    """The parts of a line. `columns` says in which column each of `words` starts, counted in characters from 1.
 
     A bare word or a JSON string is a str, a JSON array or object a list or dict. The value of `key=` alone is "".
     """
@@ -116,7 +116,7 @@ def _split_items(text: str, position: int, tag: str, items_max: int) -> SplitLin
 
 def _end_of_blanks(text: str, position: int) -> int:
     found = _BLANKS.match(text, position)
-    assert found is not None  # it also matches the empty text
+    assert found is not None  # the pattern also matches the empty string
     return found.end()
 
 

@@ -16,7 +16,7 @@ from yakt.metadata.records import AccessControlEntryRecord
 from yakt.wire.schema import STRING_SIZE_MAX
 
 ANY = 1
-"""In a filter, Kafka's number for a part that may be anything."""
+"""In a filter, Kafka's number for "match any value"."""
 
 RESOURCE_TYPES: Mapping[str, int] = {
     "topic": 2,
@@ -51,7 +51,7 @@ CLUSTER_TYPE, CLUSTER_NAME = RESOURCE_TYPES["cluster"], "kafka-cluster"
 """The only resource of type CLUSTER."""
 WILDCARD = "*"
 EVERYBODY = "User:*"
-"""In an ACL, the principal that stands for all."""
+"""The wildcard principal of an ACL, which matches every user."""
 LITERAL, PREFIXED = PATTERNS["LITERAL"], PATTERNS["PREFIXED"]
 ALL = OPERATIONS["ALL"]
 ALLOW = PERMISSIONS["ALLOW"]
@@ -142,9 +142,9 @@ def check_acl(acl: Acl) -> None:
 
 
 def check_new_host(host: str, level: int) -> None:
-    """Raise RefusedError for a range of addresses that not all brokers would enforce, at this metadata.version.
+    """Raise RefusedError for a CIDR range that not all brokers would enforce at this metadata.version.
 
-    Brokers before Kafka 4.4 compare a host as text, so a denial of a range would let everybody in it in.
+    Brokers before Kafka 4.4 compare a host as text, so they would ignore an ACL that denies a range.
     """
     if "/" not in host:
         return
@@ -189,7 +189,7 @@ def _address_range(pattern: str) -> ipaddress.IPv4Network | ipaddress.IPv6Networ
 def host_of(address: str) -> str:
     """The host of a client's address, with or without a port, as ACLs have it.
 
-    That is how Java writes it: no zeros of an IPv6 address are left out, and an IPv4 address that is written as an IPv6
+    ACLs use Java's format: no zeros of an IPv6 address are left out, and an IPv4 address that is written as an IPv6
     one is an IPv4 address.
     """
     host = address
@@ -212,7 +212,7 @@ IMPLYING = {
     OPERATIONS["DESCRIBE"]: frozenset(OPERATIONS[word] for word in ("DESCRIBE", "READ", "WRITE", "DELETE", "ALTER")),
     OPERATIONS["DESCRIBE_CONFIGS"]: frozenset(OPERATIONS[word] for word in ("DESCRIBE_CONFIGS", "ALTER_CONFIGS")),
 }
-"""For some operations, the operations whose permission also permits them."""
+"""For each operation, the other operations that imply permission for it."""
 
 
 class Rights:
@@ -231,7 +231,7 @@ class Rights:
                 resource = record.resource_type, record.pattern_type, record.resource_name
                 self._found.setdefault(resource, []).append((record.permission_type, record.operation))
         self.size = sum(map(len, self._found.values()))
-        """How many ACLs these are."""
+        """The number of these ACLs."""
         self._prefix_sizes = sorted({len(name) for _, pattern, name in self._found if pattern == PREFIXED})
 
     def has_acl(self, resource_type: int, resource_name: str) -> bool:

@@ -27,7 +27,7 @@ def find_key(name: str) -> tuple[BrokerKey | None, bool]:
 
 
 class Ignored(NamedTuple):
-    """Why brokers ignore a key: in the words with which a broker refuses it, and as advice."""
+    """Why brokers ignore a key: as the error message of a broker, and as advice for the user."""
 
     refusal: str
     advice: str
@@ -110,7 +110,7 @@ RELATED_KEYS = frozenset().union(*_LOCAL_RETENTION, *_COPY_LAGS, _CLEANER)
 
 
 def conflicts(configs: Mapping[str, str]) -> Iterator[Conflict]:
-    """The conflicts among the dynamic configs of a broker. What its file has is unknown, and is not judged."""
+    """The conflicts among the dynamic configs of a broker. Its server.properties is unknown, and is not checked."""
 
     def both(keys: tuple[str, str]) -> tuple[int, int] | None:
         first, second = number(configs, keys[0]), number(configs, keys[1])

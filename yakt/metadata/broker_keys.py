@@ -68,7 +68,7 @@ BROKER_SYNONYMS = {
 
 
 class Scope(Enum):
-    """Where a config can be set. A listener's configs begin with `listener.name.NAME.`."""
+    """Where a config can be set. A listener's configs start with `listener.name.NAME.`."""
 
     CLUSTER = auto()
     """For all brokers, or for one."""

@@ -1,9 +1,10 @@
-"""Tells brokers that were registered by hand from those that have a process.
+"""Distinguishes brokers that were registered by hand from real broker processes.
 
-A process makes up its own incarnation id when it starts: Kafka's brokers do, and so do simulated ones. Somebody who
-types BROKER REGISTER leaves that to the controller, which then makes an id with a fixed ending. The id stays in the
-registration and in what is remembered of an unregistered broker, so no record needs another field. A broker that was
-registered by hand under release 0.3.0 or earlier counts as a process, for which the advice is the more careful one.
+A process generates its own incarnation id when it starts: Kafka's brokers do, and so do simulated ones. Somebody
+who types BROKER REGISTER leaves that to the controller, which then generates an id with a fixed suffix. The id
+stays in the registration and in what is remembered of an unregistered broker, so no record needs another field. A
+broker that was registered by hand under release 0.3.0 or earlier counts as a process, because the advice for
+processes is the more cautious.
 """
 
 from yakt.ids import Uuid

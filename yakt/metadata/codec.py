@@ -1,6 +1,6 @@
 """Encodes and decodes metadata records, from one declaration for each record type.
 
-A record's value begins with three unsigned varints: the frame version, which is 1, the key of the record type, and the
+A record's value starts with three unsigned varints: the frame version, which is 1, the key of the record type, and the
 version of the record. Its fields follow in Kafka's flexible encoding (MetadataRecordSerde, KIP-482). Every command
 passes through `encode`, and through `decode_batch` at each follower, so both are written to be fast.
 """
@@ -43,7 +43,7 @@ from yakt.wire.varint import encode_uvarint, read_uvarint
 
 _FRAME_VERSION: Final = 1
 _FEATURE_LEVEL: Final = bytes((_FRAME_VERSION, 12, 0))
-"""How each FeatureLevelRecord begins: with its key and version."""
+"""How each FeatureLevelRecord starts: with its key and version."""
 _REMOVE_TOPIC: Final = bytes((_FRAME_VERSION, 9, 0))
 
 
@@ -53,9 +53,10 @@ class RecordType(msgspec.Struct, frozen=True):
     key: int
     version_max: int
     written: int | dict[int, int] | Callable[[Any], int] | None
-    """The version to write, if it is always the same. Otherwise the versions by the metadata.version from which on they
-    are written, the highest first; or a function of the record. None: such records are read, and written only where a
-    caller names the version."""
+    """The version to write, if it is always the same. Otherwise the versions keyed by the first metadata.version that
+    uses each, the highest first; or a function of the record. None: such records are read, and written only where a
+    caller names the version.
+    """
     declared: Struct[Any]
 
     def written_version(self, record: Record, level: int) -> int:
@@ -377,7 +378,7 @@ def _known_or_not(value: bytes) -> Record:
     with suppress(CodecError):
         key, position = read_uvarint(value, read_uvarint(value, 0)[1])
         version, _ = read_uvarint(value, position)
-    # It is not a member of `Record`, so that nobody can decide or encode one.
+    # An UnknownRecord is not a member of `Record`, so that no code can decide or encode one.
     return cast(Record, r.UnknownRecord(key, version, len(value)))
 
 
@@ -402,7 +403,7 @@ def deletions_in(body: bytes) -> list[Record]:
 def _decode_some(body: bytes, start: int, end: int, count: int, position: int) -> tuple[list[Record], list[bytes], int]:
     """The records from `start` up to `end`, exclusive, with their values, and the position after them.
 
-    `count` is the number of records in the batch, and `position` is where the first of these begins.
+    `count` is the number of records in the batch, and `position` is where the first of these starts.
     """
     values, end_position = batch.some_values(body, start, end, count, position)
     known = _DECODERS.by_size.get
@@ -417,7 +418,7 @@ def _decode_some(body: bytes, start: int, end: int, count: int, position: int) -
 
 
 def _decode_new_layout(value: bytes) -> Record:
-    """Decode a value field by field. Now and then its layout is learned, so the frequent ones soon are."""
+    """Decode a value field by field. Occasionally its layout is cached too, so frequent layouts are soon all cached."""
     read = _READERS.get(value[:3])
     if read is not None and not _DECODERS.is_due():
         record, after = read(value, 3, len(value))
@@ -445,7 +446,7 @@ def plain_record(record: Record, version: int | None = None) -> dict[str, object
 
 def shown_record(record: Record | r.UnknownRecord) -> dict[str, object]:
     """As `plain_record`, with secrets redacted. (The records of delegation tokens hold no secrets.)"""
-    if isinstance(record, r.UnknownRecord):  # whose bytes may be secret
+    if isinstance(record, r.UnknownRecord):  # its bytes may contain secrets
         return {"type": record.key, "version": record.version, "size": record.size}
     shown = plain_record(record)
     for name in SECRET_FIELDS.get(kind_of(record), ()):
@@ -459,9 +460,9 @@ _ENCODERS: defaultdict[int, dict[type[Any], Callable[[Any], bytes]]] = defaultdi
 """By metadata.version and class, the encoders of types whose version does not depend on the record, once they have been
 used."""
 _UNTAGGED_ENCODERS: dict[type[Any], Callable[[Any], bytes]] = {}
-"""Those of types without tagged fields of Kafka's own, which have the same version at every level."""
+"""The encoders of types that have no tagged fields of Kafka's own, and the same version at every level."""
 _READERS: dict[bytes, Callable[[bytes, int, int], tuple[Record, int]]] = {}
-"""By the first three bytes of a value, the readers of the types and versions that were met before."""
+"""The cached readers of the types and versions seen so far, by the first three bytes of a value."""
 _DECODERS = LayoutDecoders(_decode_new_layout)
 
 

@@ -17,10 +17,11 @@ from yakt.metadata.records import BrokerEndpoint, BrokerFeature, ControllerEndpo
 
 
 class RegisterBroker(msgspec.Struct, frozen=True, gc=False):
-    """BROKER REGISTER. Without an `incarnation` a new one is made; without `session_ms` the configured timeout applies.
+    """BROKER REGISTER. Without an `incarnation` a new one is generated; without `session_ms` the configured timeout
+    applies.
 
     `alive` makes the registration count as the first heartbeat, which unfences the broker. `previous_epoch` is the
-    epoch in which it has shut down in an orderly way, if it has since it ran last.
+    epoch of its last run, if that ended with a clean shutdown.
     """
 
     id: int
@@ -37,7 +38,7 @@ class RegisterBroker(msgspec.Struct, frozen=True, gc=False):
 class RegisterKafkaBroker(msgspec.Struct, frozen=True, gc=False):
     """BrokerRegistration (KIP-631): how a broker describes itself. `log_dirs` are the ids of its log directories.
 
-    `previous_epoch` is that of RegisterBroker; a broker that did not shut down in an orderly way sends -1.
+    `previous_epoch` is that of RegisterBroker; a broker that did not shut down cleanly sends -1.
     """
 
     id: int
@@ -265,7 +266,7 @@ class ConfigChange(msgspec.Struct, frozen=True, gc=False):
 class AlterConfigs(msgspec.Struct, frozen=True, gc=False):
     """IncrementalAlterConfigs (KIP-339) for one resource; with `replace` AlterConfigs, which deletes other keys.
 
-    `is_forwarded`: a broker has sent it on for its client, and has checked the configs of brokers.
+    `is_forwarded`: a broker has forwarded the request for its client, and has checked the configs of brokers.
     """
 
     entity: Entity
@@ -397,7 +398,7 @@ class Batch(msgspec.Struct, frozen=True, gc=False):
 
 
 class AddVoter(msgspec.Struct, frozen=True, gc=False):
-    """QUORUM ADD, AddRaftVoter (KIP-853): let a node vote that follows as an observer.
+    """QUORUM ADD, AddRaftVoter (KIP-853): promote an observer to a voter.
 
     Without a `directory`, it is the disk that the node has now; without an `address`, the one that the node gives.
     """
@@ -408,7 +409,7 @@ class AddVoter(msgspec.Struct, frozen=True, gc=False):
 
 
 class RemoveVoter(msgspec.Struct, frozen=True, gc=False):
-    """QUORUM REMOVE, RemoveRaftVoter (KIP-853). Without a `directory`, whatever disk the voter is known by.
+    """QUORUM REMOVE, RemoveRaftVoter (KIP-853). Without a `directory`, the voter's current directory id is used.
 
     `force` is needed if too few of the other voters are alive to commit the change.
     """

@@ -24,7 +24,7 @@ from yakt.metadata.features import CORDONED_LEVEL
 from yakt.metadata.limits import SHORT_TEXT_MAX
 
 VALUE_SIZE_MAX = 32_767
-"""Bytes. No reader of Kafka's log accepts a longer string."""
+"""In bytes. No reader of Kafka's log accepts a longer string."""
 CORDONED_LOG_DIRS = "cordoned.log.dirs"
 LONG_MAX = 2**63 - 1
 INT_MAX = 2**31 - 1
@@ -378,7 +378,8 @@ def _check_broker_config(name: str, value: str) -> None:
 def check_cordoned(before: str | None, after: str | None, level: int, *, is_forwarded: bool) -> None:
     """Check a change of `cordoned.log.dirs` of brokers at this metadata.version. Raises RefusedError.
 
-    Only a broker knows its directories. Without one that has checked the paths, they can only become fewer.
+    Only a broker knows its directories. Unless a broker has checked the paths, directories can only be removed from
+    the list.
     """
     if level < CORDONED_LEVEL:
         why = (
@@ -467,9 +468,9 @@ def _is_on(configs: Mapping[str, str], name: str) -> bool:
 
 
 def _check_local_retention(after: Mapping[str, str], name: str, local_name: str) -> None:
-    """How much a broker keeps itself is at most what is kept in all."""
+    """Check that the local retention does not exceed the total retention."""
     total, local = _number(TOPIC_KEYS, after, name), _number(TOPIC_KEYS, after, local_name)
-    if local == -2:  # the same as `total`
+    if local == -2:  # -2 means that the local retention equals `total`
         return
     if total != -1 and (local == -1 or local > total):
         wrong = (

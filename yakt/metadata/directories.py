@@ -22,7 +22,7 @@ def is_reserved(directory: Uuid) -> bool:
 def directory_of_broker(cluster_id: str, broker_id: int) -> Uuid:
     """The log directory id of a broker registered with BROKER REGISTER: the same for all of its incarnations.
 
-    It has the form of a random (version 4) uuid whose text does not begin with `-`, as Kafka's own ids.
+    The id has the form of a random (version 4) uuid whose text does not start with `-`, as Kafka's own ids.
     """
     made = bytearray(hashlib.sha256(f"yakt log directory\0{cluster_id}\0{broker_id}".encode()).digest()[:16])
     made[6] = made[6] & 0x0F | 0x40

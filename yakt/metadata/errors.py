@@ -3,8 +3,8 @@
 A message says what is wrong, what was given, and what to do. Where Kafka's own message has words that scripts match,
 such as "already exists", ours has them too.
 
-People paste hints. So no hint here registers, unfences or fences a broker: whether that helps or makes a broker without
-a process a leader depends on what the broker is, which EXPLAIN knows.
+People paste hints, so no hint here registers, unfences or fences a broker. Such a command could make a broker that
+has no process the leader of a partition. Only EXPLAIN knows enough about the broker to suggest one.
 """
 
 from collections.abc import Iterable, Sequence
@@ -60,7 +60,7 @@ def unknown_topic(name: str, end_offset: int, near: Sequence[str] = ()) -> Refus
 
 
 def topic_id_for_name(given: str, name: str) -> RefusedError:
-    """The name is only in `near`, which is hidden from those who may not see it."""
+    """The error for a topic id given as a name. The name is only in `near`, which is hidden from unauthorized users."""
     message = f"{given} is a topic id: give the topic name instead"
     return RefusedError("UNKNOWN_TOPIC", message, kafka=3, hint="TOPIC LIST", details={"topic": given, "near": [name]})
 

@@ -15,7 +15,7 @@ ELR_VERSION = "eligible.leader.replicas.version"
 METADATA_LEVEL = 21
 """The metadata.version of a new cluster: the highest that Kafka 3.9 supports."""
 CONTROLLED_SHUTDOWN_LEVEL, MIGRATION_LEVEL, DIRECTORIES_LEVEL = 7, 8, 17
-"""From each of these on, the records of brokers have another field; from the last, so have those of partitions."""
+"""Each of these levels adds a field to broker records. The last also adds one to partition records."""
 ELR_LEVEL = 23
 """From this metadata.version on, the records of partitions have eligible leader replicas (KIP-966)."""
 CORDONED_LEVEL = 30
@@ -27,7 +27,7 @@ ADDRESS_RANGE_LEVEL = 32
 UNREGISTER_CONTROLLER_LEVEL = 33
 """From this metadata.version on, a record can remove the registration of a controller."""
 RECORD_CHANGES = (ELR_LEVEL, CORDONED_LEVEL, ADDRESS_RANGE_LEVEL, UNREGISTER_CONTROLLER_LEVEL)
-"""Each metadata.version from which there is no way back to a lower one, since its records could not be expressed."""
+"""The levels of metadata.version that cannot be downgraded, because lower levels cannot express their records."""
 RELEASES = {19: "3.7", 20: "3.8", 21: "3.9", 25: "4.0", 27: "4.1", 29: "4.2", 30: "4.3", 33: "4.4"}
 """Releases of Kafka by the highest metadata.version that each supports."""
 

@@ -6,13 +6,15 @@ PARTITIONS_OF_COMMAND_MAX = 10_000
 """How many partitions one command, or one CreateTopics request, may create."""
 
 ELECTIONS_MAX = 100_000
-"""Elections that one PARTITION ELECT holds. Other writes wait for it, and so many take a few seconds."""
+"""The maximum number of elections in one PARTITION ELECT. Other writes wait for it, and this many take a few
+seconds.
+"""
 
 WHAT_IF_MS = 120_000
-"""How long WHATIF may work, unless it has a `timeout=`. It takes some 20 µs for each replica that is away."""
+"""How long WHATIF may run without a `timeout=`. It takes about 20 µs for each replica that is down."""
 
 SHORT_TEXT_MAX = STRING_SIZE_MAX // 4
-"""A text of so many characters is never too long: none takes more than four bytes in UTF-8."""
+"""A string of this many characters is never too long, because a character takes at most four bytes in UTF-8."""
 
 
 def is_too_long(text: str) -> bool:

@@ -1,7 +1,9 @@
-"""Which permission each command needs, and which each row of an answer, in terms of Kafka's operations and resources.
+"""Declares the permission that each command and each row of an answer needs, in terms of Kafka's operations and
+resources.
 
-Wherever Kafka has the same operation, its permission is that of Kafka's `ControllerApis` and `KafkaApis`. What is not
-about a topic, a group or a token is about the cluster. A test names any command that is not declared here.
+Wherever Kafka has the same operation, its permission is that of Kafka's `ControllerApis` and `KafkaApis`. Anything
+that does not concern a topic, a group or a token needs a permission on the cluster. A test names any command that
+is not declared here.
 """
 
 from collections.abc import Callable, Mapping
@@ -19,7 +21,7 @@ from yakt.metadata.entities import Entity, TopicPartition
 class Need(msgspec.Struct, frozen=True, gc=False):
     """An operation on a resource, by Kafka's numbers and the name of the resource.
 
-    `or_on_cluster` is an operation on the cluster whose permission will do as well.
+    `or_on_cluster` is an operation on the cluster that is sufficient instead.
     """
 
     operation: int
@@ -41,7 +43,8 @@ Needs: TypeAlias = tuple[Need, ...]
 
 
 class Permission(msgspec.Struct, frozen=True, gc=False):
-    """What a command needs. `text` says it to people, `needs` returns it for one command; all of it is needed.
+    """The permissions that a command needs. `text` describes them, and `needs` lists them for one command. All are
+    required.
 
     `has_own_rows`: the answer only has the rows that the client may see.
     """
@@ -52,12 +55,12 @@ class Permission(msgspec.Struct, frozen=True, gc=False):
 
 
 def on_cluster(operation: str) -> Need:
-    """The need of an operation on the cluster."""
+    """Require an operation on the cluster."""
     return Need(a.OPERATIONS[operation], a.CLUSTER_TYPE, a.CLUSTER_NAME)
 
 
 def on_topic(operation: str, name: str) -> Need:
-    """The need of an operation on a topic. CREATE and DELETE on the cluster allow that for every topic."""
+    """Require an operation on a topic. CREATE and DELETE on the cluster allow that for every topic."""
     number = a.OPERATIONS[operation]
     return Need(number, a.TOPIC_TYPE, name, number if operation in ("CREATE", "DELETE") else None)
 
@@ -68,7 +71,7 @@ def to_find_for_deletion(name: str) -> Need:
 
 
 def _on_entity(operation: str, entity: Entity) -> Need:
-    """The need of an operation on what has configs or a history."""
+    """Require an operation on an entity that has configs or a history."""
     if entity.kind in ("topic", "group"):
         return Need(a.OPERATIONS[operation], a.RESOURCE_TYPES[entity.kind], entity.name)
     return on_cluster(operation)
@@ -173,7 +176,7 @@ PERMISSIONS: Mapping[type, Permission] = {
     ),
     q.ListBrokers: _DESCRIBE,
     q.ShowBroker: _DESCRIBE,
-    q.ListFeatures: _KNOWN,  # as Kafka's ApiVersions tells them to everybody
+    q.ListFeatures: _KNOWN,  # Kafka's ApiVersions also shows them to everybody
     q.ListControllers: _DESCRIBE,
     q.ListProducers: _DESCRIBE,
     q.ShowProducer: _DESCRIBE,
@@ -209,7 +212,7 @@ PERMISSIONS: Mapping[type, Permission] = {
     q.TransferLeadership: _ALTER,
     q.ReplaceVoter: _ALTER,
     q.EnsureVoter: _ALTER,
-    # These have everything, as what controllers and brokers fetch, for which Kafka demands the same.
+    # These expose all metadata, like the fetches of controllers and brokers, for which Kafka requires this permission.
     q.ReadLog: _BROKER_ACTION,
     q.CreateSnapshot: _BROKER_ACTION,
     q.ReadSnapshot: _BROKER_ACTION,
@@ -234,7 +237,7 @@ def _token_row(pairs: Pairs) -> Need:
 
 
 def on_tokens_of(owner: str) -> Need:
-    """What allows somebody to see all tokens of a principal, besides the need of each token's row."""
+    """The permission to see all tokens of a principal, as an alternative to the permission for each token."""
     return Need(a.OPERATIONS["DESCRIBE_TOKENS"], a.RESOURCE_TYPES["user"], owner)
 
 
@@ -252,4 +255,4 @@ ROW_NEEDS: Mapping[str, Callable[[Pairs], Need | None]] = {
     "scram": lambda _pairs: DESCRIBE_CLUSTER,
     "acl": lambda _pairs: DESCRIBE_CLUSTER,
 }
-"""By the kind of a row or event: what somebody must be allowed to see it; None for everybody who is known."""
+"""The permission needed to see each kind of row or event. None means that any authenticated user may see it."""

@@ -5,7 +5,7 @@ import re
 
 _UNFIT = re.compile(
     "["
-    "\x00-\x1f\x7f-\x9f"  # control characters: they end lines, move cursors and begin escape sequences
+    "\x00-\x1f\x7f-\x9f"  # control characters: they end lines, move cursors and start escape sequences
     "\u00ad\u061c\u180e\u200b\u200e\u200f"  # invisible characters, and marks that turn the writing direction
     "\u2028-\u202e\u2060-\u206f"  # line and paragraph separators, embeddings, overrides and isolates
     "\ufeff\ufff0-\uffff\ud800-\udfff\U000e0000-\U000e0fff"  # byte order marks, halves of pairs, invisible tags
@@ -16,7 +16,7 @@ _UNFIT = re.compile(
 def printable(text: str) -> str:
     """Escape control characters and invisible characters as JSON does: a newline becomes `\\n`.
 
-    The result is a single line in which nothing controls a terminal or reverses the words around it. Letters, blanks
+    The result is a single line in which nothing controls a terminal or reverses the words around it. Letters, spaces
     and emoji of all languages stay as they are. JSON text keeps its meaning.
     """
     if text.isprintable():

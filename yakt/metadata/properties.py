@@ -22,17 +22,23 @@ class Properties(msgspec.Struct, frozen=True, gc=False):
 
     way: Way
     changes: bool = False
-    """It changes something. So it is only safe to repeat with a request id, and its sender always learns the result."""
+    """Whether the command changes something. If so, a retry is safe only with a request id, and the sender is always
+    told the result.
+    """
     is_forwarded: bool = False
-    """A node that does not lead asks the leader. Commands travel as lines, so this needs a line."""
+    """Whether a follower forwards the command to the leader. Commands are forwarded as lines, so it must have a line
+    form.
+    """
     is_slow: bool = False
-    """It may wait for something other than the log, whatever its arguments are."""
+    """Whether the command may wait for something other than the log, regardless of its arguments."""
     is_costly: bool = False
-    """To decide it takes milliseconds, so other clients are served between two of them."""
+    """Whether deciding the command takes milliseconds, so that other clients must be served between two such
+    commands.
+    """
     waits: Callable[[Any], bool] | None = None
-    """Whether its arguments ask it to wait."""
+    """Returns whether the arguments of a command ask it to wait."""
     rows: Callable[[Any], int] | None = None
-    """How many rows to expect in its answer, if they can be many."""
+    """Returns the number of rows to expect in the answer, for commands that can return many."""
 
 
 def _limit(command: Any) -> int:
@@ -78,7 +84,7 @@ PROPERTIES: Mapping[type, Properties] = {
     c.AllocateProducerIds: _WRITE,
     c.RegisterProducer: _WRITE,
     c.DeleteProducer: _WRITE,
-    c.AddVoter: msgspec.structs.replace(_WRITE, is_slow=True),  # it waits for the node to catch up
+    c.AddVoter: msgspec.structs.replace(_WRITE, is_slow=True),  # waits for the node to catch up
     c.RemoveVoter: _WRITE,
     c.DeleteTopicById: _KAFKA_WRITE,
     c.AlterPartitions: _KAFKA_WRITE,

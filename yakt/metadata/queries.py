@@ -181,8 +181,9 @@ class FindTopicsWith(msgspec.Struct, frozen=True, gc=False):
 
 
 class FindChange(msgspec.Struct, frozen=True, gc=False):
-    """The answer's `first` is the offset of the first change from `since` on, or null if there is none. It has no
-    `first` if the changes of that time are no longer in memory."""
+    """The answer's `first` is the offset of the first change from `since` on, or null if there is none. `first` is
+    absent if the changes of that time are no longer in memory.
+    """
 
     since: int
 
@@ -257,13 +258,17 @@ class TransferLeadership(msgspec.Struct, frozen=True, gc=False):
 
 
 class ReplaceVoter(msgspec.Struct, frozen=True, gc=False):
-    """QUORUM REPLACE: the voter's old disk is removed and its new one added. The node that is asked sees to both."""
+    """QUORUM REPLACE: the voter's old disk is removed and its new one added. The node that is asked carries out both
+    steps.
+    """
 
     id: int
 
 
 class EnsureVoter(msgspec.Struct, frozen=True, gc=False):
-    """QUORUM ENSURE: the node is added, replaced or removed if that is needed. The node that is asked sees to it."""
+    """QUORUM ENSURE: the node is added, replaced or removed if that is needed. The node that is asked carries
+    this out.
+    """
 
     id: int
     votes: bool = True
@@ -323,17 +328,17 @@ class Compare(msgspec.Struct, frozen=True, gc=False):
 
 
 class ShowTimeline(msgspec.Struct, frozen=True, gc=False):
-    """TIMELINE: the number of changes in each of `parts` equal spans of time, from `since` on or in the kept log."""
+    """TIMELINE: the number of changes in each of `parts` equal time intervals, from `since` on or in the kept log."""
 
     since: Moment | None = None
     parts: int = 24
 
 
 class WhatIfDown(msgspec.Struct, frozen=True, gc=False):
-    """WHATIF DOWN: the partitions that would suffer if these brokers, and those of the rack, were all away.
+    """WHATIF DOWN: the partitions that would be affected if these brokers, and those of the rack, were all down.
 
     `min_isr` stands in for min.insync.replicas where the log has none; None: the node's setting does. `except_topics`
-    do not count, and with `except_unavoidable` neither do partitions with too few replicas to spare one. The keys of
+    do not count, and with `except_unavoidable` neither do partitions with too few replicas to lose one. The keys of
     pages are `topic:partition`.
     """
 
@@ -361,7 +366,7 @@ class CreateSnapshot(msgspec.Struct, frozen=True, gc=False):
     """SNAPSHOT CREATE. `wait` delays the answer until the snapshot is complete.
 
     If `read` is "fresh", the snapshot has all that was acknowledged before; if "local", what the node has applied.
-    `partial` allows one of files that lack records.
+    `partial` allows a snapshot although records are missing from the files.
     """
 
     wait: bool = False

@@ -13,7 +13,7 @@ from yakt.metadata.answers import Pairs
 
 
 class ReasonCode(StrEnum):
-    """Its value is its name in lower case."""
+    """The stable code of a HEALTH reason. Each value is the member's name in lower case."""
 
     # Why no write commits
     NO_MAJORITY = auto()
@@ -80,7 +80,7 @@ class ReasonCode(StrEnum):
 
 
 class Reason(msgspec.Struct, frozen=True):
-    """Something that an operator has to see to. `text` says what it is, and what to do."""
+    """A problem that needs an operator's attention. `text` says what it is, and what to do."""
 
     code: ReasonCode
     text: str

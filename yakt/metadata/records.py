@@ -14,7 +14,7 @@ from yakt.ids import Uuid
 
 NO_LEADER = -1
 NO_LEADER_CHANGE = -2
-"""The `leader` of a PartitionChangeRecord that does not name one. Naming a leader begins a new leader epoch."""
+"""The `leader` of a PartitionChangeRecord that does not name one. Naming a leader starts a new leader epoch."""
 
 
 class BrokerEndpoint(msgspec.Struct, frozen=True, gc=False):
@@ -224,7 +224,7 @@ class BrokerRegistrationChangeRecord(msgspec.Struct, frozen=True, gc=False):
     """Changes some fields of a registration.
 
     `fenced` is 1 to fence the broker, -1 to unfence it, and 0 for no change. `in_controlled_shutdown` is 1 when a
-    shutdown begins, else 0. `log_dirs` is the new list of online directories, unless it is empty.
+    shutdown starts, else 0. `log_dirs` is the new list of online directories, unless it is empty.
     """
 
     broker_id: int
@@ -331,7 +331,7 @@ class UnregisterControllerRecord(msgspec.Struct, frozen=True, gc=False):
 
 
 class UnknownRecord(msgspec.Struct, frozen=True, gc=False):
-    """Stands in for a record that this release cannot decode, where a log is read leniently. It fits no state.
+    """Stands in for a record that this release cannot decode, where a log is read leniently. It can never be replayed.
 
     `key` and `version` are those of its type, -1 if even they cannot be read, and `size` is that of its value in bytes.
     """

@@ -1,4 +1,4 @@
-"""Secrets that the log holds for brokers, and that YAKt never shows: passwords, and keys made from them."""
+"""Secrets that the log holds for brokers, and that YAKt never shows: passwords, and keys derived from them."""
 
 import re
 from collections.abc import Mapping

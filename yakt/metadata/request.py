@@ -13,7 +13,7 @@ from yakt.metadata.queries import AdminCommand, Query
 class Origin(msgspec.Struct, frozen=True, gc=False):
     """Who sent a request and why, as far as that is known. It is kept in the log, with the records of the command.
 
-    `principal` is who the client has proved to be, such as `User:alice`; it is empty if the client has proved nothing.
+    `principal` is the authenticated identity, such as `User:alice`; it is empty if the client has not authenticated.
     All else is what the client says of itself, and the address that it has.
     """
 
@@ -30,10 +30,11 @@ class Origin(msgspec.Struct, frozen=True, gc=False):
 
 NO_ORIGIN = Origin()
 THIS_NODE = Origin(principal="Node:")
-"""Of what a node asks for purposes of its own. No client can have this principal."""
+"""The origin of requests that a node makes for itself. No client can have this principal."""
 MutationQuota: TypeAlias = Literal["none", "permissive", "strict"]
-"""What becomes of a command that creates or deletes partitions while its sender's quota for that is used up: "strict"
-refuses it, "permissive" accepts it. Both tell Kafka's clients for how long to wait."""
+"""What happens to a command that creates or deletes partitions while its sender's quota for that is used up: "strict"
+refuses it, "permissive" accepts it. Both tell Kafka's clients for how long to wait.
+"""
 
 
 class Options(msgspec.Struct, frozen=True, gc=False):
@@ -71,7 +72,7 @@ class Request(msgspec.Struct, frozen=True, gc=False):
 
     @property
     def is_safe_to_repeat(self) -> bool:
-        """Whether it may be sent again if its outcome is unknown: it changes nothing, or has a request id."""
+        """Whether the request may be sent again if its outcome is unknown: it changes nothing, or has a request id."""
         return type(self.command) not in CHANGING or self.options.check or self.origin.request != ""
 
     @property
@@ -82,12 +83,14 @@ class Request(msgspec.Struct, frozen=True, gc=False):
 
     @property
     def may_idle(self) -> bool:
-        """Whether it may wait for as long as its sender likes, without any work being done for it."""
+        """Whether the request may wait for as long as its sender likes, without any work being done for it."""
         return self.options.min_offset is not None or self.is_asked_to_wait
 
     @property
     def is_slow(self) -> bool:
-        """Whether it may wait for something other than the log, so that replies before it must not wait with it."""
+        """Whether the request may wait for something other than the log, so that earlier replies must not be held up
+        by it.
+        """
         return PROPERTIES[type(self.command)].is_slow or self.options.at_offset is not None or self.may_idle
 
     @property

@@ -61,7 +61,7 @@ class BrokerRow(msgspec.Struct, frozen=True, gc=False):
 
     @property
     def active(self) -> bool:
-        """Whether it may lead partitions and join ISRs: registered, not fenced, not in controlled shutdown."""
+        """Whether the broker may lead partitions and join ISRs: registered, not fenced, not in controlled shutdown."""
         return not (self.fenced or self.shutting_down)
 
     @property
@@ -160,7 +160,9 @@ class PartitionRow(msgspec.Struct, frozen=True, gc=False):
 
     @property
     def is_deleted(self) -> bool:
-        """Whether it was deleted. Kafka has no record for this, so a deleted partition is one without replicas."""
+        """Whether the partition was deleted. Kafka has no record for this, so a deleted partition is one without
+        replicas.
+        """
         return not self.replicas
 
     @property
@@ -250,7 +252,7 @@ class RememberedRequest(msgspec.Struct, gc=False):
 
     @property
     def key(self) -> "RequestKey":
-        """Its key in the table of requests."""
+        """The key of this request in the table of requests."""
         return self.principal, self.client, self.id
 
 
@@ -284,7 +286,7 @@ QuotaKey: TypeAlias = tuple[QuotaEntity, str]
 
 
 def quota_entity(parts: tuple[tuple[str, str | None], ...]) -> QuotaEntity:
-    """The key's form of an entity as commands have it, where the name of the default is None."""
+    """Convert a command's entity, in which None names the default, to its form in a quota key."""
     return tuple(sorted((kind, DEFAULT_ENTITY if name is None else name) for kind, name in parts))
 
 

@@ -24,7 +24,7 @@ def stored_key_of(salted_password: bytes, mechanism: int) -> bytes:
 
 
 def is_password(password: str, credential: UserScramCredentialRecord) -> bool:
-    """Whether the credential was made from this password. This takes milliseconds: call it in a thread.
+    """Whether the credential was derived from this password. This takes milliseconds: call it in a thread.
 
     A password that was read from a file may still have its line end, which `yakt scram set` leaves out.
     """

@@ -56,9 +56,9 @@ class AnswerPair(msgspec.Struct, frozen=True, gc=False):
 class OriginTag(msgspec.Struct, frozen=True, gc=False):
     """On the first data record of an operation: the number of its records (`count`), who asked for it, and why.
 
-    Texts are "" where nothing is known. If the command has a request id, `crc` is the CRC-32C of the command without
-    the options that all commands share, and `answer` holds the pairs of its answer without `offset`. `principal` is who
-    the client had proved to be.
+    Texts are "" where nothing is known. If the command has a request id, `crc` is the CRC-32C of the command
+    without the options that all commands share, and `answer` holds the pairs of its answer without `offset`.
+    `principal` is the client's authenticated identity.
     """
 
     count: int
@@ -198,7 +198,7 @@ def with_tags(record: R, tags: Tags) -> R:
 
 
 def origin_tag_of(record: Record) -> OriginTag | None:
-    """The origin of the operation that begins with this record; None if none does. Raises CodecError."""
+    """The origin of the operation that starts with this record; None if none does. Raises CodecError."""
     for tag, data in record.tags:
         if tag == ORIGIN:
             return _decode_origin(data)
@@ -206,9 +206,9 @@ def origin_tag_of(record: Record) -> OriginTag | None:
 
 
 class OriginReader:
-    """Tells the origin of each record of a batch, when it is given the records in order.
+    """Determines the origin of each record of a batch, when it is given the records in order.
 
-    An origin applies to as many records as its operation has, beginning with the one that carries the tag.
+    An origin applies to as many records as its operation has, starting with the one that carries the tag.
     """
 
     def __init__(self) -> None:
@@ -229,7 +229,7 @@ class OriginReader:
 
 
 def remembered_request(origin: OriginTag, offset: int) -> RememberedRequest:
-    """The row for the request whose operation begins at `offset`; its time is filled in when it is committed."""
+    """The row for the request whose operation starts at `offset`; its time is filled in when it is committed."""
     return RememberedRequest(
         client=origin.client,
         id=origin.request,

@@ -17,20 +17,20 @@ K = TypeVar("K", bound=Hashable)
 
 
 class TokenBucket(msgspec.Struct):
-    """The tokens that there were at `filled_at`. Less than 0 is possible, if more were taken than there are."""
+    """The token count at `filled_at`. It is negative if more tokens were taken than were available."""
 
     tokens: float
     filled_at: Instant
 
 
 class TokenBuckets(Generic[K]):
-    """The buckets of those whom a quota is for. If there are too many, the oldest is forgotten."""
+    """The token buckets of all clients that have a quota. If there are too many, the oldest is dropped."""
 
     def __init__(self) -> None:
         self._buckets: dict[K, TokenBucket] = {}
 
     def fill(self, holder: K, rate: float, now: Instant) -> TokenBucket:
-        """The bucket with the tokens that there are now; a new one is full."""
+        """Return the holder's bucket, refilled up to now. A new bucket is full."""
         bucket = self._buckets.get(holder)
         if bucket is None:
             if len(self._buckets) >= BUCKETS_MAX:

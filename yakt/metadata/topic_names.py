@@ -31,6 +31,6 @@ def metric_name(name: str) -> str:
 
 
 def collision(name: str, other: str | None) -> str:
-    """Why a topic cannot be created beside `other`, which is None for somebody who may not know of it."""
+    """Explain why a topic name collides with `other`, which is None if the user may not know that topic."""
     existing = "an existing topic" if other is None else f"existing topic: {other}"
     return f"Topic '{name}' collides with {existing}. Metrics show both as {metric_name(name)}."

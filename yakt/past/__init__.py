@@ -1,1 +1,1 @@
-"""The past of a cluster, as its log tells it: HISTORY, BLAME, DIFF, LOG and `at=`. None of it needs the driver."""
+"""The past of a cluster, as recorded in its log: HISTORY, BLAME, DIFF, LOG and `at=`. None of it needs the driver."""

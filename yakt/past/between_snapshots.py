@@ -1,4 +1,4 @@
-"""The past of held files, which may have snapshots without the log between them."""
+"""The history of files opened offline, which may include snapshots without the log between them."""
 
 from collections.abc import AsyncGenerator, Iterator
 from contextlib import aclosing
@@ -14,7 +14,7 @@ from yakt.queries.selection import Selection
 
 
 class HeldHistory(History):
-    """Also has the state at each snapshot before the log's start, and the differences between those."""
+    """A history that also has the state at each snapshot before the log's start, and the differences between them."""
 
     _store: HeldStore
 

@@ -1,9 +1,10 @@
 """Past states: the metadata as it was at an offset, and all changes since an offset, from the kept snapshots and log.
 
-Both are made by replaying the log on a scratch image: only the records that the index finds for a question about a few
-things, and all of them otherwise. There is one reader at a time, and it draws on `yakt.budget`, so that commits
-are not delayed. A whole scratch image is kept for a while, because the next query is often about a later
-offset and can go on from there. There is only one, its partitions are packed, and it is given up if memory runs short.
+Both are computed by replaying the log on a scratch image: only the records that the index finds for a question
+about a few entities, and all of them otherwise. There is one reader at a time, and it runs under `yakt.budget`, so
+that commits are not delayed. A whole scratch image is kept for a while, because the next query is often about a
+later offset and can go on from there. There is only one, its partitions are packed, and it is dropped if memory
+runs short.
 """
 
 from collections.abc import AsyncGenerator, AsyncIterator, Sequence
@@ -40,18 +41,20 @@ from yakt.wire.batch import timestamp_ms
 PIECE_CHANGES = 20_000
 """How many changes are read for a watcher before another reader may go on."""
 ROOM_RECORDS = 20_000
-"""After so many records, some megabytes, a scratch image grows only if there is memory left."""
+"""Each time a scratch image has grown by this many records (a few megabytes), the free memory is checked."""
 IDLE_S = 30.0
 """How long the scratch image is kept for the next query."""
 QUIET_S = 2.0
 QUIET_RECORDS = 1000
-"""The index grows by itself only while fewer than so many records are applied in QUIET_S, so it slows no busy node."""
+"""The index grows by itself only while fewer than this many records are applied in QUIET_S, so it slows no
+busy node.
+"""
 RETRY_S = 600.0
-"""How long it waits after an error."""
+"""How long indexing pauses after an error."""
 
 
 class Present(Protocol):
-    """The latest state, of which the past is the past."""
+    """The current state of the node whose past is being read."""
 
     @property
     def image(self) -> MetadataImage:
@@ -79,7 +82,7 @@ class History:
         self._used = trio.Event()
         self._unchecked_records = 0
         self._is_idle_work = False
-        """Whether the task that has the turn works for nobody."""
+        """Whether the task that has the turn is doing background work, which no client is waiting for."""
 
     @property
     def end_offset(self) -> Offset:
@@ -147,12 +150,14 @@ class History:
                 self._is_idle_work = False
 
     async def _pause_in_turn(self) -> None:
-        """Work for nobody becomes urgent when a question waits for its turn."""
+        """Pause within a turn. Background work becomes urgent when a query is waiting for its own turn."""
         is_background = self._is_idle_work and not self._turn.statistics().tasks_waiting
         await budget.wait(budget.BACKGROUND if is_background else budget.BULK)
 
     async def _reader(self) -> SelectedReader:
-        """For whoever has the turn. If a snapshot has replaced the log and the image, the index begins anew."""
+        """A reader for the task that has the turn. If a snapshot has replaced the log and the image, the index is
+        reset.
+        """
         await self._pause_in_turn()
         is_lenient = self.present.is_lenient
         if self._index is None or self._index[0]() is not self.present:
@@ -241,9 +246,10 @@ class History:
     async def steps(
         self, since: int, end_offset: int, selection: Selection | None = None, *, for_words: bool = False
     ) -> AsyncGenerator[Step, None]:
-        """What the records in `[since, end_offset)` changed: everything, or at least what is selected. To be closed.
+        """What the records in `[since, end_offset)` changed: everything, or at least what is selected. The caller must
+        close the generator.
 
-        `for_words` replays the rest of the last batch too, which may explain its beginning; implied changes may be
+        `for_words` replays the rest of the last batch too, which may explain its start; implied changes may be
         missing then. Other readers wait meanwhile, so the caller must not wait for anything while it iterates. Raises
         RefusedError (OFFSET_COMPACTED).
         """
@@ -291,7 +297,7 @@ class History:
             return [(piece.start, piece.end) async for piece in pieces]
 
     async def chunks(self, since: int, end_offset: int) -> AsyncGenerator[tuple[Sequence[Change], int], None]:
-        """What the records in `[since, end_offset)` changed, in parts, each with the offset at which the next begins.
+        """What the records in `[since, end_offset)` changed, in parts, each with the offset at which the next starts.
 
         Between two parts other readers may go on, so the caller may take its time. Raises RefusedError
         (OFFSET_COMPACTED), also if the log is trimmed meanwhile.
@@ -333,7 +339,7 @@ class History:
         return max(ids, default=None, key=lambda snapshot_id: snapshot_id.offset)
 
     async def _load(self, at: int) -> MetadataImage:
-        """A new image, of the last snapshot at or below `at`. Raises StorageError if that is damaged."""
+        """A new image, of the last snapshot at or below `at`. Raises StorageError if that is corrupt."""
         old_images, is_lenient = self._loader.old_images, self.present.is_lenient
         while old_images.free_slice():  # the scratch image before this one
             await budget.wait(budget.BULK)
@@ -353,7 +359,9 @@ class History:
         return image
 
     async def _grew(self, records: int) -> None:
-        """The scratch image has taken so many more records. Raises RefusedError if it would starve the node."""
+        """Note that the scratch image has grown by `records`. Raises RefusedError if the node would run short of
+        memory.
+        """
         self._unchecked_records += records
         if self._unchecked_records >= ROOM_RECORDS:
             self._unchecked_records = 0

@@ -1,13 +1,14 @@
 """The index of the past: which pieces of the kept log and snapshots have records with which keys.
 
-For each piece the index has where it is, and four bytes for each key in it; runs of NoOps have no piece. It only says
-where to look: answers are made from the records themselves. What is missing is indexed by whoever reads there first.
-One task at a time may use it.
+For each piece the index has where it is, and four bytes for each key in it; runs of NoOps have no piece. The index
+only says where to look: answers are computed from the records themselves. What is missing is indexed by whoever
+reads there first. One task at a time may use it.
 
-A node keeps a copy in a file, so that the past answers at once after a restart. Nothing in that file is used before it
-was compared with the log or the snapshot, which may have been replaced meanwhile. A snapshot is compared batch by
-batch. For the log the last indexed batch is enough: logs that have the same batch at an offset are the same below it
-(Raft paper, 5.3), and all that one file says is about one log, because it is written anew when anything is dropped.
+A node keeps a copy in a file, so that queries about the past are fast immediately after a restart. Nothing in that
+file is used until it has been compared with the log or the snapshot, which may have been replaced meanwhile. A
+snapshot is compared batch by batch. For the log the last indexed batch is enough: logs that have the same batch at
+an offset are the same below it (Raft paper, 5.3), and all that one file says is about one log, because it is
+written again when anything is dropped.
 """
 
 from bisect import bisect_right
@@ -47,16 +48,16 @@ class PastIndex:
         self._whole_to = 0
         """The kept log has no gap below this offset."""
         self._snapshots: dict[OffsetAndEpoch, list[IndexEntry]] = {}
-        """Each from its first byte on, without a gap."""
+        """The entries of each snapshot, from its first byte on, without gaps."""
         self._unchecked: set[OffsetAndEpoch] = set()
         """Snapshots whose entries come from the file, and were not compared with them yet."""
         self._is_loaded = self._own is None
         self._frames: Frames | None = None
-        """Those of the file; None if it has to be written anew."""
+        """The frames of the index file; None if the file must be rewritten."""
         self._unsaved: list[IndexEntry] = []
 
     async def log_pieces(self, start: int, end: int) -> AsyncGenerator[Piece, None]:
-        """The pieces with records in `[start, end)`, in order. A batch begins at `start`, and `end` is committed."""
+        """The pieces with records in `[start, end)`, in order. A batch starts at `start`, and `end` is committed."""
         while start < end:
             entry = self._entry_at(start) or await self._index_log(start, end)
             for piece in entry.pieces:
@@ -75,7 +76,7 @@ class PastIndex:
         return True
 
     async def snapshot_pieces(self, snapshot_id: OffsetAndEpoch) -> AsyncGenerator[Piece, None]:
-        """All pieces of a snapshot. Raises CodecError if it is damaged."""
+        """All pieces of a snapshot. Raises CodecError if it is corrupt."""
         while await self._index_snapshot(snapshot_id):
             pass
         for entry in self._snapshots[snapshot_id]:
@@ -120,7 +121,9 @@ class PastIndex:
     # --- the file
 
     async def load(self) -> None:
-        """Take over from the file what is still true, unless that was done before. If this is cancelled, it is not."""
+        """Load the entries of the file that are still valid, unless that was done before. A cancelled call does not
+        count.
+        """
         if self._is_loaded or self._own is None:
             return
         frames, log, snapshots = Frames(lenient=self._is_lenient), [], dict[OffsetAndEpoch, list[IndexEntry]]()
@@ -219,7 +222,7 @@ class PastIndex:
         return entry
 
     def _last_no_op(self, start: int, end: int) -> RecordBatch | None:
-        """The last batch of a long run of NoOps that begins at `start`. The others are not even cut apart."""
+        """The last batch of a long run of NoOps that starts at `start`. The others are not even cut apart."""
         if self._own is None or end - start < pieces.PIECE_RECORDS:
             return None
         data = self._own.read_bytes(Offset(start), min(4 * READ_BYTES, (end - start) * NO_OP_SIZE))
@@ -258,7 +261,9 @@ class PastIndex:
 
     @contextmanager
     def _unless_deleted(self, snapshot_id: OffsetAndEpoch) -> Iterator[None]:
-        """Around a call of the store. Any other LookupError is a fault, and must not look like the retention."""
+        """Wrap a call to the store. Any other LookupError is a bug, and must not be mistaken for deletion by
+        retention.
+        """
         try:
             yield
         except LookupError:

@@ -12,12 +12,14 @@ from yakt.ids import OffsetAndEpoch
 from yakt.past.pieces import Piece
 
 VERSION = 1
-"""To be raised with any change of the bytes, and of the keys that records have. A file of another one is rebuilt."""
+"""Raise this with any change to the format or to the keys of records. A file of another version is rebuilt."""
 _HEAD = struct.Struct(">II")
 
 
 class BatchMark(NamedTuple):
-    """Tells a batch from any other that could be in its place: at an offset of the log, or a position in a snapshot."""
+    """Distinguishes a batch from any other that could be in its place: at an offset of the log, or a position in a
+    snapshot.
+    """
 
     at: int
     epoch: int
@@ -31,7 +33,7 @@ class IndexEntry(msgspec.Struct, array_like=True):
     start: int
     end: int
     marks: list[BatchMark]
-    """Of the last batch in the log, and of each in a snapshot."""
+    """The mark of the last batch for the log, or of each batch for a snapshot."""
     pieces: list[Piece]
 
 
@@ -39,7 +41,7 @@ _DECODER = msgspec.msgpack.Decoder(IndexEntry)
 
 
 class Frames:
-    """Reads or writes the frames of one file, in order. Each checksum goes on from the one before.
+    """Reads or writes the frames of one file, in order. Each checksum continues from the one before.
 
     A `lenient` reader finds no keys in records that its release does not know, so no other release uses its file.
     """
@@ -47,7 +49,7 @@ class Frames:
     def __init__(self, *, lenient: bool) -> None:
         self._crc = zlib.crc32(f"yakt.index {VERSION}{f' {__version__}' if lenient else ''}".encode())
         self.size = 0
-        """Of all frames so far."""
+        """The total size of all frames so far."""
 
     def encode(self, entry: IndexEntry) -> bytes:
         """The next frame."""
@@ -56,7 +58,7 @@ class Frames:
         return _HEAD.pack(len(body), self._crc) + body
 
     def decode(self, data: bytes) -> Iterator[IndexEntry]:
-        """The entries in a whole file, up to the first frame that is incomplete, damaged or of another version."""
+        """The entries in a whole file, up to the first frame that is incomplete, corrupt or of another version."""
         while (start := self.size + _HEAD.size) <= len(data):
             length, crc = _HEAD.unpack_from(data, self.size)
             body = data[start : start + length]

@@ -32,7 +32,9 @@ from yakt.queries.in_words import in_words
 from yakt.queries.selection import Key, Selection
 
 NET_MAX = 500_000
-"""How many entities may differ between two states that are compared; so many need some hundred megabytes."""
+"""The maximum number of entities that may differ between two compared states. This many need a few hundred
+megabytes.
+"""
 
 
 async def answer(history: History, command: ReadHistory | Blame | Compare, options: Options, viewer: Viewer) -> Answer:
@@ -107,7 +109,7 @@ async def tell(history: History, command: ReadHistory, about: HistoryFilter, end
 
 
 def _end_of_page(rows: Sequence[Row], limit: int) -> int:
-    """The number of rows in the page. The next page begins at an offset, so all changes of one offset stay together."""
+    """The number of rows in the page. The next page starts at an offset, so all changes of one offset stay together."""
     end = min(limit, len(rows))
     while 0 < end < len(rows) and rows[end].pairs["offset"] == rows[end - 1].pairs["offset"]:
         end += 1
@@ -144,7 +146,7 @@ async def blame(
 async def _last_rows(
     history: History, command: ReadHistory | Blame, about: HistoryFilter | None, count: int, end: int, viewer: Viewer
 ) -> list[Row]:
-    """The last `count` changes below `end`, and the others of the earliest one's offset; the newest first.
+    """The last `count` changes below `end`, newest first, plus any others that share the earliest one's offset.
 
     The log is searched from its end, a range at a time: for one entity, the range between two snapshots.
     """
@@ -263,8 +265,9 @@ async def _net(history: History, since: int, end_offset: int) -> NetChanges | No
 
 
 async def _page(found: Iterable[LastChange], after: int, limit: int, viewer: Viewer) -> tuple[list[Row], int | None]:
-    """The first rows after offset `after`, about `limit` of them, and the offset at which the next page begins, if
-    there is one. There may be very many, so only the smallest offsets are kept while the rest is looked through."""
+    """The first rows after offset `after`, about `limit` of them, and the offset at which the next page starts, if
+    there is one. There may be very many, so only the smallest offsets are kept while the rest is looked through.
+    """
     first: list[LastChange] = []
     for count, placed in enumerate(found, 1):
         if placed[0] > after and _is_seen(placed.change, viewer):

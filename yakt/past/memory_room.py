@@ -1,4 +1,4 @@
-"""Whether this process can take more memory, as far as Linux says. Elsewhere it always can."""
+"""Checks whether this process has memory to spare, as reported by Linux. On other systems the check always passes."""
 
 import re
 import resource
@@ -91,7 +91,7 @@ def _groups(controller: str) -> list[Path]:
 
 
 def _number(file: Path | str, name: str = "") -> int:
-    """The first number in a file that follows `name` at the beginning of a line. Raises OSError and ValueError."""
+    """The first number in a file that follows `name` at the start of a line. Raises OSError and ValueError."""
     found = re.search(rf"^{name}\s*([0-9]+)", (ROOT / file).read_text(), re.MULTILINE)
     if found is None:
         raise ValueError(f"{file} has no {name or 'number'}")

@@ -19,7 +19,7 @@ from yakt.wire.varint import encode_uvarint
 PIECE_RECORDS = 250
 
 _OF_PARTITION = (b"\x01\x03", b"\x01\x05")
-"""How a PartitionRecord and a PartitionChangeRecord begin. Their only key, the id of the topic, is at `_TOPIC_ID`."""
+"""How a PartitionRecord and a PartitionChangeRecord start. Their only key, the id of the topic, is at `_TOPIC_ID`."""
 _TOPIC_ID = slice(7, 23)
 _ORIGIN = encode_uvarint(ORIGIN)
 _NO_OP = wire.encode(RecordBatch(0, 0, 1, *wire.seal([encode(NoOpRecord())], 0)))  # type: ignore[arg-type]
@@ -34,13 +34,13 @@ _NO_OPS = re.compile(
 class Piece(msgspec.Struct, array_like=True, gc=False):
     """The records `[start, end)`: some whole batches of the log, or a part of one batch.
 
-    In a snapshot they are counted from the beginning of the batch that is at `file_position`.
+    In a snapshot they are counted from the start of the batch that is at `file_position`.
     """
 
     start: int
     end: int
     digests: bytes
-    """Four for each key."""
+    """Four bytes for each key."""
     count: int
     """How many of the records are in batches that have a key."""
     position: int
@@ -50,7 +50,7 @@ class Piece(msgspec.Struct, array_like=True, gc=False):
     file_position: int = 0
 
     def has_any(self, digests: set[int]) -> bool:
-        """Whether it may have a record with one of these keys."""
+        """Whether the piece may have a record with one of these keys."""
         return not digests.isdisjoint(_unpacked(self.digests))
 
     def origins(self, batch: RecordBatch) -> OriginReader:
@@ -63,7 +63,7 @@ class Piece(msgspec.Struct, array_like=True, gc=False):
         return reader
 
     def join(self, following: "Piece") -> None:
-        """Take in the whole batches of a later piece."""
+        """Extend this piece with the whole batches of a later one."""
         self.end = following.end
         self.count += following.count
         self.digests += following.digests
@@ -74,7 +74,7 @@ class Piece(msgspec.Struct, array_like=True, gc=False):
 
 
 def count_no_ops(data: bytes) -> int:
-    """How many batches at the beginning of these bytes of a log have nothing but a NoOp: all of an idle cluster's."""
+    """How many batches at the start of these bytes of a log have nothing but a NoOp: all of an idle cluster's."""
     found = _NO_OPS.match(data)
     return 0 if found is None else found.end() // NO_OP_SIZE
 
@@ -105,7 +105,7 @@ def _read_keys(
 ) -> tuple[set[Key], Sequence[bytes], int]:
     """The keys of some records, their values, and the position after them.
 
-    Most records of a large cluster are those of partitions. Not to decode them makes indexing about four times as fast.
+    Most records of a large cluster are those of partitions. Not decoding them makes indexing about four times as fast.
     """
     with suppress(CodecError):  # `decode_piece` knows what to do then
         values, after = wire.some_values(batch.body, start, end, batch.count, position)

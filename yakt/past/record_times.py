@@ -45,7 +45,8 @@ class RecordTimes:
             known = self._known.get(offset)
             if known is None:
                 known = self._look_up(offset, image)
-                await budget.wait(budget.BULK, is_begun=True)  # for a reply that has had its turn, as that to a write
+                # for a reply that has already had its turn, such as the reply to a write
+                await budget.wait(budget.BULK, is_begun=True)
             found.append(known)
         return found
 

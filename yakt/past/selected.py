@@ -126,8 +126,9 @@ class SelectedReader:
         return batches
 
     def _records(self, piece: Piece, start: int, end: int) -> Iterator[tuple[RecordBatch, int, list[Record]]]:
-        """The records of a piece that are in `[start, end)`, by batch, with the first offset. A batch begins at
-        `start`, unless that is before the piece."""
+        """The records of a piece that are in `[start, end)`, by batch, with the first offset. A batch starts at
+        `start`, unless that is before the piece.
+        """
         at, end = max(piece.start, start), min(piece.end, end)
         while at < end:
             for batch in self._read(at, end):
@@ -139,5 +140,5 @@ class SelectedReader:
 
 
 def _stand_in(record: Record) -> Record:
-    """What is replayed for a record that is not needed. It still says where an operation begins."""
+    """What is replayed for a record that is not needed. The stand-in still shows where an operation starts."""
     return NoOpRecord(tags=tuple(one for one in record.tags if one[0] == ORIGIN)) if record.tags else _NOTHING

@@ -22,7 +22,7 @@ class NewSnapshot(Protocol):
 
 
 class ServiceStore(Protocol):
-    """Reads the log and the snapshots, and adds snapshots. It never appends to the log."""
+    """Reads the log and the snapshots, and adds snapshots. The service never appends to the log."""
 
     @property
     def start_offset(self) -> Offset: ...

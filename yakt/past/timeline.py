@@ -1,4 +1,4 @@
-"""TIMELINE: how many changes the kept log has in each span of time. Records are counted, and not replayed.
+"""TIMELINE: how many changes the kept log has in each time interval. Records are counted, and not replayed.
 
 The log is read once, without its runs of NoOps, when it is first asked about, and from then on only its new end. A mark
 is kept for each batch with changes; if there are too many marks, neighbours are joined, and spans are less exact.
@@ -36,8 +36,9 @@ _END = attrgetter("end")
 
 
 class _Mark(msgspec.Struct, frozen=True, gc=False):
-    """The records `[start, end)`, of which the last was written at `time_ms`. `brokers` of the changes are of
-    brokers."""
+    """The records `[start, end)`, of which the last was written at `time_ms`. `brokers` counts the changes to
+    brokers.
+    """
 
     start: int
     end: int
@@ -58,7 +59,7 @@ class Timeline:
         """The log is read up to here. What was read stays if a request runs out of time."""
 
     async def answer(self, query: ShowTimeline, at: Moment | None) -> Answer:
-        """The spans from `query.since`, or the beginning of the kept log, up to `at`. Raises RefusedError."""
+        """The spans from `query.since`, or the start of the kept log, up to `at`. Raises RefusedError."""
         history = self._history
         async with self._turn:
             await self._read_on(history.end_offset)
@@ -114,7 +115,7 @@ class Timeline:
 
 
 def _joined(marks: Sequence[_Mark]) -> list[_Mark]:
-    """At most half as many marks: those within the same short time are one."""
+    """Reduce the marks to at most half as many, by merging those that are close in time."""
     width_ms = 2 * (marks[-1].time_ms - marks[0].time_ms) // (MARKS_MAX - 4) + 1
     joined = [marks[0]]
     for mark in marks[1:]:

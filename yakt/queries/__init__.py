@@ -1,1 +1,1 @@
-"""What readers ask of an image and of its changes: lists, histories, explanations. Writes nothing. Pure."""
+"""Answers read requests from an image and its changes: lists, histories, explanations. Writes nothing. Pure."""

@@ -25,8 +25,8 @@ from yakt.queries.partition_list import list_partitions, names_of
 
 
 def answer(image: MetadataImage, query: Query, viewer: Viewer = UNRESTRICTED, min_isr: int = 1) -> Answer:
-    """Answer from the image as it is now. The caller has checked the query's permission, and lists have only
-    what the viewer may see. `min_isr` is min.insync.replicas of the brokers' files, unless the query names it.
+    """Answer from the image as it is now. The caller has checked the query's permission, and lists have only what the
+    viewer may see. `min_isr` is min.insync.replicas in the brokers' server.properties, unless the query names it.
 
     Raises RefusedError for an unknown entity, or a wrong `after=`.
     """
@@ -217,7 +217,7 @@ _ANSWERS: Mapping[type, Callable[[MetadataImage, Any], Answer]] = {
     q.FindChange: lookups.first_change,
     q.CheckPermissions: lambda _image, _query: Answer({}),
 }
-"""By the class of the query. To look it up is much faster than to match one pattern after the other."""
+"""By the class of the query. A lookup is much faster than matching one pattern after another."""
 _FILTERED: Mapping[type, Callable[[MetadataImage, Any, Viewer], Answer]] = {
     q.ListTokens: security.tokens,
     q.FetchChanges: changes.fetch,

@@ -34,7 +34,7 @@ def fetch(image: MetadataImage, query: FetchChanges, viewer: Viewer = UNRESTRICT
     last_offset = -1
     for position in range(image.recent_changes.position(since), len(changes)):
         change = changes[position]
-        # An answer ends between two offsets, since the next query can only begin at an offset.
+        # An answer ends between two offsets, since the next query can only start at an offset.
         if len(rows) >= query.limit and change.offset != last_offset:
             next_offset = last_offset + 1
             break
@@ -77,7 +77,9 @@ def is_shown(image: MetadataImage, change: Change, since: int) -> bool:
 
 
 def whole_state(image: MetadataImage, query: FetchChanges, viewer: Viewer, reason: str | None) -> Answer:
-    """Everything. `reason` says why the changes are not known: `compacted` or `ahead`; None if none were asked for."""
+    """Answer with the whole state. `reason` says why the changes are not known: `compacted` or `ahead`; None if none
+    were asked for.
+    """
     rows = [
         Row(kind, pairs)
         for kind, pairs in _describe_all(image)

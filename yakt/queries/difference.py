@@ -30,7 +30,7 @@ class LastChange(NamedTuple):
 
 
 class NetChanges:
-    """Is given the changes of a range in order, and keeps the first and the last state of each thing."""
+    """Collects the changes of a range in order, and keeps the first and the last state of each entity."""
 
     def __init__(self, since: int) -> None:
         self._since = since
@@ -132,7 +132,7 @@ def _existing(row: Any) -> Any:
 
 
 def _without_offsets(row: Any) -> Any:
-    """The row without the offsets of its changes, which alone make no difference."""
+    """The row without its change offsets, so that rows that differ only in those compare equal."""
     if row is None:
         return None
     if isinstance(row, ConfigValue):

@@ -42,13 +42,13 @@ def _brokers(image: MetadataImage, given: int | str) -> Iterator[BrokerRow | Clo
 
 
 def topics_with(image: MetadataImage, query: q.FindTopicsWith, viewer: Viewer) -> Answer:
-    """By name."""
+    """List the topics that have a partition with the given number, by name."""
     rows = (image.partitions.get((topic.id, query.partition)) for topic in image.topics.rows())
     return Answer({"topics": [row.topic for row in rows if row and row.replicas and viewer.sees_topic(row.topic)]})
 
 
 def first_change(image: MetadataImage, query: q.FindChange) -> Answer:
-    """It tells how far the log had come, and not what changed."""
+    """Find the offset of the first change. The answer reveals how far the log had come, but not what changed."""
     recent = image.recent_changes
     if query.since < recent.start_offset:
         return Answer({})

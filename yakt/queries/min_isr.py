@@ -7,7 +7,7 @@ __all__ = ["Minimums", "count_below_min_isr"]
 
 
 def count_below_min_isr(image: MetadataImage, fallback: int) -> int:
-    """How many partitions are below their minimum. It looks only at those that have replicas out of sync."""
+    """Count the partitions under min ISR. Only partitions with out-of-sync replicas are examined."""
     short = image.partition_table.counts.under_replicated.values()
     if not short:
         return 0

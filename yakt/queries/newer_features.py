@@ -1,4 +1,4 @@
-"""Which features could be raised: a cluster keeps its levels until somebody asks for others."""
+"""Finds the features that could be upgraded, since a cluster keeps its levels until somebody asks for others."""
 
 from collections.abc import Sequence
 

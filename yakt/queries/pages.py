@@ -1,4 +1,4 @@
-"""Answers with a page of a list: a limited number of rows, and the key after which the next page begins."""
+"""Answers with a page of a list: a limited number of rows, and the key after which the next page starts."""
 
 import re
 from bisect import bisect_right

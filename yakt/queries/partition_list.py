@@ -1,5 +1,6 @@
-"""PARTITION LIST. A page is made in one piece, so rows that no filter lets through are not even looked up: with a
-million partitions, that would take longer than the voters wait for their leader."""
+"""PARTITION LIST. A page is built without yielding, so indexes are used to skip rows that cannot match the filters.
+Scanning a million partitions would take longer than the voters wait for their leader.
+"""
 
 from bisect import bisect_left
 from collections.abc import Collection, Iterable, Iterator, Mapping
@@ -21,7 +22,7 @@ Index: TypeAlias = Mapping[Uuid, Iterable[int]]
 
 
 def list_partitions(image: MetadataImage, query: ListPartitions, viewer: Viewer, min_isr: int) -> Answer:
-    """Raises RefusedError for an unknown topic, or a wrong `after=`."""
+    """Answer PARTITION LIST. Raises RefusedError for an unknown topic, or a wrong `after=`."""
     if query.topic is not None:
         find_topic(image, query.topic)
     after = partition_key(query.after) or ("", -1)

@@ -1,7 +1,7 @@
-"""For WHATIF: who the voters are, which of them can be counted on, and whether a majority outlasts an outage.
+"""For WHATIF: who the voters are, which of them can be counted on, and whether a majority survives an outage.
 
 A voter counts only if something shows that it works. For the present of a running cluster that is the leader's report.
-For files and for the past it is the log, which tells only of the voters that are brokers too.
+For files and for the past it is the log, which has information only on the voters that are brokers too.
 """
 
 from collections.abc import Collection, Mapping
@@ -29,9 +29,11 @@ ASSUMED_VOTERS = (
 
 
 class Outlook(msgspec.Struct, frozen=True):
-    """`voters` is empty if they are not known. The others have a sentence for each voter that is known not to count
-    (`absent`), or of which nothing is known (`unheard`). `is_assumed`: the voters are the registered controllers.
-    `may_be_any`: some of those are brokers too, so another broker may be a voter that has failed to register."""
+    """What is known about the voters. `voters` is empty if they are unknown. There is a sentence for each voter that
+    is known not to count (`absent`), or of which nothing is known (`unheard`). `is_assumed`: the voters are the
+    registered controllers. `may_be_any`: some of those are brokers too, so another broker may be a voter that has
+    failed to register.
+    """
 
     voters: tuple[int, ...] = ()
     absent: Mapping[int, str] = {}
@@ -40,7 +42,7 @@ class Outlook(msgspec.Struct, frozen=True):
     may_be_any: bool = False
 
     def fate(self, away: Collection[int]) -> Fate:
-        """What becomes of the majority while the servers with these ids are away."""
+        """Whether a majority remains while the servers with these ids are down."""
         if not self.voters:
             return "unknown"
         left = self._left(away)
@@ -77,7 +79,7 @@ class Outlook(msgspec.Struct, frozen=True):
 def survey(state: State, named: Collection[int] | None, reports: Reports | None, *, is_present: bool) -> Outlook:
     """The outlook at a state. `named` are the voters as far as they are known apart from the state.
 
-    `is_present`: the state is that of a running cluster now. Then `reports` is None if its leader did not tell.
+    `is_present`: the state is that of a running cluster now. Then `reports` is None if its leader did not report.
     """
     in_log = () if state.voters is None else [voter.id for voter in state.voters.voters]
     known = reports or in_log or named
@@ -115,6 +117,6 @@ def tolerance(reports: Reports) -> tuple[int, list[Reason]]:
 
 
 def no_spare_voter(voters: int) -> Reason:
-    """That writes stop if one more of so many voters is lost."""
+    """The HEALTH reason that losing one more of this many voters would stop writes."""
     text = f"losing another voter would mean quorum loss: writes need {voters // 2 + 1} of {voters} voters"
     return Reason(ReasonCode.NO_SPARE_VOTER, text)

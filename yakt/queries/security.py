@@ -18,7 +18,9 @@ K = TypeVar("K")
 
 
 def quotas(image: MetadataImage, query: q.ListQuotas) -> Answer:
-    """By entity and key. Raises RefusedError (BAD_ARGUMENT) if `after` is not a key of this list."""
+    """List the quotas, ordered by entity and key. Raises RefusedError (BAD_ARGUMENT) if `after` is not a key of this
+    list.
+    """
     wanted = set(quota_entity(query.entity))
 
     def is_wanted(key: QuotaKey) -> bool:
@@ -28,7 +30,7 @@ def quotas(image: MetadataImage, query: q.ListQuotas) -> Answer:
 
 
 def scram(image: MetadataImage, query: q.ListScramCredentials) -> Answer:
-    """By user and mechanism. Raises RefusedError as `quotas`."""
+    """List the SCRAM credentials, ordered by user and mechanism. Raises RefusedError as `quotas`."""
 
     def key_text(key: tuple[str, int]) -> str:
         return f"{key[0]}:{key[1]}"
@@ -41,7 +43,7 @@ def scram(image: MetadataImage, query: q.ListScramCredentials) -> Answer:
 
 
 def acls(image: MetadataImage, query: q.ListAcls) -> Answer:
-    """By id. Raises RefusedError as `quotas`."""
+    """List the ACLs, ordered by id. Raises RefusedError as `quotas`."""
 
     def is_wanted(key: Uuid) -> bool:
         row = image.acls.get(key)
@@ -51,7 +53,7 @@ def acls(image: MetadataImage, query: q.ListAcls) -> Answer:
 
 
 def tokens(image: MetadataImage, query: q.ListTokens, viewer: Viewer) -> Answer:
-    """By id."""
+    """List the delegation tokens that the viewer may see, ordered by id."""
 
     def is_wanted(key: str) -> bool:
         row = image.tokens.get(key)

@@ -1,4 +1,4 @@
-"""Which records must be replayed to know the past of some things, so that all others can be passed over.
+"""Which records must be replayed to know the past of some entities, so that all others can be skipped.
 
 Each record has keys, which name what it is about. Records without a common key have no effect on one another.
 """
@@ -17,7 +17,7 @@ Key: TypeAlias = Hashable
 name."""
 
 BROKERS = "brokers"
-"""They are few, and they explain the changes of partitions, so they share one key."""
+"""All brokers share one key, because there are few of them and their changes explain those of partitions."""
 EVERYTHING = "everything"
 """The key of records that can change anything: the marks of transactions, and a ClearElrRecord for all topics."""
 BROKER_RECORDS = (
@@ -72,7 +72,8 @@ def digest(key: Key) -> int:
 
 
 class Selection:
-    """The records with some keys. It must be shown those in order, because it learns the ids that a name has had.
+    """Selects the records that have certain keys. `needs` must see them in log order, because the selection learns the
+    ids that a name has had.
 
     With `partition`, the records of a topic's other partitions are left out.
     """

@@ -1,11 +1,11 @@
-"""WHATIF: what would become of the partitions and the quorum if some brokers were away.
+"""WHATIF: what would happen to the partitions and the quorum if some brokers were down.
 
-The controller's own rules decide (`partition_change.broker_removal`). A controller fences one broker after the other,
-even if they all fail at once, and so does this, by rising id. No partition depends on another, so one pass over all
-partitions serves any number of outages, and the state is only read.
+The controller's own rules decide (`partition_change.broker_removal`). A controller fences one broker after the
+other, even if they all fail at once, and so does this module, in order of id. No partition depends on another, so
+one pass over all partitions serves any number of outages, and the state is only read.
 
-`safe=true` is a promise, so it needs all that it rests on: a whole state, a quorum that is known to last, and the
-minimum of replicas in sync wherever it matters.
+`safe=true` is a promise, so it is given only with a complete state, a quorum that is known to survive, and a known
+min ISR wherever that matters.
 """
 
 from bisect import bisect_right
@@ -36,7 +36,7 @@ from yakt.queries.quorum_outlook import Outlook
 Question: TypeAlias = WhatIfDown | WhatIfEach
 Effect: TypeAlias = Literal["offline", "unclean", "below_min_isr"]
 EFFECTS: tuple[Effect, ...] = ("offline", "unclean", "below_min_isr")
-"""The worst first."""
+"""Ordered from worst to least harmful."""
 _RANKS = {effect: rank for rank, effect in enumerate((*EFFECTS, None))}
 _LEVEL_OF_3_7, _LEVEL_OF_4_1 = 19, 27
 """The highest metadata.version that these releases of Kafka support."""
@@ -61,7 +61,7 @@ class Harm(msgspec.Struct, frozen=True, gc=False):
 
 
 class Outage:
-    """Some brokers that are away together, and what follows from it.
+    """A set of brokers that are down together, and the consequences.
 
     `name` is the id of the broker, or the name of the rack, that it stands for in WHATIF EACH.
     """
@@ -73,7 +73,9 @@ class Outage:
         self.moved = 0
         self.left_out = 0
         self.at_risk = 0
-        """The partitions that do not suffer with the assumed minimum, but would with a higher one."""
+        """The number of partitions that are unaffected with the assumed min ISR, but would be affected with a higher
+        one.
+        """
 
 
 class Forecast:
@@ -89,7 +91,7 @@ class Forecast:
         self.harms: list[Harm] = []
         """By topic and number; only for WHATIF DOWN."""
         self.left_out = 0
-        """The partitions that would suffer from an outage, but do not count."""
+        """The number of partitions that an outage would affect, but that the question excludes."""
         self.left_out_topics: set[str] = set()
         self.assumed_min_isr: int | None = None
         self.assumed_release: str | None = None
@@ -141,7 +143,9 @@ class Forecast:
         return outcomes[worst]
 
     def _is_at_risk(self, after: PartitionRow, minimums: Minimums) -> bool:
-        """Whether it depends on the brokers' files that the partition takes writes, and the question lacks them."""
+        """Whether accepting writes depends on the brokers' own min.insync.replicas, which the question does
+        not give.
+        """
         is_given = self._question.min_isr is not None
         return not is_given and len(after.isr) < len(after.replicas) and minimums.in_log(after) is None
 
@@ -151,7 +155,7 @@ class Forecast:
         return before.topic in self._excepted or (is_unavoidable and self._question.except_unavoidable)
 
     def _note(self, outage: Outage, before: PartitionRow, after: PartitionRow, away: int, minimums: Minimums) -> bool:
-        """Count what the outage, which takes `away` of its replicas, does to a partition. True: it is left out."""
+        """Count the effect on a partition that loses `away` replicas in the outage. Returns True if it is excluded."""
         min_isr = minimums.in_log(after)
         if min_isr is None:
             min_isr = self.assumed_min_isr = minimums.fallback
@@ -290,7 +294,7 @@ class Circumstances(msgspec.Struct, frozen=True):
     knows_min_isr: bool = True
 
     def at_risk(self, outage: Outage) -> int:
-        """How many partitions may suffer for all that is known of their minimum."""
+        """The number of partitions that may be affected, given what is known about their min ISR."""
         return 0 if self.knows_min_isr else outage.at_risk
 
 

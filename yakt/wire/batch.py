@@ -40,8 +40,9 @@ _VARINTS = varint_table(2048)
 # The bytes between a record's length and the length of its value: attributes, timestamp delta, offset delta, no key.
 _PREFIXES: list[bytes] = []
 _LAYOUTS: list[dict[bytes, tuple[Callable[[bytes, int], tuple[Any, ...]], bytes, int]]] = [{} for _ in range(9)]
-"""By the size of its prefix and its first two bytes, which tell its length: what unpacks a record of less than 8 KiB,
-the encoded length of its value, and its whole size."""
+"""Cached layouts of records under 8 KiB, by the size of the prefix and by the first two bytes, which give the length.
+Each has the function that unpacks the record, the encoded length of its value, and its total size.
+"""
 
 
 def seal(values: Sequence[bytes], now_ms: int) -> tuple[int, bytes]:
@@ -95,7 +96,7 @@ def encode(batch: RecordBatch) -> bytes:
 def split(data: bytes, position: int = 0) -> list[RecordBatch]:
     """Decode all batches from `position` on. The records of data batches stay encoded.
 
-    Raises CodecError with the position of the first batch that is incomplete, damaged, or of another format.
+    Raises CodecError with the position of the first batch that is incomplete, corrupt, or of another format.
     """
     batches = []
     while position < len(data):
@@ -123,7 +124,7 @@ def batch_size(data: bytes, position: int = 0, *, data_position: int = 0) -> int
 
 
 def read_batch(data: bytes, position: int = 0, *, data_position: int = 0) -> RecordBatch | None:
-    """Decode the batch at `position`; None if it is incomplete. Raises CodecError if it is damaged or no batch.
+    """Decode the batch at `position`; None if it is incomplete. Raises CodecError if it is corrupt or no batch.
 
     `data_position` is the position of `data` itself in the file or message, for the position in the error.
     """
@@ -212,7 +213,7 @@ def values(body: bytes) -> list[bytes]:
 def some_values(body: bytes, start: int, end: int, count: int, position: int) -> tuple[list[bytes], int]:
     """The values of records `[start, end)` of the `count` in a body, and the position after them.
 
-    `position` is where the first of them begins. Raises CodecError like `values`.
+    `position` is where the first of them starts. Raises CodecError like `values`.
     """
     if len(_PREFIXES) < end:
         _grow_prefixes(end)

@@ -18,7 +18,7 @@ FEW = 16
 FALLBACK_ERRORS = "(ArithmeticError, AttributeError, CodecError, LookupError, TypeError, ValueError, struct_error)"
 """What the generated code may raise for input that it does not handle.
 
-A CodecError is no exception: after a length that is too large, the generated code reads on at a wrong position.
+This includes CodecError: after a length that is too large, the generated code reads on at a wrong position.
 """
 
 
@@ -36,7 +36,7 @@ class FunctionSource:
         self.lines.append("    " * self.indent + text)
 
     def name(self, stem: str, value: Any = None) -> str:
-        """A new name in the function. It refers to `value`, unless the function assigns it."""
+        """A new name in the function. The name refers to `value`, unless the function assigns it."""
         name = f"{stem}{len(self.names)}"
         self.names[name] = value
         return name

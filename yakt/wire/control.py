@@ -18,9 +18,9 @@ _KEY = struct.Struct(">hh")
 PEER = 10_004
 """The tagged field of YAKt's own that a voter has in VotersRecord (see `yakt/metadata/TAGS.md`)."""
 HISTORY = 10_006
-"""One of LeaderChangeMessage."""
+"""YAKt's tagged field of LeaderChangeMessage that holds the lineage id."""
 MARK = 10_007
-"""One of LeaderChangeMessage and of SnapshotHeaderRecord."""
+"""YAKt's tagged field of LeaderChangeMessage and SnapshotHeaderRecord that holds the epoch's mark."""
 
 
 class LeaderChangeVoter(msgspec.Struct, frozen=True):

@@ -176,8 +176,8 @@ class _ReaderSource(FunctionSource):
     def _size(self, local: str, code: str) -> None:
         """Generate code that reads a length or a count, plus one, into `local`; 0 is null.
 
-        It leaves `p` at the last byte that it read. It need not check how much is left: slices never exceed the data,
-        and the final position shows an excess.
+        The code leaves `p` at the last byte that it read. It need not check how much is left: slices never exceed
+        the data, and the final position shows an excess.
         """
         if self.flexible:
             self.line(f"{local} = data[p]")

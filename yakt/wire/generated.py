@@ -4,7 +4,7 @@ import linecache
 from typing import Any
 
 SHOWN_MAX = 1024
-"""The lines of so many sources are kept. Some sources depend on what clients send."""
+"""The maximum number of sources whose lines are kept for tracebacks. Some sources depend on what clients send."""
 _shown: dict[str, None] = {}
 
 

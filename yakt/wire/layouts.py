@@ -20,10 +20,11 @@ from yakt.wire.varint import read_uvarint
 Decode: TypeAlias = Callable[[bytes], Any]
 
 LEARN_EVERY = 101
-"""One in so many values of unknown layouts is learned, as that costs as much as to decode some dozens. It is a prime,
-so that each of several layouts that take turns is learned."""
+"""A layout is learned from one in this many values of unknown layout, because learning costs as much as decoding a few
+dozen. The number is prime, so that each of several alternating layouts is learned eventually.
+"""
 OF_SIZE_MAX = 3
-"""So many layouts of the same size are tried, the newest first."""
+"""The maximum number of layouts of the same size that are tried, newest first."""
 SIZES_MAX = 1024
 
 
@@ -42,7 +43,7 @@ class LayoutDecoders:
         return not self._unknown % LEARN_EVERY
 
     def learn(self, example: bytes, start: int, declared: Struct[Any], version: int) -> None:
-        """Add the layout of a valid value; see `decoder_like`. At a limit, those that were learned before go."""
+        """Add the layout of a valid value; see `decoder_like`. When a limit is reached, earlier layouts are dropped."""
         if len(self.by_size) >= SIZES_MAX:
             self.by_size.clear()
             self._counts.clear()

@@ -1,4 +1,4 @@
-"""Declares how a value's fields lie in bytes, once for both directions; knows Kafka's types, and no message.
+"""Declares the binary layout of a value's fields, once for both directions; knows Kafka's types, and no message.
 
 A message is a class with plain fields and one declaration beside it:
 
@@ -237,8 +237,8 @@ _PLAIN_TYPES: Mapping[object, Type] = {bool: BOOL, float: FLOAT64, str: STRING, 
 def schema_of(cls: type[T]) -> Struct[T]:
     """The format of a class whose fields are in the order on the wire, and whose annotations give their types.
 
-    These are `Int32` and its kind, bool, float, str, bytes, Uuid, other such classes, `tuple[X, ...]` and `X | None`.
-    Raises TypeError for any other.
+    These are `Int32` and similar types, bool, float, str, bytes, Uuid, other such classes, `tuple[X, ...]` and `X |
+    None`. Raises TypeError for any other.
     """
     fields = {}
     for name, hint in get_type_hints(cls, include_extras=True).items():

@@ -51,7 +51,7 @@ def make_parser() -> argparse.ArgumentParser:
 
 
 def main(argv: Sequence[str] | None = None) -> int:
-    """Run the shell; the exit status."""
+    """Run the shell, and return the exit status."""
     escape_unknown_characters()
     arguments = make_parser().parse_args(argv)
     try:
@@ -80,7 +80,9 @@ def _has_reply(line: str) -> bool:
 
 
 async def _ask(cluster: ShellConnection, nursery: trio.Nursery, line: str) -> int:
-    """Send a line, and once more to another server if the first is lost and that does no harm; its exit status."""
+    """Send a line, and return its exit status. If the server is lost and a retry is safe, send it once more to
+    another.
+    """
     is_safe = is_safe_to_repeat(line)
     for is_last in (not is_safe, True):
         try:
@@ -101,7 +103,7 @@ async def _ask(cluster: ShellConnection, nursery: trio.Nursery, line: str) -> in
 
 
 async def _run_script(servers: Sequence[Address], as_json: bool, login: Login | None) -> int:
-    """Send every line, whatever became of those before it; the exit status of the first that failed."""
+    """Send every line, even after a failure. Returns the exit status of the first line that failed."""
     status = DONE
     output = Output()
     number = 0

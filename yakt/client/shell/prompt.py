@@ -24,7 +24,7 @@ from yakt.net.address import Address
 NAMES_TIMEOUT_S = 0.5
 """How long a completion waits for the names that the cluster knows."""
 NAMES_AGE_S = 2.0
-"""How long they are used again."""
+"""How long looked-up names are cached."""
 
 
 class NameLookup:

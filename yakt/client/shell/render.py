@@ -14,11 +14,11 @@ from yakt.metadata.answers import Value
 from yakt.metadata.printable import printable
 
 ROWS_MAX = 200
-"""Rows that are shown together; further ones follow in a table of their own."""
+"""The maximum number of rows in one table. Additional rows go into another table."""
 _DETAILS = ("uuid", "directory", "changes", "request", "address")
-"""Columns that a table goes without where it is too wide; the block of a single record has them all."""
+"""Columns that are dropped from a table that is too wide. The block view of a single record shows them all."""
 _GAP = 2
-"""Blanks between the columns of a table."""
+"""Spaces between the columns of a table."""
 
 
 class Renderer:
@@ -99,7 +99,7 @@ class Renderer:
 
 
 def _width(columns: Mapping[str, Sequence[str]]) -> int:
-    """Of a table with these columns."""
+    """The width of a table with these columns."""
     widths = [max(map(cell_len, (key, *cells))) for key, cells in columns.items()]
     return sum(widths) + _GAP * (len(widths) - 1)
 

@@ -1,7 +1,7 @@
 """Reads a file of commands as editors, word processors and Windows save it. Pure.
 
 UTF-8 and UTF-16 with or without a byte order mark, and all line ends are read. Text pasted from a document may have
-typographic quotes around a value, and no-break spaces between words: they are taken for " and blanks.
+typographic quotes around a value, and no-break spaces between words: they are taken for " and spaces.
 """
 
 import codecs
@@ -12,7 +12,7 @@ from yakt.line.typography import with_plain_characters
 
 
 class ScriptError(YaktError):
-    """A line that is no text."""
+    """A line is not valid text."""
 
 
 class ScriptReader:
@@ -41,7 +41,7 @@ class ScriptReader:
 
 
 def _decoder_of(start: bytes) -> codecs.IncrementalDecoder:
-    """For a file that begins so. Its first character is a byte order mark or ASCII."""
+    """Choose the decoder from the first bytes of a file. Its first character is a byte order mark or ASCII."""
     if start.startswith((codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE)):
         return codecs.getincrementaldecoder("utf-16")("replace")
     if b"\0" in start[:2]:
@@ -51,7 +51,7 @@ def _decoder_of(start: bytes) -> codecs.IncrementalDecoder:
 
 
 def plain_line(line: str) -> str:
-    """The line with plain quotes and blanks. Raises ScriptError if it is not UTF-8."""
+    """The line with plain quotes and spaces. Raises ScriptError if it is not UTF-8."""
     for character in line:
         if "\udc80" <= character <= "\udcff":
             raise ScriptError(f"byte {ord(character) - 0xDC00:#04x} is not UTF-8: save the file in UTF-8")

@@ -1,4 +1,6 @@
-"""Tells which lines may hold a secret, and must not be kept in the shell's history. They need not be valid commands."""
+"""Detects lines that may hold a secret, and so must not be kept in the shell's history. They need not be valid
+commands.
+"""
 
 import re
 
@@ -10,14 +12,14 @@ from yakt.metadata.rows import BROKER_CONFIG
 _SECRET_OPTIONS = tuple(f"{one.key}=" for spec in COMMANDS for one in spec.options if one.secret)
 _OPTIONS = frozenset({*PAGING, "say", *(key for options in SHARED.values() for key in options)})
 _KEY = re.compile(r"""(?:^|[\s{,])"?([^\s="{,]+)(?:"?\s*=|"\s*:)""")
-"""Of `key=value`, and of a JSON object."""
+"""Matches the key of `key=value`, or of a member of a JSON object."""
 _ABOUT_BROKERS = re.compile(r"broker/|^\s*(@\S+\s+)?config\s+\S+\s+(?!\s|(topic|group|client-metrics)/)", re.IGNORECASE)
 """A command about brokers, or about the configs of something whose name is mistyped."""
 _SECRET_NAME = re.compile(r"password|passphrase|secret|jaas|keystore\.key", re.IGNORECASE)
 
 
 def holds_secret(line: str) -> bool:
-    """Whether the line has a password, or a value that the cluster would show to nobody."""
+    """Whether the line has a password, or a value that the cluster treats as sensitive."""
     folded = line.lower()
     if any(option in folded for option in _SECRET_OPTIONS):
         return True

@@ -1,4 +1,4 @@
-"""The same API under the names that existing request collections use.
+"""Aliases of the REST routes, under the names that existing request collections use.
 
 What `yakt.http.rest.routes` has in the path, these routes have in the body.
 """
@@ -43,7 +43,7 @@ def _like(
     method: str = "POST",
     query: Mapping[str, str] | None = None,
 ) -> Iterator[RouteSpec]:
-    """Other paths for what `route`, a method and a path, does. `record`, `query`: as in `RouteSpec`."""
+    """Alias paths for `route`, which is a method and a path. `record` and `query` are as in `RouteSpec`."""
     like = _ROUTES[route]
     for path in paths:
         yield attrs.evolve(

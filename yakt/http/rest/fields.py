@@ -26,7 +26,7 @@ _JSON_ADVICE = {
     **dict.fromkeys("\u200b\u2060\ufeff", "this is an invisible character; remove it"),
     **dict.fromkeys("/#", "JSON has no comments"),
 }
-"""Advice for characters that are often in the place of JSON's own."""
+"""Advice for characters that often appear by mistake in JSON."""
 _ENVELOPE_FIELDS = (
     "type", "name", "fields", "timestamp", "offset", "internalUUID", "brokerId", "topicUUID", "partitions"
 )  # fmt: skip

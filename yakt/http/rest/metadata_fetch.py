@@ -38,7 +38,8 @@ async def fetch(request: ApiRequest, fields: Fields, *, view: bool, heartbeat: b
     broker_id = await find_broker(request, fields.get("brokerId", "internalUUID")) if heartbeat else None
     position, given_ms = await _read_position(request, fields)
     if broker_id is not None and position is None:
-        request.prepare(FetchChanges(0, limit=CHANGES_MAX, view=view))  # a wrong parameter must not come too late
+        # check the parameters first, so that an invalid one is not noticed too late
+        request.prepare(FetchChanges(0, limit=CHANGES_MAX, view=view))
         await request.run_related(HeartbeatBroker(broker_id))
         broker_id = None
     since = position or 0

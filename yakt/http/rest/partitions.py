@@ -14,7 +14,7 @@ from yakt.metadata.commands import CreatePartition, DeletePartition, ReassignPar
 from yakt.metadata.queries import FindTopicsWith, ListPartitions, ShowTopic
 
 REASSIGNMENT_TRIES = 8
-"""How often a change of replicas is tried, if other writes to the topic come between."""
+"""The maximum number of attempts to change the replicas while other writes to the topic conflict."""
 _TOPIC_FIELDS = ("topicUUID", "topicName", "topic_name", "topic")
 
 
@@ -162,7 +162,7 @@ async def _read_back(request: ApiRequest, name: str, partition: int, written: An
 
 
 def _query_of(name: str, partition: int) -> ShowTopic:
-    """The page of the topic that begins with this partition and ends there."""
+    """The page of the topic that starts with this partition and ends there."""
     return ShowTopic(name, limit=1, after=str(partition - 1), full=True)
 
 

@@ -28,7 +28,9 @@ async def register(request: ApiRequest, fields: Fields) -> RouteReply:
 
 
 async def _epoch_of(request: ApiRequest, broker_id: int, given: int | None) -> int:
-    """Kafka's epoch of the broker. A broker need not be allowed to DESCRIBE it, and is only told it in its producer."""
+    """Return Kafka's epoch of the broker. The broker need not have DESCRIBE permission, and sees it only in its
+    producer.
+    """
     try:
         [row] = (await request.run_for_node(ShowBroker(broker_id))).rows
     except RefusedError as refusal:

@@ -20,7 +20,9 @@ RECORD_OF = {
 }
 CHANGE_RECORD = "RegistrationChangeBrokerRecord"
 STATUS = {"ALIVE": "ALIVE", "SHUTTING_DOWN": "ALIVE", "FENCED": "FENCED", "CLOSED": "CLOSED"}
-"""A broker's status as the line protocol and as this API name it. One that shuts down still sends heartbeats."""
+"""A broker's status as the line protocol and as this API name it. A broker in controlled shutdown still sends
+heartbeats.
+"""
 
 Envelope = dict[str, object]
 

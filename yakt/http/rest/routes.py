@@ -1,4 +1,4 @@
-"""The routes of this API. The server and the OpenAPI document are made from these lists."""
+"""The routes of this API. The server and the OpenAPI document are generated from these lists."""
 
 from collections.abc import Awaitable, Callable, Iterable, Mapping
 from typing import TypeAlias

@@ -1,8 +1,8 @@
 """What each record does to the state. A record that does not fit the state raises ReplayError.
 
 The leader replays its decisions on the delta, and every node replays committed records on its image, with the same
-functions. Each is a function of the state, the record and its offset alone: no ids are made here and no clock is read.
-A function says what becomes of rows; the tables see to hashes, indexes and the journal.
+functions. Each is a function of the state, the record and its offset alone: no ids are generated here and no clock
+is read. A function says how rows change; the tables take care of hashes, indexes and the journal.
 
 Most take one record. Those for configs, topics and partitions take a run of records with their values, from which the
 tables compute hashes without encoding the rows again.

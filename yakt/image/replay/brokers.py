@@ -133,7 +133,9 @@ def _put_changed(
 
 
 def register_controller(state: State, record: r.RegisterControllerRecord, offset: int) -> None:
-    """Kafka writes the features into snapshots in another order than into the log, as those of brokers."""
+    """Replay a controller's registration. Kafka orders its features differently in snapshots and in the log, as for
+    brokers.
+    """
     features = tuple(sorted(record.features, key=lambda feature: feature.name))
     put_record(state.controllers, record.controller_id, replace(record, features=features), offset)
 

@@ -17,7 +17,7 @@ def producer_ids(state: State, record: r.ProducerIdsRecord, offset: int) -> None
 
 
 def registrations(state: State, producers: Iterable[ProducerState], offset: int) -> None:
-    """Take over the newest state of each producer, whatever was known before.
+    """Store the newest state of each producer, whatever was known before.
 
     This is not strict: snapshots made by Kafka lack these rows, so nodes that agree on all of Kafka's records may know
     different producers.

@@ -59,8 +59,12 @@ def partitions(state: State, run: Run) -> None:
 
 
 def _new_partitions(state: State, run: Run) -> Iterator[Change]:
-    """Of the partitions that an operation gives a topic, the first changes the topic's row, so that a reader of changes
-    hears of the topic before them. The others are counted after the last. Kafka's snapshots have them in any order."""
+    """Yield the changes for a run of new partitions.
+
+    The first partition that an operation adds to a topic also changes the topic's row, so that readers of changes
+    learn about the topic before its partitions. The other partitions are counted in that row after the last one.
+    Kafka's snapshots may have partitions in any order.
+    """
     table, get, topic = state.partitions.base, state.partitions.get, None
     count = replication = last_offset = 0
     for record, offset, value in run:
@@ -141,7 +145,7 @@ def changed_partition(
     replicas, directories, isr = old.replicas, old.directories, record.isr
     if record.replicas is not None or record.directories is not None:
         replicas, directories = (shared[ids] for ids in _moved(old, record))
-    # A record that names a leader begins a new leader epoch, even if the leader stays the same.
+    # A record that names a leader starts a new leader epoch, even if the leader stays the same.
     is_leader_named = record.leader != r.NO_LEADER_CHANGE
     return PartitionRow(
         old.topic,

@@ -1,1 +1,1 @@
-"""Declarations of the commands about the cluster's metadata: a module for each kind of thing."""
+"""Declarations of the commands about the cluster's metadata: one module for each kind of entity."""

@@ -1,4 +1,4 @@
-"""QUORUM …: who votes, how well the quorum works, and changes of both."""
+"""QUORUM …: show the voters and commit statistics, change the voters, and transfer the leadership."""
 
 from yakt.line.arguments import AddressText, Boolean, UuidText
 from yakt.line.nouns.common_arguments import ID

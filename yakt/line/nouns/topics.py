@@ -21,7 +21,7 @@ def _refuse_counts_with_assignment(fields: Mapping[str, object]) -> None:
 
 
 def refuse_empty_topic(command: CreateTopic) -> RefusedError | None:
-    """The refusal of a typed `partitions=0` or `-1`, and the same for replicas, as they are most likely a mistake.
+    """Refuse a partition count or replication factor of 0 or -1 from a client, because it is most likely a mistake.
 
     Lines that nodes forward may have them: the HTTP API can create a topic without partitions.
     """

@@ -23,7 +23,7 @@ from yakt.net.log_limiter import LogLimiter
 from yakt.net.own_connections import is_own_connection
 
 PAUSE_S = 1.0
-"""When the process has no file descriptor left, no client is accepted for this long, unless another one leaves."""
+"""When the process runs out of file descriptors, accepting pauses for this long, or until a client disconnects."""
 
 _NO_CAPACITY = frozenset({errno.EMFILE, errno.ENFILE, errno.ENOBUFS, errno.ENOMEM})
 _IGNORED = frozenset(
@@ -35,7 +35,8 @@ _IGNORED = frozenset(
     if hasattr(errno, name)
 )  # fmt: skip
 """Errors of accept(2) that concern the new connection and not the listening socket: a firewall, or a network that went
-down. The same as in `trio.SocketListener.accept`."""
+down. This is the same list as in `trio.SocketListener.accept`.
+"""
 _SOCKET_OPTIONS = tuple(
     (level, getattr(socket, name), value)
     for level, name, value in (
@@ -59,7 +60,7 @@ class ListeningSocket(Protocol):
 
 
 class ClientLimits(msgspec.Struct, frozen=True, kw_only=True):
-    """What clients may use. Sizes are in bytes, times in seconds."""
+    """Limits on the resources that clients may use. Sizes are in bytes, times in seconds."""
 
     connections: int = 12_000
     connections_an_address: int = 11_000
@@ -72,14 +73,15 @@ class ClientLimits(msgspec.Struct, frozen=True, kw_only=True):
     """After the last reply, input is still read and discarded for this long and up to this size. Otherwise a reset of
     the connection could overtake the reply."""
     held_size: int = 48 * 1024 * 1024
-    """Memory for the requests and unsent replies of all clients together. From half of it on, less is read from each
-    client. Beyond it, those with the most are disconnected."""
+    """Memory for the requests and unsent replies of all clients together. Above half of this limit, less is read from
+    each client. Above the limit, the clients that use the most are disconnected.
+    """
     held_rows: int = 50_000
-    """Rows of replies that wait to be sent to all clients together. Beyond it, further lists wait."""
+    """The maximum number of unsent reply rows for all clients together. Above it, new list requests wait."""
     rows_at_once: int = 10_000
-    """Rows that the service is asked for at one time; further requests wait."""
+    """The maximum number of rows requested from the service at one time. Additional requests wait."""
     rows_time: float = 1.0
-    """A request that is not answered within this time no longer counts towards these."""
+    """A request that is not answered within this time no longer counts towards `rows_at_once`."""
     send_buffer: int | None = None
     """The size of the kernel's send buffer for each client; None leaves it to the kernel."""
     is_private: bool = False

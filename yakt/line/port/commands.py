@@ -31,7 +31,7 @@ class ServerInfo(msgspec.Struct, frozen=True):
 
 @attrs.frozen
 class ConnectionCommands:
-    """There is one for each listener. `connections` is a view of all that are open."""
+    """Handles the connection commands of one listener. `connections` is a live view of its open connections."""
 
     service: MetadataService
     info: ServerInfo
@@ -41,7 +41,9 @@ class ConnectionCommands:
     connections: Collection[LineConnection]
 
     def start(self, submission: LineSubmission[LineConnection], command: ConnectionCommand) -> None:
-        """Answer the submission of a command now or soon, or else put requests into it, which the caller submits."""
+        """Handle a connection command: either answer its submission, now or later, or add requests for the caller to
+        submit.
+        """
         connection = submission.owner
 
         def reply(result: Result) -> None:
@@ -55,7 +57,7 @@ class ConnectionCommands:
                     submission.reply_format = "json" if wanted == "json" else "kv"
                 reply_format = submission.reply_format or connection.reply_format
                 submission.combine = lambda results: self._greeting(results[0], reply_format)
-                submission.requests.append(Request(ShowStatus(), THIS_NODE))  # HELLO is for everybody
+                submission.requests.append(Request(ShowStatus(), THIS_NODE))  # HELLO needs no permission
             case ZooKeeperWord(word=word):
                 submission.closes = True
                 submission.combine = lambda results: self._zookeeper_reply(word, results)

@@ -43,17 +43,17 @@ class RunningWatch(msgspec.Struct, eq=False):
     tag: str
     scope: trio.CancelScope = msgspec.field(default_factory=trio.CancelScope)
     watcher: Watcher | None = None
-    """Set when the watch has begun."""
+    """Set when the watch has started."""
     end_reason: str = ""
-    """Why the node ends it."""
+    """Why the node is ending the watch."""
 
 
 def _nothing() -> None:
-    """What has to be done where nobody is logged in."""
+    """The default for `close_login` while no user is logged in."""
 
 
 class LineConnection:
-    """A client. No method waits. An OSError means that the connection has to be closed."""
+    """One client connection. No method blocks. After an OSError, the connection must be closed."""
 
     __slots__ = (
         "awaits_task",
@@ -93,32 +93,32 @@ class LineConnection:
         self.submission: LineSubmission[LineConnection] | None = None
         """The requests that the service has, or will get once the row budget has room for them."""
         self.awaits_task = False
-        """Whether a task starts a watch or checks a password, and its reply must come next."""
+        """Whether a task is starting a watch or checking a password, whose reply must be sent next."""
         self.reply: Iterator[bytes] | None = None
         """The rest of a reply that was not formatted yet."""
         self.reply_rows = 0
         """The rows that this reply keeps in memory."""
         self.reply_size = 0
-        """About how many bytes it keeps besides."""
+        """The approximate number of bytes that the reply keeps in memory apart from its rows."""
         self.outbox = bytearray()
-        """What was formatted, and the kernel has not accepted yet."""
+        """Formatted output that the kernel has not accepted yet."""
         self.events: list[bytes] = []
         """Events that are sent together in the next pass, or before the next reply."""
         self.events_size = 0
         self.room: trio.Event | None = None
         """Set when there may be room for another event."""
         self.watches: dict[int, RunningWatch] = {}
-        """By their numbers."""
+        """The running watches, by number."""
         self.close_login: Callable[[], None] = _nothing
         """Tells the service that the client is no longer logged in with a password."""
         self.mask = 0
-        """What the poller reports about this connection."""
+        """The events that the poller reports for this connection."""
         self.deadline: float = NEVER
         """When the client must have read more of its replies, or have closed the connection."""
         self.line_deadline: float = NEVER
         """When the end of a line must have arrived."""
         self.rows_deadline: float = NEVER
-        """When its submission must leave the row budget, or the queue before it."""
+        """When the submission must leave the row budget, or the queue for that budget."""
         self.discarded = 0
         """Bytes that were discarded while draining."""
 
@@ -145,7 +145,7 @@ class LineConnection:
         return text
 
     def receive(self, is_crowded: bool) -> bytes | None:
-        """What has arrived, or a part of it, smaller at a crowded port; None if nothing has. Raises OSError."""
+        """Read available bytes, fewer if `is_crowded`. Returns None if nothing has arrived. Raises OSError."""
         try:
             return self.socket.recv(RECORD_SIZE if is_crowded else LINE_SIZE_MAX)
         except (BlockingIOError, InterruptedError):
@@ -193,4 +193,4 @@ class LineConnection:
 
 
 StartTask: TypeAlias = Callable[[LineConnection, Callable[[], Awaitable[None]]], None]
-"""Runs something for one client in a task."""
+"""Starts a task that does work for one client."""

@@ -1,4 +1,6 @@
-"""The TLS handshakes of the line port. Each is a task of its own, and its client is welcomed when it is complete."""
+"""The TLS handshakes of the line port. Each runs in its own task, which hands the client to the listener when it
+completes.
+"""
 
 import socket
 from collections.abc import Callable
@@ -19,13 +21,13 @@ _NEEDS_TLS = RefusedError("TLS_REQUIRED", "this port speaks TLS only", hint="yak
 
 
 class OnSecured(Protocol):
-    """Takes in a client. `principal` is whom its certificate names; "" if it has shown none."""
+    """Called after a successful handshake. `principal` comes from the client's certificate, and is "" without one."""
 
     def __call__(self, sock: TlsSocket, host: str, address: str, principal: str, /) -> None: ...
 
 
 class Handshakes:
-    """`left` is told the host of each client that fails."""
+    """Runs the TLS handshakes of one listener. `left` is called with the host of each client whose handshake fails."""
 
     def __init__(
         self, nursery: trio.Nursery, credentials: Credentials, welcome: OnSecured, left: Callable[[str], None]
@@ -37,7 +39,7 @@ class Handshakes:
         self._log_limiter = LogLimiter()
 
     def begin(self, sock: socket.socket, host: str, address: str) -> None:
-        """Take a client that was accepted."""
+        """Start the handshake with a client that was just accepted."""
         self._nursery.start_soon(self._run_contained, sock, host, address)
 
     async def _run_contained(self, sock: socket.socket, host: str, address: str) -> None:

@@ -47,7 +47,7 @@ from yakt.net.log_limiter import KAFKA_CLIENT_AT_WRONG_PORT, LogLimiter
 from yakt.node.interface import MetadataService, Traffic
 
 UNCOUNTED_SIZE = 2048
-"""What a client has waiting is only counted from this many bytes on."""
+"""A client's buffered data counts towards the memory limit only once it reaches this many bytes."""
 BLOCKING_S = 1.0
 """A client that has not read its reply for this long is disconnected if other clients wait because of it."""
 
@@ -133,19 +133,19 @@ class _Listener:
         self._nursery.start_soon(run)
 
     def _drop_failed(self, connection: LineConnection, exc: Exception) -> None:
-        """The connection has failed, or its input could not be handled. That concerns only this client."""
+        """Drop a connection that has failed, or whose input could not be handled. Other clients are not affected."""
         if not isinstance(exc, OSError):
             address = connection.reader.origin.address
             logger.error("a client's input could not be handled", address=address, exc_info=exc)
         self._drop(connection)
 
     def _welcome(self, sock: ClientSocket, host: str, address: str, principal: str = "") -> None:
-        """Take in a client that was accepted, and has completed its handshake if this port uses TLS."""
+        """Register a client that was accepted, and that has completed its handshake if this port uses TLS."""
         connection = LineConnection(sock, host, address)
         if principal:
             connection.reader.log_in(principal)
         connection.mask = READ
-        self._poller.add(connection.fd, READ, partial(self._take_turn, connection))  # It may fail, so it comes first.
+        self._poller.add(connection.fd, READ, partial(self._take_turn, connection))  # This can fail, so it comes first.
         self._connections.add(connection)
         self._traffic.connections = len(self._connections)
 
@@ -200,7 +200,9 @@ class _Listener:
             self._watch_deadline(connection)
 
     def _go_on(self, connection: LineConnection) -> None:
-        """Look at requests of the client until something has to be waited for, or other clients have their turn."""
+        """Process the client's requests until it has to wait for something, or until it is the turn of other
+        clients.
+        """
         reader = connection.reader
         if not reader.lines and not connection.is_busy:
             reader.go_on()
@@ -236,7 +238,7 @@ class _Listener:
             self._poller.call_again(connection.fd)
 
     def _count_memory(self, connection: LineConnection) -> None:
-        """Keep what all clients have waiting within its limit: beyond it, those with the most are disconnected."""
+        """Enforce the memory limit for all clients together, by disconnecting the clients that use the most."""
         if connection.phase is CLOSED:
             return
         size = connection.reader.held_size + connection.reply_size + len(connection.outbox)
@@ -263,8 +265,11 @@ class _Listener:
             self._watch_deadline(connection)
 
     def _submit_large(self, submission: LineSubmission[LineConnection]) -> None:
-        """The row budget has room for a submission. It keeps that only while it is worked on, and not while it waits:
-        because it was asked to, or for a leader."""
+        """Submit a request for many rows, now that the row budget has room for it.
+
+        The submission holds its share of the budget only while it is being worked on, not while it waits, whether
+        on purpose or for a leader.
+        """
         connection = submission.owner
         if submission.requests[0].may_idle:
             self._give_rows_back(submission)
@@ -274,7 +279,7 @@ class _Listener:
         self._service.submit_nowait(submission)
 
     def _give_rows_back(self, submission: LineSubmission[LineConnection]) -> bool:
-        """Take a submission out of the row budget. False: it was still in the queue, and is not submitted."""
+        """Remove a submission from the row budget. Returns False if it was still queued, and so was never submitted."""
         was_queued = self._row_budget.withdraw(submission)
         if not was_queued:
             self._row_budget.answered(submission.rows)
@@ -392,7 +397,9 @@ class _Listener:
             self._poller.call_again(connection.fd)
 
     def _listen_to(self, connection: LineConnection) -> None:
-        """Have the poller report what is needed of a connection now, and set the deadline for reading replies."""
+        """Tell the poller which events this connection needs now, and set the client's deadline for reading its
+        replies.
+        """
         if connection.phase is CLOSED:
             return
         mask = 0
@@ -434,7 +441,7 @@ class _Listener:
         )
 
     def _expire(self, connection: LineConnection) -> None:
-        """Do what is due."""
+        """Handle the deadlines of this connection that have passed."""
         now = self._poller.now
         if connection.deadline <= now:
             if connection.phase is OPEN:

@@ -39,11 +39,12 @@ class LineLogins:
             connection.close_login()
             connection.close_login = self._service.open_login(command.user, partial(self._log_out, connection))
             if principal != reader.origin.principal and self._service.requires_login:
-                self._watches.end_all(connection, SUCCEEDED)  # nobody would end them with the login that they rest on
+                # they belong to the previous login, and nothing else would end them with it
+                self._watches.end_all(connection, SUCCEEDED)
         reader.log_in(principal, self._service.login_of(command.user))
         reply(result)
 
     def _log_out(self, connection: LineConnection) -> None:
-        """The password of this client is not valid any more."""
+        """Log out a client whose password is no longer valid."""
         connection.reader.log_out()
         self._watches.end_all(connection, LOGGED_OUT)

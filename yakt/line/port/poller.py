@@ -1,8 +1,9 @@
-"""Decides which socket of the line port has its turn, and when. It knows nothing of clients or lines.
+"""Schedules the sockets of the line port. The poller knows nothing of clients or lines.
 
-Each descriptor has a handler, which is called with a reason: what the operating system reports, that it has asked for
-another turn (`AGAIN`), or that its time has come (`DUE`). A pass keeps to the budget, and those who were left out
-come first in the next one. A handler may remove any descriptor; nothing more is reported about that one.
+Each descriptor has a handler, which is called with a reason: what the operating system reports, that it has asked
+for another turn (`AGAIN`), or that its time has come (`DUE`). A pass keeps to the budget, and the descriptors that
+it did not reach come first in the next one. A handler may remove any descriptor; nothing more is reported about
+that one.
 """
 
 import heapq
@@ -20,22 +21,24 @@ AGAIN, DUE = 1 << 16, 1 << 17
 
 
 class Poller:
-    """Use it from one task: `wait`, then `run_pass`, for ever. The other methods may be called at any time."""
+    """An event loop for many sockets. One task calls `wait` and `run_pass` in turn, forever. The other methods may be
+    called at any time.
+    """
 
     def __init__(self) -> None:
         self.now = trio.current_time()
-        """When the last pass began."""
+        """When the last pass started."""
         self._readiness = readiness.best_readiness()
         self._handlers: dict[int, Callable[[int], None]] = {}
         self._reported: Sequence[tuple[int, int]] = ()
-        """What no pass had time for."""
+        """Reported events that no pass has had time for yet."""
         self._removed: set[int] = set()
         """Descriptors that were removed since `_reported` was made. Another socket may have the same number by now."""
         self._ready: dict[int, None] = {}
-        """Those that have asked for another turn, in their order."""
+        """The descriptors that have asked for another turn, in the order in which they asked."""
         self._due_at: dict[int, float] = {}
         self._times: list[tuple[float, int]] = []
-        """A heap of the items of `_due_at`, and of earlier ones that no longer count."""
+        """A heap of the entries of `_due_at`. It may also hold outdated entries, which are ignored."""
         self._sleeps_until: float | None = None
 
     def add(self, fd: int, mask: int, handler: Callable[[int], None]) -> None:
@@ -44,7 +47,7 @@ class Poller:
         self._handlers[fd] = handler
 
     def modify(self, fd: int, mask: int) -> None:
-        """Report something else about a descriptor, or nothing."""
+        """Change the events that are reported for a descriptor. A mask of 0 reports nothing."""
         self._readiness.modify(fd, mask)
 
     def remove(self, fd: int) -> None:
@@ -69,7 +72,7 @@ class Poller:
                 self.wake()
 
     def wake(self) -> None:
-        """End `wait`, if that is under way."""
+        """Interrupt `wait`, if it is in progress."""
         if self._sleeps_until is not None:
             self._sleeps_until = None
             self._readiness.wake()
@@ -90,7 +93,9 @@ class Poller:
         self._sleeps_until = None
 
     def run_pass(self) -> None:
-        """Call handlers while there is time. Another turn is for long replies and events, and so counts as bulk."""
+        """Call handlers until the time slice ends. Turns requested with `call_again` count as bulk work, because they
+        send long replies and events.
+        """
         self.now = now = trio.current_time()
         handlers, ready, removed = self._handlers, self._ready, self._removed
         while self._times and self._times[0][0] <= now:
@@ -116,5 +121,5 @@ class Poller:
                     break
 
     def close(self) -> None:
-        """The descriptors themselves stay open."""
+        """Close the poller. The descriptors themselves stay open."""
         self._readiness.close()

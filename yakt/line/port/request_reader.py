@@ -16,13 +16,13 @@ from yakt.metadata.request import Origin
 
 REQUESTS_WAITING_MAX = 1024
 CROWDED_WAITING_MAX = 16
-"""The same while all clients together have much waiting."""
+"""The lower limit on waiting requests that applies while all clients together use much memory."""
 WAITING_SIZE_MAX = 1024 * 1024
 """Bytes of memory for requests that wait for their replies. No more input is read until there are fewer."""
 LINES_AT_ONCE = 4096
-"""After the work of so many lines, other clients have their turn."""
+"""After processing this many lines, the listener moves on to other clients."""
 REFUSAL_COST = 64
-"""A line that is refused counts as so many, since it takes much longer than others."""
+"""A refused line counts as this many lines, because it takes much longer to process than others."""
 RUNAWAY_SIZE_MAX = 1024 * 1024
 """The connection is closed after this many bytes without an LF."""
 
@@ -32,7 +32,7 @@ _ZOOKEEPER_WORDS = frozenset({b"ruok", b"srvr", b"stat", b"mntr", b"isro"})
 
 
 class RequestReader:
-    """What one client has sent and was not answered yet.
+    """Buffers and parses the input of one client until it is answered.
 
     The listener passes bytes to `feed` while `wants_input`, and takes the parsed lines from `lines`. If the first bytes
     are of another protocol, there is a single refusal that says so, and `is_over` is set.
@@ -51,11 +51,13 @@ class RequestReader:
         self.taken = 0
         """The number of requests that were taken from `lines` and are not answered yet."""
         self.taken_size = 0
-        """Their size."""
+        """The memory that the taken requests use, in bytes."""
         self.is_crowded = False
-        """Whether fewer requests may wait than usual."""
+        """Whether the lower limit CROWDED_WAITING_MAX applies."""
         self.is_logging_in = False
-        """An AUTH is not answered yet. The lines after it wait, as they are those of another user if it succeeds."""
+        """Whether an AUTH is still unanswered. Later lines wait, because they belong to another user if the AUTH
+        succeeds.
+        """
         self.has_ended = False
         """The client will send nothing more."""
         self.is_over = False
@@ -64,7 +66,7 @@ class RequestReader:
         """The client speaks Kafka's protocol. It gets no reply: Kafka's clients would take the first four letters for a
         length, allocate a gigabyte, and run out of memory."""
         self._partial = bytearray()
-        """The beginning of a line whose LF has not arrived."""
+        """The start of a line whose LF has not arrived."""
         self._skipped = 0
         """How much of a line that is too long was skipped so far; 0 if there is none."""
         self._first = True
@@ -143,8 +145,10 @@ class RequestReader:
             self.end()
 
     def log_in(self, principal: str | None, login: bytes = b"") -> None:
-        """The client has proved to be this principal, by an AUTH or by its certificate; None: it has not, and stays who
-        it was. The requests of all further lines are its own. `login` is that of `Origin`."""
+        """Set the principal of all later lines, after an AUTH or from the client's certificate.
+
+        With None, the login has failed and the client keeps its previous identity. See `Origin` for `login`.
+        """
         self.is_logging_in = False
         if principal is not None:
             self.origin = msgspec.structs.replace(self.origin, principal=principal, login=login)
@@ -152,16 +156,16 @@ class RequestReader:
             self.end()
 
     def log_out(self) -> None:
-        """The client is nobody any more. The service refuses the lines that were parsed already, by their login."""
+        """Make the client anonymous again. The service refuses already parsed lines, because their login has ended."""
         self.origin = msgspec.structs.replace(self.origin, principal="", login=b"")
 
     def take(self, count: int, size: int) -> None:
-        """Note that `count` requests with `size` bytes were taken from `lines`, and are under way."""
+        """Note that `count` requests with `size` bytes were taken from `lines`, and are in progress."""
         self.taken, self.taken_size = count, size
         self.size -= size
 
     def _parse_plain(self, lines: Iterable[str]) -> bytes | None:
-        """Parse plain lines, up to one that is for `_parse`."""
+        """Parse plain lines, stopping at the first line that needs `_parse`."""
         size, line = parse_plain(lines, self.origin, self.lines)
         self.size += size
         return None if line is None else line.encode()
@@ -184,7 +188,9 @@ class RequestReader:
         return True
 
     def end(self) -> None:
-        """The client sends nothing more. A last line without its LF may have been cut short, so it is refused."""
+        """Handle the end of the client's input. A last line without its LF may have been cut short, so it is
+        refused.
+        """
         self.has_ended = True
         if self.is_over or self._unparsed or self.is_logging_in:
             return
@@ -193,14 +199,14 @@ class RequestReader:
         self._finish()
 
     def time_out(self) -> None:
-        """The rest of a line has not arrived in time."""
+        """Refuse a line whose end has not arrived in time."""
         self._refuse(
             RefusedError("BAD_SYNTAX", "the end of this line did not arrive in time", hint="end each line with LF")
         )
         self._finish()
 
     def discard(self) -> None:
-        """The client is gone."""
+        """Drop all buffered input, because the client has disconnected."""
         self.lines.clear()
         self._finish()
 
@@ -225,7 +231,7 @@ class RequestReader:
         self._refuse(refusal)
 
     def _keep(self, data: bytes) -> None:
-        """Keep the beginning of a line, or a further part."""
+        """Buffer part of a line whose LF has not arrived yet."""
         if self.is_over:
             return
         if self._skipped:
@@ -244,7 +250,7 @@ class RequestReader:
         """Whether the first bytes are of another protocol, or of text in UTF-16. If so, a refusal says which, and
         nothing more is read.
 
-        ZooKeeper's clients send their words without an LF. `stat` must arrive at once, as it may also be the beginning
+        ZooKeeper's clients send their words without an LF. `stat` must arrive at once, as it may also be the start
         of STATUS.
         """
         head = (bytes(self._partial[:256]) + data[:256]).removeprefix(codecs.BOM_UTF8)

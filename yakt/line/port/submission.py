@@ -1,4 +1,4 @@
-"""Which requests of a client are answered together, and their replies as pieces of text."""
+"""Groups the requests of a client into submissions, and formats their replies piece by piece."""
 
 from collections import deque
 from collections.abc import Callable, Iterator, Sequence
@@ -20,13 +20,15 @@ FEW = 16
 PIECE_SIZE = 64 * 1024
 """If there are more, they are formatted in pieces of about this many characters."""
 NOTICEABLE_MS = 100
-"""A shorter wait does not count towards `timeout=`, and a request that has waited is left at least this time."""
+"""A shorter wait does not count towards `timeout=`. A request that has waited keeps at least this much of its
+timeout.
+"""
 
 Owner = TypeVar("Owner")
 """What the requests belong to: a connection, which this module does not know."""
 
 _PARTICULAR = CHECKED | commands_that(lambda properties: properties.is_slow or properties.waits)
-"""Commands of which more has to be looked at than their class and their rows."""
+"""Commands that need more inspection than their class and their row count."""
 _ROWS = {command: properties.rows for command, properties in PROPERTIES.items() if properties.rows is not None}
 
 Reply: TypeAlias = "Result | str"
@@ -73,7 +75,7 @@ class LineSubmission(Generic[Owner]):
         return max(request.options.timeout_ms for request in self.requests) / 1000
 
     def count_wait(self, seconds: float) -> None:
-        """The requests have waited for this long to be submitted, which counts towards their `timeout=`."""
+        """Deduct the time that the requests have waited to be submitted from their `timeout=`."""
         replace, waited_ms = msgspec.structs.replace, int(seconds * 1000)
         if waited_ms >= NOTICEABLE_MS:
             for place, request in enumerate(self.requests):

@@ -14,7 +14,7 @@ from yakt.metadata.request import Origin
 from yakt.node.interface import MetadataService, Watcher, WatchEvent
 
 WATCHES_MAX = 8
-"""Watches of one connection."""
+"""The maximum number of watches per connection."""
 
 
 class Watches:
@@ -97,10 +97,10 @@ class Watches:
             connection.watches.pop(number, None)
 
     async def _begin(self, command: Watch, origin: Origin) -> tuple[int, Watcher]:
-        """The offset that the watch begins at, and its events. Raises RefusedError."""
+        """The offset that the watch starts at, and its events. Raises RefusedError."""
         since = self._service.applied_end_offset if command.since is None else command.since
         if isinstance(since, int) and since > self._service.applied_end_offset:
-            # A client that goes on here after events of another node may have seen more than this one has applied yet.
+            # A client that resumes a watch from another node may have seen more than this node has applied so far.
             await self._service.read_barrier()
         watcher = self._service.watch(since, command.kind, command.match, origin)
         return since if isinstance(since, int) else watcher.next_offset, watcher

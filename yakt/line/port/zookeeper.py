@@ -1,7 +1,7 @@
 """ZooKeeper's four-letter words, in ZooKeeper's format, for the monitors that know them.
 
 The formats follow the "Four Letter Words" in ZooKeeper's administrator's guide. Telegraf gives up at a line of `mntr`
-whose key does not begin with `zk_`, and Datadog compares the version with numbers.
+whose key does not start with `zk_`, and Datadog compares the version with numbers.
 """
 
 from collections.abc import Sequence
@@ -16,7 +16,7 @@ from yakt.metadata.request import THIS_NODE, Options, Origin, Request
 
 NOT_SERVING = "This ZooKeeper instance is not currently serving requests\n"
 FORMAT_VERSION = "3.9.2"
-"""The release of ZooKeeper whose formats these are. Monitors expect a version to begin with such a number."""
+"""The release of ZooKeeper whose formats these are. Monitors expect a version to start with such a number."""
 IN_SYNC_MS = 2000
 """A follower that has fetched within this time is counted as in sync."""
 _MODES = ("leader", "follower", "observer")
@@ -56,7 +56,7 @@ def requests_for(word: str, origin: Origin) -> list[Request]:
     """The requests that the answer to a word needs. `format_word` takes their results."""
     local = Options(read="local")
     if word in ("ruok", "isro"):
-        # Everybody gets a yes or a no. The reasons are for those who may ask for the status.
+        # Any client gets a yes or a no. Only clients that are allowed to run STATUS get the reasons.
         return [Request(ShowHealth(), THIS_NODE), Request(ShowStatus(), origin, local)]
     return [
         Request(ShowStatus(), origin),

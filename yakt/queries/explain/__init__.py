@@ -47,7 +47,7 @@ def broker(state: MetadataImage, context: ExplainContext, broker_id: int) -> lis
 
 
 def new_cluster_waits(missing: str) -> str:
-    """Why nodes without a log elect no leader. `missing` names the nodes that are away."""
+    """Explain why nodes without a log elect no leader. `missing` names the nodes that are unreachable."""
     return (
         f"a new cluster is bootstrapped only when all its nodes have started once, and {missing} cannot be "
         "reached; if this cluster had data before, its disks are lost: use `yakt recover` or `yakt "

@@ -1,4 +1,4 @@
-"""What EXPLAIN says, as values, and the lines that they become."""
+"""The findings and suggestions of EXPLAIN as values, and their formatting as lines."""
 
 from collections.abc import Iterable
 from typing import TypeAlias

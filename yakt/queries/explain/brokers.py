@@ -13,7 +13,7 @@ from yakt.queries.explain.reassigning import balancing, draining
 from yakt.queries.explain.replicas import lost_epoch, may_be_revived_by_hand, registering, unfencing
 
 NAMES_MAX = 5
-"""Partitions that are named; others are only counted."""
+"""The maximum number of partitions that are named. The others are only counted."""
 _REMEDIES = {
     "UNSUPPORTED_VERSION": "Run a release of Kafka on it that supports the cluster's feature levels.",
     "DUPLICATE_BROKER": (
@@ -30,7 +30,7 @@ _REMEDIES = {
 
 
 def explain_broker(state: MetadataImage, context: ExplainContext, broker_id: int) -> list[Advice]:
-    """All that there is to say about a broker. Raises RefusedError if it has never registered, or tried to."""
+    """Explain the state of a broker. Raises RefusedError if it has never registered, or tried to."""
     row, closed, refused = state.brokers.get(broker_id), state.closed.get(broker_id), context.refused.get(broker_id)
     if refused is not None and (known := row or closed) is not None:
         # A registration that has succeeded since makes the refusal irrelevant.

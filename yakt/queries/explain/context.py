@@ -1,4 +1,4 @@
-"""What explanations are made from besides the image: sessions, refused registrations, and the past of a partition."""
+"""The inputs of EXPLAIN besides the image: sessions, refused registrations, and the past of a partition."""
 
 from collections.abc import Callable, Mapping
 from typing import ClassVar, Protocol
@@ -58,7 +58,7 @@ class ExplainContext(msgspec.Struct, frozen=True, kw_only=True):
     """None at nodes that do not lead."""
     now: Instant
     leader: str
-    """The node that leads, `node 2 (10.0.0.2:7102)`, or that none is known."""
+    """The active controller as text, such as `node 2 (10.0.0.2:7102)`, or a phrase saying that none is known."""
     describe_offset: Callable[[int], str]
     """When, by whom and why the record at an offset was written."""
     viewer: Viewer = UNRESTRICTED
@@ -74,7 +74,9 @@ class ExplainContext(msgspec.Struct, frozen=True, kw_only=True):
 
     @property
     def sees_brokers(self) -> bool:
-        """Without this, the viewer learns of a broker only whether it is available, as Kafka's clients do."""
+        """Whether the viewer may describe brokers. Otherwise it learns of a broker only whether it is available, as
+        Kafka's clients do.
+        """
         return self.viewer.may(DESCRIBE_CLUSTER)
 
     @property

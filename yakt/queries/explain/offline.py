@@ -33,7 +33,7 @@ def unclean_candidates(state: MetadataImage, row: PartitionRow) -> list[int]:
 
 
 def explain_offline(state: MetadataImage, context: ExplainContext, row: PartitionRow) -> Iterator[Advice]:
-    """The ways in which a partition without a leader gets one, the safest first."""
+    """The ways in which an offline partition can get a leader, the safest first."""
     if row.isr:
         was_none = "was in sync last, but it is not" if len(row.isr) == 1 else "were in sync last, but none of them is"
         yield Finding(
@@ -89,7 +89,7 @@ def _recovery(state: MetadataImage, context: ExplainContext, row: PartitionRow, 
     broker = state.brokers.get(member)
     then = f"; then it leads {row.name}"
     if member in row.elr and row.elr + row.last_known_elr != (member, member):
-        # It stays eligible only if it proves an orderly shutdown with the epoch of its registration (KIP-966).
+        # The broker stays eligible only if it proves a clean shutdown with the epoch of its registration (KIP-966).
         then = f"{then}, unless it has crashed" if broker is not None else ", but is then no longer eligible to lead"
     if member not in row.replicas:
         yield Finding(f"Broker {member} no longer has a replica of {row.name}, so it cannot lead it.")
@@ -112,7 +112,9 @@ def _recovery(state: MetadataImage, context: ExplainContext, row: PartitionRow, 
 
 
 def _automatic_election(context: ExplainContext, alive: Sequence[int]) -> Finding:
-    """The controller elects the first living replica, and only at its periodic check or when a broker changes."""
+    """Describe the automatic unclean election: the controller elects the first live replica, but only at its periodic
+    check or when a broker changes.
+    """
     setting = "unclean.leader.election.enable is on for this topic"
     if not alive:
         return Finding(f"{setting}: any replica leads as soon as its broker is alive, even if it lacks records.")
@@ -124,7 +126,7 @@ def _automatic_election(context: ExplainContext, alive: Sequence[int]) -> Findin
 
 
 def _unclean_election(context: ExplainContext, row: PartitionRow, alive: Sequence[int]) -> Iterator[Advice]:
-    """Suggest the living replica that was in sync most recently, or none if the log does not tell which that is.
+    """Suggest the live replica that was in sync most recently, or none if the log does not show which that is.
 
     A write with acks=all is acknowledged only when the whole ISR has it. So a replica has all such writes up to the
     moment when it left the ISR, and the one that left last has all that any other is known to have.

@@ -31,7 +31,7 @@ from yakt.queries.min_isr import Minimums
 
 
 def explain_partition(state: MetadataImage, context: ExplainContext, topic: str, number: int) -> list[Advice]:
-    """All that there is to say about a partition. Raises RefusedError if it has never existed."""
+    """Explain the state of a partition. Raises RefusedError if it has never existed."""
     row = state.partitions.get((find_topic(state, topic).id, number))
     if row is not None and row.is_deleted:
         return list(_deleted(state, context, row))
@@ -144,7 +144,7 @@ def _leadership(state: MetadataImage, context: ExplainContext, row: PartitionRow
 
 
 def _succession(state: MetadataImage, context: ExplainContext, row: PartitionRow) -> Finding:
-    """What WHATIF DOWN says of this partition without its leader."""
+    """Describe what happens to this partition if its leader stops, as WHATIF DOWN predicts it."""
     after, effect = what_if.after_loss(state, context.settings, row, row.leader, context.voters)
     start = f"If broker {row.leader} stops,"
     if effect in ("offline", "unclean") and not context.sees_configs(row.topic):
@@ -261,7 +261,8 @@ def _reassignment(state: MetadataImage, context: ExplainContext, row: PartitionR
     waits = f", and waits for {brokers(missing)}" if missing else ""
     yield Finding(f"It is being reassigned to {brokers(staying)}{waits}.")
     if row.leader == NO_LEADER:
-        return  # A cancellation brings no leader, and deletes replicas that may be needed for one.
+        # Cancelling would not give the partition a leader, and would delete replicas that may be needed for one.
+        return
     earlier = tuple(one for one in row.replicas if one not in row.adding)
     isr = tuple(one for one in row.isr if one in earlier)
     leader = next((one for one in (row.leader, *earlier) if one in isr and is_available(state, row, one)), None)

@@ -31,7 +31,7 @@ def is_available(state: MetadataImage, row: PartitionRow, member: int) -> bool:
 
 
 def was_registered_by_hand(state: MetadataImage, broker_id: int) -> bool:
-    """Whether the last registration of a broker was typed, so that no process stands behind it."""
+    """Whether the last registration of a broker was made by hand, so that it has no process."""
     known = state.brokers.get(broker_id) or state.closed.get(broker_id)
     return known is not None and is_by_hand(known.incarnation)
 
@@ -39,9 +39,10 @@ def was_registered_by_hand(state: MetadataImage, broker_id: int) -> bool:
 def may_be_revived_by_hand(state: MetadataImage, broker_id: int) -> bool:
     """Whether REGISTER and HEARTBEAT may be suggested for a broker.
 
-    They make a broker look alive although nothing listens at its address. That is what is wanted for a broker that was
-    registered by hand, unless it shares a partition with a real one: it could then lead that, and no client would be
-    served. Somebody who has typed BROKER REGISTER with the id of a lost broker is in just that position.
+    These commands make a broker look alive although nothing listens at its address. That is what is wanted for a
+    broker that was registered by hand, unless it shares a partition with a real one: it could then lead that
+    partition, and no client would be served. Somebody who has typed BROKER REGISTER with the id of a lost broker is
+    in just that position.
     """
     if not was_registered_by_hand(state, broker_id):
         return False
@@ -50,7 +51,9 @@ def may_be_revived_by_hand(state: MetadataImage, broker_id: int) -> bool:
 
 
 def registering(state: MetadataImage, context: ExplainContext, broker_id: int, then: str = "") -> Iterator[Advice]:
-    """What registers a broker again. `then` ends the sentence with what follows, and begins with a semicolon."""
+    """Advise how to register a broker again. `then` ends the sentence with what follows, and starts with a
+    semicolon.
+    """
     closed = state.closed.get(broker_id)
     if closed is not None and closed.host and context.sees_brokers and may_be_revived_by_hand(state, broker_id):
         yield Suggestion(
@@ -62,7 +65,7 @@ def registering(state: MetadataImage, context: ExplainContext, broker_id: int, t
 
 
 def unfencing(state: MetadataImage, context: ExplainContext, row: BrokerRow, then: str = "") -> Iterator[Advice]:
-    """What unfences a broker. `then` is as in `registering`."""
+    """Advise how to unfence a broker. `then` is as in `registering`."""
     session = None if context.sessions is None else context.sessions.get(row.id, row.epoch)
     if not context.sees_brokers:
         yield Finding(f"Broker {row.id} is fenced. Its own heartbeat unfences it{then}.")
