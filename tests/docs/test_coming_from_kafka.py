@@ -43,6 +43,9 @@ async def test_the_lines_of_the_command_table_succeed_in_their_order(tmp_path):
         for broker in (11, 12, 13):
             await ok(node, f"BROKER REGISTER {broker} host=h port=9092 session=3600000 alive=true timeout=60000")
         for line in lines:
+            if "unclean=true" in line:  # Broker 12 must have fallen out of sync for this election.
+                await ok(node, "BROKER FENCE 12")
+                await ok(node, "BROKER HEARTBEAT 12")
             await ok(node, line)
 
 
