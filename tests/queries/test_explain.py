@@ -90,7 +90,7 @@ def test_a_healthy_partition(cluster: Cluster) -> None:
 def test_a_fenced_replica_is_named_and_brought_back(cluster: Cluster) -> None:
     cluster.do(c.FenceBroker(3))
     lines = of_partition(cluster)
-    assert lines[0] == "t:0 is led by broker 1, but 1 of its 3 replicas is out of sync."
+    assert lines[0] == "t:0 is led by broker 1, but 1 of its 3 replicas is out of sync: it is under-replicated."
     assert "Broker 3: fenced, out of sync." in lines
     at = lines.index("Type: BROKER HEARTBEAT 3")
     assert lines[at - 1] == (
@@ -195,13 +195,14 @@ def test_the_unclean_way_out_works_and_is_told_of_afterwards(cluster: Cluster) -
     cluster.do(c.ElectLeader("t", 0, unclean=True, to=3))
     assert partition(cluster).leader == 3
     lines = of_partition(cluster)
-    assert lines[0] == "t:0 is led by broker 3, but 2 of its 3 replicas are out of sync."
+    assert lines[0] == "t:0 is led by broker 3, but 2 of its 3 replicas are out of sync: it is under-replicated."
     assert any("records may be lost" in line for line in lines)
 
 
 def test_a_move_that_is_not_done(cluster: Cluster) -> None:
     cluster.broker(4, session_ms=FOREVER_MS)
     cluster.do(c.ReassignPartition("t", 0, (2, 4)))
+    assert of_partition(cluster)[0].endswith("is out of sync."), "a replica that is being added is not missing"
     lines = of_partition(cluster)
     assert "It is being reassigned to brokers 2 and 4, and waits for broker 4." in lines
     assert "Broker 4 (being added): alive, out of sync." in lines

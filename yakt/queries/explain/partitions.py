@@ -61,7 +61,9 @@ def _existing(state: MetadataImage, context: ExplainContext, row: PartitionRow) 
         yield Finding(f"{row.name} has no leader, so it is offline: clients can neither write to it nor read from it.")
     elif out:
         are = f"{len(out)} of its {count} replicas {'is' if len(out) == 1 else 'are'}"
-        yield Finding(f"{row.name} is led by broker {row.leader}, but {are} out of sync.")
+        # Replicas that a reassignment is still adding do not make a partition under-replicated (KIP-352).
+        term = ": it is under-replicated" if row.is_under_replicated else ""
+        yield Finding(f"{row.name} is led by broker {row.leader}, but {are} out of sync{term}.")
     else:
         all_ = "its only replica is" if count == 1 else f"all its {count} replicas are"
         yield Finding(f"{row.name} is led by broker {row.leader}, and {all_} in sync.")
