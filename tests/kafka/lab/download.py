@@ -1,5 +1,6 @@
 """Downloads the jars that the tests need, before any test waits for them: `python -m tests.kafka.lab.download`."""
 
+from tests.kafka.lab.registry import find_registry
 from tests.kafka.lab.streams import find_streams
 from yakt.lab.dev.releases import DEFAULT, TRIED, find_release
 
@@ -7,3 +8,4 @@ if __name__ == "__main__":
     for version in TRIED:
         find_release(version, print)
     find_streams(find_release(DEFAULT, print))
+    find_registry()

@@ -178,14 +178,14 @@ def _find_java(version: str) -> str:
     if java is None:
         where = f"JAVA_HOME={home} has no bin/java" if home else "there is no java on PATH"
         raise ConfigError([f"yakt: Kafka brokers need Java, but {where}: {install}"])
-    major = _java_major(java)
+    major = java_major(java)
     if major is None or major < needed:
         raise ConfigError([f"yakt: {java} is Java {major or '(unknown)'}, but Kafka {version} needs more: {install}"])
     return java
 
 
 @cache
-def _java_major(java: str) -> int | None:
+def java_major(java: str) -> int | None:
     said = subprocess.run([java, "-version"], capture_output=True, text=True, check=False, stdin=subprocess.DEVNULL)
     found = re.search(r'version "(?:1\.)?(\d+)', said.stderr)
     return int(found[1]) if found else None

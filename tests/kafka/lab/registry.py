@@ -1,0 +1,55 @@
+"""Apicurio Registry, a schema registry that stores its state in Kafka topics. Maven downloads it once."""
+
+import hashlib
+import os
+import shutil
+import subprocess
+import tarfile
+import tempfile
+from pathlib import Path
+
+from yakt.errors import ConfigError
+from yakt.lab.dev.releases import FETCH_S, cache_directory, java_major
+
+VERSION = "3.3.3"
+ARTIFACT = f"io.apicurio:apicurio-registry-app:{VERSION}:tar.gz:all"
+SHA256 = "8bc6751c76d963734224b01d5e7f84ccb3cb61c87d3bd77c36c35f10a5cbed63"
+JAVA_MIN = 21
+
+
+def find_java() -> str:
+    """A Java that can run the registry, which may be newer than the default one. Raises ConfigError."""
+    homes = [*filter(None, [os.environ.get("JAVA_HOME")]), *Path("/usr/lib/jvm").glob("*")]
+    for directory in [*os.get_exec_path(), *(f"{home}/bin" for home in homes)]:
+        java = shutil.which("java", path=directory)
+        if java is not None and (java_major(java) or 0) >= JAVA_MIN:
+            return java
+    raise ConfigError([f"Apicurio Registry {VERSION} needs Java {JAVA_MIN} or newer on the PATH or in JAVA_HOME"])
+
+
+def find_registry() -> Path:
+    """The jar that starts the registry. Downloads it if necessary. Raises ConfigError."""
+    directory = cache_directory() / f"apicurio-{VERSION}"
+    if not directory.exists():
+        if shutil.which("mvn") is None:
+            raise ConfigError(["Apicurio Registry is missing; install Maven to download it (apt-get install maven)"])
+        directory.parent.mkdir(parents=True, exist_ok=True)
+        with tempfile.TemporaryDirectory(dir=directory.parent) as temporary:
+            _download(Path(temporary)).rename(directory)
+    return directory / "quarkus-run.jar"
+
+
+def _download(directory: Path) -> Path:
+    """Returns the directory into which the archive was unpacked."""
+    done = subprocess.run(
+        ["mvn", "-B", "dependency:copy", f"-Dartifact={ARTIFACT}", f"-DoutputDirectory={directory}"],
+        capture_output=True, text=True, check=False, timeout=FETCH_S, stdin=subprocess.DEVNULL,
+    )  # fmt: skip
+    if done.returncode != 0:
+        raise ConfigError([f"Maven could not download {ARTIFACT}: {done.stdout[-1000:]}"])
+    [path] = directory.glob("*.tar.gz")
+    if (found := hashlib.sha256(path.read_bytes()).hexdigest()) != SHA256:
+        raise ConfigError([f"{ARTIFACT} has the SHA-256 checksum {found}, but {SHA256} was expected"])
+    with tarfile.open(path) as archive:
+        archive.extractall(directory / "unpacked", filter="data")
+    return directory / "unpacked"
