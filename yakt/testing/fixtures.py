@@ -1,4 +1,4 @@
-"""The pytest plugin. Where YAKt is installed, pytest finds it by itself."""
+"""The pytest plugin, which pytest loads automatically wherever YAKt is installed."""
 
 import sys
 from collections.abc import Generator, Iterator, Mapping
@@ -18,6 +18,29 @@ def pytest_configure(config: pytest.Config) -> None:
     )
 
 
+def pytest_runtest_setup(item: pytest.Item) -> None:
+    """Warn about a marker that no cluster of this test reads, because a shared cluster outlives the marker's scope."""
+    fixtures = getattr(item, "fixturenames", ())
+    if "kafka_cluster" in fixtures:
+        return
+    module = item.getparent(pytest.Module)
+    for node, marker in item.iter_markers_with_node(MARKER):
+        if "module_kafka_cluster" in fixtures:
+            if module is None or node in module.listchain():
+                continue
+            fixture, advice = "module_kafka_cluster", "move the marker to the module's `pytestmark`"
+        elif "session_kafka_cluster" in fixtures:
+            fixture, advice = "session_kafka_cluster", "return its arguments from a `kafka_cluster_options` fixture"
+        else:
+            return
+        item.warn(
+            pytest.PytestWarning(
+                f"the marker {MARKER}({', '.join(f'{name}=…' for name in marker.kwargs)}) has no effect on {fixture}, "
+                f"which other tests share; {advice}, or use the fixture kafka_cluster"
+            )
+        )
+
+
 @pytest.hookimpl(hookwrapper=True)
 def pytest_runtest_makereport(item: pytest.Item) -> Generator[None, Any, None]:
     """Add the end of each cluster's logs to the report of a test that has failed."""
@@ -30,7 +53,7 @@ def pytest_runtest_makereport(item: pytest.Item) -> Generator[None, Any, None]:
 
 
 def _cluster(request: pytest.FixtureRequest, options: Mapping[str, Any]) -> "KafkaCluster":
-    """Of several markers, the nearest counts for each argument, and for each key of `config`."""
+    """Build a cluster from the markers. The closest marker wins for each argument and for each key of `config`."""
     from yakt.testing.cluster import KafkaCluster
 
     arguments = dict(options)
@@ -46,7 +69,7 @@ def _cluster(request: pytest.FixtureRequest, options: Mapping[str, Any]) -> "Kaf
 
 @pytest.fixture(scope="session")
 def kafka_cluster_options() -> Mapping[str, Any]:
-    """Arguments of `yakt.testing.KafkaCluster` for all clusters. Override it in conftest.py; markers go before it."""
+    """Arguments of `yakt.testing.KafkaCluster` for all clusters. Override it in conftest.py; markers override it."""
     return {}
 
 
