@@ -12,7 +12,7 @@ import pytest
 from tests.lab.broker.benchmark import children_of
 from tests.lab.broker.wire import WAIT_S, eventually
 from yakt.errors import RefusedError
-from yakt.lab.broker.config import SETTINGS
+from yakt.lab.broker.config import FIXED_SETTINGS, SETTINGS
 from yakt.testing import KafkaCluster, KafkaClusterError
 
 pytestmark = pytest.mark.processes
@@ -39,7 +39,7 @@ def test_the_tests_in_the_manual_pass_side_by_side(tmp_path: Path) -> None:
         text=True,
         check=False,
     )
-    assert "5 passed" in done.stdout, done.stdout + done.stderr
+    assert "6 passed" in done.stdout, done.stdout + done.stderr
     assert list((tmp_path / "tmp").glob("yakt*")) == []
 
 
@@ -83,10 +83,78 @@ def test_markers_scopes_and_the_report_of_a_failure_although_python_prints_at_it
     assert re.search(expected, done.stdout), done.stdout + done.stderr
 
 
+IGNORED = """
+import pytest
+
+pytestmark = pytest.mark.kafka_cluster(brokers=1)
+
+@pytest.fixture
+def kafka_cluster(): pass
+@pytest.fixture(scope="module")
+def module_kafka_cluster(): pass
+@pytest.fixture(scope="session")
+def session_kafka_cluster(): pass
+@pytest.fixture
+def wrapper(module_kafka_cluster): pass
+
+@pytest.mark.kafka_cluster(brokers=2)
+def test_warns_for_its_own_marker(module_kafka_cluster): pass
+
+@pytest.mark.kafka_cluster(brokers=2)
+class TestClass:
+    def test_warns_for_its_class(self, wrapper): pass
+
+def test_warns_for_its_module(session_kafka_cluster): pass
+
+def test_module_marker_is_read(module_kafka_cluster, session_kafka_cluster): pass
+
+@pytest.mark.kafka_cluster(brokers=2)
+def test_own_marker_is_read(kafka_cluster, module_kafka_cluster): pass
+
+def test_without_a_cluster(): pass
+"""
+
+
+@pytest.mark.slow
+def test_a_marker_that_a_shared_cluster_ignores_causes_a_warning(tmp_path: Path) -> None:
+    (tmp_path / "test_ignored.py").write_text(IGNORED)
+    done = subprocess.run(
+        [sys.executable, "-m", "pytest", "-p", "yakt.testing.fixtures"],
+        cwd=tmp_path,
+        env={**os.environ, "PYTEST_DISABLE_PLUGIN_AUTOLOAD": "1"},
+        capture_output=True,
+        text=True,
+        check=False,
+    )
+    assert "6 passed, 3 warnings" in done.stdout, done.stdout + done.stderr
+    assert re.findall(r"(?s)::(test_\w+)\n.*?has no effect on (\w+)", done.stdout) == [
+        ("test_warns_for_its_own_marker", "module_kafka_cluster"),
+        ("test_warns_for_its_class", "module_kafka_cluster"),
+        ("test_warns_for_its_module", "session_kafka_cluster"),
+    ]
+
+
 @pytest.mark.parametrize(
     ("arguments", "words"),
     [
-        ({"config": {"log.retention.ms": 1}}, "no setting log.retention.ms.*num.partitions"),
+        ({"config": {"num.io.threads": 1}}, "no setting num.io.threads.*num.partitions"),
+        ({"config": {"log.retention.ms": 1}}, "log.retention.ms=1 would have no effect.*set it to -1"),
+        ({"config": {"KAFKA_NUM_PARTITION": 3}}, "did you mean num.partitions"),
+        ({"config": {"KAFKA_NUM_PARTITIONS": "x"}}, "num.partitions=x is not valid"),
+        ({"config": {"KAFKA_ADVERTISED_LISTENERS": "x"}}, "security_protocol=, port= and advertise="),
+        ({"config": {"ssl.client.auth": "none"}, "security_protocol": ["PLAINTEXT", "SASL_SSL"]}, "add SSL"),
+        ({"security_protocol": []}, "not a protocol or a list"),
+        ({"security_protocol": {"SSL"}}, "not a protocol or a list"),
+        ({"security_protocol": ["SSL", "ssl"]}, "'ssl' is not one of"),
+        ({"security_protocol": ["SSL", "SSL"]}, "SSL is given twice"),
+        ({"topics": "orders"}, r"topics: 'orders' is not a list or a dict; write \['orders'\]"),
+        ({"topics": ["no name"]}, "'no name' contains .*choose another name"),
+        ({"topics": [("orders", 6)]}, "is not a topic name"),
+        ({"topics": {"orders": 0}}, "orders cannot have 0 partitions; give a number from 1"),
+        ({"topics": {"orders": "6"}}, "cannot have '6' partitions"),
+        ({"port": "9092"}, "port: '9092' is not a port"),
+        ({"port": True}, "is not a port"),
+        ({"port": 65_531, "advertise": "localhost"}, "need 6 consecutive ports; use 65530"),
         ({"config": {"auto.create.topics.enable": "no"}}, "either true or false"),
         ({"config": {"group.consumer.session.timeout.ms": 100}}, "is more than"),
         ({"config": {"sasl.enabled.mechanisms": "PLAIN"}}, "would do nothing"),
@@ -104,7 +172,7 @@ def test_arguments_that_make_no_sense(arguments: dict[str, object], words: str) 
 
 def test_the_manual_names_every_setting() -> None:
     page = (ROOT / "docs" / "testing.md").read_text()
-    assert [name for name in SETTINGS if f"`{name}`" not in page] == []
+    assert [name for name in (*SETTINGS, *FIXED_SETTINGS) if f"`{name}`" not in page] == []
 
 
 def test_the_plugin_imports_nothing_until_it_is_used() -> None:

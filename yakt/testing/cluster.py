@@ -12,19 +12,21 @@ import time
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from pathlib import Path
-from typing import Any, Self
+from typing import Any, Self, TypeVar
 
 from yakt.client.blocking_client import BlockingClient
-from yakt.errors import YaktError
+from yakt.errors import RefusedError, YaktError
 from yakt.lab.broker.limits import BROKERS_MAX, MECHANISMS, MEMORY, check_advertised, memory_size
+from yakt.lab.broker.options import BrokerListener, check_first_port, checked_protocols, checked_topics, listeners_for
+from yakt.lab.dev.client_config import client_config
 from yakt.lab.dev.own_command import yakt_command
-from yakt.testing.client_config import client_config
 from yakt.testing.controller_client import ControllerClient
 
 TIMEOUT_S = 60.0
 END_S = 30.0
 LOG_LINES = 20
-PROTOCOLS = ("PLAINTEXT", "SSL", "SASL_PLAINTEXT", "SASL_SSL")
+
+_T = TypeVar("_T")
 
 
 class KafkaClusterError(YaktError):
@@ -52,9 +54,13 @@ class KafkaCluster:
     with the end of the logs. An argument that makes no sense raises ValueError. Records may take `memory` bytes, which
     can also be a text such as "64MiB"; beyond that the oldest are deleted.
 
-    `config` has settings of the brokers, by Kafka's names. With `advertise`, each broker has a second port, on all
-    interfaces, for clients that reach this machine under that name. `security_protocol` is one of Kafka's four, and
-    `users` has the password of each user, by default a random one for "admin".
+    `config` has broker settings, by Kafka's names. `topics` are created at the start: a list of names, or a dict with
+    the number of partitions of each. `security_protocol` is one of Kafka's four, or a list with one listener for each.
+    `users` has the password of each user, by default a random one for "admin". With `advertise`, each listener has a
+    second port, on all interfaces, for clients that reach this machine under that name.
+
+    `port` fixes the port of the first broker. The other brokers follow it, and each further listener takes the next
+    block of ports: with three brokers, 9092 to 9094 and then 9095 to 9097.
     """
 
     def __init__(
@@ -66,8 +72,10 @@ class KafkaCluster:
         timeout: float = TIMEOUT_S,
         config: Mapping[str, object] | None = None,
         advertise: str | None = None,
-        security_protocol: str = "PLAINTEXT",
+        security_protocol: str | Sequence[str] = "PLAINTEXT",
         users: Mapping[str, str] | None = None,
+        topics: Sequence[str] | Mapping[str, int | None] | None = None,
+        port: int | None = None,
     ) -> None:
         if brokers not in range(1, BROKERS_MAX + 1):
             raise ValueError(f"brokers={brokers!r} is not a number from 1 to {BROKERS_MAX}")
@@ -75,26 +83,30 @@ class KafkaCluster:
             raise ValueError(f"nodes={nodes!r} is not 1, 3 or 5")
         if not timeout > 0:
             raise ValueError(f"timeout={timeout!r} is not a positive number of seconds")
-        if security_protocol not in PROTOCOLS:
-            raise ValueError(f"security_protocol={security_protocol!r} is not one of {', '.join(PROTOCOLS)}")
+        protocols = _checked("security_protocol", checked_protocols, security_protocol)
         if advertise is not None:
             check_advertised(advertise)
+        if port is not None:
+            count = brokers * len(listeners_for(protocols, is_advertised=advertise is not None))
+            _checked("port", check_first_port, port, count)
+        self._topics = {} if topics is None else _checked("topics", checked_topics, topics)
+        self._protocols = protocols
         self.timeout = timeout
-        self._users = _checked_users(users, security_protocol)
+        self._users = _checked_users(users, protocols)
         self._wanted: dict[str, Any] = {
             "brokers": int(brokers),
             "nodes": int(nodes),
             "memory": memory_size(memory),
-            "config": _checked_config(config, brokers, security_protocol),
+            "config": _checked_config(config, brokers, protocols),
             "advertise": advertise,
-            "protocol": security_protocol,
+            "protocols": protocols,
+            "port": port or 0,
             "users": self._users,
         }
-        self._advertised = ""
         self._process: subprocess.Popen[bytes] | None = None
         self._directory: Path | None = None
         self._port = 0
-        self._addresses: dict[int, str] = {}
+        self._addresses: dict[BrokerListener, dict[int, str]] = {}
         self._client: BlockingClient | None = None
 
     def __enter__(self) -> Self:
@@ -104,22 +116,34 @@ class KafkaCluster:
         self.close()
 
     def open(self) -> Self:
-        """Start the cluster, and wait until all brokers serve. Raises KafkaClusterError and TimeoutError."""
+        """Start the cluster, and wait until all brokers and topics are ready.
+
+        Raises KafkaClusterError, for example if a port is in use, and TimeoutError. Nothing is left running then.
+        """
         if self._directory is not None:
             raise KafkaClusterError("this cluster is open already")
         self._directory = Path(tempfile.mkdtemp(prefix="yakt-testing-"))
         try:
             started = self._start(self._directory)
-            self._advertised = started["advertised"]
             self._port = started["port"]
-            self._addresses = dict(started["brokers"])
+            self._addresses = {BrokerListener(*listener): dict(each) for listener, each in started["listeners"]}
             self._client = ControllerClient(
-                started["servers"], self.timeout, lambda: self._ask("the change of ACLs", "catch up")
+                started["servers"], self.timeout, lambda: self._ask("the change of ACLs or credentials", "catch up")
             )
+            self._create_initial_topics()
         except BaseException:
             self.close()
             raise
         return self
+
+    def _create_initial_topics(self) -> None:
+        for name, partitions in self._topics.items():
+            try:
+                self.client.ask("TOPIC CREATE", name, partitions=partitions)
+            except RefusedError as exc:
+                raise ValueError(f"topics: {name} cannot be created: {exc.message}") from None
+        if self._topics:
+            self._ask("the creation of the initial topics", "settle")
 
     def _start(self, directory: Path) -> Any:
         """Start the child process; what it reports when all brokers serve."""
@@ -161,50 +185,71 @@ class KafkaCluster:
 
     @property
     def bootstrap_servers(self) -> str:
-        """The addresses of all brokers, as `host:port,host:port,…`."""
-        return ",".join(self.address(broker_id) for broker_id in self.broker_ids)
+        """The addresses of all brokers at their first listener, as `host:port,host:port,…`."""
+        return ",".join(self._listener(None).values())
 
     @property
     def advertised_servers(self) -> str:
         """As `bootstrap_servers`, for clients in containers or on other machines. It needs `advertise`."""
-        self._check_open()
-        if not self._advertised:
-            raise ValueError(
-                'the brokers listen on loopback only; pass advertise="host.docker.internal" or another name'
-            )
-        return self._advertised
+        return ",".join(self._listener(None, is_external=True).values())
 
     def client_config(
-        self, library: str = "confluent-kafka", *, user: str | None = None, mechanism: str | None = None
+        self,
+        library: str = "confluent-kafka",
+        *,
+        user: str | None = None,
+        mechanism: str | None = None,
+        security_protocol: str | None = None,
+        advertised: bool = False,
     ) -> dict[str, Any]:
-        """The settings with which a client connects and logs in, by default with the first user and mechanism.
+        """The settings with which a client connects and authenticates.
 
-        `library` is "confluent-kafka" (or any other on librdkafka), "kafka-python", "aiokafka" or "java".
+        `library` is "confluent-kafka" (or any other that uses librdkafka), "kafka-python", "aiokafka" or "java". The
+        defaults are the first listener, the first user and the first enabled mechanism, which is SCRAM-SHA-256 unless
+        `sasl.enabled.mechanisms` is set. With `advertised=True`, the addresses are those for clients in containers.
         """
-        servers, user = self.bootstrap_servers, next(iter(self._users), "") if user is None else user
+        servers = ",".join(self._listener(security_protocol, is_external=advertised).values())
+        user = next(iter(self._users), "") if user is None else user
         if user and user not in self._users:
             raise ValueError(f"there is no user {user!r}; the users are: {', '.join(self._users) or 'none'}")
         enabled = self._wanted["config"].get("sasl.enabled.mechanisms", ",".join(MECHANISMS))
+        if not mechanism and not user.isascii() and "PLAIN" in enabled:
+            mechanism = "PLAIN"  # Kafka refuses SCRAM for such a name
         mechanism = mechanism or enabled.split(",")[0].strip()
         if mechanism not in MECHANISMS:
             raise ValueError(f"mechanism={mechanism!r} is not one of {', '.join(MECHANISMS)}")
         assert self._directory is not None
         certs, password = self._directory / "certs", self._users.get(user, "")
-        return client_config(library, servers, self._wanted["protocol"], certs, user, password, mechanism)
+        return client_config(
+            library, servers, security_protocol or self._protocols[0], certs, user, password, mechanism
+        )
 
     @property
     def broker_ids(self) -> tuple[int, ...]:
         """The ids of all brokers, whether or not they run."""
-        self._check_open()
-        return tuple(self._addresses)
+        return tuple(self._listener(None))
 
-    def address(self, broker_id: int) -> str:
-        """The address of one broker, as `host:port`. It is the same after a restart."""
+    def address(self, broker_id: int, *, security_protocol: str | None = None) -> str:
+        """The address of one broker as `host:port`, by default at its first listener. A restart does not change it."""
         if broker_id not in self.broker_ids:
             raise ValueError(
                 f"there is no broker {broker_id}: the ids are {self.broker_ids[0]} to {self.broker_ids[-1]}"
             )
-        return self._addresses[broker_id]
+        return self._listener(security_protocol)[broker_id]
+
+    def _listener(self, protocol: str | None, *, is_external: bool = False) -> dict[int, str]:
+        """The address of each broker at one listener."""
+        self._check_open()
+        if protocol is not None and protocol not in self._protocols:
+            raise ValueError(
+                f"the brokers have no listener with security_protocol={protocol!r}; choose from "
+                f"{', '.join(self._protocols)}, or add it to the cluster's security_protocol list"
+            )
+        if is_external and self._wanted["advertise"] is None:
+            raise ValueError(
+                'the brokers listen on loopback only; pass advertise="host.docker.internal" or another name'
+            )
+        return self._addresses[BrokerListener(protocol or self._protocols[0], is_external)]
 
     @property
     def client(self) -> BlockingClient:
@@ -329,6 +374,12 @@ class KafkaCluster:
         answer = json.loads(line)
         if "refused" in answer:
             raise ValueError(answer["refused"])
+        if "failed" in answer:
+            advice = (
+                "; stop the program that uses the port, choose another port=, or omit it to get free ports. "
+                "Tests that run in parallel cannot share a fixed port"
+            )
+            raise KafkaClusterError(f"{answer['failed']}{advice if self._wanted['port'] else ''}")
         return answer["result"]
 
     def _too_slow(self, what: str) -> TimeoutError:
@@ -350,20 +401,28 @@ def _flat(given: Iterable[object]) -> list[object]:
     return ids
 
 
-def _checked_config(config: Mapping[str, object] | None, brokers: int, protocol: str) -> dict[str, str]:
+def _checked(argument: str, check: Callable[..., _T], *values: object) -> _T:
+    """Run a check, and add the name of the argument to its error."""
+    try:
+        return check(*values)
+    except ValueError as exc:
+        raise ValueError(f"{argument}: {exc}") from None
+
+
+def _checked_config(config: Mapping[str, object] | None, brokers: int, protocols: Sequence[str]) -> dict[str, str]:
     if config is None:
         return {}
     if not isinstance(config, Mapping):
         raise ValueError(f"config={config!r} is not a dict, such as {{'num.partitions': 3}}")
     from yakt.lab.broker.config import BrokerConfig  # most clusters need not wait for this import
 
-    return BrokerConfig(config, brokers, protocol).given
+    return BrokerConfig(config, brokers, *protocols).given
 
 
-def _checked_users(users: object, protocol: str) -> dict[str, str]:
+def _checked_users(users: object, protocols: tuple[str, ...]) -> dict[str, str]:
     if users is None:
-        return {} if protocol == "PLAINTEXT" else {"admin": secrets.token_urlsafe(18)}
-    if protocol == "PLAINTEXT":
+        return {} if protocols == ("PLAINTEXT",) else {"admin": secrets.token_urlsafe(18)}
+    if protocols == ("PLAINTEXT",):
         raise ValueError('users would do nothing without logins; add security_protocol="SASL_PLAINTEXT" or "SASL_SSL"')
     found = dict(users) if isinstance(users, Mapping) else {}
     if not found or not all(isinstance(text, str) and 0 < len(text) <= 255 for text in (*found, *found.values())):

@@ -1,4 +1,4 @@
-"""`KafkaCluster.client`: a client of the controller whose changes of ACLs hold at the brokers when they return."""
+"""`KafkaCluster.client`: a controller client that returns only when the brokers have its new ACLs and credentials."""
 
 from collections.abc import Callable
 
@@ -28,5 +28,5 @@ class ControllerClient(BlockingClient):
         return reply
 
     def _wait_for_brokers(self, command: str) -> None:
-        if command.upper().split()[:1] == ["ACL"]:
+        if command.upper().split()[:1] in (["ACL"], ["SCRAM"]):
             self._catch_up()

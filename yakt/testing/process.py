@@ -30,8 +30,8 @@ from yakt.lab.broker.cluster import Layout, SimulatedBrokers, open_brokers
 from yakt.lab.broker.config import BrokerConfig
 from yakt.lab.broker.orders import fail_order
 from yakt.lab.dev.cluster import Cluster, open_cluster
-from yakt.lab.dev.configs import dev_configs, for_brokers
-from yakt.lab.dev.processes import ProcessError
+from yakt.lab.dev.configs import consecutive_ports, dev_configs, for_brokers
+from yakt.lab.dev.processes import ProcessError, first_exception
 from yakt.lab.sessions.orders import Action, Order, OrderError
 from yakt.metadata.rows import PartitionRow
 from yakt.metadata.scram import SCRAM_MECHANISMS
@@ -129,23 +129,26 @@ class _Orders:
 
 
 def _access(directory: Path, wanted: Any) -> Access:
-    protocol, certificate = wanted["protocol"], None
-    if protocol.endswith("SSL"):
+    protocols, certificate = tuple(wanted["protocols"]), None
+    if any(protocol.endswith("SSL") for protocol in protocols):
         from yakt.lab.dev.secure import simulated_certificate  # most clusters need not wait for this import
 
-        users = list(wanted["users"]) if protocol == "SSL" else []
+        users = list(wanted["users"]) if "SSL" in protocols else []
         certificate = simulated_certificate(directory / "certs", wanted["advertise"], users)
-    return Access(protocol, wanted["advertise"], certificate)
+    return Access(protocols, wanted["advertise"], certificate)
 
 
 async def _run(directory: Path, wanted: Any, access: Access, pipe: int) -> None:
-    config = BrokerConfig(wanted["config"], wanted["brokers"], access.protocol)
-    without_http = [attrs.evolve(one, http=None) for one in dev_configs(directory, nodes=wanted["nodes"], base_port=0)]
-    configs, ports = for_brokers(without_http, wanted["brokers"], config.given)
+    config = BrokerConfig(wanted["config"], wanted["brokers"], *access.protocols)
+    first_port = wanted["port"]
+    fixed_ports = range(first_port, first_port + wanted["brokers"] * len(access.listeners))
+    configs = dev_configs(directory, nodes=wanted["nodes"], base_port=0, avoid=fixed_ports)
+    configs, _ = for_brokers([attrs.evolve(one, http=None) for one in configs], wanted["brokers"], config.given)
+    ports = consecutive_ports(first_port, wanted["brokers"])
     configs = with_authorizer(configs, config.access_rules)
     async with (
         open_cluster(configs, directory, _report) as nodes,
-        open_brokers(configs, Layout(dict.fromkeys(ports, 0), wanted["memory"], config, access), _report) as brokers,
+        open_brokers(configs, Layout(ports, wanted["memory"], config, access), _report) as brokers,
     ):
         try:
             for node_id in nodes.nodes:
@@ -156,11 +159,15 @@ async def _run(directory: Path, wanted: Any, access: Access, pipe: int) -> None:
                     for (user, password), mechanism in product(wanted["users"].items(), SCRAM_MECHANISMS.values()):
                         await client.ask("SCRAM SET", user, password=password, mechanism=mechanism)
             await brokers.start(is_new=True)
+            if brokers.failures:  # another cluster bound the same ports at the same time, and listened first
+                raise ConfigError(brokers.failures[:1])
             [listener] = await trio.open_tcp_listeners(0, host=HOST)
             started = {
                 "port": listener.socket.getsockname()[1],
-                "brokers": [(broker_id, str(one.session.address)) for broker_id, one in brokers.brokers.items()],
-                "advertised": ",".join(map(str, brokers.advertised.values())),
+                "listeners": [
+                    (listener, [(broker_id, str(address)) for broker_id, address in addresses.items()])
+                    for listener, addresses in brokers.addresses.items()
+                ],
                 "servers": ",".join(str(node.line_address) for node in nodes.nodes.values()),
             }
             _tell(pipe, result=started)
@@ -201,9 +208,12 @@ def main() -> None:
     try:
         access = _access(directory, wanted)
     except ConfigError as exc:
-        _tell(pipe, refused=f"the certificates cannot be made: {exc}")
+        _tell(pipe, refused=f"the certificates cannot be created: {exc}")
     else:
-        trio.run(_run_until_ended, parent, partial(_run, directory, wanted, access, pipe))
+        try:
+            trio.run(_run_until_ended, parent, partial(_run, directory, wanted, access, pipe))
+        except* ConfigError as group:
+            _tell(pipe, failed=str(first_exception(group)))
     shutil.rmtree(directory, ignore_errors=True)
 
 

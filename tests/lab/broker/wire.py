@@ -3,6 +3,7 @@
 import socket
 import time
 from collections.abc import Callable
+from pathlib import Path
 from typing import Any, Self, TypeVar
 
 from tests.lab.broker.records import committed, decoded
@@ -11,6 +12,7 @@ from yakt.kafka.apis import Api
 from yakt.kafka.messages import fetch
 from yakt.lab.broker import apis
 from yakt.lab.broker.messages import descriptions, groups, logs, offsets
+from yakt.lab.dev.configs import dev_configs
 from yakt.net.address import Address
 
 T = TypeVar("T")
@@ -158,3 +160,10 @@ class Wire:
 
     def group(self, group: str, version: int | None = None) -> groups.DescribedGroup:
         return self.ask(apis.DESCRIBE_GROUPS, groups.DescribeGroupsRequest((group,)), version).groups[0]
+
+
+def free_ports(count: int) -> int:
+    """The first of some consecutive ports that no other test process is given."""
+    assert count < 50
+    [node] = dev_configs(Path(), nodes=1, base_port=0)
+    return node.peer.listen.port + 449

@@ -11,7 +11,9 @@ import trio
 from yakt.errors import RefusedError
 from yakt.kafka.client import SaslUser
 from yakt.kafka.login import SaslLogin
+from yakt.kafka.sasl import failed
 from yakt.lab.broker.controller import ANONYMOUS, Controller
+from yakt.lab.broker.options import BrokerListener, listeners_for
 from yakt.metadata.records import UserScramCredentialRecord
 from yakt.metadata.scram import ITERATIONS_MIN, SCRAM_MECHANISMS, is_password
 from yakt.node.interface import ScramChallenge
@@ -21,10 +23,11 @@ from yakt.node.interface import ScramChallenge
 class Access:
     """The default is PLAINTEXT, on loopback only.
 
-    With `advertise`, each broker has a second listener on all interfaces, whose clients are told this host.
+    Each broker has a listener for each protocol. With `advertise`, it has a second one for each protocol, on all
+    interfaces, whose clients are told this host.
     """
 
-    protocol: str = "PLAINTEXT"
+    protocols: tuple[str, ...] = ("PLAINTEXT",)
     advertise: str | None = None
     certificate: Path | None = None
     """For TLS. Its key is beside it, and so is `ca.pem`."""
@@ -32,16 +35,21 @@ class Access:
     """As whom the brokers log in at nodes that serve known users only, with TLS."""
 
     @property
-    def has_sasl(self) -> bool:
-        return self.protocol.startswith("SASL")
+    def listeners(self) -> tuple[BrokerListener, ...]:
+        """In the order of their ports. Brokers register the first one with the controller."""
+        return listeners_for(self.protocols, is_advertised=self.advertise is not None)
 
-    def server_context(self, client_auth: str) -> ssl.SSLContext | None:
+    @property
+    def has_sasl(self) -> bool:
+        return any(one.has_sasl for one in self.listeners)
+
+    def server_context(self, listener: BrokerListener, client_auth: str) -> ssl.SSLContext | None:
         """`client_auth` is Kafka's ssl.client.auth. Clients that log in with SASL are not asked for a certificate."""
-        if self.certificate is None:
+        if self.certificate is None or not listener.has_tls:
             return None
         context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
         context.load_cert_chain(self.certificate, self.certificate.with_suffix(".key"))
-        if not self.has_sasl and client_auth != "none":
+        if not listener.has_sasl and client_auth != "none":
             context.load_verify_locations(self.certificate.with_name("ca.pem"))
             context.verify_mode = ssl.CERT_REQUIRED if client_auth == "required" else ssl.CERT_OPTIONAL
         return context
@@ -52,11 +60,13 @@ class ConnectedClient:
     """The other end of one connection."""
 
     host: str
-    is_outside: bool = False
-    """It has come to the advertised listener."""
+    listener: BrokerListener
+    """The listener that accepted the connection."""
     login: SaslLogin | None = None
     certified: str = ""
     """The principal that its certificate names."""
+    software: tuple[str, str] = ("", "")
+    """The name and version of the client's library, from its ApiVersions request (KIP-511)."""
     sends_bare_tokens: bool = False
     """After SaslHandshake 0, its frames are tokens without a request around them, until it has logged in."""
 
@@ -84,6 +94,8 @@ class BrokerPasswords:
         raise RefusedError("UNAUTHENTICATED", "The user or the password is wrong.")
 
     async def scram_challenge(self, user: str, mechanism: int) -> ScramChallenge:
+        if not user.isascii():  # Kafka's ScramMessages cannot parse such a name
+            raise failed("Kafka accepts only ASCII user names with SCRAM; use PLAIN, or another name")
         row = self._controller.image.scram.get((user, mechanism))
         nobody = UserScramCredentialRecord(user, mechanism, secrets.token_bytes(16), b"", b"", ITERATIONS_MIN)
         return ScramChallenge(nobody if row is None else row.record, secrets.token_hex(16))

@@ -19,6 +19,7 @@ from yakt.lab.broker.config import BrokerConfig
 from yakt.lab.broker.controller import Controller
 from yakt.lab.broker.coordinator import OFFSETS_TOPIC, Coordinators, StoredGroup, hash_of
 from yakt.lab.broker.errors import RequestError
+from yakt.lab.broker.options import BrokerListener
 from yakt.lab.broker.partition import Partition
 from yakt.lab.broker.replicas import Replicas
 from yakt.lab.broker.transactions import Transaction, Transactions
@@ -48,8 +49,8 @@ class Shared:
     """To be called when a group or a transaction may have an earlier deadline than before."""
     coordinators: Coordinators = attrs.Factory(Coordinators)
     transactions: Transactions = attrs.field(init=False)
-    advertised: dict[int, Address] = attrs.Factory(dict)
-    """The second listener of each broker, as its clients are told it."""
+    addresses: dict[BrokerListener, dict[int, Address]] = attrs.Factory(dict)
+    """For each listener, the address that each broker advertises."""
     producer_ids: deque[int] = attrs.Factory(deque)
     """Those that the controller has given out, and no producer has yet."""
     _reported: set[str] = attrs.Factory(set)
@@ -150,10 +151,11 @@ class Call:
 
         Those that are unknown or have no such listener are left out, and by default also those that are fenced.
         """
-        found = []
+        found, listener = [], self.client.listener
+        is_registered, addresses = listener == self.shared.access.listeners[0], self.shared.addresses[listener]
         for row in map(self.image.brokers.get, sorted(broker_ids)):
             if row is not None and row.end_points and (fenced or not row.fenced):
-                address = self.shared.advertised.get(row.id) if self.client.is_outside else row.end_points[0]
+                address = row.end_points[0] if is_registered else addresses.get(row.id)
                 if address is not None:
                     found.append((row.id, address.host, address.port, row.rack))
         return found

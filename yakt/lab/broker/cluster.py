@@ -23,14 +23,15 @@ from yakt.lab.broker import dispatch
 from yakt.lab.broker.access import Access
 from yakt.lab.broker.apis import FEATURES
 from yakt.lab.broker.authorizer import BROKERS_PRINCIPAL, NOT_ENFORCED
-from yakt.lab.broker.call import HOST, Shared
+from yakt.lab.broker.call import Shared
 from yakt.lab.broker.config import BrokerConfig
 from yakt.lab.broker.consumer_group import Topic
 from yakt.lab.broker.controller import ANONYMOUS, Controller
 from yakt.lab.broker.coordinator import OFFSETS_TOPIC, TRANSACTIONS_TOPIC
 from yakt.lab.broker.free_memory import return_free_memory
 from yakt.lab.broker.isr_changes import request_isr_changes
-from yakt.lab.broker.listener import EVERYWHERE, Port
+from yakt.lab.broker.listener import Port
+from yakt.lab.broker.options import BrokerListener, listener_ports
 from yakt.lab.broker.orders import FailOrder, Failures
 from yakt.lab.broker.replicas import Replicas
 from yakt.lab.broker.session import Session
@@ -57,7 +58,7 @@ CONNECTIONS_PER_BROKER = 10
 class Layout:
     """The brokers of a cluster: their ports on loopback, by consecutive ids, and the bytes that records may take.
 
-    A port of 0 stands for any that is free. The ports of the second listeners follow that of the last broker.
+    A port of 0 stands for any that is free. These are the ports of the first listener; see `listener_ports` for others.
     """
 
     ports: Mapping[int, int]
@@ -99,10 +100,10 @@ class SimulatedBrokers:
             chaos_s=None,
         )
         self.brokers: dict[int, Broker] = {}
+        self._ports: list[Port] = []
         addresses = [node.kafka.advertised for node in nodes if node.kafka is not None]
         principal = ANONYMOUS if layout.config.access_rules is None else BROKERS_PRINCIPAL
         self.controller = Controller(addresses, None if user is None else find_tls(), user, principal)
-        self._tls = layout.access.server_context(layout.config.values["ssl.client.auth"])
         self._replicas = Replicas(set(ids), layout.memory, layout.config.given)
         self._shared = Shared(
             cluster_id=nodes[0].cluster.id,
@@ -126,30 +127,33 @@ class SimulatedBrokers:
         return self.controller.image
 
     @property
-    def advertised(self) -> Mapping[int, Address]:
-        """The second listener of each broker, as its clients are told it; empty if there is none."""
-        return self._shared.advertised
+    def addresses(self) -> Mapping[BrokerListener, Mapping[int, Address]]:
+        """For each listener, the address that each broker advertises."""
+        return self._shared.addresses
 
-    def _add(self, broker_id: int, number: int) -> None:
-        answer, ports = partial(dispatch.answer, self._shared, self._failures, broker_id), list[Port]()
-        host, addresses = self.layout.access.advertise, [Address(HOST, number)]
-        if host is not None:
-            addresses.append(Address(EVERYWHERE, number and number + len(self.layout.ports)))
-        for address in addresses:
-            try:
-                ports.append(Port(address, self._shared, self._connections, self._tls, answer))
-            except OSError as exc:
-                for port in ports:
-                    port.close()
-                raise ConfigError(
-                    [f"broker {broker_id} cannot listen on port {address.port}: {exc.strerror}"]
-                ) from None
-        if host is not None:
-            self._shared.advertised[broker_id] = Address(host, ports[1].address.port)
-        session = Session(
-            broker_id, rack_of(self.settings, broker_id), self.settings, random.random, address=ports[0].address
-        )
-        self.brokers[broker_id] = Broker(session, ports)
+    def _bind_ports(self) -> None:
+        """Bind the ports of all listeners, and create the brokers. Raises ConfigError if a port is in use."""
+        access, shared = self.layout.access, self._shared
+        ports: dict[int, list[Port]] = {broker_id: [] for broker_id in self.layout.ports}
+        for index, listener in enumerate(access.listeners):
+            tls = access.server_context(listener, self.layout.config.values["ssl.client.auth"])
+            host = access.advertise if listener.is_external and access.advertise else listener.bind_host
+            addresses = shared.addresses[listener] = {}
+            for broker_id, number in listener_ports(self.layout.ports, index).items():
+                answer = partial(dispatch.answer, shared, self._failures, broker_id)
+                try:
+                    port = Port(listener, number, shared, self._connections, tls, answer)
+                except OSError as exc:
+                    raise ConfigError(
+                        [f"broker {broker_id} cannot listen on port {number} ({listener.protocol}): {exc.strerror}"]
+                    ) from None
+                self._ports.append(port)
+                ports[broker_id].append(port)
+                addresses[broker_id] = Address(host, port.address.port)
+        for broker_id, own in ports.items():
+            rack = rack_of(self.settings, broker_id)
+            session = Session(broker_id, rack, self.settings, random.random, address=own[0].address)
+            self.brokers[broker_id] = Broker(session, own)
 
     async def start(self, *, is_new: bool) -> None:
         """Start all brokers, once the nodes serve, and wait until they serve too or have failed.
@@ -173,6 +177,12 @@ class SimulatedBrokers:
         order = Order("start", tuple(self.brokers))
         self.obey(order)
         await self.wait_visible(order)
+
+    @property
+    def failures(self) -> list[str]:
+        """A message for each broker that has failed, for example because another program took its port."""
+        sessions = (broker.session for broker in self.brokers.values())
+        return [f"broker {one.id} has not started: {one.reason}" for one in sessions if one.reason]
 
     # --- orders
 
@@ -300,13 +310,14 @@ class SimulatedBrokers:
     def _begin_start(self, broker: Broker) -> None:
         """Open the ports, and end the session from before a crash, which a real broker would wait out."""
         session = broker.session
-        try:
-            for port in broker.ports:
+        for port in broker.ports:
+            try:
                 port.open(self._nursery)
-        except OSError as exc:
-            session.kill()
-            session.reason = f"it cannot listen on {session.address}: {exc.strerror}"
-            self._shared.report(f"broker {session.id} has failed: {session.reason}")
+            except OSError as exc:
+                session.kill()
+                session.reason = f"it cannot listen on {port.address}: {exc.strerror}"
+                self._shared.report(f"broker {session.id} has failed: {session.reason}")
+                break
         if self.image.brokers.get(session.id) is not None:
             self._fence(session.id)
 
@@ -377,14 +388,12 @@ async def open_brokers(
     async with trio.open_nursery() as nursery:
         brokers = SimulatedBrokers(nodes, layout, report, nursery)
         try:
-            for broker_id, number in layout.ports.items():
-                brokers._add(broker_id, number)
+            brokers._bind_ports()
             yield brokers
         finally:
             nursery.cancel_scope.cancel()
-            for broker in brokers.brokers.values():
-                for port in broker.ports:
-                    port.close()
+            for port in brokers._ports:
+                port.close()
 
 
 def _allow_many_files() -> None:

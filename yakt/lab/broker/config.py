@@ -78,30 +78,80 @@ SETTINGS: Mapping[str, tuple[object, Check]] = {
     "transaction.state.log.replication.factor": (3, _REPLICAS),
     **{name: (TOPIC_KEYS[key].default, TOPIC_KEYS[key].check) for name, key in TOPIC_DEFAULTS.items()},
 }
-"""The default and the rule of each setting that acts."""
+"""The default and the rule of each setting that has an effect."""
+
+_FOREVER = ("-1", str(2**63 - 1))
+_NO_RETENTION = "have no retention"
+FIXED_SETTINGS: Mapping[str, tuple[tuple[str, ...], str]] = {
+    "compression.type": (("producer",), "store each batch as its producer compressed it"),
+    "controlled.shutdown.enable": (("true",), "always stop with a controlled shutdown"),
+    "group.share.enable": (("false",), "have no share groups"),
+    "log.cleaner.enable": (("false",), "do not compact logs"),
+    "log.flush.interval.messages": (_FOREVER[1:], "keep records in memory"),
+    "log.flush.interval.ms": (_FOREVER[1:], "keep records in memory"),
+    "log.retention.bytes": (_FOREVER, _NO_RETENTION),
+    "log.retention.hours": (("-1", str(INT_MAX)), _NO_RETENTION),
+    "log.retention.minutes": (("-1", str(INT_MAX)), _NO_RETENTION),
+    "log.retention.ms": (_FOREVER, _NO_RETENTION),
+    "remote.log.storage.system.enable": (("false",), "have no tiered storage"),
+    "transaction.partition.verification.enable": (("true",), "always verify transactional writes"),
+}
+"""Settings that are accepted only with a value that describes what the brokers do anyway: those values, and why."""
+_LISTENER_SETTINGS = (
+    "listeners",
+    "advertised.listeners",
+    "listener.security.protocol.map",
+    "inter.broker.listener.name",
+)
+
+
+def setting_name(key: str) -> str:
+    """Kafka's name for a key, which may be the variable of a container image, such as KAFKA_NUM_PARTITIONS."""
+    found = re.fullmatch(r"KAFKA_(?:CFG_)?([A-Z0-9_]+)", key)
+    if found is None:
+        return key
+    return re.sub(r"_{1,3}", lambda match: "._-"[len(match[0]) - 1], found[1].lower())  # as in Apache's image
+
+
+def _check_setting(name: str, value: str) -> None:
+    """Raise ValueError unless simulated brokers have this setting, and can behave as this value says."""
+    if name in FIXED_SETTINGS:
+        values, why = FIXED_SETTINGS[name]
+        if value.lower() not in values:
+            raise ValueError(
+                f"{name}={value} would have no effect, because simulated brokers {why}; "
+                f"remove it or set it to {values[0]}"
+            )
+    elif name in _LISTENER_SETTINGS:
+        raise ValueError(
+            f"simulated brokers have no setting {name}; choose their listeners with security_protocol=, port= and "
+            "advertise=, or in yakt dev with --security-protocol, --broker-port and --advertise"
+        )
+    elif name not in SETTINGS:
+        near = difflib.get_close_matches(name, [*SETTINGS, *FIXED_SETTINGS], 1, 0.8)
+        guess = f" (did you mean {near[0]}?)" if near else ""
+        raise ValueError(f"simulated brokers have no setting {name}{guess}; they have {', '.join(sorted(SETTINGS))}")
+    elif wrong := SETTINGS[name][1](value):
+        raise ValueError(f"{name}={value} is not valid: {wrong}")
 
 
 class BrokerConfig:
     """The settings of all brokers of a cluster. Raises ValueError for one that is wrong, or would do nothing."""
 
-    def __init__(self, given: Mapping[str, object], brokers: int, protocol: str = "PLAINTEXT") -> None:
+    def __init__(self, given: Mapping[str, object], brokers: int, *protocols: str) -> None:
+        """`protocols` are those of the brokers' listeners; the default is PLAINTEXT."""
+        given = {setting_name(str(key)): value for key, value in given.items()}
+        listed = ", ".join(protocols or ["PLAINTEXT"])
         self.given = {
             name: _text(value, ";" if name == authorizer.SUPER_USERS else ",") for name, value in given.items()
         }
         for name, value in self.given.items():
-            if name not in SETTINGS:
-                near = "".join(
-                    f" (did you mean {one}?)" for one in difflib.get_close_matches(str(name), SETTINGS, 1, 0.8)
-                )
-                raise ValueError(
-                    f"simulated brokers have no setting {name}{near}; they have {', '.join(sorted(SETTINGS))}"
-                )
-            if wrong := SETTINGS[name][1](value):
-                raise ValueError(f"{name}={value} is not valid: {wrong}")
+            _check_setting(name, value)
             if name.endswith("replication.factor") and int(value) > brokers:
                 raise ValueError(f"{name}={value} needs that many brokers, but the cluster has {brokers}")
-            if (name[:5] == "sasl." and "SASL" not in protocol) or (name[:4] == "ssl." and protocol != "SSL"):
-                raise ValueError(f"{name} would do nothing with the security protocol {protocol}")
+            if (name[:5] == "sasl." and "SASL" not in listed) or (name[:4] == "ssl." and "SSL" not in protocols):
+                needed = "SSL" if name[:4] == "ssl." else "SASL_PLAINTEXT or SASL_SSL"
+                raise ValueError(f"{name} would do nothing with the security protocol {listed}; add {needed}")
         self.values = {name: str(default) for name, (default, _) in SETTINGS.items()}
         for name in SETTINGS:
             if name.endswith(("replication.factor", "min.isr")):

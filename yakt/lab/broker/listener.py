@@ -14,8 +14,9 @@ from yakt.errors import CodecError, RemoteProtocolError
 from yakt.kafka.listener import FAREWELL_S, Connections
 from yakt.kafka.login import SaslLogin
 from yakt.lab.broker.access import BrokerPasswords, ConnectedClient
-from yakt.lab.broker.call import HOST, Shared
+from yakt.lab.broker.call import Shared
 from yakt.lab.broker.errors import DisconnectError
+from yakt.lab.broker.options import BrokerListener
 from yakt.net.address import Address
 from yakt.net.certificates import principal_of
 from yakt.net.tls_socket import TlsStream
@@ -24,7 +25,6 @@ from yakt.wire.frame import FrameDecoder, encode_frame
 RECEIVE_SIZE = 256 * 1024
 BACKLOG = 1024
 ACCEPT_PAUSE_S = 0.1
-EVERYWHERE = "0.0.0.0"
 TLS_HANDSHAKE = b"\x16\x03"
 _OUT_OF_RESOURCES = (errno.EMFILE, errno.ENFILE, errno.ENOBUFS, errno.ENOMEM)
 
@@ -37,14 +37,16 @@ class Port:
 
     def __init__(
         self,
-        address: Address,
+        listener: BrokerListener,
+        number: int,
         shared: Shared,
         connections: Connections,
         tls: ssl.SSLContext | None,
         answer: Callable[[ConnectedClient, bytes], Awaitable[bytes | None]],
     ) -> None:
-        self._socket = _bound_socket(address)
-        self.address = Address(address.host, self._socket.getsockname()[1])
+        self._listener = listener
+        self._socket = _bound_socket(Address(listener.bind_host, number))
+        self.address = Address(listener.bind_host, self._socket.getsockname()[1])
         self._tls = tls
         self._shared = shared
         self._connections = connections
@@ -134,8 +136,8 @@ class Port:
 
     async def _greet(self, stream: trio.SocketStream | TlsStream, address: Address) -> ConnectedClient:
         """Do the TLS handshake if there is one, and return who is at the other end."""
-        client = ConnectedClient(address.host, is_outside=self.address.host != HOST)
-        if self._shared.access.has_sasl:
+        client = ConnectedClient(address.host, self._listener)
+        if self._listener.has_sasl:
             client.login = SaslLogin(BrokerPasswords(self._shared.controller), str(address))
         if not isinstance(stream, TlsStream):
             return client
@@ -163,7 +165,7 @@ class Port:
             if not data:
                 return
             if not frames.pending and data.startswith(TLS_HANDSHAKE):
-                raise RemoteProtocolError(f"it uses TLS, but these brokers use {self._shared.access.protocol}")
+                raise RemoteProtocolError(f"it uses TLS, but port {self.address.port} uses {self._listener.protocol}")
             for request in frames.feed(data):
                 self._connections.touch(scope)
                 use_memory(frames.pending + len(request))

@@ -5,8 +5,8 @@ import functools
 import shutil
 import tempfile
 import time
-from collections.abc import AsyncIterator, Callable, Mapping, Sequence
-from contextlib import asynccontextmanager
+from collections.abc import AsyncIterator, Callable, Iterator, Mapping, Sequence
+from contextlib import asynccontextmanager, contextmanager
 from pathlib import Path
 
 import trio
@@ -18,19 +18,30 @@ from yakt.errors import ConfigError
 from yakt.lab.broker.access import Access
 from yakt.lab.broker.authorizer import rules_of, with_authorizer
 from yakt.lab.broker.cluster import Layout, open_brokers
-from yakt.lab.broker.config import BrokerConfig
-from yakt.lab.broker.limits import BROKERS_MAX, MEMORY, check_advertised, memory_size
+from yakt.lab.broker.config import BrokerConfig, setting_name
+from yakt.lab.broker.limits import BROKERS_MAX, MECHANISMS, MEMORY, check_advertised, memory_size
+from yakt.lab.broker.options import PORT_MAX, PROTOCOLS, check_first_port, checked_protocols, listeners_for
 from yakt.lab.dev.cluster import Cluster, open_cluster, serve_command
-from yakt.lab.dev.configs import BASE_PORT, CONTROLLER_SETTINGS, check_ports, dev_configs, for_brokers
+from yakt.lab.dev.configs import (
+    BASE_PORT,
+    CONTROLLER_SETTINGS,
+    check_ports,
+    consecutive_ports,
+    dev_configs,
+    for_brokers,
+)
+from yakt.lab.dev.listeners import ClientListeners, default_protocol
+from yakt.lab.dev.processes import first_exception
 from yakt.lab.dev.releases import DEFAULT, TRIED, Release, find_release
 from yakt.lab.dev.run import DevRun
-from yakt.lab.dev.secure import ADMIN, broker_properties, enforcing_acls, secured, simulated_certificate, simulated_user
+from yakt.lab.dev.secure import ADMIN, broker_properties, enforcing_acls, secured, simulated_user
 from yakt.lab.dev.simulated import SimulatedRun
+from yakt.lab.dev.topics import read_topics
 from yakt.metadata.broker_keys import HARMLESS_KEYS
+from yakt.metadata.config_keys import split_list
 from yakt.server.http_packages import install_command
 from yakt.terminal import Keyboard, open_ending_signals
 
-PORT_MAX = 65_535
 OPEN_PREFIXES = ("allow.everyone.", "delegation.", "listener.", "rlmm.", "rsm.", "sasl.", "ssl.", "super.users")
 """Of settings of real brokers that are secret, or that their plugins define."""
 
@@ -79,10 +90,32 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
         help="a setting of the simulated or real brokers, by Kafka's name, such as num.partitions=3; may be repeated",
     )
     parser.add_argument(
+        "--topic",
+        action="append",
+        default=[],
+        metavar="NAME[:PARTITIONS]",
+        help="create this topic at the start unless it exists, such as orders:6; may be repeated",
+    )
+    parser.add_argument(
+        "--broker-port",
+        type=int,
+        metavar="PORT",
+        help="the port of the first broker, such as 9092; the other brokers follow, and each further listener takes "
+        "the next block of ports",
+    )
+    parser.add_argument(
+        "--security-protocol",
+        action="append",
+        default=[],
+        metavar="PROTOCOL[,…]",
+        help=f"give each broker a listener for each of these: {', '.join(PROTOCOLS)}; certificates and passwords are "
+        "created as needed (default: PLAINTEXT, or SASL_SSL with --secure)",
+    )
+    parser.add_argument(
         "--advertise",
         metavar="HOST",
-        help="give each simulated broker a second port, on all interfaces, for clients that reach this machine as "
-        "HOST, such as host.docker.internal",
+        help="give each listener of a simulated broker a second port, on all interfaces, for clients that reach this "
+        "machine as HOST, such as host.docker.internal",
     )
     parser.add_argument(
         "--kafka-version",
@@ -109,27 +142,22 @@ def run(arguments: argparse.Namespace) -> int:
     if arguments.kafka_version and not arguments.brokers:
         raise ConfigError(["yakt dev: --kafka-version needs --brokers, for instance --brokers 3"])
     memory = _check_simulated(arguments)
-    settings = _read_settings(arguments)
+    protocols, topics = _read_broker_options(arguments)
+    settings = _read_settings(arguments, protocols)
     releases = _find_releases(arguments.brokers, arguments.kafka_version)
     directory = _make_directory(arguments.data)
     try:
-        configs = dev_configs(directory, nodes=arguments.nodes, base_port=arguments.base_port)
-        ports: dict[int, int] = {}
-        if releases or arguments.simulated:
-            configs, ports = for_brokers(configs, len(releases) or arguments.simulated, settings)
-        if arguments.simulated and arguments.base_port == 0:
-            ports = dict.fromkeys(ports, 0)  # there may be more brokers than the free range has ports
-        last_port = max(ports.values(), default=0) + (len(ports) if arguments.advertise else 0)
-        if last_port > PORT_MAX:
-            raise ConfigError([f"yakt dev: the brokers need ports up to {last_port}; use a lower --base-port"])
         certs = directory / "certs"
+        mechanisms = tuple(split_list(settings.get("sasl.enabled.mechanisms", ""))) or MECHANISMS
+        listeners = ClientListeners(protocols, certs, arguments.secure, mechanisms)
+        configs, ports = _choose_ports(arguments, directory, listeners, settings)
         if arguments.secure:
             configs = secured(configs, certs, ports if releases else ())
         if arguments.simulated:
             configs = with_authorizer(configs, rules_of(settings))
         files = [certs / name for name in ("ca.pem", f"{ADMIN}.pem", f"{ADMIN}.key")] if arguments.secure else []
         choose_for_process(*files)
-        check_ports(configs, ports, is_advertised=arguments.advertise is not None)
+        certificate = listeners.create_certificates(arguments.advertise)
         nodes = "1 node starts" if len(configs) == 1 else f"{len(configs)} nodes start"
         kind = "simulated Kafka" if arguments.simulated else "Kafka"
         then = f", then {len(ports)} {kind} broker{'s' if len(ports) > 1 else ''}" if ports else ""
@@ -137,21 +165,24 @@ def run(arguments: argparse.Namespace) -> int:
         print(f"yakt dev: {nodes}{then}; data and logs in {directory}, {kept}", flush=True)
         if install := install_command():
             print(f"yakt dev: without the HTTP API and its page, which need more packages: {install}", flush=True)
-        secure, host = certs if arguments.secure else None, arguments.advertise
-        run_with = functools.partial(run_dev, configs, directory, arguments.tour, certs=secure)
+        secure = certs if arguments.secure else None
+        run_with = functools.partial(
+            run_dev, configs, directory, arguments.tour, certs=secure, listeners=listeners, topics=topics
+        )
         if arguments.simulated:
-            access = Access(advertise=host)
-            if arguments.secure:
-                access = Access("SASL_SSL", host, simulated_certificate(certs, host), simulated_user(certs))
-            layout = Layout(ports, memory, BrokerConfig(settings, len(ports), access.protocol), access)
+            node_user = simulated_user(certs) if arguments.secure else None
+            access = Access(protocols, arguments.advertise, certificate, node_user)
+            layout = Layout(ports, memory, BrokerConfig(settings, len(ports), *protocols), access)
             return trio.run(functools.partial(run_with, simulated=layout))
         brokers = [(*place, release) for place, release in zip(ports.items(), releases, strict=True)]
-        return trio.run(functools.partial(run_with, brokers=brokers, settings=settings))
+        return trio.run(functools.partial(run_with, brokers=brokers, settings=settings, certificate=certificate))
     except BaseExceptionGroup as group:
-        output_errors, others = group.split(lambda exc: isinstance(exc, OSError) and exc.errno in OUTPUT_ERRORS)
-        if output_errors is None or others is not None:
+        expected, others = group.split(
+            lambda exc: isinstance(exc, ConfigError) or (isinstance(exc, OSError) and exc.errno in OUTPUT_ERRORS)
+        )
+        if expected is None or others is not None:
             raise
-        raise _first(output_errors) from None
+        raise first_exception(expected) from None
     finally:
         if arguments.data is None:
             shutil.rmtree(directory, ignore_errors=True)
@@ -180,30 +211,74 @@ def _check_simulated(arguments: argparse.Namespace) -> int:
         raise ConfigError([f"yakt dev: --simulated-memory {exc}"]) from None
 
 
-def _read_settings(arguments: argparse.Namespace) -> dict[str, str]:
-    """Those of `--broker-config`. Raises ConfigError."""
+def _read_broker_options(arguments: argparse.Namespace) -> tuple[tuple[str, ...], dict[str, int | None]]:
+    """The protocols of `--security-protocol` and the topics of `--topic`. Raises ConfigError."""
+    for flag in ("topic", "broker-port", "security-protocol"):
+        if getattr(arguments, flag.replace("-", "_")) not in (None, []) and not (
+            arguments.simulated or arguments.brokers
+        ):
+            raise ConfigError([f"yakt dev: --{flag} needs brokers: add --simulated 3 or --brokers 3"])
+    protocols = ",".join(arguments.security_protocol or [default_protocol(is_secure=arguments.secure)])
+    with _errors_of("--security-protocol"):
+        checked = checked_protocols(protocols)
+    with _errors_of("--topic"):
+        return checked, read_topics(arguments.topic)
+
+
+@contextmanager
+def _errors_of(flag: str) -> Iterator[None]:
+    """Turn a ValueError into a ConfigError that names the flag."""
+    try:
+        yield
+    except ValueError as exc:
+        raise ConfigError([f"yakt dev: {flag}: {exc}"]) from None
+
+
+def _choose_ports(
+    arguments: argparse.Namespace, directory: Path, chosen: ClientListeners, settings: Mapping[str, str]
+) -> tuple[tuple[Config, ...], dict[int, int]]:
+    """The nodes, and the ports of the brokers' first listener by id. Raises ConfigError unless all ports are free."""
+    count, first_port = arguments.brokers or arguments.simulated or 0, arguments.broker_port or 0
+    listeners = chosen.of_real_brokers
+    if arguments.simulated:
+        listeners = listeners_for(chosen.protocols, is_advertised=arguments.advertise is not None)
+    needed = count * len(listeners)
+    with _errors_of("--broker-port"):
+        check_first_port(first_port, needed)
+        if arguments.broker_port == 0:
+            raise ValueError("0 is not a fixed port; for free ports, use --base-port 0 instead")
+    fixed = range(first_port, first_port + needed)
+    configs = dev_configs(directory, nodes=arguments.nodes, base_port=arguments.base_port, avoid=fixed)
+    ports: dict[int, int] = {}
+    if count:
+        configs, ports = for_brokers(configs, count, settings)
+    # Simulated brokers get free ports from the kernel, because they may outnumber the nodes' reserved range.
+    if first_port or (arguments.simulated and arguments.base_port == 0):
+        ports = consecutive_ports(first_port, count)
+    if (last_port := min(ports.values(), default=0) + needed - 1) > PORT_MAX:
+        raise ConfigError([f"yakt dev: the brokers need ports up to {last_port}; use a lower --base-port"])
+    check_ports(configs, ports, listeners, has_broker_port=bool(first_port))
+    return configs, ports
+
+
+def _read_settings(arguments: argparse.Namespace, protocols: Sequence[str]) -> dict[str, str]:
+    """The settings of `--broker-config`, by Kafka's names. Raises ConfigError."""
     if arguments.broker_config and not (arguments.simulated or arguments.brokers):
         raise ConfigError(["yakt dev: --broker-config needs brokers: add --simulated 3 or --brokers 3"])
     settings = {}
-    try:
+    with _errors_of("--broker-config"):
         for word in arguments.broker_config:
-            name, equals, settings[name] = word.partition("=")
+            key, equals, value = word.partition("=")
+            settings[name := setting_name(key)] = value
             if not equals or not word.isprintable():
                 raise ValueError(f"{word!r} is not KEY=VALUE, such as num.partitions=3")
             if arguments.brokers and name not in HARMLESS_KEYS and not name.startswith(OPEN_PREFIXES):
                 raise ValueError(f"Kafka's brokers have no setting {name}; check its spelling")
         if arguments.simulated:
             settings = enforcing_acls(settings) if arguments.secure else settings
-            return BrokerConfig(settings, arguments.simulated, "SASL_SSL" if arguments.secure else "PLAINTEXT").given
+            return BrokerConfig(settings, arguments.simulated, *protocols).given
         for_nodes = {name: value for name, value in settings.items() if name in CONTROLLER_SETTINGS}
         return settings | BrokerConfig(for_nodes, arguments.brokers).given  # real brokers check the others
-    except ValueError as exc:
-        raise ConfigError([f"yakt dev: --broker-config: {exc}"]) from None
-
-
-def _first(group: BaseExceptionGroup[BaseException]) -> BaseException:
-    first = group.exceptions[0]
-    return _first(first) if isinstance(first, BaseExceptionGroup) else first
 
 
 def _find_releases(brokers: int, versions: str | None) -> list[Release]:
@@ -236,14 +311,20 @@ async def run_dev(
     certs: Path | None = None,
     simulated: Layout | None = None,
     settings: Mapping[str, str] | None = None,
+    listeners: ClientListeners | None = None,
+    certificate: Path | None = None,
+    topics: Mapping[str, int | None] | None = None,
 ) -> int:
     """Run these nodes and brokers (id, port, release) until told to stop; the exit status.
 
-    Nodes that are `secured` have their certificates and passwords in `certs`. `settings` are for the real brokers.
+    Nodes that are `secured` have their certificates and passwords in `certs`. `settings` are for the real brokers,
+    and so is `certificate`, which their TLS listeners use unless the cluster is secured.
 
     `command` returns the command line that runs the node with a configuration file.
     """
     stop = trio.Event()
+    listeners = listeners or ClientListeners(("PLAINTEXT",), directory / "certs")
+    first_ports = {broker_id: port for broker_id, port, _ in brokers}
     is_new = not any(config.node.data.exists() for config in configs)
     with open_ending_signals() as signals:
         async with open_cluster(configs, directory, _say if is_tour else _report, command=command) as cluster:
@@ -251,8 +332,11 @@ async def run_dev(
                 broker = cluster.add_broker(broker_id, port, release, replication=min(3, len(brokers)))
                 if certs is not None:
                     broker.more = broker_properties(certs, broker_id, broker.address)
+                if not listeners.is_default:
+                    addresses = listeners.real_addresses(first_ports, broker_id)
+                    broker.more = {**broker.more, **listeners.broker_properties(addresses, certificate)}
                 broker.more = {**broker.more, **(settings or {})}
-            dev = DevRun(cluster, _say, _report, stop, certs, is_new)
+            dev = DevRun(cluster, _say, _report, stop, listeners, certs, is_new, topics or {})
             async with _open_simulated(configs, simulated) as dev.simulated, trio.open_nursery() as nursery:
                 nursery.start_soon(_stop_on_signal, signals, stop, cluster)
                 status = await (dev.run_tour() if is_tour else dev.run_live(Keyboard()))

@@ -23,6 +23,7 @@ from yakt.config.settings import (
 )
 from yakt.errors import ConfigError
 from yakt.ids import NodeId
+from yakt.lab.broker.options import BrokerListener, listener_ports
 from yakt.net.address import Address
 from yakt.server.http_packages import install_command
 
@@ -57,18 +58,18 @@ _reserved: list[int] = []
 """The first ports of the ranges that this process has reserved, in the order in which they were last given out."""
 
 
-def dev_configs(directory: Path, *, nodes: int, base_port: int | None) -> tuple[Config, ...]:
+def dev_configs(directory: Path, *, nodes: int, base_port: int | None, avoid: range = range(0)) -> tuple[Config, ...]:
     """Nodes 1 to `nodes` with their data below `directory`.
 
-    They are those of conf/ if it has as many and `base_port` is None. `base_port` 0 stands for ports that are free.
-    They have an HTTP listener only if its packages are installed. Raises ConfigError for a faulty file, or if there are
-    no free ports.
+    The nodes are those of conf/ if it has as many and `base_port` is None. `base_port` 0 stands for free ports outside
+    `avoid`. The nodes have an HTTP listener only if its packages are installed. Raises ConfigError for an invalid file,
+    or if there are no free ports.
     """
     conf = _conf()
     if base_port is None and len(conf) == nodes:
         configs: Sequence[Config] = conf
     elif base_port == 0:
-        configs = _free_configs(conf, nodes)
+        configs = _free_configs(conf, nodes, avoid)
     else:
         configs = _numbered(conf, nodes, BASE_PORT if base_port is None else base_port)
     if install_command():
@@ -97,32 +98,45 @@ def for_brokers(
         address = Address(_HOST, base_port + _OFFSETS["kafka"] + config.node.id)
         controller = attrs.evolve(config.controller, **changes)
         made.append(attrs.evolve(config, kafka=config.kafka or Listener(address, address), controller=controller))
-    ids = range(FIRST_BROKER, FIRST_BROKER + brokers)
-    return tuple(made), {broker_id: base_port + _BROKERS + broker_id for broker_id in ids}
+    return tuple(made), consecutive_ports(base_port + _BROKERS + FIRST_BROKER, brokers)
+
+
+def consecutive_ports(first_port: int, brokers: int) -> dict[int, int]:
+    """The port of each broker by id. If the first is 0, which stands for any free port, all are."""
+    return {FIRST_BROKER + index: first_port and first_port + index for index in range(brokers)}
 
 
 def check_ports(
-    configs: Sequence[Config], broker_ports: Mapping[int, int] | None = None, *, is_advertised: bool = False
+    configs: Sequence[Config],
+    broker_ports: Mapping[int, int] | None = None,
+    listeners: Sequence[BrokerListener] = (),
+    *,
+    has_broker_port: bool = False,
 ) -> None:
-    """Raise ConfigError if another program listens on one of the ports; it names the port and what to do.
+    """Raise ConfigError if a port of the nodes or of the brokers' listeners is in use, or is needed twice.
 
-    Brokers that are advertised have a second port each, on all interfaces. These follow that of the last broker.
+    `broker_ports` are those of the first listener. `has_broker_port` says that `--broker-port` has chosen them.
     """
-    wanted = [(f"{name} of node {config.node.id}", address) for config, name, address in _ports(configs)]
-    ports = broker_ports or {}
-    for broker_id, port in ports.items():
-        wanted.append((f"broker {broker_id}", Address(_HOST, port)))
-        if is_advertised and port:
-            wanted.append((f"broker {broker_id}, for --advertise", Address("0.0.0.0", port + len(ports))))
-    for name, address in wanted:
-        reason = _why_taken(address)
-        if reason is not None:
-            raise ConfigError(
-                [
-                    f"yakt dev: cannot listen on port {address.port} ({name}): {reason}. "
-                    f"If another yakt dev is running, use other ports: yakt dev --base-port {BASE_PORT + 1000}"
-                ]
-            )
+    base_advice = f"If another yakt dev is running, use other ports: yakt dev --base-port {BASE_PORT + 1000}"
+    broker_advice = "Stop the program that uses it, or choose another --broker-port" if has_broker_port else base_advice
+    owners = {}
+    for config, name, address in _ports(configs):
+        owners[address.port] = f"{name} of node {config.node.id}"
+        _check_port(address, owners[address.port], base_advice)
+    for index, listener in enumerate(listeners):
+        purpose = ", for --advertise" if listener.is_external else f", for {listener.protocol}" if index else ""
+        for broker_id, port in listener_ports(broker_ports or {}, index).items():
+            owner = f"broker {broker_id}{purpose}"
+            if port in owners:
+                raise ConfigError(
+                    [f"yakt dev: port {port} ({owner}) is also the {owners[port]}; choose another --broker-port"]
+                )
+            _check_port(Address(listener.bind_host, port), owner, broker_advice)
+
+
+def _check_port(address: Address, owner: str, advice: str) -> None:
+    if (reason := _why_taken(address)) is not None:
+        raise ConfigError([f"yakt dev: cannot listen on port {address.port} ({owner}): {reason}. {advice}"])
 
 
 def format_config(config: Config) -> str:
@@ -205,10 +219,12 @@ def _numbered(conf: Sequence[Config], nodes: int, base_port: int) -> list[Config
     return made
 
 
-def _free_configs(conf: Sequence[Config], nodes: int) -> list[Config]:
+def _free_configs(conf: Sequence[Config], nodes: int, avoid: range) -> list[Config]:
     """Nodes with a range of free ports that no other process has reserved, and not the one given out last."""
     others = [base_port for base_port in random.sample(_FREE_PORTS, len(_FREE_PORTS)) if base_port not in _reserved]
     for base_port in [*_reserved, *others] if len(_reserved) >= _RESERVED_MAX else [*others, *_reserved]:
+        if base_port < avoid.stop and avoid.start < base_port + _SPAN:
+            continue
         configs = _numbered(conf, nodes, base_port)
         if _reserve(base_port) and all(_why_taken(address) is None for _, _, address in _ports(configs)):
             return configs

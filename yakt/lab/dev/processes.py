@@ -269,3 +269,9 @@ def describe_end(status: int) -> str:
     with contextlib.suppress(ValueError):
         return f"was killed ({signal.Signals(-status).name})"
     return f"was killed (signal {-status})"
+
+
+def first_exception(group: BaseExceptionGroup[BaseException]) -> BaseException:
+    """The first exception in a group, however deeply nurseries have nested it."""
+    first = group.exceptions[0]
+    return first_exception(first) if isinstance(first, BaseExceptionGroup) else first

@@ -1,7 +1,7 @@
 """One run of `yakt dev`: start the nodes, then either the live feed and what is typed, or the tour, until stopped."""
 
 import re
-from collections.abc import Awaitable, Callable, Sequence
+from collections.abc import Awaitable, Callable, Mapping, Sequence
 from pathlib import Path
 
 import attrs
@@ -14,6 +14,7 @@ from yakt.client.tls import find_tls
 from yakt.client.trio_client import open_client
 from yakt.client.trio_connection import TrioConnection
 from yakt.errors import YaktError
+from yakt.kafka.client import ClientSettings
 from yakt.lab.broker import orders
 from yakt.lab.dev import tour
 from yakt.lab.dev.brokers import BrokerProcess, describe_tools
@@ -28,10 +29,13 @@ from yakt.lab.dev.commands import (
     parse_command,
 )
 from yakt.lab.dev.feed import Feed
-from yakt.lab.dev.processes import ProcessError, Report
-from yakt.lab.dev.secure import ADMIN, client_properties, describe_access, set_up_users
+from yakt.lab.dev.listeners import ClientListeners
+from yakt.lab.dev.processes import ProcessError, Report, first_exception
+from yakt.lab.dev.secure import ADMIN, client_properties, describe_access, set_up_users, simulated_user
 from yakt.lab.dev.simulated import SimulatedRun
+from yakt.lab.dev.topics import create_topics, wait_until_known
 from yakt.line.replies import format_value
+from yakt.net.address import Address
 from yakt.server.signals import until
 from yakt.terminal import Keyboard
 
@@ -53,10 +57,13 @@ class DevRun:
     say: Report
     report: Report
     stop: trio.Event
+    listeners: ClientListeners
     certs: Path | None = None
     """Of a cluster with `--secure`."""
     is_new: bool = False
     """Whether the cluster had no data before."""
+    topics: Mapping[str, int | None] = attrs.Factory(dict)
+    """The topics to create at the start, with their numbers of partitions."""
     simulated: SimulatedRun | None = None
     feed: Feed = attrs.field(init=False)
 
@@ -79,23 +86,28 @@ class DevRun:
                     self.cluster.start(node_id)
                 await self.cluster.wait_serving()
                 status = await work()
-            except ProcessError as exc:
-                self.say(f"yakt dev: {exc}")
+            except* ProcessError as group:
+                self.say(f"yakt dev: {first_exception(group)}")
                 status = 1
         return status
 
     # --- live
 
     async def _live(self, keyboard: Keyboard) -> int:
-        if self.certs is not None:
-            try:
+        try:
+            if self.certs is not None:
                 await set_up_users([node.config for node in self.cluster.nodes.values()], self.certs)
-            except YaktError as exc:
-                self.say(f"yakt dev: the users cannot be set up: {exc}")
-                return 1
+            await self.listeners.create_users(self._servers)
+        except YaktError as exc:
+            self.say(f"yakt dev: the users cannot be set up: {exc}")
+            return 1
         self.say(self._describe_nodes())
         if self.simulated is not None:
             await self.simulated.start(is_new=self.is_new)
+            if self.topics:
+                await create_topics(self._servers, self.topics, self.say)
+                await self.simulated.wait_settled()
+            self.say(self.simulated.describe_clients(self.listeners))
             self.feed.skip_to(self.simulated.brokers.image.end_offset)
         async with trio.open_nursery() as nursery:
             nursery.start_soon(self.feed.run)
@@ -106,7 +118,12 @@ class DevRun:
                 nursery.start_soon(self._start_brokers)
         return 0
 
+    @property
+    def _servers(self) -> list[Address]:
+        return [node.line_address for node in self.cluster.nodes.values()]
+
     async def _start_brokers(self) -> None:
+        """Start the real brokers, and print how to reach them. Raises ProcessError if `--topic` fails."""
         brokers = list(self.cluster.brokers.values())
         for broker in brokers:
             self.cluster.start(broker.id)
@@ -118,17 +135,27 @@ class DevRun:
         if self.is_new:
             await self._turn_on_features()
         self.say(_describe_brokers(brokers))
-        login = None if self.certs is None else client_properties(self.certs, ADMIN)
-        self.say(describe_tools(brokers[0].release, brokers[0].directory / "bin", brokers[0], login))
+        first_ports = {broker.id: broker.port for broker in brokers}
+        addresses = [self.listeners.real_addresses(first_ports, broker.id) for broker in brokers]
+        if self.topics:
+            await create_topics(self._servers, self.topics, self.say)
+            client = ClientSettings() if self.certs is None else ClientSettings(find_tls(), simulated_user(self.certs))
+            await wait_until_known([one[self.listeners.internal_protocol] for one in addresses], self.topics, client)
+        tools = brokers[0].directory / "bin"
+        if self.listeners.is_default:
+            login = None if self.certs is None else client_properties(self.certs, ADMIN)
+            self.say(describe_tools(brokers[0].release, tools, brokers[0], login))
+        else:
+            brokers[0].release.write_tools(tools)
+            self.say(f"{self.listeners.describe(addresses[0])}\n  Kafka's tools are in {tools}")
 
     async def _turn_on_features(self) -> None:
         """Turn on all that the brokers support, as `kafka-storage.sh format` does for a new cluster of one release.
 
         A cluster that was kept stays as it was, since brokers of earlier releases could not join any more.
         """
-        servers = [node.line_address for node in self.cluster.nodes.values()]
         try:
-            async with open_client(servers, timeout=REPLY_S) as client:
+            async with open_client(self._servers, timeout=REPLY_S) as client:
                 command = (await client.ask("FEATURE LIST")).pairs.get("hint")
                 if command is not None:
                     self.report(f"new features that all brokers support are turned on: {command}")

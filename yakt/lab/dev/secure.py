@@ -73,7 +73,7 @@ def simulated_certificate(certs: Path, advertise: str | None, users: Sequence[st
 
 def simulated_user(certs: Path) -> SaslUser:
     """As whom simulated brokers log in at the nodes."""
-    return SaslUser(_MECHANISM, BROKERS, _password(certs, BROKERS))
+    return SaslUser(_MECHANISM, BROKERS, password_of(certs, BROKERS))
 
 
 def describe_login(at: str, certs: Path) -> str:
@@ -95,8 +95,8 @@ async def set_up_users(configs: Sequence[Config], certs: Path) -> None:
     async with open_client([config.line.advertised for config in configs], timeout=_READY_S) as client:
         for user in (ADMIN, SOMEBODY, BROKERS):
             for mechanism in (_MECHANISM, "SCRAM-SHA-512"):
-                await client.ask("SCRAM SET", user, password=_password(certs, user), mechanism=mechanism)
-            _write(
+                await client.ask("SCRAM SET", user, password=password_of(certs, user), mechanism=mechanism)
+            write_private(
                 client_properties(certs, user),
                 "".join(f"{key}={value}\n" for key, value in _login(certs, user).items()),
             )
@@ -114,7 +114,7 @@ def client_properties(certs: Path, user: str) -> Path:
 def broker_properties(certs: Path, broker_id: int, address: str) -> dict[str, str]:
     """What a broker at this address needs to log in at the nodes, and to have its clients log in."""
     own = certs / f"broker{broker_id}.keystore"
-    _write(own, "".join(own.with_suffix(suffix).read_text(encoding="ascii") for suffix in (".key", ".pem")))
+    write_private(own, "".join(own.with_suffix(suffix).read_text(encoding="ascii") for suffix in (".key", ".pem")))
     mechanism, login = _MECHANISM.lower(), _login_module(certs, BROKERS)
     return {
         "listeners": f"CLIENTS://{address}",
@@ -150,7 +150,7 @@ def _login(certs: Path, user: str) -> dict[str, str]:
 
 def _login_module(certs: Path, user: str) -> str:
     module = "org.apache.kafka.common.security.scram.ScramLoginModule"
-    return f'{module} required username="{user}" password="{_password(certs, user)}";'
+    return f'{module} required username="{user}" password="{password_of(certs, user)}";'
 
 
 def _authorities(certs: Path) -> dict[str, str]:
@@ -188,14 +188,15 @@ def describe_access(config: Config, certs: Path) -> list[str]:
     return lines
 
 
-def _password(certs: Path, user: str) -> str:
+def password_of(certs: Path, user: str) -> str:
+    """The user's password, which is created on first use."""
     path = certs / f"{user}.password"
     if not path.exists():
-        _write(path, f"{secrets.token_urlsafe(18)}\n")
+        write_private(path, f"{secrets.token_urlsafe(18)}\n")
     return path.read_text(encoding="ascii").strip()
 
 
-def _write(path: Path, text: str) -> None:
+def write_private(path: Path, text: str) -> None:
     """Write a file that nobody else can read."""
     with open(path, "w", encoding="latin-1", opener=lambda name, flags: os.open(name, flags, 0o600)) as file:
         file.write(text)

@@ -9,6 +9,7 @@ import trio
 from yakt.lab.broker.cluster import SimulatedBrokers
 from yakt.lab.broker.orders import FailOrder, read_order
 from yakt.lab.dev.brokers import describe_clients
+from yakt.lab.dev.listeners import ClientListeners
 from yakt.lab.dev.processes import ProcessError, Report
 from yakt.lab.dev.secure import describe_login
 from yakt.lab.sessions.orders import OrderError, named
@@ -28,22 +29,42 @@ class SimulatedRun:
     report: Report
 
     async def start(self, *, is_new: bool) -> None:
-        """Start the brokers, and say how to reach them. Raises ProcessError."""
+        """Start the brokers, and print their state. Raises ProcessError."""
         with trio.move_on_after(START_S) as limit:
             await self.brokers.start(is_new=is_new)
         if limit.cancelled_caught:
             raise ProcessError(f"the simulated brokers did not start within {START_S:g} s\n{self.describe()}")
         if not is_new:
             self.say("The records and offsets of simulated brokers are not kept: all topics are empty again.")
-        first, access = next(iter(self.brokers.brokers.values())).session, self.brokers.layout.access
-        at, certificate = str(first.address), access.certificate
         self.say(self.describe())
-        if access.advertise is not None:
-            warning = (
-                "" if access.has_sasl else "; anybody who can reach this machine can use that port, without a login"
+
+    async def wait_settled(self) -> None:
+        """Wait until clients see everything that the controller has decided. Raises ProcessError."""
+        with trio.move_on_after(START_S) as limit:
+            await self.brokers.wait_settled()
+        if limit.cancelled_caught:
+            raise ProcessError(f"the simulated brokers did not receive the new metadata within {START_S:g} s")
+
+    def describe_clients(self, listeners: ClientListeners) -> str:
+        """How clients connect to each listener of the first broker."""
+        first = next(iter(self.brokers.brokers))
+        lines, local = [], {}
+        for listener, addresses in self.brokers.addresses.items():
+            if not listener.is_external:
+                local[listener.protocol] = addresses[first]
+                continue
+            protocol = "" if listeners.is_default else f" for {listener.protocol}"
+            needs_login = listener.has_sasl or (
+                listener.has_tls and self.brokers.layout.config.values["ssl.client.auth"] == "required"
             )
-            self.say(f"Containers and other machines use {self.brokers.advertised[first.id]}{warning}.")
-        self.say(describe_clients(at) if certificate is None else describe_login(at, certificate.parent))
+            warning = "" if needs_login else "; anybody who can reach this machine can use that port, without a login"
+            lines.append(f"Containers and other machines use {addresses[first]}{protocol}{warning}.")
+        at = str(local[listeners.protocols[0]])
+        if not listeners.is_default:
+            lines.append(listeners.describe(local))
+        else:
+            lines.append(describe_login(at, listeners.certs) if listeners.is_secure else describe_clients(at))
+        return "\n".join(lines)
 
     def describe(self) -> str:
         """The state of the brokers."""
@@ -56,8 +77,12 @@ class SimulatedRun:
             sessions = [one for one in sessions if one.state != "serving"][:UNUSUAL_MAX]
         for one in sessions:
             reason = f" ({one.reason})" if one.reason else ""
-            outside = f" and {self.brokers.advertised[one.id]}" if self.brokers.advertised else ""
-            lines.append(f"broker {one.id} is {one.state}{reason}, at {one.address}{outside}, in rack {one.rack}")
+            has_several = len(self.brokers.layout.access.protocols) > 1
+            at = " and ".join(
+                f"{listener.protocol}://{addresses[one.id]}" if has_several else str(addresses[one.id])
+                for listener, addresses in self.brokers.addresses.items()
+            )
+            lines.append(f"broker {one.id} is {one.state}{reason}, at {at}, in rack {one.rack}")
         return "\n".join(lines)
 
     def obey(self, text: str) -> bool:

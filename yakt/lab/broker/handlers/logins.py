@@ -5,7 +5,10 @@ from yakt.kafka.login import illegal_authenticate
 from yakt.kafka.messages import connections as wire
 from yakt.lab.broker.call import Call
 
-NO_LOGIN = "these brokers take no logins; start them with --secure, or with security_protocol= in Python"
+NO_LOGIN = (
+    "this listener does not use SASL; connect to one that does, or add one with security_protocol= in Python, "
+    "or with --security-protocol or --secure in yakt dev"
+)
 
 
 def sasl_handshake(request: wire.SaslHandshakeRequest, call: Call) -> wire.SaslHandshakeResponse:

@@ -32,6 +32,7 @@ TOPIC_IDS_SINCE = 12
 
 def api_versions(request: connections.ApiVersionsRequest, call: Call) -> connections.ApiVersionsResponse:
     """Produce is listed from version 0, as in Kafka: otherwise old releases of librdkafka do not compress."""
+    call.client.software = request.client_software_name, request.client_software_version
     response = controller_versions.api_versions(
         request, call.version, call.image, call.shared.cluster_id, has_sasl=False
     )

@@ -9,11 +9,14 @@ from yakt.kafka import acls, configs
 from yakt.kafka.error_codes import ErrorCode
 from yakt.kafka.messages import configs as config_wire
 from yakt.kafka.messages import security
+from yakt.kafka.plan import attempt
 from yakt.lab.broker.call import Call
 from yakt.lab.broker.handlers.fetch import log_directory
 from yakt.lab.broker.messages import descriptions as wire
+from yakt.lab.broker.options import listener_settings
 from yakt.metadata.broker_keys import BROKER_SYNONYMS
 from yakt.metadata.rows import BROKER_CONFIG, CLIENT_METRICS_CONFIG, DEFAULT_ENTITY, GROUP_CONFIG, TOPIC_CONFIG
+from yakt.metadata.topic_names import check_name
 
 EXACT, DEFAULT, SPECIFIED = 0, 1, 2
 """How DescribeClientQuotas matches the name of an entity."""
@@ -27,6 +30,9 @@ def describe_configs(request: config_wire.DescribeConfigsRequest, call: Call) ->
     results = []
     for result in configs.describe_configs(config_wire.DescribeConfigsRequest(everything), call.context()).results:
         resource = result.resource_type, result.resource_name
+        if result.error_code == ErrorCode.UNKNOWN_TOPIC_OR_PARTITION and (why := attempt(check_name, resource[1])):
+            results.append(config_wire.DescribeConfigsResult(ErrorCode.INVALID_TOPIC_EXCEPTION, why.message, *resource))
+            continue
         found = {config.name: config for config in result.configs}
         if resource == (BROKER_CONFIG, str(call.broker_id)):
             cluster_wide = config_wire.DescribeConfigsResource(BROKER_CONFIG, "")
@@ -62,11 +68,8 @@ def _properties(call: Call) -> dict[str, config_wire.DescribedConfig]:
         **call.shared.config.values,
     }
     if (row := call.image.brokers.get(call.broker_id)) is not None:
-        protocol, outside = call.shared.access.protocol, call.shared.advertised.get(row.id)
-        listeners = advertised = f"{protocol}://{row.end_points[0].host}:{row.end_points[0].port}"
-        if outside is not None:
-            listeners, advertised = f"{listeners},OUTSIDE://:{outside.port}", f"{listeners},OUTSIDE://{outside}"
-        properties |= {"broker.rack": row.rack or "", "listeners": listeners, "advertised.listeners": advertised}
+        addresses = {listener: each[row.id] for listener, each in call.shared.addresses.items()}
+        properties |= {"broker.rack": row.rack or "", **listener_settings(addresses)}
     found = {
         name: config_wire.DescribedConfig(name, str(value), read_only=True, config_source=ConfigSource.STATIC)
         for name, value in properties.items()
