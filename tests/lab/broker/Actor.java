@@ -18,7 +18,8 @@ public class Actor {
             try {
                 switch (words[0]) {
                     case "init" -> {
-                        settings.putAll(Map.of("transactional.id", words[2], "transaction.timeout.ms", 120000));
+                        settings.putAll(Map.of("transactional.id", words[2], "transaction.timeout.ms",
+                            words.length > 3 ? Integer.parseInt(words[3]) : 120000));
                         producers.put(words[1], new KafkaProducer<>(settings, new StringSerializer(), new StringSerializer()));
                         producers.get(words[1]).initTransactions();
                     }

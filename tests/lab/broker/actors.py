@@ -1,6 +1,6 @@
 """Five Kafka clients that carry out one line at a time, so that a scenario can fail a broker between any two steps.
 
-    init NAME ID             makes the transactional producer NAME
+    init NAME ID             creates the transactional producer NAME; in Java, a timeout in milliseconds may follow
     begin NAME, commit NAME, abort NAME
     send NAME TOPIC VALUE    returns when the record is acknowledged
     read TOPIC [GROUP]       returns the committed values up to "end"; a group has group.protocol=consumer, and commits

@@ -6,6 +6,12 @@ here and not in that topic, but it changes only while the partition could take a
 A transaction ends in two steps. First the outcome is decided (PrepareCommit or PrepareAbort), and the client is
 answered. Then a marker is written to each of its partitions, again and again if leaders fail. When all markers are
 below their high watermarks, the transaction is complete, and the producer may begin the next one.
+
+A transaction that times out is aborted with a higher epoch, which fences its producer. A default Kafka 4 cluster has
+version 2 of transactions (KIP-890), and is more lenient to producers that use it: they may abort the timed-out
+transaction, learn the new epoch from the response, and continue. Version 1 cannot tell a producer its new epoch. So a
+producer that `survives_timeouts` keeps its epoch here, and may do nothing but abort until it has done so. Its late
+records are still refused, because after the marker each partition asks `verify` again.
 """
 
 from collections.abc import Callable, Iterable, Mapping, Sequence
@@ -58,6 +64,10 @@ class Transaction:
     state: TransactionState = TransactionState.EMPTY
     started_ms: int = -1
     expires_at: float = inf
+    survives_timeouts: bool = False
+    """Whether the producer would use version 2 of transactions with Kafka 4. See the module's docstring."""
+    must_abort: bool = False
+    """Whether the transaction of such a producer has timed out, and the producer has not aborted it since."""
     partitions: dict[PartitionKey, tuple[ProducedBatch, int] | None] = attrs.Factory(dict)
     """Those that need a marker, each with the one that was appended and the leader epoch of that moment."""
 
@@ -134,6 +144,7 @@ class Transactions:
             found.epoch += 1
             found.bumped_from = None if is_new else had
         found.state, found.timeout_ms, found.started_ms = TransactionState.EMPTY, timeout_ms, -1
+        found.must_abort = False
         return found
 
     def add(self, now: float, transactional_id: str, producer: tuple[int, int], keys: Iterable[PartitionKey]) -> None:
@@ -141,6 +152,8 @@ class Transactions:
         found = self._of_producer(transactional_id, producer)
         if found.is_ending:
             raise RequestError(ErrorCode.CONCURRENT_TRANSACTIONS)
+        if found.must_abort:  # otherwise the producer could commit the second half of its transaction
+            raise RequestError(ErrorCode.TRANSACTION_ABORTABLE)
         added = {key: None for key in keys if key not in found.partitions}
         if added or found.state is not TransactionState.ONGOING:
             self._check_writable(found.hash)
@@ -162,6 +175,7 @@ class Transactions:
             raise RequestError(ErrorCode.CONCURRENT_TRANSACTIONS)
         elif found.state is not _COMPLETE[is_commit]:
             raise RequestError(ErrorCode.INVALID_TXN_STATE)
+        found.must_abort = False
 
     def verify(self, transactional_id: str, producer: tuple[int, int], key: PartitionKey) -> None:
         """Raise RequestError unless the partition is in the producer's open transaction (KIP-890, part 1).
@@ -188,7 +202,7 @@ class Transactions:
             if not found.is_ending and found.expires_at > now:
                 self.deadline = min(self.deadline, found.expires_at)
             elif not found.is_ending and home.has_enough_replicas:
-                self._fence(found)
+                self._time_out(found)
             if found.is_ending:
                 is_commit = found.state is TransactionState.PREPARE_COMMIT
                 for key in list(found.partitions):
@@ -216,6 +230,12 @@ class Transactions:
             return False
         self._on_marker(partition, written[0])
         return True
+
+    def _time_out(self, found: Transaction) -> None:
+        if found.survives_timeouts:
+            found.state, found.must_abort = TransactionState.PREPARE_ABORT, True
+        else:
+            self._fence(found)
 
     def _fence(self, found: Transaction) -> None:
         """Abort with a higher epoch. Each partition refuses the producer from the moment that it has the marker."""

@@ -17,7 +17,7 @@ from yakt.kafka import apis as controller_apis
 from yakt.kafka.error_codes import ErrorCode as E
 from yakt.kafka.messages import configs
 from yakt.lab.broker import apis
-from yakt.lab.broker.messages import groups, logs, offsets
+from yakt.lab.broker.messages import groups, logs, offsets, transactions
 
 pytestmark = [pytest.mark.processes, pytest.mark.slow]
 
@@ -144,3 +144,12 @@ def test_assignments_that_are_too_large_to_store(stage: Stage, topic: str) -> No
             wire.ask(apis.SYNC_GROUP, groups.SyncGroupRequest(topic, 1, member, assignments=large), 3).error_code == -1
         )
         assert heartbeat(wire, topic, member, 1) == E.REBALANCE_IN_PROGRESS
+
+
+def test_an_invalid_topic_name_is_not_merely_unknown(leader: Wire) -> None:
+    expected = {"no name": E.INVALID_TOPIC_EXCEPTION, "": E.INVALID_TOPIC_EXCEPTION, "absent": 3}
+    for name, code in expected.items():
+        request = configs.DescribeConfigsRequest((configs.DescribeConfigsResource(2, name),))
+        assert leader.ask(apis.DESCRIBE_CONFIGS, request).results[0].error_code == code, name
+        producers = transactions.DescribeProducersRequest((transactions.NamedPartitions(name, (0,)),))
+        assert leader.ask(apis.DESCRIBE_PRODUCERS, producers).topics[0].partitions[0].error_code == code, name

@@ -1,5 +1,6 @@
 """The requests about producers and their transactions. `yakt.lab.broker.transactions` has the protocol."""
 
+import re
 from collections.abc import Callable, Iterable
 
 import trio
@@ -7,6 +8,7 @@ import trio
 from yakt.kafka.apis import ALLOCATE_PRODUCER_IDS
 from yakt.kafka.error_codes import ErrorCode
 from yakt.kafka.messages.brokers import AllocateProducerIdsRequest
+from yakt.kafka.plan import attempt
 from yakt.lab.broker.batches import NO_PRODUCER, Marker, marker_batch
 from yakt.lab.broker.call import CONTROLLER_S, Call, wait_for, wall_ms
 from yakt.lab.broker.consumer_group import by_topic
@@ -17,6 +19,7 @@ from yakt.lab.broker.messages import logs
 from yakt.lab.broker.messages import transactions as wire
 from yakt.lab.broker.patterns import Pattern
 from yakt.lab.broker.transactions import TransactionState
+from yakt.metadata.topic_names import check_name
 
 FENCED_SINCE, INIT_FENCED_SINCE = 2, 4
 """The first version that knows PRODUCER_FENCED: of InitProducerId, 4; of the other requests here, 2."""
@@ -29,6 +32,12 @@ STATES = {state.value for state in TransactionState} | {"Dead", "PrepareEpochFen
 def _code(exc: RequestError, call: Call, fenced_since: int = FENCED_SINCE) -> ErrorCode:
     is_unknown = exc.code is ErrorCode.PRODUCER_FENCED and call.version < fenced_since
     return ErrorCode.INVALID_PRODUCER_EPOCH if is_unknown else exc.code
+
+
+def _knows_transactions_v2(software: str, version: str) -> bool:
+    """Whether this is Kafka's Java client from 4.0 on. No request of version 1 shows what else a client could use."""
+    major = re.match(r"[0-9]{1,4}", version)
+    return software == "apache-kafka-java" and major is not None and int(major[0]) >= 4
 
 
 def _outcome(call: Call, work: Callable[[], object]) -> ErrorCode:
@@ -70,6 +79,7 @@ async def init_producer_id(request: logs.InitProducerIdRequest, call: Call) -> l
         call.transaction(name)
         now, timeout_ms = trio.current_time(), request.transaction_timeout_ms
         found = shared.transactions.init(now, name, timeout_ms, had, shared.producer_ids.popleft)
+        found.survives_timeouts = _knows_transactions_v2(*call.client.software)
     except RequestError as exc:
         return logs.InitProducerIdResponse(error_code=_code(exc, call, INIT_FENCED_SINCE), producer_epoch=-1)
     return logs.InitProducerIdResponse(producer_id=found.producer_id, producer_epoch=found.epoch)
@@ -166,6 +176,8 @@ def describe_producers(request: wire.DescribeProducersRequest, call: Call) -> wi
     def describe(name: str, number: int) -> wire.PartitionProducers:
         try:
             call.check_failure()
+            if attempt(check_name, name) is not None:
+                raise RequestError(ErrorCode.INVALID_TOPIC_EXCEPTION)
             log = call.shared.replicas.partitions[call.key(name, number)].logs.get(call.broker_id)
             if log is None:
                 raise RequestError(ErrorCode.NOT_LEADER_OR_FOLLOWER)
