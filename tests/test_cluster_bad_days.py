@@ -54,7 +54,7 @@ async def test_a_follower_whose_disk_hangs_is_not_counted_even_without_a_write(t
         leader, follower, other = await roles(cluster)
         async with hanging_disk(follower):
             for node in (leader, other):
-                await health(node, ready=True, tolerates=0, reason="has waited too long for a sync")
+                await health(node, ready=True, tolerates=0, reason="has waited too long for a disk sync")
             await health(follower, ready=False, reason="does not finish a sync")
             await logged(follower, "does not finish a sync")
         await health(leader, tolerates=1, reasons=[])
@@ -66,9 +66,9 @@ async def test_a_voter_whose_disk_is_full_is_not_counted_even_without_a_write(tm
         for full, others in ((follower, (leader, other)), (leader, (follower, other))):
             set_fault(full, "free", 1)
             for node in others:
-                said = await health(node, ready=True, tolerates=0, reason="has no room on its disk")
+                said = await health(node, ready=True, tolerates=0, reason="has a full disk")
                 assert said["reasons"][0].startswith(f"node {full.id} ")
-            await health(full, ready=False, reason="has no room for a new file")
+            await health(full, ready=False, reason="has no space for a new file")
             set_fault(full, "free", 0)
             await health(other, tolerates=1, reasons=[])
 
@@ -101,7 +101,7 @@ async def test_a_follower_catches_up_over_2_mbit_a_second_and_counts_only_then(t
         set_fault(behind, "link", 250_000)
         await start_nodes(cluster, behind.id)
         if not by_snapshot:
-            await health(leader, ready=True, tolerates=0, reason="is behind")
+            await health(leader, ready=True, tolerates=0, reason="is lagging")
             await cluster.kill(other.id)  # The leader needs the slow one for its majority now.
             await write(leader, "last")
         assert await has(behind, "m49")
@@ -160,7 +160,9 @@ async def test_new_nodes_that_name_three_voters_follow_the_only_one_and_say_so(t
         await start_nodes(cluster, 1)
         for node in cluster.nodes.values():
             assert await has(node, "a")
-            await health(node, ready=True, tolerates=0, reason="names the voters [1, 2, 3], but they are [1]")
+            await health(
+                node, ready=True, tolerates=0, reason="names the voters [1, 2, 3], but the current voters are [1]"
+            )
 
 
 @pytest.mark.parametrize("others_run", [False, True])
@@ -181,7 +183,7 @@ async def test_the_first_node_with_an_empty_disk_does_not_erase_the_two_others(t
         await start_nodes(cluster, 1)
         if not others_run:
             await start_nodes(cluster, 2, 3)
-            await health(first, ready=False, reason="has begun a new cluster")
+            await health(first, ready=False, reason="has bootstrapped a new cluster")
             await health(second, ready=True, tolerates=0, reason="node 1 has another lineage")
         await until(first, "STATUS", lambda said: not said["voter"])
         for node in (second, third):
@@ -205,8 +207,8 @@ async def test_the_only_copy_of_committed_records_is_kept_when_another_disk_is_r
         await write(away, "other")
         for _start in range(2):
             await start_nodes(cluster, intact.id)
-            await health(intact, ready=False, reason="refuses to remove its records from offset")
-            await logged(intact, "refuses to remove its records from offset")
+            await health(intact, ready=False, reason="refuses to truncate its log at offset")
+            await logged(intact, "refuses to truncate its log at offset")
             await health(away, ready=True, tolerates=0, reason="has committed records that the leader lacks")
             assert (await ask(intact, "CONFIG GET client-metrics/precious timeout=500"))[1].kind != "ok"
             await until(intact, "CONFIG GET client-metrics/precious read=local", lambda said: said["count"] == 1)

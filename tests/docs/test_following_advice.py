@@ -54,7 +54,7 @@ async def test_nodes_that_are_down_hang_differ_or_have_lost_their_disk(tmp_path)
         await write(leader, "kept")
 
         cluster.pause(leader.id)
-        assert f"node {leader.id} leads" in await reason_with(second, "leader_silent")
+        assert f"node {leader.id} is the active controller" in await reason_with(second, "leader_silent")
         cluster.resume(leader.id)
         await assert_healthy(cluster, "kept")
 
@@ -133,7 +133,7 @@ async def test_records_that_the_leader_lacks_are_kept_or_given_up(tmp_path, keep
         await write(away, "other")
         await start_nodes(cluster, intact.id)
         reason = await reason_with(intact, "leader_lacks_records")
-        assert "only one of the two" in reason
+        assert "Only one of the two" in reason
         if keep:
             await stop_all(cluster)
             await recover(intact)

@@ -210,7 +210,7 @@ async def test_what_the_quorum_refuses(tool: Tool) -> None:
     code, why = await tool.add(4, OTHER_DIRECTORY)
     assert (code, why.endswith("not b29vb29vb29vb29vb29vbw")) == (7, True)
     code, why = await tool.add(5, OTHER_DIRECTORY, version=0)
-    assert (code, why.partition(":")[0]) == (7, "the leader has never met node 5")
+    assert (code, why.partition(":")[0]) == (7, "node 5 has never connected to the leader")
     leader = tool.quorum.node(1).driver
     leader.take(events.PeerMet(ReplicaKey(NodeId(6), OTHER_DIRECTORY), (), (0, 0)))
     assert await tool.add(6, OTHER_DIRECTORY) == (42, "node 6 cannot read this log: start it with this release")
@@ -256,7 +256,7 @@ async def test_a_controller_of_kafka_cannot_vote(tool: Tool) -> None:
     )  # fmt: skip
     await tool.quorum.ask(tool.client, apis.FETCH, 17, asked)
     assert await tool.add(3000, OTHER_DIRECTORY) == (
-        42, "node 3000 is not a node of YAKt: it can follow the log, but only nodes of YAKt can vote"
+        42, "node 3000 is not a YAKt node: it can follow the log, but only YAKt nodes can vote"
     )  # fmt: skip
 
 

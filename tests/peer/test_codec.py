@@ -337,7 +337,7 @@ def test_the_number_of_forwarded_lines_is_limited() -> None:
 
 
 def test_bytes_without_the_magic_are_not_a_hello() -> None:
-    with pytest.raises(CodecError, match="does not come from a node of YAKt"):
+    with pytest.raises(CodecError, match="does not come from a YAKt node"):
         codec.decode_hello(b"SSH-2.0-OpenSSH")
 
 

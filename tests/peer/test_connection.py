@@ -158,7 +158,7 @@ async def test_frames_that_arrive_byte_by_byte(autojump_clock: trio.testing.Mock
         (b"\x7f\xff\xff\xff", "a frame of 2147483647 bytes"),
         (b"\xff\xff\xff\xff", "a frame of -1 bytes"),
         ((codec.REQUEST_SIZE_MAX + 1).to_bytes(4, "big"), "a frame of 1048577 bytes"),
-        (b"\0\0\0\5abcde", "no whole header"),
+        (b"\0\0\0\5abcde", "shorter than its header"),
         (frame(PeerApi.READ_INDEX, ANSWER), "ReadIndexResponse was sent in the wrong direction"),
     ],
 )
@@ -333,7 +333,7 @@ async def test_no_byte_after_the_hello_is_read_with_it() -> None:
         (b"\0\0\0\0", "the first frame has 0 bytes"),
         (b"\0\0\x10\x01", "the first frame has 4097 bytes"),
         (b"GET / HTTP/1.1\r\n\r\n", "the first frame has 1195725856 bytes"),
-        (b"\0\0\0\x04QUIC", "does not come from a node of YAKt"),
+        (b"\0\0\0\x04QUIC", "does not come from a YAKt node"),
         (b"\0\0\0\x05YAKt\0", "byte"),
     ],
 )

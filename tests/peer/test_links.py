@@ -278,7 +278,7 @@ async def test_a_refused_node_is_told_why_and_logged_once(
     [
         (b"GET / HTTP/1.1\r\n\r\n", "the first frame has 1195725856 bytes, a hello at most 4096"),
         (b"\x7f\xff\xff\xff", "the first frame has 2147483647 bytes"),
-        (b"\0\0\0\x08" + bytes(8), "does not come from a node of YAKt"),
+        (b"\0\0\0\x08" + bytes(8), "does not come from a YAKt node"),
         (b"", "no hello within 5 s"),
         (b"\0\0", "no hello within 5 s"),
         (codec.encode_hello(identity(2))[:-1], "no hello within 5 s"),
@@ -560,7 +560,7 @@ async def test_a_refused_tcp_connection_is_logged_in_one_line_with_its_address()
 
 async def test_a_told_address_that_is_none_ended_the_node() -> None:
     """Only an OSError makes the node try again."""
-    with pytest.raises(OSError, match="'nonsense' is no address: "):
+    with pytest.raises(OSError, match="'nonsense' is not a valid address: "):
         await dial_text("nonsense")()
 
 

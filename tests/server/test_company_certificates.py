@@ -147,7 +147,7 @@ async def test_a_node_with_a_certificate_for_its_host_is_admitted_by_its_address
             await logged(new, "no leader: ")
             told = new.log_path.read_text()
             assert f"QUORUM ADD id=4 address={new.config.peer.advertised}" in told
-            assert "does not take this node's certificate (CN=node, for 127.0.0.1)" in told
+            assert "does not accept this node's certificate (CN=node, for 127.0.0.1)" in told
             assert "recover" not in told + str(await ask(new, "EXPLAIN write")) + str(await ask(new, "HEALTH"))
             await cluster.kill(3)
 

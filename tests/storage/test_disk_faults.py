@@ -140,6 +140,6 @@ def test_a_read_names_the_damage_that_it_finds() -> None:
     store.close()
     store = directory.open()
     directory.files.flip(SEGMENT_0, len(directory.content(SEGMENT_0)) - 1)
-    with pytest.raises(StorageError, match=f"{SEGMENT_0}: damaged after the node has started"):
+    with pytest.raises(StorageError, match=f"{SEGMENT_0}: corrupted after the node started"):
         store.read(Offset(0), store.end_offset, 1 << 20)
     assert flush(store) == 7

@@ -260,7 +260,7 @@ def test_a_missing_segment_is_refused() -> None:
         (data(7, 0), "leader epoch 0 follows 1"),
         (data(7, 2), "leader epoch 2 does not start with a LeaderChange record"),
         (leader_change(7, 9), "the leader epoch is 9, but the epoch in quorum-state is 2"),
-        (leader_change(7, 2), "there is no further epoch; but .*: byte 556: epoch 2 starts at offset 7"),
+        (leader_change(7, 2), "there is no later epoch; but .*: byte 556: epoch 2 starts at offset 7"),
     ],
 )
 def test_what_the_crc_does_not_cover_is_checked(wrong: RecordBatch, reason: str) -> None:
@@ -282,7 +282,7 @@ def test_the_epoch_checkpoint_must_agree(directory: SimulatedDirectory) -> None:
         b"0\n2\n1 0\n2 5\n": "epoch 2 starts at offset 5",
         b"0\n2\n1 0\n2 12\n": "epoch 2 starts at offset 12",
         b"0\n3\n1 0\n2 11\n3 11\n": "epoch 2 starts at offset 11",
-        b"0\n0\n": "there is no further epoch",
+        b"0\n0\n": "there is no later epoch",
     }
     for content, reason in cases.items():
         directory.put(fmt.EPOCH_CHECKPOINT, content)
@@ -314,7 +314,7 @@ def test_a_missing_or_unreadable_epoch_checkpoint_is_replaced(
 
 def test_an_unreadable_recovery_point_is_refused(directory: SimulatedDirectory) -> None:
     directory.put(fmt.RECOVERY_POINT, b"x" * 1024)
-    with pytest.raises(StorageError, match=r"yakt\.recovery-point: both slots are damaged"):
+    with pytest.raises(StorageError, match=r"yakt\.recovery-point: both slots are corrupt"):
         directory.open()
 
 

@@ -332,7 +332,7 @@ def encode(api: PeerApi, message: PeerMessage, correlation: int, protocol: int) 
 def decode(payload: bytes, protocol: int) -> Frame:
     """Decode a frame without its length. Raises CodecError, also for a record batch with a bad CRC."""
     if len(payload) < _HEADER.size:
-        raise CodecError(f"a frame of {len(payload)} bytes has no whole header", len(payload))
+        raise CodecError(f"a frame of {len(payload)} bytes is shorter than its header", len(payload))
     kind, key, version, correlation = _HEADER.unpack_from(payload)
     found = _codecs_of(protocol)[0].get((kind, key, version))
     if found is None:
@@ -378,7 +378,7 @@ def _first_frame(payload: bytes) -> bytes:
 
 def _decode_first_frame(codec: Codec[T], payload: bytes) -> T:
     if not payload.startswith(MAGIC):
-        raise CodecError(f"a hello begins with {MAGIC!r}; this does not come from a node of YAKt", 0)
+        raise CodecError(f"a hello begins with {MAGIC!r}; this does not come from a YAKt node", 0)
     value, after = codec.read(payload, len(MAGIC), len(payload))
     if after != len(payload):
         raise CodecError(f"{len(payload) - after} bytes follow the hello", after)

@@ -47,7 +47,7 @@ def dial_text(address: str) -> Dial:
         try:
             host, port = Address.parse(address)
         except ValueError as exc:
-            raise OSError(f"{address!r} is no address: {exc}") from None
+            raise OSError(f"{address!r} is not a valid address: {exc}") from None
         return await dial_tcp(host, port)()
 
     return dial
@@ -59,7 +59,7 @@ async def _look_up(host: str, port: int) -> list[str]:
         try:
             found = await trio.socket.getaddrinfo(host, port, type=socket.SOCK_STREAM)
         except UnicodeError:
-            raise OSError("this is no valid name of a host") from None
+            raise OSError("this is not a valid host name") from None
         now = Instant(trio.current_time())
         if now - began >= SLOW_LOOKUP_S:
             event = "looking up a peer's name is slow: check the name servers in /etc/resolv.conf"

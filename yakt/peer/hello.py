@@ -11,8 +11,8 @@ from yakt.peer.messages import Identity, Refusal, Welcome
 from yakt.raft.trust.rules import are_strangers
 
 _OTHER_LINEAGE = (
-    "the two nodes have different lineages, after a restore or a recovery, or because the cluster was started anew "
-    "with empty directories; HEALTH says what to do"
+    "the two nodes have different lineages, after a restore or a recovery, or because a new cluster was bootstrapped "
+    "from empty directories; HEALTH says what to do"
 )
 
 
@@ -55,10 +55,11 @@ def check_hello(me: Identity, hello: Identity, connected: ReplicaKey | None, *, 
         return refuse(Refusal.PROTOCOL, _disjoint(me, hello))
     if hello.node_id == me.node_id:
         return refuse(
-            Refusal.OWN_ID, f"node id {me.node_id} is this node's own: two nodes have it, or one dials itself"
+            Refusal.OWN_ID,
+            f"node id {me.node_id} is this node's own: two nodes have the same id, or a node connects to itself",
         )
     if hello.node_id < 0:
-        return refuse(Refusal.NOT_A_MEMBER, f"{hello.node_id} is not the id of a node: it must be 0 or more")
+        return refuse(Refusal.NOT_A_MEMBER, f"{hello.node_id} is not a valid node id: it must be 0 or more")
     if is_stranger(me, hello):
         return refuse(Refusal.HISTORY, _OTHER_LINEAGE)
     if not has_place:

@@ -76,9 +76,10 @@ class PeerSecurity:
         """Why a node may have closed the connection after the handshake: it tells nothing to those that it refuses."""
         names = ", ".join(self.credentials.names) or "no host"
         return CertificateTrouble(
-            f"it closed the connection without an answer, as when it does not take this node's certificate "
-            f"({self.credentials.subject}, for {names}) for that of node {me.node_id}: its log says why. A node that "
-            f"is not in its `voters` is let in by QUORUM ADD id={me.node_id} address={me.peer or 'HOST:PORT'}"
+            "it closed the connection without an answer, which happens when it does not accept this node's "
+            f"certificate ({self.credentials.subject}, for {names}) as that of node {me.node_id}: its log says why. A "
+            f"node that is not in its `voters` is admitted by QUORUM ADD id={me.node_id} "
+            f"address={me.peer or 'HOST:PORT'}"
         )
 
 

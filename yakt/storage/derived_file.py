@@ -39,10 +39,10 @@ class DerivedFile:
         Nothing is written if that would leave less than the log's reserve and `keep_free` more bytes.
         """
         if not can_spare(self._disk.files.space(), len(data) + keep_free):
-            raise OSError("the disk is nearly full, and the rest is left to the log")
+            raise OSError("the disk is nearly full, and the remaining space is reserved for the log")
         with self._opened(create=position == 0) as handle:
             if self._disk.files.write(handle, position, (data,)) != len(data):
-                raise OSError("there is no room for all of it")
+                raise OSError("there is not enough disk space for the whole file")
 
     def remove(self) -> None:
         """Delete it, if that is possible."""

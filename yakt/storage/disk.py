@@ -78,14 +78,14 @@ class FileSystem(Protocol):
 
 
 _NO_SPACE = "free some space on its file system, then start the node again"
-_NO_DIRECTORY = "the data directory ({setting}) must be a directory, or a path where one can be made"
+_NO_DIRECTORY = "the data directory ({setting}) must be a directory, or a path where one can be created"
 _NO_PERMISSION = "the user who runs the node must own its data directory ({setting}), or be allowed to write all of it"
 _ADVICE = {
     errno_codes.ENOSPC: _NO_SPACE,
     errno_codes.EDQUOT: _NO_SPACE,
     errno_codes.EFBIG: "raise the limit for the size of files (ulimit -f), then start the node again",
-    errno_codes.EROFS: "mount its file system for writing; the kernel's log says whether an error made it read-only",
-    errno_codes.EIO: "the disk may be failing: see the kernel's log (dmesg)",
+    errno_codes.EROFS: "mount its file system read-write; the kernel log shows whether an error made it read-only",
+    errno_codes.EIO: "the disk may be failing: check the kernel log (dmesg)",
     errno_codes.EACCES: _NO_PERMISSION,
     errno_codes.EPERM: _NO_PERMISSION,
     errno_codes.ENOTDIR: _NO_DIRECTORY,

@@ -196,7 +196,7 @@ def _unescape(text: str) -> str:
         if escape == "u":
             digits = text[at : at + 4]
             if not re.fullmatch(r"[0-9A-Fa-f]{4}", digits):
-                raise CodecError(f"\\u wants four hexadecimal digits, not {digits!r}")
+                raise CodecError(f"\\u needs four hexadecimal digits, not {digits!r}")
             out.append(chr(int(digits, 16)))
             at += 4
         else:

@@ -20,7 +20,9 @@ def load_high_watermark(disk: FailStopDisk, notes: list[str]) -> OffsetAndEpoch 
     try:
         return fmt.parse_high_watermark(data) if data else None
     except CodecError as exc:
-        notes.append(f"{disk.path(fmt.HIGH_WATERMARK)}: {exc}: the leader will tell again what is committed")
+        notes.append(
+            f"{disk.path(fmt.HIGH_WATERMARK)}: {exc}: the node will learn the high watermark from the leader again"
+        )
         return None
 
 

@@ -55,12 +55,12 @@ def read_file(path: Path) -> PropertiesFile:
         if not (encoding := json.detect_encoding(data)).startswith("utf-8"):
             data = data.decode(encoding).encode()
         if b"\0" in data:
-            raise ValueError("it has zero bytes: save it as text in UTF-8")
+            raise ValueError("it contains NUL bytes: save it as text in UTF-8")
         return PropertiesFile(path, _INVISIBLE.sub(b"", data), is_unicode=encoding != "utf-8")
     except OSError as exc:
         raise ValueError(f"cannot be read: {exc.strerror}") from None
     except ValueError as exc:
-        raise ValueError(f"is no file of Java properties: {exc}") from None
+        raise ValueError(f"is not a Java properties file: {exc}") from None
 
 
 def parse(text: str) -> dict[str, str]:
@@ -69,7 +69,7 @@ def parse(text: str) -> dict[str, str]:
         pairs = parse_properties_text(text)
         return {key: value.encode("utf-16", "surrogatepass").decode("utf-16") for key, value in pairs.items()}
     except (CodecError, ValueError) as exc:
-        raise ValueError(f"is no file of Java properties: {exc}") from None
+        raise ValueError(f"is not a Java properties file: {exc}") from None
 
 
 def read_properties(path: Path) -> dict[str, str]:

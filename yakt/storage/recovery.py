@@ -324,7 +324,7 @@ def _compare_epochs(
         named = checkpoint[place] if place < len(checkpoint) else None
         real = found[place] if place < len(found) else None
         if named != real:
-            says = f"epoch {named.epoch} starts at offset {named.offset}" if named else "there is no further epoch"
+            says = f"epoch {named.epoch} starts at offset {named.offset}" if named else "there is no later epoch"
             place_in_log = scan.places[real.epoch] if real else disk.path(fmt.LOG_DIRECTORY)
             has = f"epoch {real.epoch} starts at offset {real.offset}" if real else "there is no such epoch"
             raise DamagedDirectoryError(f"{path}: {says}; but {place_in_log}: {has}")

@@ -28,7 +28,7 @@ class RecoveryPointFile:
         point = fmt.parse_recovery_point(file.read(0, 2 * fmt.SLOT_SIZE))
         if point is None:
             # The file was complete when it got its name, and one write changes only one slot.
-            raise DamagedDirectoryError(f"{file.path}: both slots are damaged")
+            raise DamagedDirectoryError(f"{file.path}: both slots are corrupt")
         return cls(file, point)
 
     @classmethod

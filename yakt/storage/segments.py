@@ -300,7 +300,7 @@ class SegmentedLog:
                 return self._read_slowly(segment, start_offset, end_offset, max_bytes)
             return wire.split(data[first.position - position : last - position])
         except (Damage, CodecError) as exc:
-            raise StorageError(f"{file.path}: damaged after the node has started, near byte {position}: {exc}") from exc
+            raise StorageError(f"{file.path}: corrupted after the node started, near byte {position}: {exc}") from exc
 
     def _read_slowly(
         self, segment: Segment, start_offset: Offset, end_offset: Offset, max_bytes: int

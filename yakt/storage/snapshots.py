@@ -313,7 +313,7 @@ def checked_batches(file: Readable, snapshot_id: OffsetAndEpoch) -> Iterator[Rec
     try:
         yield from check_snapshot(walk(file), snapshot_id.epoch)
     except Damage as damage:
-        raise StorageError(f"{file.path}: {damage}; the snapshot is damaged") from None
+        raise StorageError(f"{file.path}: {damage}; the snapshot is corrupt") from None
     except CodecError as exc:
         position = file.size if exc.position is None else exc.position
-        raise StorageError(f"{file.path}: byte {position}: {exc.reason}; the snapshot is damaged") from None
+        raise StorageError(f"{file.path}: byte {position}: {exc.reason}; the snapshot is corrupt") from None

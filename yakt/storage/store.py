@@ -144,12 +144,12 @@ def what_helps(node_id: NodeId, voters: Sequence[NodeId]) -> str:
         return (
             "Nothing was changed. If this is still the only voter, move the directory away, and restore from it; the "
             "last writes may be lost: yakt snapshot restore MOVED --config CONFIGURATION --one-node. If others were "
-            "added since, restore nothing: name them in `voters`, and start this node again to be told what helps"
+            "added since, restore nothing: name them in `voters`, and start this node again for further instructions"
         )
     return (
-        "Nothing was changed. If most of the voters work, move the directory away, start this node with an empty one, "
-        f"and type: yakt quorum replace id={node_id}. If most of them are lost, use yakt recover on one that is not "
-        "damaged. If there is none, use yakt snapshot restore"
+        "Nothing was changed. If most of the voters work, move the directory away, start this node with an empty "
+        f"one, and run: yakt quorum replace id={node_id}. If most of them are lost (quorum loss), use yakt recover on "
+        "a node whose directory is intact. If there is none, use yakt snapshot restore"
     )
 
 
@@ -192,7 +192,9 @@ def _open_locked(
         # Kafka's controllers have led since this node last ran. They replace disks and voters without telling anybody,
         # and a disk that they have filled knows no lineage.
         if directories:
-            notes.append("Kafka has led this log meanwhile: this node forgets which disks it knew the voters by")
+            notes.append(
+                "Kafka has led this log since this node last ran: the stored directory ids of the voters are discarded"
+            )
             disk.replace(fmt.VOTER_DIRECTORIES, fmt.format_voter_directories({}))
         if indexes and (has_named_lineage or recovered.lineage_id != ZERO_UUID):
             lineage_id = ZERO_UUID
@@ -454,7 +456,7 @@ class Store:
             self._snapshots.check_download(snapshot_id)
         except StorageError as damage:
             self._disk.check()  # This node's own disk may have failed.
-            logger.warning("a snapshot that was downloaded is damaged, and is not used", reason=str(damage))
+            logger.warning("a downloaded snapshot is corrupt, and is not used", reason=str(damage))
             self._snapshots.drop_download()
             return False
         return True

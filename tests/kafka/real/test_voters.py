@@ -133,7 +133,7 @@ class JoiningController(KafkaController):
     """A controller that counts as started when it was told that it cannot vote."""
 
     def is_serving_line(self, line: str) -> bool:
-        return "node 3000 is not a node of YAKt" in line
+        return "node 3000 is not a YAKt node" in line
 
 
 async def test_a_controller_of_kafka_that_wants_a_vote_follows_without_one(

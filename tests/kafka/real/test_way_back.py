@@ -124,7 +124,7 @@ async def test_two_disks_that_are_replaced_under_kafka_vote_when_yakt_is_back(
         await wait_for_all_voters(cluster)
         rows, _ = await ask(cluster.node(3), "CONFIG GET broker/ timeout=60000")
         assert [row.pairs["value"] for row in rows] == ["777000"]
-        assert "Kafka has led this log meanwhile" in cluster.node(1).log_path.read_text()
+        assert "Kafka has led this log since this node last ran" in cluster.node(1).log_path.read_text()
 
 
 async def wait_for_all_voters(cluster: Cluster) -> None:

@@ -12,8 +12,8 @@ def test_a_follower_names_the_damaged_snapshot_until_it_has_caught_up() -> None:
     core = cluster.nodes[NodeId(3)].core
     assert core is not None
     [reason] = conflicts.describe(core.statistics(cluster.now))
-    assert "the snapshot at offset 5 that node 1 has sent is damaged" in reason.text
-    assert "SNAPSHOT CREATE at node 1" in reason.text
+    assert "the snapshot at offset 5 that node 1 has sent is corrupt" in reason.text
+    assert "SNAPSHOT CREATE on node 1" in reason.text
     assert reason.code == "leader_snapshot_damaged"
     cluster.run("snapshot 1 7\nrun 500ms")
     assert conflicts.describe(core.statistics(cluster.now)) == []

@@ -16,7 +16,7 @@ def write(node: Node) -> list[str]:
 
 
 HEALTH = [
-    "HEALTH makes sure: it asks the leader and a majority, and waits for them for up to a second.",
+    "HEALTH verifies this: it asks the leader and a majority, and waits for them for up to a second.",
     "Type: HEALTH",
 ]
 
@@ -26,7 +26,10 @@ def test_a_write_at_the_leader_would_commit() -> None:
     leader = cluster.elect()
     lines = write(leader)
     assert lines[0] == "A write sent here now would commit."
-    assert lines[1] == f"This node, {leader.id}, leads epoch 1. A write commits once 2 of 3 voters have it on disk."
+    assert (
+        lines[1] == f"This node, {leader.id}, is the active controller in epoch 1. "
+        "A write commits once 2 of 3 voters have it on disk."
+    )
     for other, line in zip(cluster.others(leader), lines[2:4], strict=True):
         assert re.fullmatch(rf"Node {other.id} fetched 0\.\d s ago; it has the whole log\.", line)
     assert lines[4:] == ["Type: QUORUM SHOW", *HEALTH]
@@ -60,7 +63,7 @@ def test_a_follower_names_the_leader() -> None:
     follower = cluster.others(leader)[0]
     lines = write(follower)
     assert lines[0] == "A write sent here now would be forwarded to the leader, and would commit if a majority follows."
-    assert lines[1].startswith(f"Node {leader.id} (127.0.0.1:{7200 + leader.id}) leads epoch 1. ")
+    assert lines[1].startswith(f"Node {leader.id} (127.0.0.1:{7200 + leader.id}) is the active controller in epoch 1. ")
     assert lines[2] == f"This node, {follower.id}, has applied all committed records: those below offset 2."
     cluster.troubles[leader.id] = "no route to host"
     lines = write(follower)
@@ -100,7 +103,10 @@ def test_a_new_cluster_names_the_node_that_has_not_started() -> None:
     assert explainer.no_leader().text == f"no leader: a {waits.format(' (127.0.0.1:7103)')}"
     cluster.troubles.clear()
     late.boot()
-    assert explainer.no_leader().text == "no leader is known; 3 of 3 voters can elect one, and so many are connected"
+    assert (
+        explainer.no_leader().text
+        == "no leader is known; 3 of 3 voters can elect an active controller, and enough are connected"
+    )
     cluster.elect()
 
 
@@ -109,7 +115,7 @@ def test_the_only_voter() -> None:
     lines = write(cluster.elect())
     assert lines == [
         "A write sent here now would commit.",
-        "This node, 1, leads epoch 1. A write commits once 1 of 1 voter has it on disk.",
+        "This node, 1, is the active controller in epoch 1. A write commits once 1 of 1 voter has it on disk.",
         *HEALTH,
     ]
 

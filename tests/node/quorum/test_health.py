@@ -44,10 +44,11 @@ def test_each_voter_that_does_not_count_has_its_reason_and_what_to_do() -> None:
     assert tuple(problem.text for problem in health.problems) == (
         "node 2 (10.0.0.2:7101) has not fetched from the leader for 14 s: "
         "start it, or check why it cannot reach the leader; "
-        "if its disk is lost, start it with an empty directory, then QUORUM REPLACE id=2",
+        "if its disk is lost, start it with an empty data directory, then run QUORUM REPLACE id=2",
         "node 3 (10.0.0.3:7101) is an observer and does not vote: its data directory is not the one that the quorum "
-        "knows for it; QUORUM REPLACE id=3 lets it vote with this one",
-        "node 4 (10.0.0.4:7101) has lost records that it had confirmed, and counts again once it has caught up",
+        "knows for it; QUORUM REPLACE id=3 makes it a voter with its current directory",
+        "node 4 (10.0.0.4:7101) has lost records that it had acknowledged, and counts towards the majority again "
+        "once it has caught up",
         "writes need 3 of 5 voters",
     )
 
@@ -65,14 +66,14 @@ def test_a_voter_that_came_back_without_its_disk_is_not_counted_from_its_first_f
 @pytest.mark.parametrize(
     ("rows", "can_commit", "words"),
     [
-        ([voter(1, 0, "leader"), voter(2), voter(3, trouble="behind")], True, "is behind"),
+        ([voter(1, 0, "leader"), voter(2), voter(3, trouble="behind")], True, "is lagging"),
         ([voter(1, 0, "leader"), voter(2), voter(3, trouble="abstains")], True, "would not vote"),
         ([voter(1, 0, "leader"), voter(2), voter(3, unlinked=[2])], True, "and node 2 cannot reach one another"),
-        ([voter(1, 0, "leader"), voter(2), voter(3, trouble="no_room")], True, "has no room"),
-        ([voter(1, 0, "leader", trouble="no_room"), voter(2), voter(3)], True, "has no room"),
-        ([voter(1, 0, "leader", trouble="no_room"), voter(2), voter(3, 900)], False, "has no room"),
-        ([voter(1, 0, "leader", trouble="disk_hangs"), voter(2), voter(3)], False, "too long for a sync"),
-        ([voter(1, 0, "leader"), voter(2, 900), voter(3, trouble="disk_hangs")], False, "too long for a sync"),
+        ([voter(1, 0, "leader"), voter(2), voter(3, trouble="no_room")], True, "has a full disk"),
+        ([voter(1, 0, "leader", trouble="no_room"), voter(2), voter(3)], True, "has a full disk"),
+        ([voter(1, 0, "leader", trouble="no_room"), voter(2), voter(3, 900)], False, "has a full disk"),
+        ([voter(1, 0, "leader", trouble="disk_hangs"), voter(2), voter(3)], False, "too long for a disk sync"),
+        ([voter(1, 0, "leader"), voter(2, 900), voter(3, trouble="disk_hangs")], False, "too long for a disk sync"),
     ],
 )
 def test_a_voter_that_fetches_but_could_not_help_is_not_counted(rows: list[Row], can_commit: bool, words: str) -> None:
@@ -128,7 +129,7 @@ async def test_a_leader_without_a_majority_names_the_missing_voters(
     health = await ask(quorum, 1, "HEALTH")
     assert (health.pairs["ready"], health.pairs["tolerates"]) == (False, 0)
     first, second, third, last = map(str, health.pairs["reasons"])  # type: ignore[arg-type]
-    assert first == "this node leads, but too few voters answer it"
+    assert first == "this node is the active controller, but too few voters respond to it"
     assert second.startswith("node 2 (127.0.0.1:7102) has not fetched from the leader for ")
     assert third.startswith("node 3 (127.0.0.1:7103) has not fetched from the leader for ")
     assert last == "writes need 2 of 3 voters"

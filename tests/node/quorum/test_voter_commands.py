@@ -124,7 +124,9 @@ async def test_no_node_says_that_voters_with_empty_disks_can_elect_a_leader(kraf
         for node in (1, 2, 3):
             for line in ("HEALTH", "EXPLAIN write"):
                 said = str(await ok(quorum, node, line))
-                assert "[2, 3] no longer have the disks that vote" in said or (node > 1 and "ask a node that" in said)
+                assert "[2, 3] no longer have the data directories" in said or (
+                    node > 1 and "run HEALTH on a node that" in said
+                )
 
 
 async def test_a_change_of_voters_is_refused_if_they_have_changed_since_if_offset() -> None:
@@ -182,10 +184,10 @@ async def test_the_disk_that_runs_was_replaced_by_one_that_was_tried_before() ->
 async def test_each_change_that_cannot_be_made_says_what_to_do() -> None:
     async with three_voters(others=[4]) as quorum:
         for line, code, advice in (
-            ("QUORUM ADD id=9", "VOTER_NOT_READY", "the leader has never met node 9: start it"),
+            ("QUORUM ADD id=9", "VOTER_NOT_READY", "node 9 has never connected to the leader: start it"),
             ("QUORUM ADD id=2", "DUPLICATE_VOTER", "node 2 is already a voter"),
             ("QUORUM REMOVE id=4", "VOTER_NOT_FOUND", "node 4 is not a voter"),
-            ("QUORUM REPLACE id=9", "VOTER_NOT_FOUND", "node 9 is not a voter, and the leader has not met it"),
+            ("QUORUM REPLACE id=9", "VOTER_NOT_FOUND", "node 9 is not a voter, and has not connected to the leader"),
             ("QUORUM REPLACE id=2", "DUPLICATE_VOTER", "node 2 is already a voter"),
         ):
             refusal = await refused(quorum, 3, line)
@@ -194,7 +196,7 @@ async def test_each_change_that_cannot_be_made_says_what_to_do() -> None:
             assert refusal.hint or code == "DUPLICATE_VOTER", line
         quorum.kill(3)
         refusal = await refused(quorum, 1, "QUORUM REPLACE id=3")
-        assert "start the node with an empty directory" in refusal.message
+        assert "start the node with an empty data directory" in refusal.message
         refusal = await refused(quorum, 1, "QUORUM REMOVE id=2")
         assert "force=true" in refusal.message
         assert (await ok(quorum, 1, "QUORUM REMOVE id=3")).pairs["voters"] == [1, 2]

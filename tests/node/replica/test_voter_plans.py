@@ -24,7 +24,7 @@ def test_a_node_is_added_once_it_has_the_whole_log() -> None:
     replica = leading()
     code, message, _ = refusal(replica, AddVoter(4))
     assert code == "VOTER_NOT_READY"
-    assert "the leader has never met node 4: start it" in message
+    assert "node 4 has never connected to the leader: start it" in message
     replica.step(PeerMet(key(4), (), (0, 0)))
     assert refusal(replica, AddVoter(4))[0] == "INVALID_REQUEST"
     replica.step(PeerMet(key(4), (), (0, 1), "10.0.0.4:7101"))

@@ -62,7 +62,7 @@ async def test_a_cluster_that_lost_all_disks_is_restored(tmp_path: Path) -> None
         await cluster.kill(3)
         shutil.rmtree(cluster.node(3).config.node.data)
         said = await yakt("snapshot", "restore", str(path), "--config", config_of(cluster.node(3), tmp_path), status=1)
-        assert "type: yakt quorum replace id=3" in said, "the other nodes still work"
+        assert "run: yakt quorum replace id=3" in said, "the other nodes still work"
         assert not cluster.node(3).config.node.data.exists()
         cluster.start(3)
         await cluster.wait_serving(3)

@@ -119,7 +119,7 @@ def test_the_keys_of_librdkafka_are_read() -> None:
 @pytest.mark.parametrize(
     ("text", "words"),
     [
-        ("a=b\nkey\0store", "it has zero bytes"),
+        ("a=b\nkey\0store", "it contains NUL bytes"),
         (login("${env:SECRET}"), "its provider is not declared: add env to config.providers"),
         (PROVIDERS + login("${env:NOT_SET}"), "the environment has no variable NOT_SET"),
         (PROVIDERS + login("${f:missing:key}"), "but missing cannot be read"),

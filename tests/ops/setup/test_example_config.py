@@ -143,7 +143,7 @@ def test_away_from_the_controllers_directory_the_gaps_are_named(translate: Trans
         ("listeners=OTHER://:1", "listeners has no CTRL://"),
         ("controller.quorum.voters=c0:9093", "is not ID@HOST:PORT"),
         ("delete.topic.enable=no", "must be true or false"),
-        ("a=\\u12", "is no file of Java properties"),
+        ("a=\\u12", "is not a Java properties file"),
     ],
 )
 def test_a_file_that_cannot_move_is_refused(translate: Translate, line: str, words: str) -> None:

@@ -32,9 +32,11 @@ async def show_health(node: LocalNode, *, as_voter: bool = False) -> Answer:
         if leader is None:
             reasons.append(node.explainer.no_leader())
         elif leader == node.node_id:
-            reasons.append(Reason(ReasonCode.NO_MAJORITY, "this node leads, but too few voters answer it"))
+            reasons.append(
+                Reason(ReasonCode.NO_MAJORITY, "this node is the active controller, but too few voters respond to it")
+            )
         else:
-            text = f"node {leader} leads, but did not confirm it: {refusal.message}"
+            text = f"node {leader} is the active controller, but did not confirm its leadership: {refusal.message}"
             reasons.append(Reason(ReasonCode.LEADER_SILENT, text))
     is_known = ready or node.driver.core.is_leader
     rows = await leader_rows(node, began + HEALTH_S) if is_known else None
@@ -157,7 +159,11 @@ async def transfer(node: LocalNode, to: int | None) -> Answer:
     if to is not None and to not in driver.core.voter_ids:
         raise RefusedError("BAD_ARGUMENT", f"node {to} is not a voter", details={"key": "to"}, hint="QUORUM SHOW")
     if to is None and driver.core.voter_ids == (node.node_id,):
-        raise RefusedError("CONFLICT", "this node is the only voter, so no other can lead", hint="QUORUM SHOW")
+        raise RefusedError(
+            "CONFLICT",
+            "this node is the only voter, so no other node can become the active controller",
+            hint="QUORUM SHOW",
+        )
     if to == node.node_id:
         return Answer(pairs={"leader": to, "epoch": driver.core.epoch})
     while True:

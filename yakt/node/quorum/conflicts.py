@@ -25,19 +25,21 @@ def describe(node: Statistics, address_of: PeerAddress = lambda _: None, file: s
 def _second_restore(me: NodeId) -> Reason:
     return Reason(
         ReasonCode.SECOND_RESTORE,
-        f"node {me} was restored or recovered as the only voter, but this cluster was also restored on other nodes, or "
-        f"goes on there with more voters. To prevent split brain, node {me} no longer leads. To join the others, stop "
-        f"it, move its directory away, name all voters in its `voters`, start it, and type QUORUM ENSURE id={me}. To "
-        "keep this node's data instead, stop all nodes, delete yakt.given-way in its data directory, and start only it",
+        f"node {me} was restored or recovered as the only voter, but this cluster was also restored on other nodes, "
+        f"or is still running there with more voters. To prevent split brain, node {me} no longer leads. To join the "
+        "others, stop this node, move its data directory away, list all voters in its `voters` setting, start it, "
+        f"and run QUORUM ENSURE id={me}. To keep this node's data instead, stop all nodes, delete yakt.given-way in "
+        "its data directory, and start only this node",
     )
 
 
 def _second_cluster(me: NodeId) -> Reason:
     return Reason(
         ReasonCode.SECOND_CLUSTER,
-        f"node {me} has begun a new cluster with an empty directory, but other nodes know it as one of their voters, "
-        "so it no longer leads. To join them, stop it, name all voters in its `voters`, move its directory away, start "
-        f"it, and type QUORUM REPLACE id={me}. To keep the new cluster instead, stop the others and restart this node",
+        f"node {me} has bootstrapped a new cluster from an empty data directory, but other nodes know it as one of "
+        "their voters, so it no longer leads, to prevent split brain. To join them, stop this node, list all voters "
+        f"in its `voters` setting, move its data directory away, start it, and run QUORUM REPLACE id={me}. To keep "
+        "the new cluster instead, stop the others and restart this node",
     )
 
 
@@ -45,16 +47,16 @@ def _of_lineages(node: Statistics) -> Iterator[Reason]:
     """Neither side can know which lineage the operator wants, so the advice names none and first says how to choose."""
     has_leader = node.hears_leader or node.leader_id == node.me.id
     for other, lineage_id in sorted(node.verdicts.strangers.items()):
-        state = "The two take nothing from one another"
+        state = "The two do not replicate from each other"
         if has_leader and other in node.verdicts.serving_strangers:
-            state = "This is split brain: both have a leader, and a write to one never reaches the other"
+            state = "This is split brain: both have an active controller, and a write to one never reaches the other"
         yield Reason(
             ReasonCode.OTHER_LINEAGE,
             f"node {other} has another lineage ({_name(lineage_id)}) than node {node.me.id} "
-            f"({_name(node.verdicts.lineage_id)}), as after a restore, a recovery or a new start. {state}. "
-            "Stop the nodes of the lineage that you do not want; `yakt open DIRECTORY` shows what a node has. If they "
-            "are meant to be voters of this cluster, move their directories away, start them, and let each vote with "
-            "QUORUM ENSURE id=ID",
+            f"({_name(node.verdicts.lineage_id)}), which happens after a restore, a recovery, or the bootstrap of a "
+            f"new cluster. {state}. Stop the nodes of the lineage that you do not want; `yakt open DIRECTORY` shows a "
+            "node's metadata. If they are meant to be voters of this cluster, move their data directories away, "
+            "start them, and make each a voter with QUORUM ENSURE id=ID",
         )
 
 
@@ -68,17 +70,19 @@ def _of_leaders(node: Statistics) -> Iterator[Reason]:
         assert peer.refusal is not None
         yield Reason(
             ReasonCode.LEADER_LACKS_RECORDS,
-            f"node {me} refuses to remove its records from offset {peer.refusal.offset} on, which node {peer.key.id} "
-            f"lacks as the leader of epoch {peer.refusal.epoch}: a disk was rolled back or restored, and this "
-            "directory may have the only copy. `yakt log` shows them. To give them up, move the directory away, "
-            f"start node {me}, and type QUORUM REPLACE id={me}; to keep them, stop all nodes, and use yakt recover "
-            "on this directory, which gives up what the others have committed since: only one of the two can be kept",
+            f"node {me} refuses to truncate its log at offset {peer.refusal.offset}, because node {peer.key.id}, the "
+            f"leader of epoch {peer.refusal.epoch}, lacks committed records from there on: a disk was rolled back or "
+            "restored, and this data directory may have the only copy. `yakt log` shows the records. To discard "
+            f"them, move the directory away, start node {me}, and run QUORUM REPLACE id={me}. To keep them, stop all "
+            "nodes, and run yakt recover on this directory, which discards what the others have committed since. "
+            "Only one of the two logs can be kept",
         )
     for other in (peer.key.id for peer in node.verdicts.other_disks if peer.claimed_epoch >= 0):
         yield Reason(
             ReasonCode.FALSE_LEADER,
-            f"node {other} claims to lead, but not with the disk that votes, and is not followed: stop it, name all "
-            f"voters in its `voters`, move its directory away, start it, and type QUORUM REPLACE id={other}",
+            f"node {other} claims to be the active controller, but its data directory is not the one that the quorum "
+            "knows for it, so it is ignored: stop it, list all voters in its `voters` setting, move its data "
+            f"directory away, start it, and run QUORUM REPLACE id={other}",
         )
 
 
@@ -87,9 +91,10 @@ def _of_snapshots(node: Statistics) -> Iterator[Reason]:
     if damaged is not None:
         yield Reason(
             ReasonCode.LEADER_SNAPSHOT_DAMAGED,
-            f"node {node.me.id} cannot catch up, because the snapshot at offset {damaged.offset} that "
-            f"node {leader} has sent is damaged. It will try again. To end this, let another node lead with QUORUM "
-            f"TRANSFER, or type SNAPSHOT CREATE at node {leader} after a write; and see to the disk of node {leader}",
+            f"node {node.me.id} cannot catch up, because the snapshot at offset {damaged.offset} that node {leader} "
+            "has sent is corrupt. The download will be retried. To fix this, move the leadership to another node "
+            f"with QUORUM TRANSFER, or run SNAPSHOT CREATE on node {leader} after a write. Also check the disk of "
+            f"node {leader}",
         )
 
 
@@ -106,13 +111,14 @@ def _of_files(node: Statistics) -> Iterator[Reason]:
         if node.log_end_offset:
             yield Reason(
                 ReasonCode.VOTERS_DIFFER,
-                f"the configuration of node {other} names the voters {list(named)}, but they are {list(voters)}: "
-                "once there is a log, `voters` only gives addresses. Correct it, or change who votes with QUORUM ADD "
-                "and QUORUM REMOVE; if the others are lost for good, use yakt recover",
+                f"the configuration of node {other} names the voters {list(named)}, but the current voters are "
+                f"{list(voters)}: after the cluster is bootstrapped, `voters` only supplies addresses. Correct the "
+                "setting, or change the voters with QUORUM ADD and QUORUM REMOVE. After a permanent quorum loss, use "
+                "yakt recover",
             )
         else:
             yield Reason(
                 ReasonCode.VOTERS_DIFFER,
-                f"the configuration of node {other} names the voters {list(named)}, and that of node {node.me.id} "
-                f"{list(voters)}: make `voters` the same on all nodes",
+                f"the configuration of node {other} names the voters {list(named)}, but that of node {node.me.id} "
+                f"names {list(voters)}: make `voters` the same on all nodes",
             )

@@ -11,7 +11,7 @@ class ElectionLog:
 
     def __init__(self, driver: Driver) -> None:
         self._driver = driver
-        self._cause = "no node has led since this one started"
+        self._cause = "there has been no leader since this node started"
         """Why this node would stand for election now."""
 
     def note(self, before: Role, after: Role, event: events.Event) -> None:
@@ -30,11 +30,11 @@ class ElectionLog:
     def _why_not_leading(self, before: Leader, after: Role, event: events.Event) -> str:
         core = self._driver.core
         if not isinstance(after, Resigned):
-            return "another node has begun a later epoch"
+            return "another node has started a later epoch"
         if isinstance(event, events.ShutdownRequested):
             return "it is being stopped"
         if not core.is_voter:
-            return "it is no voter any more"
+            return "it is no longer a voter"
         if core.statistics(self._driver.environment.now()).verdicts.gave_way_in == core.epoch:
             return "a sync of its disk took too long"
         if before.transfer is not None and after.preferred_successors[:1] == (before.transfer.to,):
@@ -47,7 +47,7 @@ def _why_not_following(before: Follower, after: Role) -> str:
     if before.has_leader_resigned:
         return f"{leader} has resigned, and its log says why"
     if not isinstance(after, Prospective):
-        return f"a later epoch than that of {leader} has begun, and has no leader"
+        return f"a later epoch than that of {leader} has started, and has no leader"
     if before.leader_contact is LeaderContact.UNCONFIRMED:
         return f"the connection to {leader} was lost, or it has never answered"
     return f"{leader} has answered no fetch within fetch_timeout_ms: it hangs, is cut off, or is short of CPU time"

@@ -28,10 +28,11 @@ from yakt.raft.statistics import ReplicaStatistics, Statistics
 from yakt.raft.trust.rules import SIDELINED, is_repair
 from yakt.storage.room import RESERVE_BYTES
 
-_ROLES = {"prospective": "asks the others for votes", "candidate": "is a candidate"}
+_ROLES = {"prospective": "is asking the other voters for pre-votes", "candidate": "is a candidate"}
 _AFTER_ONE_NODE = (
-    "After `snapshot restore --one-node`, there is no leader until all voters run. If they all run and there is still "
-    "none, stop all nodes, move the directories of all but the restored one away, and start them"
+    "After `snapshot restore --one-node`, there is no leader until all voters run. If they all run and there is "
+    "still none, stop all nodes, move the data directories of all nodes except the restored one away, and start the "
+    "nodes again"
 )
 """An empty node that has met an old directory or an earlier restore remembers its disks, and cannot be counted on."""
 
@@ -111,24 +112,32 @@ class Explainer:
         if verdicts.own in SIDELINED or verdicts.disk_hangs:
             return Reason(ReasonCode.NO_LEADER, "no leader is known to this node")
         if verdicts.refused:
-            return Reason(ReasonCode.NO_LEADER, "this node follows no leader")
+            return Reason(ReasonCode.NO_LEADER, "this node refuses to follow the current leader")
         if len(voters) - len(lost) < needed and (refused := [node for node in lost if self.certificate_trouble(node)]):
             text = f"no leader: {self._peer_name(refused[0])} runs, but {self.link_trouble(refused[0])}"
             return Reason(ReasonCode.CERTIFICATE_REFUSED, text)
         if strangers := [node for node in sorted(verdicts.strangers) if node in voters]:
-            text = f"no leader: writes need {majority} of {len(voters)} voters, and {strangers} are of another lineage"
+            text = (
+                f"no leader: writes need {majority} of {len(voters)} voters, and {strangers} belong to another lineage"
+            )
             return Reason(ReasonCode.OTHER_LINEAGE, text)
         if (lost_disks := self._lost_disks(statistics, lost)) is not None:
             return Reason(lost_disks.code, f"no leader: {lost_disks.text}")
         if (beside := _beside_repair(statistics)) is not None:
             return Reason(ReasonCode.NEW_CLUSTER_WAITS, f"no leader: {beside}")
         if len(voters) - len(lost) >= needed:
-            text = f"no leader is known; {needed} of {len(voters)} voters can elect one, and so many are connected"
+            text = (
+                f"no leader is known; {needed} of {len(voters)} voters can elect an active controller, and enough are "
+                "connected"
+            )
             return Reason(ReasonCode.ELECTION_PENDING, text)
         names = " and ".join(self._peer_name(node) for node in lost)
         if statistics.needs_all_votes:
             return Reason(ReasonCode.NEW_CLUSTER_WAITS, f"no leader: {explain.new_cluster_waits(names)}")
-        text = f"no leader: writes need {majority} of {len(voters)} voters, and {names} cannot be reached; start them"
+        text = (
+            f"no leader: writes need {majority} of {len(voters)} voters, and {names} cannot be reached; start them to "
+            "end the quorum loss"
+        )
         return Reason(ReasonCode.NO_MAJORITY, text)
 
     def _lost_disks(self, statistics: Statistics, unreachable: Collection[NodeId]) -> Reason | None:
@@ -141,15 +150,17 @@ class Explainer:
         if replaced and len(voters) - len(replaced) - len(unreachable) < majority:
             return Reason(
                 ReasonCode.DISKS_LOST,
-                f"{need}, and {sorted(replaced)} no longer have the disks that vote; start the other voters, or, if "
-                "most disks are lost, use yakt recover on one that is left",
+                f"{need}, and {sorted(replaced)} no longer have the data directories that the quorum knows for them; "
+                "start the other voters. If most disks are lost, the quorum loss is permanent: use yakt recover on a "
+                "surviving node",
             )
         if me in replaced and not statistics.are_voters_in_log:
             return Reason(
                 ReasonCode.VOTE_LOST,
-                f"{need}; this node has lost its vote, and cannot tell who else has: ask a node that kept its disk. If "
-                "a backup was restored twice, a node of the earlier restore knows this one by another disk: stop all "
-                "nodes, use yakt recover on the one whose metadata you want, and start the others empty",
+                f"{need}; this node has lost its vote, and cannot tell which other nodes have lost theirs: run HEALTH "
+                "on a node that kept its disk. If a backup was restored twice, a node of the earlier restore knows "
+                "this node by another directory id: stop all nodes, use yakt recover on the one whose metadata you "
+                "want, and start the others with empty data directories",
             )
         return None
 
@@ -172,8 +183,8 @@ class Explainer:
             )
         return Reason(
             ReasonCode.OBSERVER,
-            "this node is an observer: it follows and serves clients, but does not vote; "
-            f"QUORUM ADD id={me} changes that",
+            "this node is an observer: it replicates the log and serves clients, but does not vote; QUORUM ADD "
+            f"id={me} makes it a voter",
         )
 
     def _peer_name(self, node: NodeId) -> str:
@@ -185,7 +196,9 @@ class Explainer:
         majority = len(core.voter_ids) // 2 + 1
         leader = self.driver.leader_id
         if health is not None and not health.can_commit and not core.is_leader:
-            yield "A write sent here now would not commit: the leader cannot count on a majority of the voters."
+            yield (
+                "A write sent here now would not commit: the active controller lacks a working majority of the voters."
+            )
         elif core.is_leader:
             yield from self._write_as_leader(statistics, majority, can_commit=health is None or health.can_commit)
         elif leader is not None:
@@ -196,13 +209,13 @@ class Explainer:
             yield from (_sentence(problem.text) for problem in health.problems)
             if health.tolerates:
                 more = "1 more voter fails" if health.tolerates == 1 else f"{health.tolerates} more voters fail"
-                yield f"Writes go on if {more}."
+                yield f"Writes continue if {more}."
         elif not core.is_voter and statistics.verdicts.own not in SIDELINED:
             yield _sentence(self.no_vote().text)
         yield from (_sentence(trouble.text) for trouble in self.troubles())
         if leader is not None and len(core.voter_ids) > 1:
             yield type_("QUORUM SHOW")
-        yield "HEALTH makes sure: it asks the leader and a majority, and waits for them for up to a second."
+        yield "HEALTH verifies this: it asks the leader and a majority, and waits for them for up to a second."
         yield type_("HEALTH")
 
     def _write_as_leader(self, statistics: Statistics, majority: int, *, can_commit: bool) -> Iterator[str]:
@@ -218,12 +231,15 @@ class Explainer:
                 f"and of the others {_fetching(fetching)} within the last {duration(within)}."
             )
         elif driver.loader.active is None or not statistics.is_high_watermark_current:
-            yield "A write sent here now would have to wait: this node leads, but has not committed in its epoch yet."
+            yield (
+                "A write sent here now would have to wait: this node is the leader, but has not committed a record "
+                "in its epoch yet."
+            )
         else:
             yield "A write sent here now would commit."
         yield (
-            f"This node, {statistics.me.id}, leads epoch {statistics.epoch}. A write commits once {majority} of "
-            f"{count} voter{'s'[: count != 1]} {'has' if majority == 1 else 'have'} it on disk."
+            f"This node, {statistics.me.id}, is the active controller in epoch {statistics.epoch}. A write commits "
+            f"once {majority} of {count} voter{'s'[: count != 1]} {'has' if majority == 1 else 'have'} it on disk."
         )
         for replica in others:
             yield self._follower(statistics, replica)
@@ -257,8 +273,8 @@ class Explainer:
         else:
             yield "A write sent here now would be forwarded to the leader, and would commit if a majority follows."
         yield (
-            f"{_capitalized(self._name(leader))} leads epoch {statistics.epoch}. A write commits once {majority} of "
-            f"{len(statistics.voters)} voters have it on disk."
+            f"{_capitalized(self._name(leader))} is the active controller in epoch {statistics.epoch}. A write "
+            f"commits once {majority} of {len(statistics.voters)} voters have it on disk."
         )
         if trouble is not None:
             yield f"Node {leader} cannot be reached from here: {trouble}."
@@ -288,7 +304,7 @@ class Explainer:
         left = count - len(lost)
         needed = count if statistics.needs_all_votes else majority
         if left < needed and any(map(self.certificate_trouble, lost)):
-            yield f"{needed} of {count} voters must elect a leader: see to the certificates first."
+            yield f"{needed} of {count} voters must elect a leader: fix the certificates first."
         elif (lost_disks := self._lost_disks(statistics, lost)) is not None:
             yield _sentence(lost_disks.text)
         elif (beside := _beside_repair(statistics)) is not None:
@@ -301,7 +317,10 @@ class Explainer:
                 f"connected: start node {' or '.join(map(str, lost))}."
             )
         else:
-            yield f"{needed} of {count} voters must elect a leader, and {left} are connected: that takes a moment."
+            yield (
+                f"{needed} of {count} voters must elect a leader, and {left} are connected: the election should "
+                "finish shortly."
+            )
         yield type_("STATUS")
 
 
@@ -309,20 +328,20 @@ def disk_troubles(driver: Driver, store: OwnStore, disk_bytes: tuple[int, int] |
     """What an operator has to see to at the disk of a node. `disk_bytes` are its size, and what is free."""
     me, verdicts, found = driver.core.me.id, driver.core.statistics(driver.environment.now()).verdicts, []
     if verdicts.disk_hangs:
-        text = f"the disk of this node, {me}, does not finish a sync: see the kernel's log (dmesg)"
+        text = f"the disk of this node, {me}, does not finish a sync: check the kernel log (dmesg)"
         found.append(Reason(ReasonCode.DISK_HANGS, text))
     total, free = disk_bytes or (0, 0)
     newest = store.newest_snapshot
     if verdicts.lacks_room:
         text = (
-            f"the data directory of this node, {me}, has no room for a new file, and the node ends when "
-            "it needs one: its log says why; make room, but delete nothing in the data directory"
+            f"the data directory of this node, {me}, has no space for a new file, and the node will shut down when it "
+            "needs one: see its log for the cause; free some space, but delete nothing in the data directory"
         )
         found.append(Reason(ReasonCode.DISK_FULL, text))
     elif total and free < min(total // 5, RESERVE_BYTES) + 2 * (0 if newest is None else newest.size):
         text = (
-            f"the disk of this node, {me}, is nearly full, and the node ends when it is: make room, or "
-            "lower retention_bytes of [log]; delete nothing in the data directory"
+            f"the disk of this node, {me}, is nearly full, and the node will shut down when it is full: free some "
+            "space, or lower retention_bytes in [log]; delete nothing in the data directory"
         )
         found.append(Reason(ReasonCode.DISK_NEARLY_FULL, text))
     return found
@@ -334,8 +353,9 @@ def _beside_repair(statistics: Statistics) -> str | None:
     if statistics.log_end_offset or not others:
         return None
     return (
-        f"this node has no log, and begins no new cluster beside node {min(others)}, which has a restored or recovered "
-        f"one: HEALTH of node {min(others)} says why it has no leader. To begin an empty cluster, stop that node"
+        f"this node has no log, and will not bootstrap a new cluster while it is connected to node {min(others)}, "
+        f"which belongs to a restored or recovered cluster: HEALTH on node {min(others)} says why that cluster has no "
+        "leader. To bootstrap an empty cluster, stop that node"
     )
 
 

@@ -17,24 +17,28 @@ from yakt.queries.quorum_outlook import no_spare_voter
 from yakt.raft.statistics import ReplicaStatistics, Statistics, Trouble
 
 _TROUBLES: dict[object, Reason] = {
-    Trouble.DISK_HANGS: Reason(ReasonCode.DISK_HANGS, "has waited too long for a sync: see to its disk"),
+    Trouble.DISK_HANGS: Reason(ReasonCode.DISK_HANGS, "has waited too long for a disk sync: check its disk"),
     Trouble.NO_ROOM: Reason(
-        ReasonCode.DISK_FULL, "has no room on its disk, and would end at the next election or write: make room there"
+        ReasonCode.DISK_FULL, "has a full disk, and will shut down at the next election or write: free some space on it"
     ),
     Trouble.BEHIND: Reason(
-        ReasonCode.VOTER_BEHIND, "is behind, and counts again once it has caught up: QUORUM SHOW tells how far"
+        ReasonCode.VOTER_BEHIND,
+        "is lagging, and counts towards the majority again once it has caught up: QUORUM SHOW shows its lag",
     ),
     Trouble.REFUSES: Reason(
         ReasonCode.LEADER_LACKS_RECORDS,
-        "has committed records that the leader lacks, and does not follow it: its own HEALTH says more",
+        "has committed records that the leader lacks, and does not follow it: run HEALTH on that node for details",
     ),
     Trouble.ABSTAINS: Reason(
         ReasonCode.VOTER_ABSTAINS,
-        "would not vote, because a voter knows it by another disk: QUORUM REMOVE it, then QUORUM ADD it",
+        "would not vote, because another voter knows it by a different directory id: remove it with QUORUM REMOVE, "
+        "then add it again with QUORUM ADD",
     ),
 }
 """Each sentence lacks the name of the voter."""
-_UNKNOWN_TROUBLE = Reason(ReasonCode.VOTER_NOT_COUNTED, "cannot be counted on: QUORUM SHOW says why")
+_UNKNOWN_TROUBLE = Reason(
+    ReasonCode.VOTER_NOT_COUNTED, "does not count towards the majority: QUORUM SHOW shows the reason"
+)
 
 
 @attrs.frozen
@@ -109,7 +113,10 @@ def assess(rows: Sequence[Row], fetch_timeout_ms: float, strangers: Collection[o
         cut_off = [other["id"] for other in linked if other["role"] != "leader" and not _are_linked(voter, other)]
         if cut_off:
             name = name_of(voter["id"], voter["address"])
-            text = f"{name} and node {cut_off[0]} cannot reach one another, which an election may need"
+            text = (
+                f"{name} and node {cut_off[0]} cannot reach one another, so an election may fail: check the network "
+                "between them"
+            )
             problems.append(Reason(ReasonCode.VOTERS_UNLINKED, text))
         else:
             linked.append(voter)
@@ -168,29 +175,32 @@ def _problem(
             ReasonCode.VOTER_OTHER_DISK, f"{name} is an observer and does not vote: {other_directory(voter['id'])}"
         )
     if voter["id"] in strangers:
-        return Reason(ReasonCode.OTHER_LINEAGE, f"{name} does not count, because it has another lineage")
+        return Reason(
+            ReasonCode.OTHER_LINEAGE, f"{name} does not count towards the majority, because it has another lineage"
+        )
     if voter.get("trouble") and _silence_ms(voter) <= 3 * fetch_timeout_ms:
         trouble = _TROUBLES.get(voter["trouble"], _UNKNOWN_TROUBLE)
         return Reason(trouble.code, f"{name} {trouble.text}")
     if voter.get("fell_back"):
         return Reason(
             ReasonCode.VOTER_FELL_BACK,
-            f"{name} has lost records that it had confirmed, and counts again once it has caught up",
+            f"{name} has lost records that it had acknowledged, and counts towards the majority again once it has "
+            "caught up",
         )
     silent_ms = voter["last_fetch_ms"]
     since = f"for {duration(silent_ms / 1000)}" if isinstance(silent_ms, int) else "in this epoch"
     return Reason(
         ReasonCode.VOTER_SILENT,
         f"{name} has not fetched from the leader {since}: start it, or check why it cannot reach the leader; if its "
-        f"disk is lost, start it with an empty directory, then QUORUM REPLACE id={voter['id']}",
+        f"disk is lost, start it with an empty data directory, then run QUORUM REPLACE id={voter['id']}",
     )
 
 
 def other_directory(node_id: object) -> str:
     """Why a node with a voter's id does not vote, and what to do."""
     return (
-        "its data directory is not the one that the quorum knows for it; "
-        f"QUORUM REPLACE id={node_id} lets it vote with this one"
+        f"its data directory is not the one that the quorum knows for it; QUORUM REPLACE id={node_id} makes it a "
+        "voter with its current directory"
     )
 
 

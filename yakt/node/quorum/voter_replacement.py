@@ -40,7 +40,7 @@ async def replace_voter(node: LocalNode, request: Request, voter: int) -> Result
             if isinstance(result, Answer) or (isinstance(result, RefusedError) and not may_pass(result)):
                 return result
             await trio.sleep(PAUSE_S)
-    return timed_out(maybe=True, message=f"voter {voter} is not replaced yet; repeat the command, and it goes on")
+    return timed_out(maybe=True, message=f"voter {voter} is not replaced yet; repeat the command to continue")
 
 
 def may_pass(refusal: RefusedError) -> bool:
@@ -68,10 +68,12 @@ async def _step(node: LocalNode, request: Request, voter: int, since_ms: float) 
         if since_ms < MEET_MS:
             return None
         if old is None:
-            raise errors.voter_not_found(f"node {voter} is not a voter, and the leader has not met it", voter, voters)
+            raise errors.voter_not_found(
+                f"node {voter} is not a voter, and has not connected to the leader", voter, voters
+            )
         raise errors.unready_voter(
-            f"the leader knows no other disk of node {voter} than the one that votes: if that is lost, start the node "
-            "with an empty directory, and repeat this",
+            f"the leader has not seen node {voter} with a new data directory: if its disk is lost, start the node "
+            "with an empty data directory, and repeat this command",
             voter,
             hint="QUORUM SHOW",
         )

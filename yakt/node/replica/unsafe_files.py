@@ -19,14 +19,14 @@ def unsafe_files(node: Statistics, voters: Sequence[NodeId], address_of: PeerAdd
         named = node.verdicts.files.get(voter, ())
         if not is_unsafe_file(voter, named, voters):
             continue
-        danger = f"names only the voters {list(named)}, so with empty disks these would begin a new cluster"
+        danger = f"names only the voters {list(named)}, so with empty disks these nodes would bootstrap a new cluster"
         if len(named) == 1:
-            danger = "names no other voter, so with an empty disk it would begin a new cluster"
+            danger = "names no other voter, so with an empty disk it would bootstrap a new cluster"
         path = shlex.quote(file) if file and voter == node.me.id else "FILE"
         lacking = ",".join(f"{one}@{address_of(one) or 'HOST:PORT'}" for one in voters if one not in named)
         text = (
-            f"the configuration of node {voter} {danger}: on its machine, type `yakt example-config --update {path} "
-            f"--voters {lacking}`. Only QUORUM REMOVE and yakt recover take voters away"
+            f"the configuration of node {voter} {danger}: on its machine, run `yakt example-config --update {path} "
+            f"--voters {lacking}`. Only QUORUM REMOVE and yakt recover remove voters"
         )
         found.append(Reason(ReasonCode.VOTERS_UNSAFE, text))
     return found

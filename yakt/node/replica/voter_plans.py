@@ -125,7 +125,7 @@ class VoterPlanner:
             case Obstacle.NO_MAJORITY:
                 return errors.conflict(
                     f"without node {node}, too few of the remaining voters are alive to commit anything, this change "
-                    f"included: start them first, or add force=true to QUORUM REMOVE if you will",
+                    "included: start them first, or add force=true to QUORUM REMOVE to remove the voter anyway",
                     hint="QUORUM SHOW",
                 )
 
@@ -136,11 +136,11 @@ class VoterPlanner:
             return errors.unready_voter(_other_directory("node", newcomer, voter), node, hint="QUORUM SHOW")
         if any(one.id == node for one in self.core.statistics(now).observers):
             return errors.invalid_request(
-                f"node {node} is not a node of YAKt: it can follow the log, but only nodes of YAKt can vote", node=node
+                f"node {node} is not a YAKt node: it can follow the log, but only YAKt nodes can vote", node=node
             )
         return errors.unready_voter(
-            f"the leader has never met node {node}: start it with this cluster's id, the addresses of its nodes "
-            "and an empty data directory, and repeat this",
+            f"node {node} has never connected to the leader: start it with this cluster's id, the addresses of its "
+            "nodes and an empty data directory, and repeat this",
             node,
             hint="QUORUM SHOW",
         )
@@ -186,10 +186,10 @@ class RollCalls:
 def _unconfirmed(command: AddVoter | RemoveVoter) -> RefusedError:
     node = command.id
     if isinstance(command, AddVoter):
-        why = f"node {node}, or a voter that writes would need with it, did not answer the leader in time"
+        why = f"node {node}, or another voter that the new majority needs, did not answer the leader in time"
     else:
         why = f"too few of the voters that would remain without node {node} answered the leader in time"
-    return errors.unready_voter(f"{why}: check that they run, and repeat this", node, hint="QUORUM SHOW")
+    return errors.unready_voter(f"{why}: check that they are running, and repeat this", node, hint="QUORUM SHOW")
 
 
 def _replica_of(core: RaftCore, command: AddVoter | RemoveVoter) -> ReplicaKey:
