@@ -26,6 +26,7 @@ from yakt.storage.disk import FailStopDisk, FileSystem
 from yakt.storage.files import OsFiles
 from yakt.storage.format import QuorumState
 from yakt.storage.high_watermark import HighWatermarkFile, load_high_watermark
+from yakt.storage.membership import Membership
 from yakt.storage.recovery import RecoveredLog, recover_log
 from yakt.storage.segments import PendingFlush, SegmentedLog
 from yakt.storage.snapshots import SnapshotFile, SnapshotFiles, SnapshotWriter
@@ -163,9 +164,7 @@ def _open_locked(
 ) -> "Store":
     directory_id = open_directory(disk, cluster_id, node_id, random_uuid)
     notes = tidy(disk)
-    directories = parsed(disk, fmt.VOTER_DIRECTORIES, fmt.parse_voter_directories) or {}
-    stored_voters = parsed(disk, fmt.VOTERS, fmt.parse_voters) or {}
-    lineage_id = parsed(disk, fmt.LINEAGE, fmt.parse_lineage)
+    membership = Membership(disk, configured)
     election = parsed(disk, fmt.QUORUM_STATE, fmt.parse_quorum_state)
     snapshots = SnapshotFiles(disk)
     if election is None:
@@ -186,43 +185,12 @@ def _open_locked(
     )
     snapshots.set_aside(notes)
     indexes = kafka_indexes(disk)
-    has_named_lineage = lineage_id not in (None, ZERO_UUID)
-    was_kafkas = indexes or (has_named_lineage and recovered.is_last_epoch_new)
-    if was_kafkas and not recovered.is_last_epoch_ours and recovered.voters != (node_id,):
-        # Kafka's controllers have led since this node last ran. They replace disks and voters without telling anybody,
-        # and a disk that they have filled knows no lineage.
-        if directories:
-            notes.append(
-                "Kafka has led this log since this node last ran: the stored directory ids of the voters are discarded"
-            )
-            disk.replace(fmt.VOTER_DIRECTORIES, fmt.format_voter_directories({}))
-        if indexes and (has_named_lineage or recovered.lineage_id != ZERO_UUID):
-            lineage_id = ZERO_UUID
-            disk.replace(fmt.LINEAGE, fmt.format_lineage(lineage_id))
-        directories, stored_voters = {}, {}
-    has_taken_part = recovered.log.end_offset or (election.epoch and stored_voters)
-    known = (list(stored_voters) or recovered.voters or election.voters) if has_taken_part else ()
-    voters = {voter: configured.get(voter) or stored_voters.get(voter, "") for voter in sorted(known or configured)}
-    if voters != stored_voters:
-        disk.replace(fmt.VOTERS, fmt.format_voters(voters))
-    if lineage_id is None and recovered.lineage_id != ZERO_UUID:
-        lineage_id = recovered.lineage_id
-        disk.replace(fmt.LINEAGE, fmt.format_lineage(lineage_id))
+    membership.reconcile(node_id, election, recovered, notes, has_kafka_indexes=bool(indexes))
     for name in indexes:
         disk.unlink(name)
     if indexes:
         notes.append(f"{disk.path('')}: removed {len(indexes)} indexes that Kafka creates again when it needs them")
-    membership = _Membership(voters, configured, directories, lineage_id or ZERO_UUID)
     return Store(disk, limits, directory_id, membership, election, snapshots, newest, recovered, notes)
-
-
-class _Membership(msgspec.Struct):
-    """Which cluster a directory is a part of; see `Recovered`."""
-
-    voters: dict[NodeId, str]
-    configured: Mapping[NodeId, str]
-    directories: dict[NodeId, Uuid]
-    lineage_id: Uuid
 
 
 class Store:
@@ -233,7 +201,7 @@ class Store:
         disk: FailStopDisk,
         limits: LogLimits,
         directory_id: Uuid,
-        membership: _Membership,
+        membership: Membership,
         election: QuorumState,
         snapshots: SnapshotFiles,
         newest: SnapshotFile | None,
