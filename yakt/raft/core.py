@@ -264,7 +264,7 @@ class RaftCore:
             case RoomChanged(has_room=has_room):
                 quorum.lacks_room = not has_room
             case FileChanged(voters=voters):
-                quorum.trust.named_in_file = tuple(sorted(voters))
+                quorum.trust.on_file_changed(voters)
             case Blocked(seconds=seconds):
                 slow_disk.on_blocked(quorum, effects, seconds)
             case VoterRecordsRequested(kraft_version=kraft_version):

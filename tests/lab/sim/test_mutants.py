@@ -624,8 +624,8 @@ MUTANTS = (
             ("yakt/raft/trust/state.py", "        return Sender.OTHER_DISK\n", "        return None\n"),
             (
                 "yakt/raft/trust/state.py",
-                "        elif said.lineage_id is not None:\n            self.note(",
-                "        elif False:\n            self.note(",
+                "        elif said.lineage_id is not None:\n            # This node takes itself",
+                "        elif False:\n            # This node takes itself",
             ),
         ),
         checks=frozenset({"S10", "S23"}),

@@ -1,4 +1,80 @@
-"""Trust: what a replica knows of lineages and disks. Only this class changes that, by `yakt.raft.trust.rules`."""
+"""Trust: what one replica knows about lineages and disks, and whom it believes as a result.
+
+Raft assumes that there is one log, and that a disk keeps what was written to it. Operators break both assumptions: they
+replace disks, restore backups and recover a cluster from one survivor. `Trust` keeps such a mix of nodes safe. It
+applies the tables of `yakt.raft.trust.rules`, which also defines the terms *lineage* and *unproven*.
+
+Theory of operation
+-------------------
+
+Every connection between two nodes starts with a hello in each direction. A hello contains a `PeerState`: the sender's
+lineage (None while its log is empty), its voters, and the disks (directory ids) that it knows them by. Later messages
+do not repeat any of this, so the last hello is all that a node knows about a peer. Whenever a hello may be out of date,
+`Trust` returns the effect `Disconnect`; the nodes reconnect at once, and exchange new hellos. That is the purpose of
+every `Disconnect` in this module.
+
+From the hellos, `Trust` answers three questions:
+
+1. *Which lineage does this node belong to?* `lineage_id` is set by `on_elected` on the first leader, and by `join` on
+   every other node, before the first record is stored. While the log is empty, it names the lineage that the node's
+   epoch came from (see `drops`).
+2. *May this node vote?* `own` says whether the other nodes accept this node's disk. Only `note` changes it.
+3. *Is this message believed?* The core passes every message from a node to `drops` before Raft sees it. `distrusted`
+   caches the verdict on each peer, so an ordinary message from a healthy peer costs only a few comparisons.
+
+The three stories below each name their transcripts in `tests/raft/testdata`. They assume kraft.version 0, where the log
+does not name the voters. At kraft.version 1, a Voters record names each voter's disk, and replaces what was learned
+from hellos.
+
+**Bootstrapping.** Nodes 1, 2 and 3 start with empty directories (`initial_election`,
+`new_cluster_waits_for_all_nodes`).
+
+1. No hello names a lineage. Each node stores the disks of the other two as it meets them (`on_peer_met`,
+   `admit_voter`). Before the first election, a node may still come back with another disk, because nothing is lost.
+2. Node 1 stands for election. Without a log it needs the votes of *all* voters (`Quorum.needs_all_votes`). Otherwise,
+   two nodes that had lost their disks could bootstrap a second cluster while the third, with all the data, is down.
+3. Node 1 wins. `on_elected` derives the lineage id from node 1's directory id, and the id goes into the LeaderChange
+   record at offset 0. Anyone who knows the id can therefore recognize the first leader, or *founder* (`_name_by`).
+4. Node 2 fetches that record, and calls `join`. Node 1's hello is older than the election and names no lineage, so the
+   id is taken from the record. Node 2 voted in this election, so in the normal case no connection is closed.
+
+**A replaced disk.** Node 3 comes back with an empty directory, and so with a new directory id
+(`replaced_disk_makes_an_observer`, `voter_with_a_replaced_disk`). It has forgotten its vote, and records that it
+acknowledged. If it voted now, it could elect a leader that lacks committed records.
+
+1. Nodes 1 and 2 have stored node 3's old disk, and keep it. `_judge` marks node 3 as `OTHER_DISK`: it may fetch, but it
+   is not believed if it claims to lead. Its fetches and votes do not count, because `VoterSet.includes` compares disks.
+2. Their replies to node 3's hello say that it is not recognized as a voter. `on_not_recognized` sets node 3's status to
+   `OTHER_DISK`, and it becomes an observer.
+3. Node 3 fetches from the leader. `join` stores the leader's lineage and the disks that the leader knows, *including
+   node 3's old one*. After a restart, node 3 therefore still knows that it must not vote (`_note_stored_disk`).
+4. The operator runs QUORUM REPLACE. The leader writes Voters records, of which the last names the new disk, and
+   `may_vote` is true again.
+
+If node 3's configuration names no other voter, the empty node bootstraps a cluster of its own instead. As soon as it
+meets a node that knows its id by another disk, it becomes `SECOND_CLUSTER` and stops leading (`on_stranger_met`,
+`on_not_recognized`; transcript `first_node_returns_with_an_empty_disk`).
+
+**A restore.** The operator restores a backup on nodes 1 and 2, while node 3 is down and keeps its old directory
+(`old_node_returns_to_a_restored_cluster`).
+
+1. The restore writes a snapshot and a new lineage id into both directories. The two nodes have a log, so a majority is
+   enough, and they elect a leader.
+2. Node 3 returns. Its offsets and epochs cannot be compared with theirs: in plain Raft, the side with the higher epoch
+   would make the other truncate committed records. But the hellos name different lineages, so the nodes are
+   *strangers*. They take no epoch, vote or record from each other, and `on_stranger_met` records the peer for HEALTH.
+3. Neither side stops, because neither can know which one the operator wants. The one exception is a restored or
+   recovered node that is still the only voter, which may *give way* (`compare_lineages`, `rules.gives_way`).
+4. The operator empties node 3. The restored nodes have never known a disk for it in this lineage, so they accept the
+   new one, as *unproven* until node 3 has a log or they lead. Node 3 downloads the snapshot, calls `join`, and votes.
+
+Who changes this state
+----------------------
+
+While a node runs, only the methods of `Trust` change it, and what must survive a restart leaves as an effect. Before
+the core exists, the stored values can be written by a restore or a recovery (`yakt.ops.backup`), and corrected after
+Kafka's controllers have used the directory (`yakt.storage.membership`).
+"""
 
 from collections.abc import Collection
 
@@ -75,11 +151,16 @@ class Trust:
         else:
             effects.add(SaveGivenWay(None))
 
+    def on_file_changed(self, voters: Collection[NodeId]) -> None:
+        """Record the voters that the configuration file names now. Hellos report them; they decide nothing here."""
+        self.named_in_file = tuple(sorted(voters))
+
     def note(self, finding: Finding) -> None:
         """Change this node's own standing, by the table `NEXT_DISK_STATUS`."""
         self.own = rules.NEXT_DISK_STATUS.get((self.own, finding), self.own)
 
     def _note_stored_disk(self) -> None:
+        """Set `own` by whether the stored disks name this disk for this node, or an earlier one."""
         self.note(Finding.KNOWN_BY_THIS_DISK if self.voters.replaced_disk is None else Finding.KNOWN_BY_OTHER_DISK)
 
     @property
@@ -96,6 +177,7 @@ class Trust:
         )
 
     def _known_disks(self) -> tuple[ReplicaKey, ...]:
+        """Return the disks that this node is sure are voters', with its own earlier disk if that was replaced."""
         voters = self.voters
         keys = (voters.key(node) for node in voters.ids if voters.is_in_log or node not in self.unproven)
         own = voters.replaced_disk if not voters.is_in_log else None
@@ -105,6 +187,7 @@ class Trust:
 
     def drops(self, effects: Effects, source: NodeId, message: Message, epoch: Epoch, leader_id: NodeId | None) -> bool:
         """Whether to drop a message, by the table `DROPPED`. `epoch` and `leader_id` are those that this node knows."""
+        # A message that changes neither the epoch nor the leader is harmless, unless its sender is distrusted.
         is_news = message.epoch != epoch or leader_id is None
         if not (is_news or source in self.distrusted) or (peer := self.peers.get(source)) is None:
             return False
@@ -120,6 +203,7 @@ class Trust:
         sender = self._sender(peer)
         if not says & DROPPED.get((this, sender), Says(0)):
             if this is not This.LOG and Says.HIGHER_EPOCH in says and peer.lineage_id is not None:
+                # This node has no log and is about to take the sender's epoch: store which lineage that is from.
                 self._save_lineage(effects, peer.lineage_id)
             return False
         if sender is Sender.OTHER_LINEAGE:
@@ -152,6 +236,7 @@ class Trust:
         self.distrusted = {node: why for node, peer in self.peers.items() if (why := self._judge(peer)) is not None}
 
     def _judge(self, peer: Peer) -> Sender | None:
+        """Return the reason to distrust `peer`, or None if there is none."""
         if self.log.end_offset and self._is_of_other_lineage(peer):
             return Sender.OTHER_LINEAGE
         if peer.refusal is not None:
@@ -194,16 +279,19 @@ class Trust:
         if self._judge(peer) is Sender.OTHER_LINEAGE:
             self.on_stranger_met(effects, replica, said)
         elif said is None or not self.log.end_offset:
+            # The peer runs an earlier release, or this node has no log: the first contact decides the voter's disk.
             self.admit_voter(effects, replica, epoch)
             if said is not None and said.lineage_id == _name_by(replica) and self.me in said.disks:
                 self._note_stored_disk()  # The first leader had this disk's vote, whichever others have met.
         elif said.lineage_id is not None:
+            # Both have a log of the same lineage. Learn the disks that the peer knows, and this node does not.
             if self.lineage_id == _name_by(replica) and not voters.is_in_log and said.voters_offset < 0:
                 self._take_disks_of_founder(effects, said)
             for disk in (*(said.disks if said.voters_offset < 0 else ()), replica):
                 if voters.can_remember(disk.id, again=disk.id in self.unproven):
                     self._store(effects, disk)
         elif voters.can_remember(replica.id, again=replica.id in self.unproven):
+            # This node has a log, and meets a voter without one whose disk it does not know: that disk is unproven.
             voters.remember(replica)
             self.unproven.add(replica.id)
             if is_leader:
@@ -238,14 +326,16 @@ class Trust:
         if not voters.includes_me or self.is_stranger(node):
             return
         if said is not None and (self.me.id not in said.voters or said.voters_offset < voters.record_offset):
-            return
+            return  # The peer's voter set lacks this node or is out of date, which says nothing about this disk.
         if said is not None and said.lineage_id is None and self.log.end_offset:
             return  # A node without a log may remember the disks of an earlier lineage.
         if voters.others or said is None:
+            # The disk was replaced, unless the log names it, or the first leader confirms that this disk voted.
             founders = [one.said for one in self.peers.values() if one.said and self.lineage_id == _name_by(one.key)]
             if not voters.is_in_log and not (self.log.end_offset and any(self.me in one.disks for one in founders)):
                 self.note(Finding.KNOWN_BY_OTHER_DISK)
         elif said.lineage_id is not None:
+            # This node takes itself for the only voter, but a node with a log knows its id by another disk.
             self.note(Finding.CLUSTER_WAS_THERE)
             if self.log.end_offset:  # The offsets and epochs of this log may look like those of the other cluster.
                 self._enter_lineage(effects, self.me.directory_id)
@@ -296,7 +386,7 @@ class Trust:
                 self._store(effects, ReplicaKey(node, directory_id))
         self._note_stored_disk()
 
-    # Beginning and joining a lineage
+    # Bootstrapping and joining a lineage
 
     def on_elected(self, effects: Effects) -> None:
         """A first leader names its lineage if all voters can store the name, and have voted, so that it has no rival.
@@ -325,31 +415,67 @@ class Trust:
         first: LeaderChange | None = None,
         voted: ReplicaKey | None = None,
     ) -> None:
-        """This node is about to store its first record or a snapshot, and takes its leader's lineage, voters and disks.
+        """Adopt the leader's lineage, voters and disks, just before this node stores its first record or snapshot.
 
-        `first` is the record at offset 0, if it gets that. `linked` are the nodes that it is connected with.
+        `first` is the record at offset 0, or None if this node starts with a snapshot. `voted` is this node's vote in
+        the current epoch, and `linked` are the nodes that it is connected to.
         """
-        said, voters = self._said_by(leader_id), self.voters
-        lineage_id = ZERO_UUID if first is None else first.lineage_id
-        founders = first.voters if first is not None and voted is not None and voted.id == first.leader_id else ()
+        said = self._said_by(leader_id)
+        lineage_id = None
         if said is not None:
-            lineage_id = said.lineage_id or lineage_id
-            self.note(Finding.JOINED)
-            self.take_voters(effects, first.voters if first is not None and said.voters_offset >= 0 else said.voters)
-            if said.lineage_id is not None and not voters.is_in_log:
-                self._take_disks_of_leader(effects, said)
-        elif leader_id in self.peers:  # The leader runs an earlier release, but other voters may know the name.
-            names = (self.peers[node].lineage_id for node in voters.others if node in self.peers)
-            lineage_id = max(filter(None, names), default=lineage_id)
+            lineage_id = said.lineage_id  # None if the hello is older than the leader's first record.
+            self._adopt_from_hello(effects, said, first)
+        elif leader_id in self.peers:  # The leader runs an earlier release, whose hello has no PeerState.
+            lineage_id = self._lineage_of_other_voters()
+        if lineage_id is None:
+            lineage_id = ZERO_UUID if first is None else first.lineage_id
+
+        if first is not None and first.voters and voted is not None and voted.id == first.leader_id:
+            self._join_at_bootstrap(effects, lineage_id, leader_id, first.voters, linked)
+        else:
+            self._join_existing_cluster(effects, lineage_id, leader_id)
+
+    def _adopt_from_hello(self, effects: Effects, said: PeerState, first: LeaderChange | None) -> None:
+        """Take the voters and their disks from the leader's hello, in place of what this node has assumed so far."""
+        self.note(Finding.JOINED)
+        # If the leader's voters come from a Voters record, this node will replay that record in due course. Until
+        # then, it needs the voters that the log starts with.
+        self.take_voters(effects, first.voters if first is not None and said.voters_offset >= 0 else said.voters)
+        if said.lineage_id is not None and not self.voters.is_in_log:
+            self._take_disks_of_leader(effects, said)
+
+    def _lineage_of_other_voters(self) -> Uuid | None:
+        """Return the lineage that the other voters name in their hellos, if any. A real id is preferred to zero."""
+        names = (self.peers[node].lineage_id for node in self.voters.others if node in self.peers)
+        return max(filter(None, names), default=None)
+
+    def _join_at_bootstrap(
+        self,
+        effects: Effects,
+        lineage_id: Uuid,
+        leader_id: NodeId,
+        founders: Collection[NodeId],
+        linked: Collection[NodeId],
+    ) -> None:
+        """Join a cluster whose first leader this node voted for. `founders` are the voters of that election.
+
+        Normally all connections stay open. But a voter may have changed its disk before the first election, and only
+        the leader knows which disk voted. So if this node has any doubt about a disk, and the leader's hello is older
+        than the election, it asks the leader for a new hello (see `_take_disks_of_founder`).
+        """
         self._enter_lineage(effects, lineage_id, founders)
-        again = [node for node in self.peers if node != leader_id]  # They must hear that this node has a log.
-        if founders:  # A voter may have changed its disk before the first election. The leader knows which one voted.
-            met = {node for node, peer in self.peers.items() if node in linked and voters.includes(peer.key)}
-            is_sure = self.own is DiskStatus.SOUND and met.issuperset(voters.others)
-            again = [] if is_sure or said is None or said.lineage_id is not None else [leader_id]
-        for node in again:
-            if Disconnect(node) not in effects.in_order:
-                effects.add(Disconnect(node))
+        met = {node for node, peer in self.peers.items() if node in linked and self.voters.includes(peer.key)}
+        is_sure_of_disks = self.own is DiskStatus.SOUND and met.issuperset(self.voters.others)
+        said = self._said_by(leader_id)
+        if not is_sure_of_disks and said is not None and said.lineage_id is None:
+            _reconnect(effects, leader_id)
+
+    def _join_existing_cluster(self, effects: Effects, lineage_id: Uuid, leader_id: NodeId) -> None:
+        """Join a cluster as a latecomer. The other peers get a new hello, which says that this node has a log now."""
+        self._enter_lineage(effects, lineage_id)
+        for node in self.peers:
+            if node != leader_id:
+                _reconnect(effects, node)
 
     def take_voters(self, effects: Effects, voters: tuple[NodeId, ...]) -> None:
         """The leader counts these voters. They hold for this node too, as long as the log has no Voters record."""
@@ -371,7 +497,14 @@ class Trust:
             effects.add(SaveLineage(lineage_id))
 
 
+def _reconnect(effects: Effects, node: NodeId) -> None:
+    """Exchange new hellos with `node`, unless this step already does so."""
+    if Disconnect(node) not in effects.in_order:
+        effects.add(Disconnect(node))
+
+
 def _says(source: NodeId, message: Message, epoch: Epoch, leader_id: NodeId | None) -> Says:
+    """Classify a message for the table `DROPPED`, given the epoch and the leader that this node knows."""
     says, named = Says.ANYTHING, getattr(message, "leader_id", None)
     if message.epoch != epoch:
         says |= Says.HIGHER_EPOCH if message.epoch > epoch else Says.LOWER_EPOCH
@@ -383,4 +516,5 @@ def _says(source: NodeId, message: Message, epoch: Epoch, leader_id: NodeId | No
 
 
 def _name_by(founder: ReplicaKey) -> Uuid:
+    """Return the id that `founder` gives to a lineage if it is the first leader."""
     return Uuid(FOUNDED + founder.directory_id[len(FOUNDED) :])
