@@ -24,9 +24,9 @@ from yakt.peer.messages import (
 from yakt.raft.trust.rules import votes_in_repair
 
 HANDSHAKES_MAX = 64
-"""Accepted connections that have not finished their hello, in all."""
+"""The most accepted connections that may be waiting to finish their hello."""
 HANDSHAKES_PER_HOST_MAX = 16
-"""The same, from one host."""
+"""The most accepted connections from one host that may be waiting to finish their hello."""
 
 
 class AwaitedHellos:
@@ -37,7 +37,7 @@ class AwaitedHellos:
 
     @contextmanager
     def one_more(self, host: str) -> Iterator[None]:
-        """Count one while its hello is awaited. Raises RemoteProtocolError if there are too many already."""
+        """Count a connection while its hello is awaited. Raises RemoteProtocolError if there are too many already."""
         if self._by_host.total() >= HANDSHAKES_MAX or self._by_host[host] >= HANDSHAKES_PER_HOST_MAX:
             raise RemoteProtocolError("too many connections wait for a hello")
         self._by_host[host] += 1
@@ -75,8 +75,11 @@ async def serve_accepted(end: LocalEnd, hellos: AwaitedHellos, stream: trio.abc.
 
 
 async def _greet(end: LocalEnd, stream: trio.abc.Stream, closing: AsyncExitStack) -> PeerConnection:
-    """Exchange hellos as the accepting node. Raises RemoteProtocolError for a node that is refused, and
-    told so, unless its certificate is wrong. `closing` closes the connection."""
+    """Exchange hellos as the accepting node.
+
+    Raises RemoteProtocolError if the other node is refused. That node is told the reason, unless its certificate is
+    wrong. `closing` closes the connection.
+    """
     recognizes = False
     with trio.fail_after(end.limits.hello_timeout_s):
         if end.security is not None:
@@ -118,7 +121,8 @@ async def _greet(end: LocalEnd, stream: trio.abc.Stream, closing: AsyncExitStack
     is_empty = me.standing is not None and me.standing.lineage_id is None
     must_join = is_empty and votes_in_repair(hello.node_id, hello.standing)
     if not member.is_named and (must_join or not any(other.dialled for other in end.members.values())):
-        # No node that this one knows can lead it to its cluster. Whoever dials it has its name from the log or a file.
+        # This node is empty, and may know no node of its cluster. A peer that connects has it in its log or
+        # configuration, so connect back.
         member.told_address = hello.peer
         end.members.dial_if_named(hello.node_id, member)
     member.reached_us.set()

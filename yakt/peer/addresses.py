@@ -1,4 +1,7 @@
-"""The other nodes that one node knows of, where each is reached, and who said so. Opens no connection."""
+"""Tracks the other nodes that this node knows, their addresses, and where each address came from.
+
+Opens no connection.
+"""
 
 from collections.abc import Callable, Mapping, Sequence
 
@@ -19,9 +22,9 @@ from yakt.peer.messages import (
 from yakt.peer.security import Newcomers, PeerSecurity, host_of
 
 OBSERVERS_MAX = 100
-"""Connected nodes that neither the configuration nor the log names."""
+"""The most connected nodes that neither the configuration nor the log names."""
 TOLD_SIZE_MAX = 2000
-"""The addresses that a node tells another, in characters."""
+"""The most characters of addresses in one welcome."""
 
 
 @attrs.define
@@ -32,31 +35,31 @@ class KnownNode:
     logged_address: str = ""
     """Where the log says that this voter is reached; empty if it does not."""
     told_address: str = ""
-    """Where another node reaches it, which said so in its welcome; empty if none did."""
+    """The address that another node's welcome gave for this node; empty if there was none."""
     is_dialling: bool = False
-    """Whether a task dials it, or serves the connection that it dialled."""
+    """Whether a task is dialling this node, or serving the dialled connection."""
     dialled: PeerConnection | None = None
     accepted: PeerConnection | None = None
     forwarded: dict[int, int] = attrs.field(factory=dict)
     """The requests that were forwarded over `dialled` and not answered: by correlation id, how many lines each has."""
     known: Identity | None = None
-    """From its last hello."""
+    """The node's identity, from its last hello."""
     trouble: str | None = None
     was_refused: bool = False
-    """Its host answered the last attempt, but nothing listened there."""
+    """Whether the last attempt got "connection refused": the host is up, but nothing listens there."""
     logged_troubles: set[str] = attrs.field(factory=set)
-    """Why it could not be reached since it last was, as the log says."""
+    """The connection errors that have been logged since the node was last reached."""
     reached_us: trio.Event = attrs.field(factory=trio.Event)
-    """Set when it connects to this node: it is running, so it is dialled at once."""
+    """Set when the other node connects to this one. That shows that it is running, so it is dialled at once."""
 
     @property
     def is_named(self) -> bool:
-        """Whether the configuration, the log or another node names it, so that it is to be dialled."""
+        """Whether the configuration, the log or another node names this peer, so that it must be dialled."""
         return self.configured is not None or self.logged_address != "" or self.told_address != ""
 
     @property
     def address(self) -> str:
-        """Where a voter is reached: as it says itself while it is connected, or else as the log has it."""
+        """The voter's address: the one from its own hello while it is connected, and otherwise the one from the log."""
         if self.configured is None and not self.logged_address:
             return ""
         is_connected = self.accepted is not None or self.dialled is not None
@@ -64,9 +67,9 @@ class KnownNode:
         return said or self.logged_address
 
     def next_dial(self, failures: int) -> Dial:
-        """Where to dial it: at each known address in turn, since it may have moved.
+        """Return how to dial the peer next. Its known addresses are tried in turn, since it may have moved.
 
-        What it says of itself counts only while it is connected to this node.
+        The address from the peer's own hello is used only while the peer is connected to this node.
         """
         said = self.known.peer if self.known is not None and self.accepted is not None else ""
         ways = [] if self.configured is None else [self.configured]
@@ -103,11 +106,11 @@ class KnownNodes(dict[NodeId, KnownNode]):
         """The log names these voters, each with the address at which it is reached, if that is known."""
         self._logged = addresses
         for node in addresses:
-            self._newcomers.expect(node, "")  # so that it is not let in again once it has been removed
+            self._newcomers.expect(node, "")  # so that its address does not admit it again after a removal
         for node in {*self, *addresses} - {self._own_id}:
             member = self.setdefault(node, KnownNode())
             if member.logged_address and node not in addresses:
-                member.told_address = ""  # It was removed: what others have said of it is out of date.
+                member.told_address = ""  # The voter was removed, so this address is out of date.
             member.logged_address = addresses.get(node, "")
             self.dial_if_named(node, member)
         self.forget_observers()
@@ -117,7 +120,8 @@ class KnownNodes(dict[NodeId, KnownNode]):
         return {node: host_of(address) for node, address in self._logged.items()}
 
     def expect(self, node: NodeId, address: str) -> None:
-        """An administrator wants this node to vote: for a while, a certificate for its host speaks for it."""
+        """Accept a certificate for the host of `address` as that of `node` for a while, because an administrator wants
+        to add it as a voter."""
         self._newcomers.expect(node, address)
 
     def certificate_refusal(self, node: NodeId) -> str | None:
@@ -125,9 +129,10 @@ class KnownNodes(dict[NodeId, KnownNode]):
         return self._newcomers.refusal_of(node) or None
 
     def check_certificate(self, security: PeerSecurity, stream: trio.abc.Stream, node: NodeId) -> None:
-        """Raise RemoteProtocolError unless the other side is this node.
+        """Raise RemoteProtocolError unless the other side's certificate is valid for `node`.
 
-        Another node's word counts for one that this node does not know: it may have been added while this one was away.
+        For a node that this one does not know, an address reported by another node is accepted: the node may have been
+        added while this one was down.
         """
         member = self.get(node, KnownNode())
         told = member.told_address if member.configured is None else ""
@@ -147,7 +152,7 @@ class KnownNodes(dict[NodeId, KnownNode]):
                 self.dial_if_named(other.node_id, member)
 
     def addresses_for(self, node: NodeId) -> tuple[PeerAddress, ...]:
-        """Where this node reaches the voters, without `node`; as many as a welcome has place for."""
+        """Return the addresses of the voters other than `node`, as many as fit into a welcome."""
         others, size = [], 0
         for other, member in self.items():
             size += len(member.address)
@@ -157,12 +162,12 @@ class KnownNodes(dict[NodeId, KnownNode]):
 
     @property
     def has_place(self) -> bool:
-        """Whether one more node is welcome that neither the configuration nor the log names."""
+        """Whether there is a free slot for another node that neither the configuration nor the log names."""
         named = (member.configured is not None or member.logged_address for member in self.values())
         return sum(not is_named for is_named in named) < OBSERVERS_MAX
 
     def forget_observers(self) -> None:
-        """Keep nothing of a node that is neither named nor connected."""
+        """Forget every node that is neither named nor connected."""
         for node, member in list(self.items()):
             if not member.is_named and not member.is_dialling and member.accepted is None:
                 del self[node]

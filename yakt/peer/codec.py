@@ -104,7 +104,7 @@ _LENGTH_AND_HEADER = struct.Struct(">ibhhq")
 _ERROR = MAPPED(INT16, int, Error)
 _REFUSAL = MAPPED(INT16, int, Refusal)
 _NO_BYTES = Fixed("rest", "0s", 0)
-# These have no bytes among the fields: their values are the rest of the frame (see `_rest_of` and `_with_rest`).
+# These fields encode no bytes: their values are the rest of the frame (see `_rest_of` and `_with_rest`).
 _RECORDS = MAPPED(_NO_BYTES, lambda _: b"", lambda _: ())
 _DATA = MAPPED(_NO_BYTES, lambda _: b"", lambda _: b"")
 _NODE_ID = OPTIONAL(INT32)
@@ -270,7 +270,7 @@ _SCHEMAS = {
 _API_OF: dict[type[Any], PeerApi] = {spoken.request.cls: api for api, spoken in _SCHEMAS.items()}
 _REQUESTS = frozenset(_API_OF)
 _Codecs: TypeAlias = dict[tuple[int, int, int], tuple[PeerApi, Codec[Any]]]
-"""By the fields of a frame's header: kind, API key, version."""
+"""The codecs of one protocol version, by the fields of a frame's header: kind, API key and version."""
 
 
 @lru_cache(maxsize=16)
@@ -295,7 +295,8 @@ class Frame(msgspec.Struct, frozen=True, gc=False):
 
 
 def prepare(protocol: int) -> Iterator[None]:
-    """Compile the codecs of all messages, one at each step: an election needs most of them for the first time."""
+    """Compile the codecs of all messages, one per step of the iterator, so that the first election need not wait for
+    that."""
     for _, codec in _codecs_of(protocol)[0].values():
         codec.prepare()
         yield

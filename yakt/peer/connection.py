@@ -21,7 +21,7 @@ from yakt.wire.frame import FrameDecoder
 T = TypeVar("T")
 
 UNANSWERED_MAX = 65536
-"""How many requests of one peer may wait for their responses; beyond that the oldest gets none."""
+"""How many requests of one peer may wait for their responses; beyond that, the oldest is never answered."""
 PROBE_CORRELATION = 1
 """The correlation id of the Ping that `probe` sends. A Ping after a silence has the id 0."""
 
@@ -31,13 +31,13 @@ class ConnectionLimits:
     """Timeouts of a connection, in seconds, and the size of its outgoing queue, in bytes."""
 
     hello_timeout_s: float = 5.0
-    """For the whole exchange of hellos, with the handshake of TLS."""
+    """The time limit for the whole exchange of hellos, including the TLS handshake."""
     ping_after_s: float = 5.0
     """After this time without a byte from the peer, a Ping is sent."""
     silence_timeout_s: float = 10.0
     """After this time without a byte from the peer, the connection is closed: it is half open, or the peer hangs."""
     send_timeout_s: float = 30.0
-    """For the peer to take one chunk, of about 64 KiB."""
+    """The time limit for the peer to read one chunk of about 64 KiB."""
     outbox_bytes_max: int = 16 * 1024 * 1024
 
 
@@ -45,7 +45,7 @@ DEFAULT_LIMITS = ConnectionLimits()
 
 
 class PeerConnection:
-    """A stream over which two nodes have exchanged hellos. It is used once: after `run` has returned it is of no use.
+    """A stream over which two nodes have exchanged hellos. It cannot be reused after `run` has returned.
 
     If `dialled`, this node opened the connection, so it sends requests over it and receives responses; otherwise the
     reverse. Pings go both ways. `receive` is called with each message and its correlation id, `turn_ended` after all
@@ -69,7 +69,7 @@ class PeerConnection:
         self.dialled = dialled
         self.recognizes_peer = recognizes_peer
         self.reason: str | None = None
-        """Why it ended; None while it is open."""
+        """Why the connection ended; None while it is open."""
         self._stream = stream
         self.protocol = protocol
         self._limits = limits
@@ -183,7 +183,7 @@ class PeerConnection:
         if codec.is_request(message) is self.dialled:
             raise RemoteProtocolError(f"{type(message).__name__} was sent in the wrong direction")
         if self.reason is not None:
-            return  # What this node knew of the peer may no longer be true.
+            return  # The connection is closing, so what this node knew of the peer may no longer be true.
         if not self.dialled:
             unanswered = self._unanswered
             unanswered[frame.correlation] = frame.api

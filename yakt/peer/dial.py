@@ -18,16 +18,19 @@ Dial: TypeAlias = Callable[[], Awaitable[trio.abc.Stream]]
 ConnectionRefusedError if its host answers, but nothing listens there."""
 
 LOOKUP_S = 60.0
-"""The resolver waits 5 s for each name server that is silent, and may ask each of them several times."""
+"""The time limit for a DNS lookup.
+
+The resolver waits 5 s for each silent name server, and may ask each several times.
+"""
 SLOW_LOOKUP_S = 1.0
 CONNECT_S = 5.0
-"""For all addresses of a host together."""
+"""The time limit for connecting, over all addresses of a host together."""
 
 _log_limiter = LogLimiter()
 
 
 def dial_tcp(host: str, port: int) -> Dial:
-    """Dial a member over TCP. The host name is resolved anew each time."""
+    """Dial a member over TCP. The host name is resolved again each time."""
 
     async def dial() -> trio.abc.Stream:
         try:
@@ -41,7 +44,7 @@ def dial_tcp(host: str, port: int) -> Dial:
 
 
 def dial_text(address: str) -> Dial:
-    """Dial a node at an address that it, the log or another node has told."""
+    """Dial a node at an address that came from its hello, from the log or from another node."""
 
     async def dial() -> trio.abc.Stream:
         try:
@@ -64,7 +67,7 @@ async def _look_up(host: str, port: int) -> list[str]:
         if now - began >= SLOW_LOOKUP_S:
             event = "looking up a peer's name is slow: check the name servers in /etc/resolv.conf"
             _log_limiter.log(logger.warning, host, now, event, name=host, seconds=round(now - began, 1))
-        # An IPv6 address of a link is only complete with the number of its interface.
+        # A link-local IPv6 address is only complete with its interface number.
         return [f"{at[0]}%{at[3]}" if len(at) == 4 and at[3] else str(at[0]) for *_, at in found]
     raise OSError(f"no name server has answered for {LOOKUP_S:g} s")
 

@@ -22,19 +22,26 @@ from yakt.peer.security import PeerSecurity
 from yakt.tasks import ContainFailure
 
 TROUBLES_MAX = 10
-"""Reasons that are logged before a node is reached again."""
+"""The most distinct connection errors that are logged before a node is reached again."""
 TOLD_FAILURES_MAX = 100
-"""A node that only others have named is forgotten after so many attempts in a row to reach it, within two minutes."""
+"""A node that only others have named is forgotten after this many failed attempts in a row, which take under two
+minutes."""
 
 BACK_OFF_MIN_S = 0.02
 BACK_OFF_MAX_S = 1.0
 BACK_OFF_REFUSED_S = 0.2
-"""The longest wait for a voter whose host is up. It has to hear from its cluster before `RaftConfig.founding_wait`."""
+"""The longest back-off for a voter whose host is up.
+
+A starting voter must hear from its cluster within `RaftConfig.founding_wait`.
+"""
 
 
 async def keep_dialling(end: LocalEnd, node: NodeId, member: KnownNode) -> None:
-    """Dial a node again and again. A connection to one that is no longer named goes on until it ends by itself: a
-    leader that was removed still answers what was forwarded to it."""
+    """Dial a node again and again.
+
+    A connection to one that is no longer named stays open until it ends by itself: a leader that was removed still
+    answers what was forwarded to it.
+    """
     failures = 0
     while member.is_named:
         member.reached_us = trio.Event()
@@ -76,7 +83,7 @@ async def _dial_once(end: LocalEnd, node: NodeId, member: KnownNode, dial: Dial)
 
 
 async def _reach(end: LocalEnd, node: NodeId, member: KnownNode, dial: Dial) -> tuple[trio.abc.Stream, Welcome]:
-    """Connect and exchange hellos; without TLS too, as long as TLS is optional and does not succeed."""
+    """Connect and exchange hellos. If TLS is optional and fails, try again without TLS."""
     if end.security is not None:
         stream = await dial()
         try:
@@ -116,7 +123,7 @@ async def _introduce(
 
 
 def _unreachable(end: LocalEnd, node: NodeId, member: KnownNode, why: str) -> None:
-    # Logged once for each new reason, not at every attempt. Each of its addresses may have a reason of its own.
+    # Logged once for each new reason, not at every attempt. Each address of the node may fail for its own reason.
     member.trouble = why
     if why not in member.logged_troubles and len(member.logged_troubles) < TROUBLES_MAX:
         member.logged_troubles.add(why)
@@ -144,7 +151,7 @@ async def _serve_dialled(
     finally:
         member.dialled = None
         member.forwarded.clear()
-        member.reached_us = trio.Event()  # it may have been set before the link was lost
+        member.reached_us = trio.Event()  # The event may have been set before the link was lost.
     end.log(logger.warning, f"lost {peer.node_id}", "peer lost", peer=peer.node_id, reason=member.trouble)
     end.events.link_lost(peer.node_id)
     end.events.turn_ended()

@@ -94,7 +94,7 @@ async def _receive_encrypted(stream: TlsStream) -> bytes:
                 records.append(socket.recv(RECORD_SIZE))
                 if len(records[-1]) < RECORD_SIZE:
                     break
-        except BlockingIOError:  # nothing more, or a part of a record, or a message of TLS itself
+        except BlockingIOError:  # No more data, an incomplete record, or a TLS control message.
             if not records:
                 continue
         except OSError as exc:

@@ -9,7 +9,7 @@ from yakt.peer.local_end import LocalEnd
 
 CHECK_S = 1.0
 LOG_AGAIN_S = 60.0
-"""The warning is repeated, because the lines about lost connections would soon push a single one out of sight."""
+"""Seconds after which the warning is repeated. Lines about lost connections would soon bury a single warning."""
 
 
 async def watch_duplicates(end: LocalEnd, logged: dict[NodeId, tuple[Reason, float]]) -> None:

@@ -38,13 +38,16 @@ class _Process:
     first_seen_at: float
     last_seen_at: float
     source_host: str = ""
-    """The host from which it first connected; empty if this node has only dialled it."""
+    """The host from which the process first connected; empty if this node has only dialled it."""
     running_after: float = -math.inf
-    """When the last ping that it has answered was sent."""
+    """When the last ping that the process answered was sent."""
 
     @property
     def address(self) -> str:
-        """The source host comes first: it tells a clone from its original, and a long name may be cut."""
+        """The process's address for messages.
+
+        The source host comes first, because it distinguishes a clone from its original, and a long name may be cut.
+        """
         if not self.source_host:
             return _printable(self.advertised)
         return _printable(f"{self.source_host} (advertises {self.advertised})")
@@ -59,7 +62,7 @@ class DuplicateDetector:
     def __init__(self, me: ReplicaKey) -> None:
         self._me = me
         self._processes: dict[ReplicaKey, dict[Uuid, _Process]] = {}
-        """By replica key and incarnation."""
+        """The known processes, by replica key and incarnation."""
         self._told: dict[NodeId, tuple[float, tuple[str, ...]]] = {}
         """By node id: when that node last said that this node has a duplicate, and the addresses that it gave."""
 
@@ -87,7 +90,8 @@ class DuplicateDetector:
             self._told[sender] = now, tuple(map(_printable, addresses[:ADDRESSES_MAX]))
 
     def addresses_for(self, peer: Identity, now: float) -> tuple[str, ...]:
-        """What to tell `peer` in a welcome: nothing, unless that very process runs beside another."""
+        """Return the duplicates' addresses for a welcome to `peer`: none, unless that process has a running
+        duplicate."""
         running = self._running_together(peer.key, now)
         return _addresses(running) if peer.incarnation in running else ()
 

@@ -32,15 +32,17 @@ def negotiate(ours: Identity, theirs: Identity) -> int | None:
 
 
 def is_stranger(me: Identity, other: Identity) -> bool:
-    """Whether the other node has this cluster's id, but another history."""
+    """Whether the other node has this cluster's id, but another lineage."""
     if me.standing is None or other.cluster_id != me.cluster_id:
         return False
     return are_strangers(me.standing.lineage_id, me.standing.disks, other.standing)
 
 
 def check_hello(me: Identity, hello: Identity, connected: ReplicaKey | None, *, has_place: bool) -> Verdict:
-    """Decide on a hello as the accepting node. `connected` is the replica with the same id that is connected now and
-    counts as a voter, if there is one; `has_place` says whether the node is known, or one more observer is welcome.
+    """Decide on a hello as the accepting node.
+
+    `connected` is the replica with the same id that is connected now and counts as a voter, if there is one;
+    `has_place` says whether the node is known, or there is a slot for another observer.
 
     The cluster id is checked first, so that a node of another cluster learns that, and not that its version is wrong.
     """

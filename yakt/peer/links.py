@@ -57,7 +57,7 @@ class LinkStatistics:
     accepted: bool
     protocol: int
     trouble: str | None
-    """Why this node has no connection that it dialled; None while it has one."""
+    """Why this node's outgoing connection to the member is down; None while it is open."""
 
 
 class Links:
@@ -168,6 +168,6 @@ async def _serve_contained(end: LocalEnd, hellos: AwaitedHellos, stream: trio.ab
 
 
 async def _prepare_codecs() -> None:
-    """Do this early, so that the cluster has a new leader some 15 ms sooner when the first one is lost."""
+    """Compile the codecs early, which makes the first failover about 15 ms faster."""
     for _ in codec.prepare(codec.PROTOCOL_MAX):
         await trio.lowlevel.checkpoint()

@@ -37,7 +37,7 @@ class PeerEvents(Protocol):
         """A hello of `peer` came in. Returns whether this node recognizes it as a voter."""
 
     def stranger_met(self, peer: Identity) -> None:
-        """A hello of a node of another history came in. The connection is closed."""
+        """A hello of a node of another lineage came in. The connection is closed."""
 
     def duplicate_changed(self, node: NodeId, reason: Reason | None) -> None:
         """Several processes run as `node`, which may be this node; None if that has ended. No `turn_ended` follows."""
@@ -82,7 +82,7 @@ class LocalEnd:
         return attrs.evolve(self.me, standing=self._standing())
 
     def check_still_true(self, hello: Identity) -> None:
-        """Raise RemoteProtocolError if this node has entered a named history since it sent `hello`."""
+        """Raise RemoteProtocolError if this node has joined a named lineage since it sent `hello`."""
         then, now = (None if said is None else said.lineage_id for said in (hello.standing, self._standing()))
         if (then or ZERO_UUID) != (now or ZERO_UUID):
             raise RemoteProtocolError("the two nodes have to exchange new hellos")

@@ -33,8 +33,8 @@ class Feature(msgspec.Struct, frozen=True):
 class Identity:
     """What a node says about itself, once on each connection, in its hello.
 
-    It speaks the protocol versions from `protocol_min` to `protocol_max`, both ends included. The addresses are as in
-    `Addresses`.
+    The node speaks the protocol versions from `protocol_min` to `protocol_max`, both ends included. The addresses are
+    as in `Addresses`.
     """
 
     protocol_min: int
@@ -47,22 +47,22 @@ class Identity:
     kafka: str | None = None
     features: tuple[Feature, ...] = ()
     incarnation: Uuid = ZERO_UUID
-    """Drawn anew at each start of the process; zero from a node that does not send one."""
+    """A random id, generated at each start of the process; zero from a node that does not send one."""
     settings: Uuid = ZERO_UUID
-    """A hash of its `[controller]` settings; zero from a node that does not send one."""
+    """A hash of the node's `[controller]` settings; zero from a node that does not send one."""
     peer: str = ""
-    """Where the other nodes reach it, `host:port`; empty from a node that does not say so."""
+    """The node's peer address, `host:port`; empty from a node that does not send it."""
     release: str = ""
-    """The release of YAKt that it runs; empty from one that does not say so."""
+    """The node's release of YAKt; empty from a node that does not send it."""
     kafka_protocol: int = 0
-    """Kafka's number of the security protocol with which brokers reach it; 0, PLAINTEXT, from a node that does not say
-    so."""
+    """Kafka's number for the security protocol of the node's broker listener; 0, PLAINTEXT, if the node does not send
+    it."""
 
     security: str = ""
-    """Its settings of [access] and TLS, as `yakt.server.registration` writes them; empty from a node that does not say
-    so."""
+    """The node's [access] and TLS settings, as `yakt.server.registration` writes them; empty if the node does not send
+    them."""
     standing: raft.PeerState | None = None
-    """Its history and its voters; None from a node that does not say so."""
+    """The node's lineage and voters; None from a node that does not send them."""
 
     @property
     def key(self) -> ReplicaKey:
@@ -71,7 +71,7 @@ class Identity:
 
     @property
     def addresses(self) -> Addresses:
-        """The addresses of its other listeners."""
+        """The addresses of the node's other listeners."""
         return Addresses(line=self.line, http=self.http, kafka=self.kafka)
 
 
@@ -80,7 +80,7 @@ class Refusal(IntEnum):
 
     NONE = 0
     PROTOCOL = 1
-    """The two have no protocol version in common."""
+    """The two nodes have no protocol version in common."""
     CLUSTER = 2
     """The dialling node belongs to another cluster."""
     NOT_A_MEMBER = 3
@@ -91,7 +91,7 @@ class Refusal(IntEnum):
     IMPOSTOR = 5
     """A replica with this id, whose data directory is the known one, is connected at this moment."""
     HISTORY = 6
-    """The two have different histories (see `yakt.raft.trust`)."""
+    """The two nodes have different lineages (see `yakt.raft.trust`). Messages show this member's name."""
 
 
 class PeerAddress(msgspec.Struct, frozen=True):
@@ -107,8 +107,9 @@ class Welcome(msgspec.Struct, frozen=True, kw_only=True):
     If `refusal` is NONE, both sides speak version `protocol` from here on, and `recognized_as_voter` says whether the
     accepting node counts the other as a voter (it does not if it knows another data directory for that id). Otherwise
     `message` says why the connection is refused. `others` are voters, with the addresses at which the accepting node
-    reaches them: a new node may know the leader from nowhere else. `duplicates` is empty unless the dialling
-    process runs beside another with its directory id; then it has the address of each (see `yakt.peer.duplicates`).
+    reaches them: a new node may know the leader from nowhere else. `duplicates` is empty unless the dialling process
+    runs at the same time as another with its directory id; then it has the address of each (see
+    `yakt.peer.duplicates`).
     """
 
     refusal: Refusal = Refusal.NONE

@@ -1,9 +1,9 @@
 """The queue of frames to one peer: whole frames go in, chunks of bytes come out, and its size is bounded.
 
 Theory of operation. A frame that is put while nothing waits is written to the socket at once, as far as the kernel
-takes it. The rest, and every later frame, waits for the connection's writing task. A frame that was begun is always
-finished first. Pieces of snapshots go after all other frames, so a download delays a Fetch by no more than one chunk.
-A full queue refuses frames; Raft repeats its requests.
+takes it. The rest, and every later frame, waits for the connection's writing task. A frame that was partly written is
+always finished first. Pieces of snapshots go after all other frames, so a download delays a Fetch by no more than one
+chunk. A full queue refuses frames; Raft repeats its requests.
 """
 
 from collections import deque

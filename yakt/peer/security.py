@@ -1,7 +1,7 @@
-"""TLS between the nodes: whose certificate speaks for which node, and how a cluster changes over to TLS.
+"""TLS between the nodes: which certificate is valid for which node, and how a cluster migrates to TLS.
 
-PROTOCOL.md specifies it under "TLS". While `is_optional`, a node takes and dials both kinds of connections, so that the
-nodes of a running cluster can be changed one after the other.
+PROTOCOL.md specifies it under "TLS". While `is_optional`, a node accepts and opens both kinds of connections, so that
+the nodes of a running cluster can be changed one after the other.
 """
 
 from collections.abc import Mapping
@@ -18,9 +18,9 @@ from yakt.net.tls_socket import TlsStream, comes_with_tls, shake_hands
 from yakt.peer.messages import Identity
 
 EXPECTED_S = 600.0
-"""So long after QUORUM ADD, its address lets a node in that has not become a voter."""
+"""Seconds after QUORUM ADD for which its address admits a node that is not a voter yet."""
 REFUSED_S = 10.0
-"""A node that is refused dials again within a second."""
+"""Seconds for which a refusal is remembered. A refused node reconnects within a second."""
 NEWCOMERS_MAX = 100
 
 
@@ -45,13 +45,15 @@ class PeerSecurity:
         return await shake_hands(TlsStream(stream, self.credentials.for_peers, server_side=True))
 
     async def dial(self, stream: trio.abc.Stream) -> trio.abc.Stream:
-        """The same on a connection that this node has opened."""
+        """Do the TLS handshake on a connection that this node has opened. Raises BrokenResourceError if that fails."""
         assert isinstance(stream, trio.SocketStream)
         return await shake_hands(TlsStream(stream, self.credentials.for_dialling, server_side=False))
 
     def check(self, stream: trio.abc.Stream, node: NodeId, *addresses: str) -> None:
-        """Raise RemoteProtocolError if the certificate of the other side does not speak for this node. `addresses`
-        are as for `hosts_of`."""
+        """Raise RemoteProtocolError if the certificate of the other side is not valid for `node`.
+
+        `addresses` are as for `hosts_of`.
+        """
         if not isinstance(stream, TlsStream):
             return
         certificate = stream.socket.certificate
@@ -64,16 +66,19 @@ class PeerSecurity:
             raise RemoteProtocolError(CertificateTrouble(f"its certificate {subject_of(der)} {problem}"))
 
     def hosts_of(self, node: NodeId, *addresses: str) -> set[str]:
-        """Where this node is reached, by the configuration and by these addresses, of which some may be empty.
+        """Return the hosts of `node`, from the configuration and from the given addresses, of which some may be empty.
 
-        What it says of itself must not be among them: otherwise, whoever has the certificate of any host could be a
-        node there, and read and change everything.
+        The address from the node's own hello must not be among them. Otherwise, anyone with a certificate for any host
+        could act as a node, and read and change everything.
         """
         known = {self.hosts[node]} if node in self.hosts else set()
         return known | {host_of(address) for address in addresses if address}
 
     def why_unanswered(self, me: Identity) -> str:
-        """Why a node may have closed the connection after the handshake: it tells nothing to those that it refuses."""
+        """Explain why a peer may have closed the connection after the handshake.
+
+        A node gives no reason when it refuses a certificate.
+        """
         names = ", ".join(self.credentials.names) or "no host"
         return CertificateTrouble(
             "it closed the connection without an answer, which happens when it does not accept this node's "
@@ -97,15 +102,15 @@ class Newcomers:
         _remember(self._expected, node, address, EXPECTED_S)
 
     def address_of(self, node: NodeId) -> str:
-        """Empty if the node is not expected."""
+        """Return the announced address of `node`; empty if the node is not expected."""
         return _recall(self._expected, node)
 
     def note_refusal(self, node: NodeId, why: str) -> None:
-        """`why` is empty if the node was accepted."""
+        """Record why the certificate of `node` was refused. An empty `why` means that it was accepted."""
         _remember(self._refused, node, why, REFUSED_S)
 
     def refusal_of(self, node: NodeId) -> str:
-        """Empty if the node has not been refused lately."""
+        """Return why the certificate of `node` was recently refused; empty if it was not."""
         return _recall(self._refused, node)
 
 
@@ -122,7 +127,7 @@ def _recall(table: dict[NodeId, tuple[str, float]], node: NodeId) -> str:
 
 
 def host_of(address: str) -> str:
-    """Empty if it is no address."""
+    """Return the host of `address`; empty if the address is invalid."""
     try:
         return Address.parse(address).host
     except ValueError:

@@ -109,7 +109,8 @@ from yakt.raft.voters import VoterSet
 KRAFT_VERSIONS = (0, 1)
 """The range of kraft.version that this release supports, both ends inclusive."""
 RIVAL_WAITS = 10
-"""How many times `founding_wait` a repaired only voter gives a larger lineage to elect a leader, after a start."""
+"""How long a restored or recovered only voter waits after a start for a larger lineage to elect a leader, in multiples
+of `founding_wait`."""
 
 __all__ = ["KRAFT_VERSIONS", "ElectionState", "LogState", "RaftConfig", "RaftCore"]
 
@@ -183,7 +184,7 @@ class RaftCore:
             log = quorum.log
             is_new = not log.end_offset or (log.end_offset == log.start_offset and not quorum.voters.is_in_log)
             role, wait, is_repaired = quorum.role, quorum.config.founding_wait, is_repair(quorum.trust.lineage_id)
-            # A repaired node that has led before waits only if it knows of other nodes that could answer.
+            # A restored or recovered node that has led before waits only if it knows other nodes that could answer.
             if wait and (
                 (isinstance(role, Unattached) and (is_new or is_repaired))
                 or (isinstance(role, Resigned) and is_repaired and quorum.reachable)
@@ -206,7 +207,7 @@ class RaftCore:
         voters, log, pace = quorum.voters, quorum.log, quorum.pace
         effects = Effects(now)
         before, voters_before, had_log = quorum.role, voters.record, log.end_offset > 0
-        # Every commit takes several of these three. To compare types is much faster than to match a pattern.
+        # Every commit needs several events of these three types. Comparing types is much faster than pattern matching.
         if type(event) is Received:
             source, leader_id = event.source, quorum.election.leader_id
             if isinstance(source, int) and quorum.trust.drops(effects, source, event.message, quorum.epoch, leader_id):
@@ -355,7 +356,7 @@ class RaftCore:
         if isinstance(role, Leader):
             fetch.advance_high_watermark(quorum, effects, role)
         elif isinstance(role, Follower) and role.download is None and end_offset == quorum.log.end_offset:
-            role.inflight = None  # A request that is in flight acknowledges less.
+            role.inflight = None  # The request in flight acknowledges fewer records, so replace it.
             fetch.send_request(quorum, effects, role)
 
     def _on_timer(self, effects: Effects) -> None:
@@ -433,7 +434,7 @@ class RaftCore:
             reads.send_read_index(quorum, effects, quorum.role)
 
     def _on_peer_met(self, effects: Effects, event: PeerMet) -> None:
-        """Remember what a node says of itself, unless it is of another history."""
+        """Process a peer's hello. Its endpoints and supported versions are ignored if it is of another lineage."""
         quorum, replica = self.quorum, event.peer
         if replica.id == quorum.me.id:
             return
@@ -449,7 +450,7 @@ class RaftCore:
         if isinstance(quorum.role, Leader):
             voter_changes.forget_other_disks(quorum.role, replica)
         elif isinstance(quorum.role, Prospective | Candidate) and quorum.is_elected_by(quorum.role.granted):
-            vote.count_votes(quorum, effects)  # A vote that it has got was that of an unproven disk.
+            vote.count_votes(quorum, effects)  # One of the granted votes came from a disk that is now proven.
 
     def _compare_lineages(self, effects: Effects, said: PeerState | None) -> None:
         """A node of another lineage has just said hello. Give way to it, or wait a little to see whether to do so.
@@ -474,7 +475,7 @@ class RaftCore:
             if not self.is_voter:
                 transitions.become_observer(quorum, effects)
         match quorum.role:
-            case Unattached() if quorum.election.leader_id == peer:  # Its address was unknown.
+            case Unattached() if quorum.election.leader_id == peer:  # The leader's address was unknown until now.
                 transitions.become_follower(quorum, effects, quorum.epoch, peer)
             case Follower(leader_id=leader_id) as follower if leader_id == peer:
                 self._send_requests(effects)
@@ -502,7 +503,7 @@ class RaftCore:
         quorum.unreachable.add(source)
         quorum.linked.discard(source)
         if isinstance(role, Prospective | Candidate) and quorum.is_elected_by(role.granted):
-            vote.count_votes(quorum, effects)  # Its votes did not count beside that node, which had a repaired log.
+            vote.count_votes(quorum, effects)  # The votes did not count while a restored node was connected.
         if not isinstance(role, Follower | Unattached):
             return  # These roles repeat their requests by timer, and when the peer is connected again.
         retry_at = Instant(effects.now + quorum.config.retry_backoff)
@@ -539,7 +540,8 @@ class RaftCore:
     def admit_observer(self, now: Instant, request: FetchRequest) -> bool:
         """Note a fetch of an observer outside the cluster for the statistics, without answering it.
 
-        Returns whether it may wait for records. Otherwise the response to it as `Received` says what is wrong.
+        Returns whether the fetch may wait for records. If not, pass it to `step` as `Received` to get the error
+        response.
         """
         return fetch.admit_observer(self.quorum, now, request)
 
@@ -608,13 +610,13 @@ class RaftCore:
 
     @property
     def can_activate(self) -> bool:
-        """Whether this node leads and has committed its LeaderChange record: then it knows all committed records."""
+        """Whether this node leads and has committed its LeaderChange record, so that it knows all committed records."""
         role = self.quorum.role
         return isinstance(role, Leader) and self.quorum.current_high_watermark(role) is not None
 
     @property
     def read_tickets(self) -> ReadTickets:
-        """Which reads are asked for and confirmed. Only the core changes it."""
+        """The read tickets that are requested and confirmed. Only the core changes them."""
         return self.quorum.reads
 
     def epoch_at(self, offset: Offset) -> Epoch | None:
@@ -664,12 +666,12 @@ class RaftCore:
 
     @property
     def high_watermark(self) -> Offset:
-        """This node knows that all records below are committed."""
+        """The offset below which this node knows all records to be committed."""
         return self.quorum.high_watermark
 
     @property
     def leader_high_watermark(self) -> Offset | None:
-        """The same, if this node leads and has committed a record of its own epoch."""
+        """The high watermark, if this node leads and has committed a record of its own epoch; otherwise None."""
         role = self.quorum.role
         return self.quorum.current_high_watermark(role) if isinstance(role, Leader) else None
 

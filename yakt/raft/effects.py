@@ -1,8 +1,8 @@
 """The effects that `RaftCore.step` returns: what the driver must do, in this order.
 
-Each effect must be complete before the next one starts. All that begin with Save, and RememberVoter, Truncate
-and InstallSnapshot are complete when their result is durable. Append is complete when the batches are written: they
-become durable later, which the driver reports with the event `Flushed`.
+Each effect must be complete before the next one starts. The Save… effects, RememberVoter, Truncate and InstallSnapshot
+are complete when their result is durable. Append is complete when the batches are written: they become durable later,
+which the driver reports with the event `Flushed`.
 """
 
 from typing import TypeAlias, final
@@ -30,19 +30,19 @@ class RememberVoter(msgspec.Struct, frozen=True):
 
 
 class SaveVoters(msgspec.Struct, frozen=True):
-    """Store who votes while the log has no Voters record."""
+    """Store the voter set that applies while the log has no Voters record."""
 
     voters: tuple[NodeId, ...]
 
 
 class SaveLineage(msgspec.Struct, frozen=True):
-    """Store which history the log belongs to (see `yakt.raft.trust`)."""
+    """Store which lineage the log belongs to (see `yakt.raft.trust`)."""
 
     lineage_id: Uuid
 
 
 class SaveGivenWay(msgspec.Struct, frozen=True):
-    """Store that this lineage has given way (see `yakt.raft.trust.rules.gives_way`). None takes that back."""
+    """Store that this lineage has given way (see `yakt.raft.trust.rules.gives_way`). None clears the record."""
 
     lineage_id: Uuid | None
 
@@ -61,7 +61,7 @@ class Append(msgspec.Struct, frozen=True, gc=False):
 
 
 class Truncate(msgspec.Struct, frozen=True):
-    """Remove all records from `end_offset` on. It is never below the high watermark."""
+    """Remove all records from `end_offset` on. That offset is never below the high watermark."""
 
     end_offset: Offset
 
@@ -107,7 +107,7 @@ class ChangeVoters(msgspec.Struct, frozen=True):
 
 
 class WriteSnapshot(msgspec.Struct, frozen=True):
-    """Write a part of a snapshot that is being downloaded. `position` 0 starts the file anew."""
+    """Write a part of a snapshot that is being downloaded. `position` 0 starts a new file."""
 
     snapshot_id: OffsetAndEpoch
     position: int

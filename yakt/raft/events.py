@@ -44,9 +44,9 @@ class PeerMet(msgspec.Struct, frozen=True):
 
 
 class StrangerMet(msgspec.Struct, frozen=True):
-    """A node of another history has introduced itself, and the connection was closed.
+    """A node of another lineage has introduced itself, and the connection was closed.
 
-    A node of this history with the same id may be connected all the while.
+    A node of this lineage with the same id may be connected at the same time.
     """
 
     peer: ReplicaKey
@@ -77,23 +77,23 @@ class BytesArrived(msgspec.Struct, frozen=True):
 
 
 class ProbeStarted(msgspec.Struct, frozen=True):
-    """There is nothing to flush, so a sync has started that shows whether the disk works. `Flushed` will follow."""
+    """A sync has started only to test whether the disk works, as there is nothing to flush. `Flushed` will follow."""
 
 
 class RoomChanged(msgspec.Struct, frozen=True):
-    """The disk has no more room for a vote and new records, or it has room again."""
+    """The disk has run out of space for a vote and new records, or has space again."""
 
     has_room: bool
 
 
 class FileChanged(msgspec.Struct, frozen=True):
-    """The node's configuration names these voters now. They are only told to the other nodes."""
+    """The node's configuration file now names these voters. They are only reported to the other nodes."""
 
     voters: tuple[NodeId, ...]
 
 
 class Blocked(msgspec.Struct, frozen=True):
-    """The effects of the last step have waited for the disk for so many seconds, and nothing else ran meanwhile."""
+    """The effects of the last step blocked the event loop for `seconds` while they waited for the disk."""
 
     seconds: float
 
@@ -104,7 +104,7 @@ class TimerFired(msgspec.Struct, frozen=True):
 
 @final
 class Proposed(msgspec.Struct, frozen=True, gc=False):
-    """This leader shall append a batch. `base_offset` is the end of its log."""
+    """The leader should append a batch. `base_offset` must be the end of its log."""
 
     base_offset: Offset
     count: int
@@ -119,9 +119,9 @@ class Proposed(msgspec.Struct, frozen=True, gc=False):
 class VoterRecordsRequested(msgspec.Struct, frozen=True):
     """This leader may append KRaftVersion and Voters records now, if any are due (see `yakt.raft.voter_records`).
 
-    The driver sends this only while no data batch has been given offsets that are not appended yet.
-    `kraft_version` is the level that an operator has requested, or 0. `listener_names` are the names under which
-    this and later records of the leader have the endpoints of voters; without any, these are as each voter says.
+    The driver sends this only while no data batch has been given offsets that are not appended yet. `kraft_version` is
+    the level that an operator has requested, or 0. `listener_names` are the names under which the leader's Voters
+    records list the endpoints from now on. If it is empty, each voter's own names are used.
     """
 
     kraft_version: int = 0
@@ -155,7 +155,7 @@ class LogTrimmed(msgspec.Struct, frozen=True):
 
 
 class SnapshotChecked(msgspec.Struct, frozen=True):
-    """The download that the last CheckSnapshot named is intact, or damaged."""
+    """The check that the last CheckSnapshot requested has finished: the download is intact, or corrupt."""
 
     is_intact: bool
 

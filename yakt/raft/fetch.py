@@ -135,14 +135,14 @@ def _random_node(quorum: Quorum) -> NodeId | None:
 def take_inflight(quorum: Quorum, source: Source, correlation: int) -> InflightFetch | None:
     """The request that this response answers, which is then no longer in flight. None: ignore the response."""
     role = quorum.role
-    if not isinstance(role, (Follower, Unattached)):  # a union would be made anew for each response
+    if not isinstance(role, (Follower, Unattached)):  # A union type would be rebuilt for each response.
         return None
     inflight = role.inflight
     if inflight is None or inflight.to != source or inflight.correlation != correlation:
         return None
     role.inflight = None
     if quorum.fetch_bytes < quorum.config.fetch_bytes:
-        # Each `request_timeout` that the response took has halved it.
+        # Grow again: each `request_timeout` that a response took has halved the size.
         quorum.fetch_bytes = min(quorum.fetch_bytes * 5 // 4, quorum.config.fetch_bytes)
     return inflight
 
@@ -245,7 +245,7 @@ def _begin_download(quorum: Quorum, effects: Effects, role: Follower, snapshot_i
 
 
 def _refuse(quorum: Quorum, effects: Effects, role: Follower, offset: Offset) -> None:
-    """Keep the log as it is, and tell the leader so. The fetch timer will end, and another node may be elected."""
+    """Refuse to truncate the log, and tell the leader. The fetch timer will expire, and another node may be elected."""
     quorum.trust.refuse(effects, role.leader_id, quorum.epoch, Offset(max(0, offset)))
     role.leader_contact, role.is_log_prefix = LeaderContact.LOST, False
     role.request_at = Instant(effects.now + quorum.config.retry_backoff)
@@ -321,7 +321,7 @@ def check_request(
 def for_asker(
     quorum: Quorum, source: Source, request: FetchRequest | FetchSnapshotRequest, refusal: _Refusal
 ) -> _Refusal:
-    """The refusal as it is sent: a node that has no leader never tells a broker an epoch above the broker's own.
+    """Adapt a refusal to its receiver: a node that has no leader never tells a broker an epoch above the broker's own.
 
     A Kafka broker stores every higher epoch that any node tells it, and never again follows a leader of a lower one.
     A node without a leader may belong to a lineage that will never serve, such as one that was recovered by mistake,
@@ -417,7 +417,8 @@ def admit_observer(quorum: Quorum, now: Instant, request: FetchRequest) -> bool:
     if request.replica is not None:
         progress = _find_observer(quorum, now, leader, request.replica)
         progress.end_offset = request.fetch_offset
-        _note_fetch_time(now, progress, request.fetch_offset, quorum.high_watermark)  # it is sent no more than that
+        # An outside observer only gets committed records.
+        _note_fetch_time(now, progress, request.fetch_offset, quorum.high_watermark)
     return True
 
 
@@ -438,8 +439,9 @@ def on_request(quorum: Quorum, effects: Effects, source: Source, request: FetchR
         _on_sign_of_life(quorum, effects, leader, source, request, correlation, progress)
         return
     if voter is None and isinstance(source, int) and not quorum.log.flushed_end:
-        # The first record names the history. If this node lost it, the voters would found the cluster again under
-        # another name. A voter that has the record prevents that with its vote, but an observer would stay a stranger.
+        # The first record names the lineage. If this node lost it, the voters would bootstrap the cluster again under
+        # another name. A voter that has the record prevents that with its vote, but an observer would be left in the
+        # old lineage.
         effects.add(Send(source, parked_fetches.error_response(quorum, Error.BROKER_NOT_AVAILABLE), correlation))
         return
     mismatch = quorum.log.find_mismatch(request.fetch_offset, request.last_fetched_epoch, request.mark)
@@ -450,7 +452,8 @@ def on_request(quorum: Quorum, effects: Effects, source: Source, request: FetchR
             and isinstance(source, int)
             and point.offset < (request.high_watermark or 0)
         ):
-            mismatch = Diverges(point)  # A snapshot would hide from it that this log lacks what it has committed.
+            # A snapshot would hide from the follower that this log lacks its committed records.
+            mismatch = Diverges(point)
         if progress is not None:
             _note_fetch_time(effects.now, progress, Offset(-1), quorum.log.end_offset)
         effects.add(Send(source, _mismatch_response(quorum, leader, mismatch), correlation))
@@ -490,7 +493,10 @@ def _on_sign_of_life(
     correlation: int,
     progress: ReplicaProgress | None,
 ) -> None:
-    """A fetch whose sender can take no records now. It acknowledges none, but returns its read round."""
+    """Handle a fetch whose sender cannot take records now.
+
+    Such a fetch acknowledges no records, but returns its read round.
+    """
     if progress is not None:
         progress.last_fetch = effects.now
         if progress.read_round < request.read_round <= leader.read_round:

@@ -9,7 +9,10 @@ from yakt.raft.quorum import Quorum
 from yakt.raft.roles import DamagedDownload, Follower, InflightFetch, Leader
 
 RETRY_TIMEOUTS = 10
-"""A snapshot that was damaged is downloaded again after so many fetch timeouts. Another one is downloaded at once."""
+"""The number of fetch timeouts before a corrupt snapshot is downloaded again.
+
+A different snapshot is downloaded at once.
+"""
 
 
 def send_request(quorum: Quorum, effects: Effects, role: Follower) -> None:
@@ -74,7 +77,7 @@ def on_response(
 
 
 def on_checked(quorum: Quorum, effects: Effects, *, is_intact: bool) -> None:
-    """Install the download. If it is damaged, the leader's own file most likely is: keep the log, and try later."""
+    """Install the download. If it is corrupt, the leader's own file most likely is too: keep the log, and try later."""
     role = quorum.role
     assert isinstance(role, Follower)
     assert role.download is not None, "no snapshot was to be checked"

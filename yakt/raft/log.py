@@ -3,9 +3,10 @@
 From the epochs, a leader and a follower find out where their logs diverge (Raft paper, 5.3). The rules are those of
 Kafka's interface ReplicatedLog.
 
-That rests on an epoch having one leader. A disk that was rolled back forgets its vote, and can help to elect a second
-one, whose records then have the same offsets and epoch as those of the first. So each leader gives its epoch a random
-**mark**, and a fetch names the mark of its last epoch. Marks are YAKt's own: where one is missing, none is compared.
+Those rules assume that an epoch has only one leader. A disk that was rolled back forgets its vote, and can help to
+elect a second one, whose records then have the same offsets and epoch as those of the first. So each leader gives its
+epoch a random **mark**, and a fetch names the mark of its last epoch. Marks are YAKt's own: if either side lacks the
+mark, the comparison is skipped.
 """
 
 from bisect import bisect_right
@@ -73,7 +74,7 @@ class RaftLog:
         self._starts: list[Offset] = [entry.offset for entry in state.epochs]
         self.last_epoch = self._find_last_epoch()
         self.marks = dict(state.marks)
-        """Of the epochs of the log and of its snapshots. An epoch without one is missing, or has 0."""
+        """The mark of each epoch of the log and its snapshots. An epoch without a mark is missing, or has 0."""
 
     @property
     def end(self) -> OffsetAndEpoch:
@@ -119,7 +120,7 @@ class RaftLog:
         self.end_offset = Offset(base_offset + count)
 
     def flush(self, end_offset: Offset) -> bool:
-        """All records below `end_offset` are durable. Returns whether that was unknown."""
+        """Record that all records below `end_offset` are durable. Returns whether the durable end has advanced."""
         assert end_offset <= self.end_offset, f"flushed to {end_offset}, the log ends at {self.end_offset}"
         if end_offset <= self.flushed_end:
             return False
@@ -200,7 +201,7 @@ class RaftLog:
         newest snapshot to a follower with an empty log, even if the log still starts at 0: that is faster.
         """
         if mark and (self.marks.get(last_fetched_epoch) or mark) != mark:
-            # The two epochs share only their number, so this log has none of the other's records of it.
+            # The two epochs share only their number, so this log has none of the follower's records of that epoch.
             before = Epoch(last_fetched_epoch - 1)
             return Diverges(OffsetAndEpoch(before, fetch_offset if before else Offset(0)))
         if last_fetched_epoch == self.last_epoch and self.start_offset < fetch_offset <= self.end_offset:

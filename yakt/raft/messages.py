@@ -16,7 +16,7 @@ from yakt.ids import Epoch, NodeId, Offset, OffsetAndEpoch, ReplicaKey, Uuid
 
 
 class Error(IntEnum):
-    """Those of Kafka's error codes that quorum responses use."""
+    """The subset of Kafka's error codes that quorum responses use."""
 
     NONE = 0
     NOT_LEADER_OR_FOLLOWER = 6
@@ -31,12 +31,12 @@ class Error(IntEnum):
 
 
 class PeerState(msgspec.Struct, frozen=True):
-    """Where a node stands, as it says in its hello (see `yakt.raft.trust`).
+    """A node's lineage, voters and leadership, as it reports them in its hello (see `yakt.raft.trust`).
 
-    `lineage_id` is None while its log is empty, and zero if an earlier release or Kafka began the cluster.
+    `lineage_id` is None while its log is empty, and zero if an earlier release or Kafka bootstrapped the cluster.
     `voters_offset` is that of the Voters record that names `voters`, or -1. `named_in_file` are the voters of its
-    configuration. `disks` are those of the voters, as far as it knows them. `has_leader` says that the node leads, or
-    that its leader answers its fetches. Releases before 0.3.0 send neither that nor `epoch`.
+    configuration. `disks` are the replica keys of the voters, as far as it knows them. `has_leader` says that the node
+    leads, or that its leader answers its fetches. Releases before 0.3.0 send neither that nor `epoch`.
     """
 
     lineage_id: Uuid | None
@@ -58,7 +58,7 @@ class FetcherState(IntEnum):
     """The records of the last response are not durable yet."""
     DISK_HANGS = 3
     REFUSING = 4
-    """It has committed records that the leader lacks."""
+    """The sender has committed records that the leader lacks, and refuses to truncate them."""
 
 
 class VoteRequest(msgspec.Struct, frozen=True, kw_only=True):
@@ -122,8 +122,8 @@ class FetchRequest(msgspec.Struct, frozen=True, gc=False):
     respond). `read_round` is the last one received from this leader (0: none).
 
     The last five fields are YAKt's own. Four of them tell the leader how many voters it can count on. `unlinked` are
-    the voters that the sender has no connection to. `abstains`: it would not vote, because a voter knows it by another
-    disk. `lacks_room`: its disk is full. `mark` is that of `last_fetched_epoch` (see `yakt.raft.log`), or 0.
+    the voters that the sender has no connection to. `abstains`: the sender would not vote, because a voter knows it by
+    another disk. `lacks_room`: its disk is full. `mark` is that of `last_fetched_epoch` (see `yakt.raft.log`), or 0.
     """
 
     replica: ReplicaKey | None

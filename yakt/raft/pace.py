@@ -18,18 +18,21 @@ import attrs
 from yakt.ids import Instant
 
 SLOW_S = 0.02
-"""Syncs that take less than this many seconds give no slack."""
+"""Syncs that take less than this many seconds add no slack."""
 SYNCS_IN_A_ROW = 6
 """How many syncs another node may need before it can answer: for its vote, its epoch and its first record."""
 BLOCKS_IN_A_ROW = 3
-"""The same, in times that one step blocks a node. Such a step has two syncs or more."""
+"""How many blocking steps another node may need before it can answer. Each such step has two syncs or more."""
 FREE_EPOCHS = 2
-"""So many epochs may pass without a commit before the slack grows: one split vote is no sign of a slow disk."""
+"""The number of epochs without a commit before the slack grows. One split vote is no sign of a slow disk."""
 
 
 @attrs.define
 class Pace:
-    """Times are in seconds. `unit` is the first slack after epochs without a commit."""
+    """Measures the disk, and computes the slack.
+
+    Times are in seconds. `unit` is the first slack after epochs without a commit.
+    """
 
     unit: float
     slack_max: float
@@ -37,14 +40,14 @@ class Pace:
     sync_since: Instant = Instant(inf)
     """Since when a sync has been due or running; infinity if there is none."""
     is_probing: bool = False
-    """The running sync is of no records: it only shows whether the disk works."""
+    """Whether the running sync only tests the disk, and flushes no records."""
     _last_sync: float = inf
     _usual_sync: float = 0.0
     _blocked: float = 0.0
     _epochs: int = 0
 
     def on_synced(self, now: Instant) -> None:
-        """A sync has ended. One slow sync among fast ones says nothing of the next."""
+        """Record that a sync has ended. A single slow sync among fast ones does not increase the slack."""
         took = now - self.sync_since if self.sync_since != inf else 0.0
         self._usual_sync, self._last_sync = min(took, self._last_sync), took
         if self.is_probing:

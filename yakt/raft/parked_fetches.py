@@ -60,7 +60,8 @@ def response_to(quorum: Quorum, leader: Leader, request: FetchRequest) -> FetchR
 
 
 def committed_response(quorum: Quorum, leader: Leader, request: FetchRequest) -> FetchResponse:
-    """The same with committed records only. Whoever has no vote needs no second response to learn of their commit."""
+    """Like `response_to`, but with committed records only, so that an observer needs no second response to learn of
+    their commit."""
     return _response_up_to(quorum, leader, request, quorum.current_high_watermark(leader) or Offset(0))
 
 
@@ -118,7 +119,7 @@ def dismiss(quorum: Quorum, effects: Effects, leader: Leader) -> None:
 
 
 def schedule_high_watermark(quorum: Quorum, effects: Effects, leader: Leader) -> None:
-    """The high watermark has increased: send it soon, unless records take it along before."""
+    """The high watermark has increased: send it soon, unless a response with records carries it first."""
     leader.high_watermark_at = min(leader.high_watermark_at, Instant(effects.now + quorum.config.high_watermark_delay))
 
 

@@ -27,7 +27,10 @@ CORRELATION_MAX = 2**31 - 1
 
 @attrs.frozen(kw_only=True)
 class RaftConfig:
-    """Times are in seconds, sizes in bytes. The two timeouts are those of the configuration's table `[quorum]`."""
+    """The timeouts and limits of the core.
+
+    Times are in seconds, sizes in bytes. The two timeouts come from the configuration's table `[quorum]`.
+    """
 
     election_timeout: float = 0.3
     """Election timers are drawn at random from [1, 2) times this."""
@@ -44,7 +47,8 @@ class RaftConfig:
     high_watermark_delay: float = 0.005
     """A new high watermark waits this long for records that are sent to the voters anyway."""
     spare_time: float = 0.005
-    """For so long after a read round that went to all voters, further rounds go only to those that confirmed it."""
+    """For this long after a read round that went to all voters, later rounds go only to the voters that
+    confirmed it."""
     fast_election_backoff: float = 0.01
     """The longest first wait in a fast election (see `yakt.raft.vote`)."""
     retry_backoff: float = 0.02
@@ -54,8 +58,10 @@ class RaftConfig:
     kraft_version: int = 0
     """A leader raises kraft.version to this level as soon as all voters support it. It never lowers it."""
     founding_wait: float = 0.0
-    """An only voter waits this long after a start before it leads a new, a restored or a recovered log. If that log
-    is a mistake, the other nodes of its cluster can tell it so meanwhile."""
+    """An only voter waits this long after a start before it leads a new, a restored or a recovered log.
+
+    If that log is a mistake, the wait gives the nodes of the real cluster time to connect and reveal it.
+    """
 
     fetch_max_wait_ms: int = attrs.field(init=False)
     request_timeout: float = attrs.field(init=False)
@@ -68,12 +74,13 @@ class RaftConfig:
 
     @request_timeout.default
     def _request_timeout(self) -> float:
-        """After this time, a fetch is repeated: so there is a second one before the fetch timeout."""
+        """The time after which a fetch is repeated, chosen so that a second attempt is made before the fetch
+        timeout."""
         return self.fetch_timeout / 2
 
     @check_quorum_timeout.default
     def _check_quorum_timeout(self) -> float:
-        """Kafka's leaders use the same factor."""
+        """The time without fetches from a majority after which a leader resigns. Kafka uses the same factor."""
         return self.fetch_timeout * 1.5
 
     @election_retry.default
@@ -91,7 +98,7 @@ class ElectionState(msgspec.Struct, frozen=True):
 
 
 class VoterInfo(msgspec.Struct, frozen=True):
-    """What a node has said of itself when it connected, and a VotersRecord contains of a voter.
+    """The endpoints and versions of a node, as its hello reports them and a VotersRecord stores them.
 
     `kraft_versions` is the range of kraft.version that it supports, both ends inclusive. `peer_address` is where the
     other nodes reach it; it is empty from a release that does not say so.
@@ -132,27 +139,34 @@ class Quorum:
     """The current epoch, which is that of `election`."""
     role: Role
     high_watermark: Offset
-    """This node knows that all records below are committed. It never decreases."""
+    """The offset below which this node knows all records to be committed. It never decreases."""
     trust: Trust
     mark: int
-    """For the epochs that this node leads. It is drawn at each start, since an epoch is never led twice without one."""
+    """The mark for the epochs that this node leads.
+
+    One per start is enough, because a node never leads an epoch twice without a restart.
+    """
     pace: Pace
     fetch_bytes: int
     """How much to ask for in the next Fetch or FetchSnapshot."""
     last_download: SnapshotDownload | None = None
-    """The one that was begun last. It goes on if its leader offers the same snapshot again."""
+    """The most recent snapshot download. It is resumed if the same leader offers the same snapshot again."""
     damaged_download: DamagedDownload | None = None
-    """Unless a snapshot was installed since."""
+    """The last download that was corrupt; None if a snapshot has been installed since."""
     reads: ReadTickets = attrs.Factory(ReadTickets)
     peer_info: dict[ReplicaKey, VoterInfo]
-    """Of this node, and of the nodes that have connected since it started."""
+    """The endpoints and versions of this node, and of the nodes that have connected since it started."""
     listener_names: tuple[str, ...] = ()
-    """Those of the last VoterRecordsRequested, which begins every leadership."""
+    """The listener names from the last VoterRecordsRequested, which the driver sends at the start of every
+    leadership."""
     gave_way_in: Epoch | None = None
     """The last epoch in which this node resigned because its disk was slow."""
     is_shutting_down: bool = False
     lacks_room: bool = False
-    """Its disk is full, so it may end when it stores a vote or records. The others are told not to count on it."""
+    """Whether this node's disk is full, so that storing a vote or records may shut it down.
+
+    The leader is told not to count on it.
+    """
     linked: set[NodeId] = attrs.Factory(set)
     """Nodes that this one has a connection to, for its requests."""
     unreachable: set[NodeId] = attrs.Factory(set)
@@ -183,8 +197,9 @@ class Quorum:
     def is_voter(self) -> bool:
         """Whether this node may vote and stand for election. Otherwise it is an observer.
 
-        At kraft.version 0, a node cannot know from its own disk that this was replaced, so the other voters tell it. At
-        1, the log names the directory ids, so a new VotersRecord makes a node with a replaced disk a voter again.
+        At kraft.version 0, a node cannot know from its own disk that the disk is a replacement, so the other voters
+        tell it. At kraft.version 1, the log names the directory ids, so a new VotersRecord makes a node with a replaced
+        disk a voter again.
         """
         return self.voters.includes_me and self.trust.may_vote
 
@@ -192,8 +207,9 @@ class Quorum:
     def may_stand(self) -> bool:
         """Whether this node may stand for election: as a voter, or until it knows that its removal is committed.
 
-        It may be the only node that has the record of its removal. The voters that lack it cannot be elected then, so
-        this node must lead until the record is committed. It does not count its own vote (Raft dissertation, 4.2.2).
+        A removed node may be the only one that has the record of its removal. The voters that lack it cannot be elected
+        then, so this node must lead until the record is committed. It does not count its own vote (Raft dissertation,
+        4.2.2).
         """
         if self.voters.includes_me or self.trust.own in SIDELINED:
             return self.is_voter
@@ -281,8 +297,9 @@ class Quorum:
     def needs_all_votes(self) -> bool:
         """Whether a majority of the votes is not enough for this node to lead, because it has no log.
 
-        It cannot know whether the cluster is new, or whether the disks of a majority were lost. In the second case, a
-        voter that kept its disk refuses. A 0-0 checkpoint that names the voters names their disks too: that is enough.
+        An empty node cannot know whether the cluster is new, or whether the disks of a majority were lost. In the
+        second case, a voter that kept its disk refuses. A 0-0 checkpoint that names the voters names their disks too:
+        that is enough.
         """
         return self.log.end_offset == 0 and not self.voters.is_in_log
 
@@ -320,7 +337,7 @@ class Quorum:
         return self.high_watermark if self.high_watermark > leader.epoch_start_offset else None
 
     def learn_high_watermark(self, effects: Effects, leaders: Offset) -> None:
-        """Take over the leader's high watermark, as far as this log goes. The log must be a prefix of the leader's."""
+        """Adopt the leader's high watermark, as far as this log goes. The log must be a prefix of the leader's."""
         high_watermark = min(leaders, self.log.end_offset)
         if high_watermark > self.high_watermark:
             self.raise_high_watermark(effects, high_watermark)

@@ -61,7 +61,7 @@ def _check(quorum: Quorum, source: Source, request: BeginQuorumEpochRequest | En
     if request.epoch < quorum.epoch:
         return Error.FENCED_LEADER_EPOCH
     if request.epoch == quorum.epoch and quorum.election.leader_id not in (None, request.leader_id):
-        return Error.INVALID_REQUEST  # A second leader of this epoch can only be of another history.
+        return Error.INVALID_REQUEST  # A second leader of this epoch can only be of another lineage.
     if not quorum.voters.is_in_log and request.leader_id not in quorum.reachable:
         return Error.INVALID_REQUEST
     return Error.NONE
@@ -82,7 +82,7 @@ def on_begin_request(
     if error is Error.NONE:
         changed = transitions.learn_leader(quorum, effects, request.epoch, request.leader_id)
         if not changed and isinstance(quorum.role, Prospective | Unattached):
-            # This node knew the leader, but had given it up.
+            # This node knew the leader, but considered it lost.
             transitions.become_follower(quorum, effects, request.epoch, request.leader_id)
     _respond(quorum, effects, source, correlation, error)
 

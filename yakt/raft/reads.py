@@ -126,8 +126,8 @@ def on_response(
     role.read_index = None
     if transitions.learn_leader(quorum, effects, response.epoch, response.leader_id):
         return
-    # Until the leader has compared the logs, what this node has applied may be of another history. So may be what
-    # it is going to apply, if it has no log yet.
+    # Until the leader has compared the logs, the records that this node has applied may be of another lineage. If it
+    # has no log yet, it may still join another lineage.
     is_unchecked = not quorum.log.end_offset or (not role.is_log_prefix and quorum.high_watermark > 0)
     if response.error is not Error.NONE or response.epoch != quorum.epoch or is_unchecked:
         role.read_index_at = Instant(effects.now + quorum.config.retry_backoff)

@@ -25,7 +25,7 @@ class InflightFetch(msgspec.Struct, frozen=True, gc=False):
 
 
 class Unattached(msgspec.Struct):
-    """Knows no leader to fetch from, and sends Fetch requests to random voters to find one."""
+    """A replica that knows no leader, and sends Fetch requests to random voters to find one."""
 
     name: ClassVar[str] = "unattached"
     deadline: Instant
@@ -35,7 +35,7 @@ class Unattached(msgspec.Struct):
 
 
 class Prospective(msgspec.Struct):
-    """Asks the voters whether they would vote for it, before it increases the epoch (KIP-996)."""
+    """A voter that asks the others whether they would vote for it, before it increases the epoch (KIP-996)."""
 
     name: ClassVar[str] = "prospective"
     pre_vote: ClassVar[bool] = True
@@ -44,11 +44,11 @@ class Prospective(msgspec.Struct):
     granted: set[NodeId]
     rejected: set[NodeId] = msgspec.field(default_factory=set)
     correlations: dict[NodeId, int] = msgspec.field(default_factory=dict)
-    """Of this election's requests, by receiver. Responses to the requests of another election do not count."""
+    """The correlation ids of this election's requests, by receiver. Responses to an earlier election do not count."""
 
 
 class Candidate(msgspec.Struct):
-    """Has voted for itself in a new epoch, and asks the other voters for their votes."""
+    """A voter that has voted for itself in a new epoch, and asks the other voters for their votes."""
 
     name: ClassVar[str] = "candidate"
     pre_vote: ClassVar[bool] = False
@@ -87,13 +87,19 @@ class SnapshotDownload(msgspec.Struct):
 
     snapshot_id: OffsetAndEpoch
     epoch: Epoch
-    """That of the leader which sends it. Another node's snapshot with the same id may have other bytes."""
+    """The epoch of the leader that sends the snapshot.
+
+    Another node's snapshot with the same id may have other bytes.
+    """
     position: int = 0
     mark: int = 0
 
 
 class DamagedDownload(msgspec.Struct, frozen=True):
-    """A snapshot that the leader of `epoch` has sent, and that failed its check. It is left until `retry_at`."""
+    """A snapshot that the leader of `epoch` has sent, and that failed its check.
+
+    It is not retried before `retry_at`.
+    """
 
     snapshot_id: OffsetAndEpoch
     epoch: Epoch
@@ -109,20 +115,26 @@ class InflightReadIndex(msgspec.Struct, frozen=True):
 
 @attrs.define
 class Follower:
-    """Fetches from the leader of the epoch: records, or a snapshot while there is a `download`."""
+    """A replica that fetches from the leader of the epoch: records, or a snapshot while there is a `download`."""
 
     name: ClassVar[str] = "follower"
     leader_id: NodeId
     deadline: Instant
-    """The fetch timer. It starts anew with each successful fetch."""
+    """The fetch timer. It restarts with each successful fetch."""
     request_at: Instant
     inflight: InflightFetch | None = None
     download: SnapshotDownload | None = None
     leader_contact: LeaderContact = LeaderContact.UNCONFIRMED
     was_announced: bool = False
-    """Another node has just named this leader. Otherwise it may be known only from before a restart or an election."""
+    """Whether another node has just named this leader.
+
+    If not, the leader may be known only from before a restart or an election.
+    """
     has_leader_resigned: bool = False
-    """It has said so. A response that it sent before may still arrive, over the other connection."""
+    """Whether the leader has announced its resignation.
+
+    An earlier response may still arrive over the other connection.
+    """
     is_receiving: bool = False
     """A part of the response to `inflight` has arrived, so the request must not be repeated."""
     is_log_prefix: bool = False
@@ -147,14 +159,14 @@ class ReplicaProgress:
     read_round: int = 0
     """The last read round that the replica has returned."""
     begin_correlation: int | None = None
-    """Of the BeginQuorumEpoch request that waits for its response."""
+    """The correlation id of the BeginQuorumEpoch request that waits for its response."""
     fell_back: bool = False
     """The last fetch was below `end_offset`: the replica has lost records, or an old request came late."""
     state: FetcherState = FetcherState.READY
     unlinked: tuple[NodeId, ...] = ()
     abstains: bool = False
     lacks_room: bool = False
-    """These four are as its last Fetch said."""
+    """`lacks_room` and the three fields before it are copied from the replica's last Fetch."""
 
 
 class ParkedFetch(msgspec.Struct):
@@ -171,7 +183,10 @@ class LeadershipTransfer(msgspec.Struct):
     to: NodeId
     deadline: Instant
     relax_at: Instant
-    """Until then `to` must have the whole log; afterwards (then this is NEVER) all committed records are enough."""
+    """Until this time, `to` must have the whole log.
+
+    Afterwards the field is NEVER, and all committed records are enough.
+    """
 
 
 class ReadRound(msgspec.Struct, frozen=True):
@@ -184,7 +199,7 @@ class ReadRound(msgspec.Struct, frozen=True):
 
 @attrs.define
 class Leader:
-    """Appends to the log, answers fetches, and commits what a majority of the voters has."""
+    """The replica that appends to the log, answers fetches, and commits what a majority of the voters has."""
 
     name: ClassVar[str] = "leader"
     epoch_start_offset: Offset
@@ -220,14 +235,17 @@ class Leader:
 
 
 class Resigned(msgspec.Struct):
-    """Has led this epoch and will neither append nor vote in it again; tells the other voters that it resigned."""
+    """A former leader of this epoch, which tells the other voters that it has resigned.
+
+    It neither appends nor votes in this epoch again.
+    """
 
     name: ClassVar[str] = "resigned"
     deadline: Instant
     request_at: Instant
     preferred_successors: tuple[NodeId, ...]
     correlations: dict[NodeId, int] = msgspec.field(default_factory=dict)
-    """Of the EndQuorumEpoch requests, by receiver."""
+    """The correlation ids of the EndQuorumEpoch requests, by receiver."""
     acknowledged: set[NodeId] = msgspec.field(default_factory=set)
 
 

@@ -1,8 +1,8 @@
 """What a replica does about its own disk, if that is slow or hangs. These rules are YAKt's own.
 
-A leader decides nothing while it waits for a sync, so its disk sets the pace of the whole quorum. It **gives way** if
-the others could do better without it. A node whose disk hangs also **sits out** elections: to store a vote would block
-it altogether, and it could not even say what is wrong.
+A leader decides nothing while it waits for a sync, so its disk sets the pace of the whole quorum. The leader **steps
+down** (`give_way_if_due`) if the others could do better without it. A node whose disk hangs also **sits out**
+elections: storing a vote would block it altogether, and it could not even say what is wrong.
 """
 
 from yakt.ids import NEVER, Instant
@@ -21,7 +21,10 @@ def sits_out(quorum: Quorum, message: Message) -> bool:
 
 
 def on_blocked(quorum: Quorum, effects: Effects, seconds: float) -> None:
-    """The last step has waited for the disk. That time does not count, and the others will take as long."""
+    """Extend the timers after a step has blocked on the disk.
+
+    The blocked time is not the other nodes' silence, and their disks are probably as slow.
+    """
     quorum.pace.on_blocked(seconds)
     more = seconds + min(BLOCKS_IN_A_ROW * seconds, quorum.pace.slack_max)
     latest = effects.now + quorum.config.check_quorum_timeout + quorum.pace.slack_max
@@ -35,8 +38,8 @@ def on_blocked(quorum: Quorum, effects: Effects, seconds: float) -> None:
 def give_way_if_due(quorum: Quorum, effects: Effects, leader: Leader) -> bool:
     """Resign if this leader's sync takes too long, and a majority of the voters has been waiting for it.
 
-    Returns whether it has resigned. Where all disks are equally slow, the others end their syncs at about the same
-    time, and nobody gives way.
+    Returns whether the leader has resigned. If all disks are equally slow, the others finish their syncs at about the
+    same time, and the leader stays.
     """
     now, config, pace, log = effects.now, quorum.config, quorum.pace, quorum.log
     limit = 2 * config.check_quorum_timeout + pace.slack if pace.is_probing else config.check_quorum_timeout

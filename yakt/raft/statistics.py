@@ -14,7 +14,10 @@ from yakt.raft.trust.rules import DiskStatus, Sender, is_unsafe_file
 from yakt.raft.trust.state import Peer
 
 STRANGER_S = 10.0
-"""A node of another lineage counts as running for so long after its last hello. It dials once a second."""
+"""Seconds after its last hello for which a node of another lineage counts as running.
+
+Such a node reconnects once a second.
+"""
 
 
 class Trouble(StrEnum):
@@ -23,11 +26,11 @@ class Trouble(StrEnum):
     DISK_HANGS = auto()
     NO_ROOM = auto()
     BEHIND = auto()
-    """It has not had the whole log for three fetch timeouts."""
+    """The replica has not had the whole log for three fetch timeouts."""
     REFUSES = auto()
-    """It has committed records that the leader lacks."""
+    """The replica has committed records that the leader lacks."""
     ABSTAINS = auto()
-    """It would not vote, because another voter knows it by another disk."""
+    """The replica would not vote, because another voter knows it by another disk."""
 
 
 class ReplicaStatistics(msgspec.Struct, frozen=True):
@@ -48,23 +51,26 @@ class ReplicaStatistics(msgspec.Struct, frozen=True):
 
 
 class Verdicts(msgspec.Struct, frozen=True, kw_only=True):
-    """What a replica holds against itself and other nodes (see `yakt.raft.trust`). The defaults say: nothing."""
+    """The problems that a replica has found with itself and other nodes (see `yakt.raft.trust`).
+
+    The defaults mean that there are none.
+    """
 
     own: DiskStatus = DiskStatus.SOUND
     lineage_id: Uuid = ZERO_UUID
     strangers: dict[NodeId, Uuid | None] = {}  # the nodes of other lineages that run now, each with its lineage
-    serving_strangers: tuple[NodeId, ...] = ()  # those of them whose lineage has a leader
+    serving_strangers: tuple[NodeId, ...] = ()  # the strangers whose lineage has a leader
     refused: tuple[Peer, ...] = ()  # leaders that lack committed records
     other_disks: tuple[Peer, ...] = ()  # nodes with the id of a voter, but not with its disk
-    files: dict[NodeId, tuple[NodeId, ...]] = {}  # the voters in the configuration of each node, if it has said
-    damaged_snapshot: OffsetAndEpoch | None = None  # which the leader of this epoch has sent
+    files: dict[NodeId, tuple[NodeId, ...]] = {}  # the voters in each node's configuration, if it reports them
+    damaged_snapshot: OffsetAndEpoch | None = None  # a corrupt snapshot from the leader of this epoch
     disk_hangs: bool = False
     lacks_room: bool = False
     gave_way_in: Epoch | None = None  # the last epoch in which this node resigned because its disk was slow
 
 
 class LogProgress(msgspec.Struct, frozen=True, kw_only=True):
-    """How far a log has come. Whoever only reads its files knows that too."""
+    """The offsets and epoch of a log, which are also known to a reader of its files that runs no core."""
 
     now: Instant
     role: str
@@ -102,7 +108,7 @@ class Statistics(LogProgress, frozen=True, kw_only=True):
     """This node has resigned as leader, and some voter has not acknowledged that yet."""
     are_voters_in_log: bool = False
     repaired_voters: tuple[NodeId, ...] = ()
-    """The connected voters of a restored or recovered cluster, beside which no new cluster begins."""
+    """The connected voters of a restored or recovered cluster. While there are any, no new cluster is bootstrapped."""
     verdicts: Verdicts = msgspec.field(default_factory=Verdicts)
 
 

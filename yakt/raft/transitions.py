@@ -210,9 +210,9 @@ def become_observer(quorum: Quorum, effects: Effects) -> None:
 
 
 def learn_leader(quorum: Quorum, effects: Effects, epoch: Epoch, leader_id: NodeId | None) -> bool:
-    """Take over a higher epoch, or the leader of the current one, from a message. Returns whether the role changed.
+    """Adopt a higher epoch, or the leader of the current one, from a message. Returns whether the role changed.
 
-    A second leader of the current epoch is not believed: it can only be of another history.
+    A second leader of the current epoch is not believed: it can only be of another lineage.
     """
     if leader_id is not None and leader_id < 0:
         return False

@@ -5,10 +5,11 @@ majority would, it becomes Candidate: it increases the epoch, votes for itself, 
 merely disconnected does not disturb a working leader.
 
 **A new cluster** is YAKt's own rule: a node without a log needs the votes of all voters, not only of a majority. Two
-nodes of three that have lost their disks look like a new cluster, and would otherwise begin one while the third, which
-has all the data, is away. So a new cluster begins when all of its nodes have started once; from then on each election
-needs a majority, because at least one voter has a log. Nor does it begin beside a voter of a restored or recovered
-cluster: the empty nodes are then those that the operator is about to add.
+nodes of three that have lost their disks look like a new cluster, and would otherwise bootstrap one while the third,
+which has all the data, is away. So a new cluster is bootstrapped only when all of its nodes have started once; from
+then on each election needs a majority, because at least one voter has a log. A cluster is also not bootstrapped while a
+voter of a restored or recovered cluster is connected: the empty nodes are then the ones that the operator is about to
+add to it.
 
 **Fast elections** are YAKt's own addition. A follower does not wait for its fetch timer if it knows that the leader is
 gone: its connection to the leader has ended, or the leader has resigned (EndQuorumEpoch). From then on it grants
@@ -112,7 +113,7 @@ def _decide(quorum: Quorum, effects: Effects, source: Source, request: VoteReque
     if not quorum.trust.may_vote:
         return Error.NONE, False
     if quorum.log.end_offset == 0 and quorum.voters.ids == (quorum.me.id,):
-        return Error.NONE, False  # It is about to begin a cluster by itself, as its configuration says.
+        return Error.NONE, False  # This node is about to bootstrap a cluster alone, as its configuration says.
     if request.log_end_offset == 0 and quorum.trust.repaired_voters(quorum.linked):
         return Error.NONE, False  # The candidate may not have met the cluster that it must join.
     is_up_to_date = OffsetAndEpoch(request.last_epoch, request.log_end_offset) >= quorum.log.end

@@ -8,12 +8,12 @@ A new voter must have caught up as an observer, because the quorum depends on it
 voter with its old directory id, and add it with the new one. At kraft.version 0, the first change raises the level.
 
 **The roll call** is YAKt's own addition. A voter set without a living majority can neither commit nor be changed back.
-That a replica has fetched lately is too little: it may have lost its disk since, and the fetch may have waited while
-the leader was paused. So the leader begins a read round (see `yakt.raft.reads`) when it is asked for a change, and
-appends the record only when the disks that the new set needs have returned the number of that round.
+A recent fetch is not enough evidence: the replica may have lost its disk since, and the fetch may have waited while the
+leader was paused. So the leader starts a read round (see `yakt.raft.reads`) when it is asked for a change, and appends
+the record only when the disks that the new set needs have returned the number of that round.
 
-A leader can remove itself. It then leads on without counting its own copy of the log, until the record is committed,
-and resigns.
+A leader can remove itself. It then keeps leading without counting its own copy of the log, until the record is
+committed, and resigns.
 """
 
 import math
@@ -36,7 +36,7 @@ class Obstacle(Enum):
 
     NOT_LEADER = auto()
     NOTHING_COMMITTED = auto()
-    """The leader has not committed a record of its epoch yet. It will soon."""
+    """The leader has not committed a record of its epoch yet. This obstacle is temporary."""
     CHANGE_IN_PROGRESS = auto()
     """The last change is not committed yet."""
     VOTER_UNKNOWN = auto()
@@ -62,9 +62,12 @@ class RollCall:
     epoch: Epoch
     read_round: int
     end_offsets: Mapping[NodeId, int]
-    """What each voter must have acknowledged, so that one whose disk hangs does not count: more, if there is more."""
+    """The offset that each voter must acknowledge.
+
+    If there are new records, it must advance, so that a voter whose disk hangs does not count.
+    """
     deadline: Instant
-    """From then on, the answers are too old for a change to rest on."""
+    """After this time, the answers are too old to justify a change."""
 
 
 def begin_roll_call(quorum: Quorum, now: Instant) -> RollCall:
@@ -78,7 +81,7 @@ def begin_roll_call(quorum: Quorum, now: Instant) -> RollCall:
 def is_confirmed(quorum: Quorum, call: RollCall, voter: ReplicaKey, now: Instant) -> bool:
     """Whether enough disks have answered for `voter` to be added, or to be removed if its id is a voter's.
 
-    These are a majority of the new voter set, and the disk that is added.
+    Required are a majority of the new voter set, and the disk that is added.
     """
     leader = quorum.role
     if not isinstance(leader, Leader) or call.epoch != quorum.epoch or now >= call.deadline:
@@ -178,7 +181,7 @@ def find_newcomer(quorum: Quorum, node: NodeId) -> ReplicaKey | None:
 
 
 def forget_other_disks(leader: Leader, replica: ReplicaKey) -> None:
-    """A node has connected. What it has fetched as an observer with another directory may be gone."""
+    """Forget the progress that a newly connected node made as an observer with another disk, which may be gone."""
     for other in [one for one in leader.observers if one.id == replica.id and one != replica]:
         del leader.observers[other]
 
@@ -223,7 +226,7 @@ def _append(quorum: Quorum, effects: Effects, leader: Leader, voters: tuple[Vote
     if leader.transfer is not None and leader.transfer.to not in leader.followers:
         leader.transfer = None
     if leader.open_read_round is not None:
-        reads.confirm(quorum, effects, leader)  # If no other voter is left, no fetch would ever finish it.
+        reads.confirm(quorum, effects, leader)  # If no other voter is left, no fetch would ever finish the read round.
 
 
 def resign_if_removed(quorum: Quorum, effects: Effects) -> None:

@@ -93,12 +93,12 @@ def described_voters(quorum: Quorum) -> tuple[Voter, ...]:
 
 
 def named(quorum: Quorum, endpoints: tuple[Endpoint, ...]) -> tuple[Endpoint, ...]:
-    """The listener of a node under each name by which the brokers of this cluster look it up."""
+    """Return a node's listener once under each name by which the brokers of this cluster look it up."""
     return tuple(replace(point, name=name) for point in endpoints[:1] for name in quorum.listener_names) or endpoints
 
 
 def _describe(quorum: Quorum, voter: Voter) -> Voter:
-    """The voter with what it said of itself when it connected. What it did not say stays as it is."""
+    """Return a voter's entry for a VotersRecord, updated from its last hello. Values that the hello lacks are kept."""
     info = quorum.peer_info.get(ReplicaKey(voter.id, voter.directory_id))
     if info is None:
         return voter

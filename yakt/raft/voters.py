@@ -6,8 +6,9 @@ epoch, or elect a leader without records that it once acknowledged. YAKt therefo
 each voter connects for the first time, or last before the first election. From then on, a node with that voter's id but
 another directory id is an observer.
 
-At kraft.version 1, the newest VotersRecord in the log names both ids. It counts as soon as it is in the log, whether it
-is committed or not, until it is truncated (KIP-853). `yakt.raft.voter_records` has the rules for writing such records.
+At kraft.version 1, the newest VotersRecord in the log names each voter's node id and directory id. The record counts as
+soon as it is in the log, whether it is committed or not, until it is truncated (KIP-853). `yakt.raft.voter_records` has
+the rules for writing such records.
 """
 
 from collections.abc import Iterable, Mapping
@@ -33,14 +34,15 @@ class VoterSet:
         self.configured = tuple(sorted(configured))
         self.known_directories = {me.id: me.directory_id}
         self.replaced_disk: ReplicaKey | None = None
-        """The disk that the other voters know this node by, if it has stored that this is another."""
+        """This node's earlier disk, if it has stored that the other voters still know it by that one; otherwise
+        None."""
         self.history: list[tuple[Offset, VoterRecord]] = []
         for voter, directory_id in directories.items():
             self.remember(ReplicaKey(voter, directory_id))
         self._update()
 
     def _update(self) -> None:
-        """Compute the attributes that are read often from the history."""
+        """Compute the attributes that are read often from `history`, the voter records of the log."""
         self.kraft_version = 0
         self.record: Voters | None = None
         self.record_offset = BOOTSTRAP_OFFSET
@@ -87,7 +89,10 @@ class VoterSet:
         return found[0] if found else ()
 
     def can_remember(self, voter: NodeId, *, again: bool = False) -> bool:
-        """Whether this is another configured voter that has never connected; with `again`, whether or not it has."""
+        """Whether `voter` is another configured voter whose disk is unknown.
+
+        With `again`, a known disk may be replaced too.
+        """
         return self.record is None and voter in self.others and (again or voter not in self.known_directories)
 
     def includes(self, replica: ReplicaKey) -> bool:

@@ -1,4 +1,4 @@
-"""A file whose contents can be made again from the log. It is never synced, and no error with it ends the node."""
+"""A file whose contents can be rebuilt from the log. It is never synced, and an error with it never stops the node."""
 
 from collections.abc import Iterator
 from contextlib import contextmanager, suppress
@@ -11,7 +11,7 @@ from yakt.storage.room import can_spare
 
 @attrs.frozen
 class DerivedFile:
-    """After a crash it may have any part of what was written. Its methods raise OSError."""
+    """One derived file. After a crash, it may contain any part of what was written. The methods raise OSError."""
 
     _disk: FailStopDisk
     _name: str
@@ -22,19 +22,19 @@ class DerivedFile:
         return self._disk.path(self._name)
 
     def read(self) -> bytes:
-        """All of it; nothing if it does not exist."""
+        """Return the whole file, or no bytes if it does not exist."""
         with suppress(FileNotFoundError), self._opened(create=False) as handle:
             return self._disk.files.read(handle, 0, self._disk.files.size(handle))
         return b""
 
     def size(self) -> int:
-        """In bytes; 0 if it does not exist."""
+        """Return the file's size in bytes; 0 if it does not exist."""
         with suppress(FileNotFoundError), self._opened(create=False) as handle:
             return self._disk.files.size(handle)
         return 0
 
     def write(self, position: int, data: bytes, *, keep_free: int = 0) -> None:
-        """Write at its end, which is at `position`. At 0, the file begins anew.
+        """Append `data` to the file, whose end must be at `position`. Position 0 starts a new file.
 
         Nothing is written if that would leave less than the log's reserve and `keep_free` more bytes.
         """
@@ -45,7 +45,7 @@ class DerivedFile:
                 raise OSError("there is not enough disk space for the whole file")
 
     def remove(self) -> None:
-        """Delete it, if that is possible."""
+        """Delete the file, and ignore any error."""
         with suppress(OSError):
             self._disk.files.unlink(self._name)
 

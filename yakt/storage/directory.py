@@ -1,4 +1,4 @@
-"""The first steps of a start: whose data directory this is, and what must not stay in it."""
+"""The first steps of opening a data directory: check which node it belongs to, and remove leftover files."""
 
 from collections.abc import Callable
 from typing import TypeVar
@@ -54,7 +54,7 @@ def _is_reserved(uuid: Uuid) -> bool:
 
 
 def tidy(disk: FailStopDisk) -> list[str]:
-    """Remove temporary files and Kafka's mark of a clean shutdown, and let only the owner use the others.
+    """Remove temporary files and Kafka's mark of a clean shutdown, and restrict the other files to their owner.
 
     The data directory may have other files, such as `lost+found` in the root of a volume. They are left alone, and the
     directory keeps its mode then: it could be /tmp.

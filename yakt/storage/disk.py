@@ -1,4 +1,4 @@
-"""Access to the files of a data directory, which fails for good after the first error that may have lost data.
+"""Access to the files of a data directory, which fails permanently after the first error that may have lost data.
 
 A second fsync after a failed one may report success although the data was lost. So after such an error, every further
 operation raises StorageError, and the node must stop. Each OSError becomes a StorageError that names the file, the
@@ -72,7 +72,7 @@ class FileSystem(Protocol):
     def unlink(self, name: str) -> None: ...
 
     def restrict(self, name: str, mode: int) -> str | None:
-        """Set the permissions of a file or directory. Returns a message if that is impossible, but not necessary."""
+        """Set the permissions of a file or directory. Returns a message if that is impossible but harmless."""
 
     def space(self) -> Space: ...
 
@@ -92,9 +92,9 @@ _ADVICE = {
     errno_codes.ENOENT: _NO_DIRECTORY,
     errno_codes.ELOOP: _NO_DIRECTORY,
 }
-"""What to do about the errors that an operator can remove."""
+"""Advice for each error number that an operator can fix."""
 _CLOSED = -1
-"""A file may be closed twice, and its handle may belong to another file by then."""
+"""The handle of a closed file. A file may be closed twice, and its old handle may belong to another file by then."""
 
 
 @attrs.define(eq=False)

@@ -29,7 +29,10 @@ class _Contents:
 
 
 class DryRunFiles:
-    """Implements `yakt.storage.disk.FileSystem`. What this user could not write raises the OSError that it would."""
+    """Implements `yakt.storage.disk.FileSystem`.
+
+    A write that this user is not allowed to make raises the real OSError.
+    """
 
     def __init__(self, root: Path) -> None:
         self._real = OsFiles(root)
@@ -50,7 +53,7 @@ class DryRunFiles:
         return None
 
     def unlock(self) -> None:
-        """No lock was taken."""
+        """Do nothing, because a dry run takes no lock."""
 
     def list(self, directory: str) -> Sequence[str]:
         names = set(self._real.list(directory))
@@ -64,7 +67,7 @@ class DryRunFiles:
         self._require_writable(name)
 
     def sync_directory(self, name: str) -> None:
-        """Nothing was written."""
+        """Do nothing, because a dry run writes nothing."""
 
     def open(self, name: str, create: bool) -> int:
         if create or ".checkpoint" not in name:  # Complete snapshots are read-only.
@@ -100,7 +103,7 @@ class DryRunFiles:
         return len(data)
 
     def sync(self, handle: int) -> None:
-        """Nothing was written."""
+        """Do nothing, because a dry run writes nothing."""
 
     def truncate(self, handle: int, size: int) -> None:
         contents = self._open[handle]
@@ -132,7 +135,7 @@ class DryRunFiles:
         wanted = path = (self._real.root / name).absolute()
         while not os.path.lexists(path):
             path = path.parent
-        path.stat()  # which fails for a link that leads nowhere
+        path.stat()  # This raises for a dangling symbolic link.
         if path != wanted and not path.is_dir():
             raise _error(errno.ENOTDIR)
         if os.statvfs(path).f_flag & os.ST_RDONLY:

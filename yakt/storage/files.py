@@ -13,7 +13,7 @@ from pathlib import Path
 from yakt.storage.disk import Space
 
 _NOT_CHANGEABLE = (errno.EPERM, errno.ENOTSUP, errno.EOPNOTSUPP, errno.ENOSYS)
-"""A chmod fails so if the file belongs to another user, or if the file system has no permissions."""
+"""The errors of a chmod on a file that belongs to another user, or on a file system without permissions."""
 _PIECES_MAX = 1024
 """The number of pieces that one pwritev accepts on Linux (IOV_MAX)."""
 
@@ -29,7 +29,7 @@ class OsFiles:
         return str(self.root / name)
 
     def lock(self, name: str) -> str | None:
-        """The kernel releases an flock when the process ends, however it ends."""
+        """Take an flock, which the kernel releases when the process ends, however it ends."""
         handle = os.open(self.root / name, os.O_RDWR | os.O_CREAT | os.O_CLOEXEC, 0o600)
         try:
             fcntl.flock(handle, fcntl.LOCK_EX | fcntl.LOCK_NB)
@@ -129,9 +129,9 @@ class OsFiles:
 
 
 def sync_file(handle: int, *, data_only: bool = False) -> None:
-    """Make an open file or directory durable. `data_only`: its times need not be. Raises OSError."""
+    """Make an open file or directory durable. With `data_only`, its timestamps are not synced. Raises OSError."""
     if sys.platform == "darwin":
-        fcntl.fcntl(handle, fcntl.F_FULLFSYNC)  # There, fsync leaves the data in the cache of the drive.
+        fcntl.fcntl(handle, fcntl.F_FULLFSYNC)  # On macOS, fsync leaves the data in the drive's cache.
     elif data_only:
         os.fdatasync(handle)
     else:

@@ -18,7 +18,8 @@ from yakt.ids import METADATA_TOPIC_ID, ZERO_UUID, Epoch, NodeId, Offset, Offset
 LOG_DIRECTORY = "__cluster_metadata-0"
 META_PROPERTIES = "meta.properties"
 LOCK = "yakt.lock"
-"""Not `.lock`, which Kafka's metadata shell locks. So the shell can read the directory of a running node."""
+"""The lock file. Kafka's metadata shell locks `.lock`; a different name lets it read the directory of a running
+node."""
 RECOVERY_POINT = "yakt.recovery-point"
 VOTER_DIRECTORIES = "yakt.voter-directories"
 VOTERS = "yakt.voters"
@@ -87,7 +88,7 @@ def part_name(snapshot_id: OffsetAndEpoch, kind: str) -> str:
 
 
 def truncated_name(number: int, base_offset: Offset) -> str:
-    """The name of the file with the records that the log lost at its truncation with this number, counted from 1."""
+    """Return the name of the file that keeps the records removed by the truncation with this number, counted from 1."""
     return f"yakt.truncated-{number}-{base_offset:020}.log"
 
 
@@ -107,8 +108,10 @@ def is_own_file(name: str) -> bool:
 
 
 class MetaProperties(msgspec.Struct, frozen=True):
-    """Whose data directory this is. `directory_id` is None in directories made before Kafka 3.7. `node_id` is -1 in
-    that of `yakt follow`."""
+    """The cluster and node that own a data directory.
+
+    `directory_id` is None in directories created before Kafka 3.7. `node_id` is -1 in the directory of `yakt follow`.
+    """
 
     cluster_id: str
     node_id: NodeId
@@ -235,7 +238,7 @@ class QuorumState(msgspec.Struct, frozen=True):
 
 
 def format_quorum_state(state: QuorumState) -> bytes:
-    """JSON without blanks or a newline, with the keys in Kafka's order."""
+    """JSON without spaces or a newline, with the keys in Kafka's order."""
     leader_id = -1 if state.leader_id is None else state.leader_id
     voted_id = -1 if state.voted_id is None else state.voted_id
     fields: dict[str, object]
@@ -423,7 +426,8 @@ def _parse_checked(data: bytes) -> Sequence[str]:
 # --- yakt.recovery-point -------------------------------------------------------------------------------------------
 
 SLOT_SIZE = 512
-"""A disk writes a sector at a time, so an interrupted write damages one slot and not the other, older one."""
+"""The size of one slot. A disk writes whole sectors, so an interrupted write corrupts one slot, and not the
+older one."""
 
 
 class RecoveryPoint(msgspec.Struct, frozen=True):
@@ -440,12 +444,12 @@ class RecoveryPoint(msgspec.Struct, frozen=True):
 
     @property
     def position(self) -> int:
-        """The position of the slot to write: they are used in turns."""
+        """The position of the slot to write. The two slots are used alternately."""
         return SLOT_SIZE * (self.sequence % 2)
 
 
 def format_recovery_point(point: RecoveryPoint) -> bytes:
-    """One slot: a line of text, padded with blanks."""
+    """One slot: a line of text, padded with spaces."""
     words = ["yakt-recovery-point", "1", f"sequence={point.sequence}", f"flushed={point.flushed}"]
     if point.truncate is not None:
         words.append(f"truncate={point.truncate}")
@@ -457,7 +461,7 @@ def format_recovery_point(point: RecoveryPoint) -> bytes:
 
 
 def parse_recovery_point(data: bytes) -> RecoveryPoint | None:
-    """The valid slot with the higher sequence number; None if both are damaged."""
+    """The valid slot with the higher sequence number; None if both are corrupt."""
     points = [_parse_slot(data[at : at + SLOT_SIZE]) for at in (0, SLOT_SIZE)]
     return max((point for point in points if point is not None), key=lambda point: point.sequence, default=None)
 

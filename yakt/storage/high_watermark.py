@@ -15,7 +15,7 @@ from yakt.storage.disk import FailStopDisk
 
 
 def load_high_watermark(disk: FailStopDisk, notes: list[str]) -> OffsetAndEpoch | None:
-    """What the file says; None if it is missing or damaged."""
+    """Return the stored high watermark; None if the file is missing or corrupt."""
     data = disk.load(fmt.HIGH_WATERMARK)
     try:
         return fmt.parse_high_watermark(data) if data else None
@@ -27,13 +27,15 @@ def load_high_watermark(disk: FailStopDisk, notes: list[str]) -> OffsetAndEpoch 
 
 
 class HighWatermarkFile:
-    """The open file. `offset` is what it says, or 0."""
+    """The open high watermark file. `offset` is the stored value, or 0."""
 
     def __init__(
         self, disk: FailStopDisk, epochs: Sequence[OffsetAndEpoch], end_offset: Offset, found: OffsetAndEpoch | None
     ) -> None:
-        """Open or create the file of a log that has these epochs and this end. What was `found` in the file is ignored
-        if it does not fit."""
+        """Open or create the file of a log that has these epochs and this end.
+
+        The stored value `found` is ignored if it does not match that log.
+        """
         self.offset = Offset(0)
         if found is not None and found.offset <= end_offset and found == _point_at(epochs, found.offset):
             self.offset = found.offset
@@ -52,7 +54,7 @@ class HighWatermarkFile:
     def sync(self) -> None:
         """Make what was saved durable. May be called from any thread.
 
-        The first byte, which never changes, is written again: so the sync has to reach the disk.
+        The first byte, which never changes, is written again, so that the sync has to reach the disk.
         """
         self._file.write(0, (b"0",))
         self._file.sync()

@@ -12,7 +12,8 @@ from yakt.storage.format import parse_properties_text
 
 SIZE_MAX = 1 << 20
 _INVISIBLE = re.compile(rb"(?m)(?:^|(?<=\r))(?:[ \t]|\xef\xbb\xbf|\xe2\x80\x8b|\xc2\xa0)+")
-"""What editors and web pages put before a key: byte order marks, and spaces without a width or a break, in UTF-8."""
+"""Invisible characters that editors and web pages put before a key: byte order marks, zero-width spaces and
+non-breaking spaces, in UTF-8."""
 _NOT_ISO_8859_1 = re.compile(rb"[\x80-\x9f]")
 """Control characters in ISO-8859-1. Other encodings, such as Windows-1252, have letters and signs there."""
 
@@ -26,7 +27,7 @@ class PropertiesFile:
     is_unicode: bool
 
     def as_java_reads_it(self) -> str:
-        """The text in ISO-8859-1. What an editor has saved with a byte order mark is read as it was meant."""
+        """Return the text in ISO-8859-1, as Java does, unless a byte order mark declares it to be Unicode."""
         return self.as_utf_8() if self.is_unicode else self.data.decode("latin-1")
 
     def as_utf_8(self) -> str:
@@ -46,7 +47,7 @@ class PropertiesFile:
 
 
 def read_file(path: Path) -> PropertiesFile:
-    """Raises ValueError, whose message is to follow the name of the file."""
+    """Read a properties file. Raises ValueError, whose message the caller prefixes with the file's name."""
     try:
         with path.open("rb") as file:
             data = file.read(SIZE_MAX + 1)
@@ -64,7 +65,10 @@ def read_file(path: Path) -> PropertiesFile:
 
 
 def parse(text: str) -> dict[str, str]:
-    """The properties in the text of a file. Raises ValueError, whose message is to follow the name of the file."""
+    """The properties in the text of a file.
+
+    Raises ValueError, whose message the caller prefixes with the file's name.
+    """
     try:
         pairs = parse_properties_text(text)
         return {key: value.encode("utf-16", "surrogatepass").decode("utf-16") for key, value in pairs.items()}
@@ -73,5 +77,8 @@ def parse(text: str) -> dict[str, str]:
 
 
 def read_properties(path: Path) -> dict[str, str]:
-    """The properties of a file as Java reads them. Raises ValueError, whose message is to follow the file's name."""
+    """The properties of a file as Java reads them.
+
+    Raises ValueError, whose message the caller prefixes with the file's name.
+    """
     return parse(read_file(path).as_java_reads_it())

@@ -1,6 +1,7 @@
 """Opens the log after a clean stop, a crash or a power failure, or as Kafka left it.
 
-A crash can damage only what was not synced, which is at the end of the log. So this is removed, and kept aside:
+A crash can damage only what was not synced, which is at the end of the log. So the following is removed, and a copy is
+kept:
 
 - a last batch that is incomplete or invalid, if it lies at or after both the recovery point and the stored high
   watermark, and no valid batch follows;
@@ -72,18 +73,19 @@ class _Scan(msgspec.Struct):
 
 
 class _Evidence(msgspec.Struct, frozen=True):
-    """What the other files of the directory say of the log."""
+    """What the recovery point and the stored high watermark prove about the length of the log."""
 
     point: RecoveryPointFile | None
     committed: OffsetAndEpoch | None
     epoch_max: Epoch
 
     def against_end(self, disk: FailStopDisk, end_offset: Offset, last_epoch: Epoch | None) -> str | None:
-        """Why the log cannot end there: how far it reached, and which file says so. None if it can."""
+        """Return why the log cannot end at `end_offset`, naming the file that proves it was longer; None if it can."""
         if self.point is not None and end_offset < self.point.flushed:
             return f"durable up to offset {self.point.flushed} ({self.point.path})"
         committed = self.committed
-        # If a later epoch begins below it, another program has rewritten the log, and the file is out of date.
+        # If a later epoch starts below the stored high watermark, another program has rewritten the log, and the file
+        # is out of date.
         if committed is not None and end_offset < committed.offset and (last_epoch or 0) <= committed.epoch:
             return f"committed up to offset {committed.offset} ({disk.path(fmt.HIGH_WATERMARK)})"
         return None
@@ -98,15 +100,16 @@ class RecoveredLog(msgspec.Struct, frozen=True):
     committed: OffsetAndEpoch | None
     """The stored high watermark."""
     voters: tuple[NodeId, ...] = ()
-    """Those of its last LeaderChange record, if it has one."""
+    """The voters in the log's last LeaderChange record, if there is one."""
     lineage_id: Uuid = ZERO_UUID
-    """The last one that a LeaderChange record names."""
+    """The last lineage id that a LeaderChange record names."""
     marks: dict[Epoch, int] = msgspec.field(default_factory=dict)
-    """Those of the LeaderChange records."""
+    """The mark of each epoch, from the LeaderChange records."""
     is_last_epoch_ours: bool = False
-    """Whether the last LeaderChange record has a field of YAKt's, so that Kafka has not written it."""
+    """Whether the last LeaderChange record has one of YAKt's tags, which shows that Kafka did not write it."""
     is_last_epoch_new: bool = False
-    """Whether that record lies beyond what was durable when a node last had this directory."""
+    """Whether the last LeaderChange record was written after a YAKt node last used this directory, by the recovery
+    point."""
 
 
 def recover_log(
@@ -196,7 +199,7 @@ def _list_segments(disk: FailStopDisk) -> list[Segment]:
 
 
 def _finish_intent(disk: FailStopDisk, segments: list[Segment], point: RecoveryPointFile, notes: list[str]) -> None:
-    """Complete a truncation or restart that a crash has interrupted. It does no harm if it was complete."""
+    """Complete a truncation or restart that a crash has interrupted. Repeating a completed one is harmless."""
     intent = point.point
     if intent.truncate is None and intent.restart is None:
         return

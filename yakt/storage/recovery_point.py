@@ -27,7 +27,7 @@ class RecoveryPointFile:
         file = disk.open(fmt.RECOVERY_POINT)
         point = fmt.parse_recovery_point(file.read(0, 2 * fmt.SLOT_SIZE))
         if point is None:
-            # The file was complete when it got its name, and one write changes only one slot.
+            # No crash causes this: the file was complete when it got its name, and a write changes only one slot.
             raise DamagedDirectoryError(f"{file.path}: both slots are corrupt")
         return cls(file, point)
 
@@ -51,7 +51,7 @@ class RecoveryPointFile:
 
     @property
     def flushed(self) -> Offset:
-        """All records below were durable, except those that an unfinished change removes."""
+        """The offset below which all records were durable, except those that an unfinished change removes."""
         return self.point.flushed
 
     def save(self, flushed: Offset, *, durable: bool) -> None:

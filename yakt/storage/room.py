@@ -1,6 +1,7 @@
-"""Whether a data directory has room for a vote and the next records.
+"""Checks whether a data directory has enough free space for a vote and the next records.
 
-An idle node only overwrites bytes, which works on a full disk. So nothing else would tell until an election needs it.
+An idle node only overwrites bytes, which works on a full disk. Without this check, a full disk would go unnoticed until
+the next election.
 """
 
 import shutil
@@ -13,14 +14,17 @@ from yakt.storage.disk import Space
 FREE_BYTES_MIN = 128 << 10
 RESERVE_BYTES = 64 << 20
 RESERVE_INODES = 64
-"""What is left to the log, or a fifth of the file system if that is less. HEALTH warns below the same size."""
+"""The bytes and inodes reserved for the log, or a fifth of the file system if that is less.
+
+HEALTH warns below the same size.
+"""
 _BLOCK = b"\xff" * 4096
 
 
 def can_spare(space: Space, size: int) -> bool:
-    """Whether a file that the node can do without may take so many more bytes, and an inode.
+    """Whether an optional file may take `size` more bytes and an inode, without using the log's reserve.
 
-    A total of 0 means that the file system has no such limit, or does not tell it.
+    A total of 0 means that the file system has no such limit, or does not report it.
     """
     if space.total_inodes and space.free_inodes < min(space.total_inodes // 5, RESERVE_INODES):
         return False
@@ -28,7 +32,10 @@ def can_spare(space: Space, size: int) -> bool:
 
 
 def why_no_room(directory: Path) -> str | None:
-    """Why the node could not store a vote and records now; None if it could. It may block, and run in any thread."""
+    """Return why the node could not store a vote and records now, or None.
+
+    This function blocks, and may run in any thread.
+    """
     try:
         usage = shutil.disk_usage(directory)
         if usage.total and usage.free < FREE_BYTES_MIN:

@@ -1,4 +1,4 @@
-"""Reads the batches of a file, and finds out where and how it is damaged."""
+"""Reads the batches of a file, and finds out where and how it is corrupt."""
 
 import struct
 from collections.abc import Iterator
@@ -105,9 +105,9 @@ def finds_valid_batch(file: Readable, position: int, above: Offset) -> bool:
 
 
 def next_valid_batch(file: Readable, position: int, above: Offset) -> int | None:
-    """The position of the first such batch; None if there is none.
+    """Return the position of the first valid batch after `position` with a base offset above `above`, or None.
 
-    It searches for the fourteen bytes that all batch headers have in common, so it reads the file once.
+    The search looks for the fourteen bytes that all batch headers have in common, so it reads the file once.
     """
     at = position + 1
     while at < file.size:

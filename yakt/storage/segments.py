@@ -67,7 +67,7 @@ class PendingFlush:
 
     end_offset: Offset
     run: Callable[[], None]
-    """Raises StorageError."""
+    """Performs the sync. Raises StorageError."""
 
 
 @attrs.define(eq=False)
@@ -167,7 +167,10 @@ class SegmentedLog:
     # --- flushing ---
 
     def begin_flush(self) -> PendingFlush | None:
-        """Start to make all written batches durable. None if they are. Only one flush can be in progress."""
+        """Start to make all written batches durable.
+
+        Returns None if they already are. Only one flush can be in progress.
+        """
         assert self._flush is None, "a flush is in progress already"
         if self.flushed_offset == self.end_offset:
             return None
@@ -233,7 +236,7 @@ class SegmentedLog:
     def restart(self, snapshot_id: OffsetAndEpoch) -> None:
         """Remove all records.
 
-        The log restarts empty at the end of a snapshot, which must be durable. So is the result.
+        The log restarts empty at the end of a snapshot, which must be durable. The result is durable too.
         """
         self.tail.clear()
         if self._flush is not None:
@@ -319,7 +322,7 @@ class SegmentedLog:
         return self._opened(segment).read(position, min(max_bytes, segment.size - position))
 
     def bytes_from(self, offset: Offset) -> int:
-        """The size of the log from the batch on that contains `offset`."""
+        """The size of the log starting at the batch that contains `offset`."""
         if offset >= self.end_offset:
             return 0
         segment = self._segment_of(offset)
@@ -346,7 +349,7 @@ class SegmentedLog:
     def _head_of(self, segment: Segment, offset: Offset, *, missing_ok: bool = False) -> BatchHeader:
         """The position of the batch that contains `offset`.
 
-        With `missing_ok`, an empty one if `offset` is past the end.
+        With `missing_ok`, an empty header is returned if `offset` is past the end.
         """
         file = self._opened(segment)
         position = segment.position_before(offset)
@@ -409,7 +412,8 @@ class SegmentedLog:
 def _range(
     data: bytes, position: int, start_offset: Offset, end_offset: Offset, max_bytes: int
 ) -> tuple[BatchHeader | None, int]:
-    """The first batch in `data` that contains `start_offset`, if it is complete; where the last wanted batch ends."""
+    """Return the first batch in `data` that contains `start_offset`, if it is complete, and the position where the last
+    wanted batch ends."""
     first: BatchHeader | None = None
     last = position
     for head in read_headers(data, 0, position):

@@ -1,7 +1,7 @@
 """Snapshot files (KIP-630): writing, downloading, checking, reading and deleting them.
 
 A snapshot is written to a `.part` file, synced, made read-only, renamed, and the directory is synced. So a file with
-the name of a snapshot was complete once: if it is damaged, it was changed later. A deleted snapshot is renamed to
+the name of a snapshot was complete once: if it is corrupt, it was changed later. A deleted snapshot is renamed to
 `.deleted`, so that followers can finish their downloads, and removed when nobody has read it for a minute.
 """
 
@@ -31,9 +31,9 @@ class SnapshotFile(msgspec.Struct, frozen=True):
     size: int
     timestamp_ms: int
     control: tuple[ControlRecord, ...] = ()
-    """Its KRaftVersion and Voters records, if any."""
+    """The snapshot's KRaftVersion and Voters records, if any."""
     mark: int = 0
-    """That of its epoch, if it names one."""
+    """The mark of the snapshot's epoch; 0 if the snapshot names none."""
 
 
 class _Deleted(msgspec.Struct):
@@ -106,9 +106,9 @@ class SnapshotFiles:
         return tuple(sorted(self._sizes.items()))
 
     def newest_valid(self, notes: list[str]) -> SnapshotFile | None:
-        """Find the newest snapshot that is not damaged, and drop the damaged ones from the list.
+        """Find the newest snapshot that is intact, and drop the corrupt ones from the list.
 
-        The damaged files keep their names until `set_aside`, because the node may have to refuse to start without them.
+        The corrupt files keep their names until `set_aside`, because the node may have to refuse to start without them.
         """
         for snapshot_id in reversed(self.ids):
             try:
@@ -119,7 +119,10 @@ class SnapshotFiles:
         return None
 
     def set_aside(self, notes: list[str]) -> None:
-        """The node can start without the damaged snapshots: rename them, so that no tool takes them for valid ones."""
+        """Rename the corrupt snapshots, so that no tool takes them for valid ones.
+
+        Call this once the node is known to start without them.
+        """
         for name in self.disk.list(fmt.LOG_DIRECTORY):
             snapshot_id = fmt.parse_snapshot_name(name)
             if snapshot_id and snapshot_id != fmt.BOOTSTRAP_SNAPSHOT_ID and snapshot_id not in self._sizes:
@@ -224,7 +227,10 @@ class SnapshotFiles:
         self._is_download_checked = False
 
     def check_download(self, snapshot_id: OffsetAndEpoch) -> File:
-        """The file of a download, which is read only once for this. Raises StorageError if it is not a snapshot."""
+        """Check a finished download, and return its description.
+
+        The file is read only once. Raises StorageError if it is not a snapshot.
+        """
         assert self._download is not None, f"{snapshot_id} was not downloaded"
         assert self._download[0] == snapshot_id, f"{self._download[0]} was downloaded, not {snapshot_id}"
         file = self._download[1]

@@ -32,7 +32,10 @@ from yakt.storage.segments import PendingFlush, SegmentedLog
 from yakt.storage.snapshots import SnapshotFile, SnapshotFiles, SnapshotWriter
 
 RETAINED_SNAPSHOTS = 16
-"""A restart of all brokers writes as much log as four snapshots take, and so causes further snapshots."""
+"""The number of snapshots that a large cluster keeps.
+
+A restart of all brokers writes as much log as four snapshots take, and so causes further snapshots.
+"""
 
 
 class LogLimits(msgspec.Struct, frozen=True, kw_only=True):
@@ -40,17 +43,20 @@ class LogLimits(msgspec.Struct, frozen=True, kw_only=True):
 
     segment_bytes: int = 1 << 30
     retention_bytes: int = 100 << 20
-    """Of log and snapshots together. The newest snapshot, and the log after it, are always kept."""
+    """The limit for log and snapshots together. The newest snapshot, and the log after it, are always kept."""
     free_bytes: Callable[[], int] | None = None
-    """Returns what is free on the disk. With it, more than `retention_bytes` is kept of a large cluster: as much as
-    RETAINED_SNAPSHOTS of its snapshots take, but at most a third of the room that the node has."""
+    """Returns the free bytes of the disk.
+
+    If it is given, a large cluster keeps more than `retention_bytes`: the size of RETAINED_SNAPSHOTS snapshots, but at
+    most a third of the space available to the node.
+    """
     retention_ms: int = 7 * 24 * 3600 * 1000
     tail_bytes: int = 16 << 20
     """How much of the end of the log is kept in memory."""
 
     @property
     def aside_bytes(self) -> int:
-        """How much is kept of the records that were removed from the log."""
+        """The most bytes that are kept as copies of truncated records."""
         return min(truncated.BYTES_MAX, self.retention_bytes // 4)
 
 
@@ -73,14 +79,14 @@ class Recovered(msgspec.Struct, frozen=True, kw_only=True):
     control: tuple[tuple[Offset, ControlRecord], ...] = ()
     """KRaftVersion and Voters records with their offsets.
 
-    Those of the newest snapshot have its last offset; those of the 0-0 checkpoint, which `kafka-storage format` writes,
-    have offset -1.
+    Records from the newest snapshot have its last offset; records from the 0-0 checkpoint, which `kafka-storage format`
+    writes, have offset -1.
     """
     voters: Mapping[NodeId, str] = msgspec.field(default_factory=dict)
     """The voters while the log has no Voters record, each with its last known address, or "". They are those of the
     configuration only until the first election."""
     lineage_id: Uuid = ZERO_UUID
-    """Zero if an earlier release or Kafka began the cluster."""
+    """The lineage of the log; zero if an earlier release or Kafka bootstrapped the cluster."""
     given_way_by: Uuid | None = None
     """The lineage that this node had when it gave way to another."""
     marks: Mapping[Epoch, int] = msgspec.field(default_factory=dict)
@@ -113,7 +119,7 @@ def open_store(
 ) -> "Store":
     """Open a data directory, or create it on a first start.
 
-    `random_uuid` makes the directory id of a new directory. `voters` are those of the configuration, with their
+    `random_uuid` generates the directory id of a new directory. `voters` are those of the configuration, with their
     addresses if these are known. Tests and the simulator give a FileSystem instead of a path.
 
     Raises StorageError if the directory belongs to another node, is in use, or is damaged. The message is one line that
@@ -140,7 +146,7 @@ def open_store(
 
 
 def what_helps(node_id: NodeId, voters: Sequence[NodeId]) -> str:
-    """What to do about a damaged directory. That depends on the other voters, which this node cannot see."""
+    """Return advice for a corrupt directory. The right step depends on the other voters, which this node cannot see."""
     if tuple(voters) == (node_id,):
         return (
             "Nothing was changed. If this is still the only voter, move the directory away, and restore from it; the "
@@ -279,7 +285,7 @@ class Store:
     def begin_flush(self) -> PendingFlush | None:
         """Start to make all written batches durable: call `run` on the result, in any thread.
 
-        None if they are durable.
+        Returns None if they are already durable.
         """
         return self._log.begin_flush()
 
@@ -292,14 +298,14 @@ class Store:
         return flushed_offset
 
     def note_committed(self, end_offset: Offset) -> None:
-        """All records below `end_offset` are committed. That is written down without a sync."""
+        """Record that all records below `end_offset` are committed, without a sync."""
         self._committed = end_offset
         self._high_watermark.save(self._log.epochs, min(end_offset, self._log.flushed_offset))
 
     def begin_probe(self) -> PendingFlush:
         """Start a sync that shows whether the disk still works, to be run like a flush while there is nothing to flush.
 
-        It makes what `note_committed` has written durable.
+        The sync also makes the high watermark from `note_committed` durable.
         """
         return self._log.begin_other_sync(self._high_watermark.sync)
 
@@ -312,7 +318,10 @@ class Store:
         return self._log.read(start_offset, end_offset, max_bytes)
 
     def read_bytes(self, start_offset: Offset, max_bytes: int) -> bytes:
-        """Unchecked bytes of a segment, from the batch on that contains `start_offset`. They may end within a batch."""
+        """Unchecked bytes of a segment, starting at the batch that contains `start_offset`.
+
+        They may end within a batch.
+        """
         return self._log.read_bytes(start_offset, max_bytes)
 
     @property
@@ -360,18 +369,18 @@ class Store:
         self._membership.directories = directories
 
     def save_voters(self, voters: Sequence[NodeId]) -> None:
-        """Store who votes while the log has no Voters record, durably."""
+        """Store the voter set that applies while the log has no Voters record, durably."""
         membership = self._membership
         addresses = {voter: membership.configured.get(voter) or membership.voters.get(voter, "") for voter in voters}
         self._disk.replace(fmt.VOTERS, fmt.format_voters(addresses))
         membership.voters = addresses
 
     def save_lineage_id(self, lineage_id: Uuid) -> None:
-        """Store the name of the history that this log belongs to, durably."""
+        """Store the id of the lineage that this log belongs to, durably."""
         self._disk.replace(fmt.LINEAGE, fmt.format_lineage(lineage_id))
 
     def save_given_way(self, lineage_id: Uuid | None) -> None:
-        """Store that this lineage has given way to another, durably. None takes that back."""
+        """Store that this lineage has given way to another, durably. None clears the record."""
         self._disk.replace(fmt.GIVEN_WAY, fmt.format_given_way(lineage_id))
 
     # --- snapshots ---

@@ -6,9 +6,9 @@ from yakt.batch import RecordBatch
 from yakt.ids import Epoch, Offset
 
 _COMPACT_AT = 1024
-"""Removed batches keep their places in the lists until there are this many, and as many as kept ones."""
+"""The lists are compacted when they contain this many removed batches, and at least as many removed as kept ones."""
 _REMOVED = RecordBatch(Offset(0), Epoch(0), 0, 0, b"")
-"""Stands in such a place, so that the memory of the batch is free at once."""
+"""The placeholder for a removed batch, so that its memory is freed at once."""
 
 
 class Tail:
@@ -35,7 +35,7 @@ class Tail:
         if self._first < len(batches):
             last = batches[-1]
             if (last.base_offset, last.leader_epoch, last.crc) == (batch.base_offset, batch.leader_epoch, batch.crc):
-                return  # It was added by `Store.offer`.
+                return  # The batch was already added by `Store.offer`.
             if last.end_offset != batch.base_offset:
                 self.drop_from(batch.base_offset)
                 if len(self) and batches[-1].end_offset != batch.base_offset:
@@ -72,10 +72,10 @@ class Tail:
         self._first = self.size = 0
 
     def read(self, start_offset: Offset, end_offset: Offset, max_bytes: int) -> list[RecordBatch]:
-        """The same as `SegmentedLog.read`. `start_offset` must be in the kept batches."""
+        """Return batches as `SegmentedLog.read` does. `start_offset` must be in the kept batches."""
         last = self._batches[-1]
         if last.base_offset == start_offset < end_offset:
-            return [last]  # as nearly always
+            return [last]  # the usual case
         found: list[RecordBatch] = []
         index = bisect_right(self._bases, start_offset, self._first) - 1
         if index < self._first:

@@ -32,7 +32,10 @@ def keep_aside(disk: FailStopDisk, log: SegmentedLog, start_offset: Offset, byte
 
 
 def keep_damaged_end(disk: FailStopDisk, file: File, position: int, start_offset: Offset, bytes_max: int) -> str | None:
-    """The same for the bytes of a segment from `position` on, which are no valid batch. None if they are all zeros."""
+    """Copy a corrupt end of a segment, from `position` on, as `keep_aside` does.
+
+    Returns None if the bytes are all zeros.
+    """
     data = file.read(position, min(file.size - position, bytes_max // 2))
     return _keep(disk, data, start_offset, bytes_max) if data.strip(b"\0") else None
 

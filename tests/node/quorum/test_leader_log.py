@@ -34,7 +34,7 @@ def test_a_node_without_a_majority_does_not_name_the_dead_leader_again() -> None
     )
     assert [line["event"] for line in lines if "because" not in line] == [
         "leader",
-        f"no leader: writes need 2 of 3 voters, and {names} cannot be reached; start them",
+        f"no leader: writes need 2 of 3 voters, and {names} cannot be reached; start them to end the quorum loss",
         "leader",
     ]
     assert lines[0]["node"] == leader.id

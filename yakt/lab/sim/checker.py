@@ -34,9 +34,9 @@ A checker sees all nodes of one lineage at once. It remembers which records belo
 committed, and who led and got votes in each epoch. The cost of a check depends only on what has changed.
 
 **A disk that is rolled back** can split a lineage, and `yakt.lab.sim.rollbacks` says when that excuses a violation.
-After a split the nodes no longer agree on what is committed, so the checks of that agreement end. All others go on:
-among them, equal offsets, epochs and marks mean equal logs, no node truncates below the high watermark that it knows,
-and no node ends.
+After a split the nodes no longer agree on what is committed, so the checks of that agreement end. All other checks
+continue: among them, equal offsets, epochs and marks mean equal logs, no node truncates below the high watermark that
+it knows, and no node ends.
 """
 
 from collections.abc import Callable, Collection, Iterable, Mapping
@@ -80,14 +80,15 @@ WritesOf: TypeAlias = Callable[[RecordBatch], Iterable[WriteId | None]]
 
 BEGINNING = OffsetAndEpoch(Epoch(0), Offset(0))
 EXCUSABLE = frozenset({"S1", "S6", "S7", "S8", "S9", "S10", "S15", "S17"})
-"""What a promise that was forgotten can lead to first."""
+"""The invariants that a rolled-back disk can violate first, by forgetting a vote or an acknowledgement."""
 
 P = ParamSpec("P")
 Check: TypeAlias = Callable[Concatenate["Checker", CheckedNode, P], None]
 
 
 def of_agreement(check: Check[P]) -> Check[P]:
-    """A check of what the nodes agree on: it goes through `Checker.report`, and ends when the lineage has split."""
+    """Decorate a check of agreement between nodes, so that it reports through `Checker.report`, and is skipped once the
+    lineage has split."""
 
     @wraps(check)
     def checked(checker: "Checker", node: CheckedNode, /, *arguments: P.args, **keywords: P.kwargs) -> None:
@@ -101,21 +102,26 @@ def of_agreement(check: Check[P]) -> Check[P]:
 
 
 class Checker:
-    """Nodes call its methods. Each raises a ViolationError that names the invariant."""
+    """The safety checks of one lineage.
+
+    Nodes call its methods, which raise a ViolationError that names the invariant.
+    """
 
     def __init__(
         self, voters: Collection[NodeId], writes_of: WritesOf, start: OffsetAndEpoch = BEGINNING, log_hash: int = 0
     ) -> None:
         self.nodes: dict[NodeId, CheckedNode] = {}
         self.first_voters = {voter: ReplicaKey(voter, ZERO_UUID) for voter in sorted(voters)}
-        """Those of the configuration, which are in force on a node whose log names none. Each has the first disk that
-        has stored a record."""
+        """The configured voters, which are in force on a node whose log names none.
+
+        Each has the first of its disks that stored a record.
+        """
         self.start = start
         self.rolled_back = Rollbacks()
         self.split: ViolationError | None = None
         """The violation that a rollback has led to."""
         self.excuse = ""
-        """Why it was excused."""
+        """Why the violation in `split` was excused."""
         self.leaders: dict[Epoch, NodeId] = {}
         self._elected: set[Epoch] = set()
         self._messages = MessageChecks(self._record_leader)
@@ -128,7 +134,10 @@ class Checker:
         """The offset of each committed write."""
         self._refused: set[WriteId] = set()
         self._disks: dict[ReplicaKey, SimulatedDisk] = {}
-        """All disks that there ever were. What one of them acknowledged counts even if it is lost afterwards."""
+        """Every disk that has existed in this lineage.
+
+        What one of them acknowledged counts even if it is lost afterwards.
+        """
         self._lost_at: dict[ReplicaKey, float] = {}
         self.states: dict[Offset, int] = {}
         self._quorum_records: dict[OffsetAndEpoch, tuple[ControlRecord, ...]] = {}
@@ -210,7 +219,10 @@ class Checker:
         self._leader_known(node)
 
     def _is_alone(self, node: CheckedNode) -> bool:
-        """A disk that was rolled back to before its first record knows only the voters of its configuration."""
+        """Whether the node takes itself for the only voter.
+
+        A disk that was rolled back to before its first record knows only the voters of its configuration.
+        """
         disk = node.disk
         if node.key in self.rolled_back and disk.voters_below(disk.end_offset) is None and disk.voters == (node.id,):
             return True
@@ -350,14 +362,14 @@ class Checker:
                 )
 
     def voters_of(self, disk: SimulatedDisk, end_offset: Offset | None = None) -> frozenset[ReplicaKey]:
-        """The voters that a node with this disk must go by: the last ones in its log, or below `end_offset`."""
+        """The voters that a node with this disk must use: the last ones in its log, or below `end_offset`."""
         last = disk.voters_below(disk.end_offset if end_offset is None else end_offset)
         return frozenset(self.first_voters.values()) if last is None else _keys(last[1])
 
     def active_voter_sets(self) -> list[frozenset[ReplicaKey]]:
         """The voter sets whose majorities can elect a leader now, or after the loss of what is not committed.
 
-        A node that lacks a committed record cannot be elected, so the voters that it goes by do not matter.
+        A node that lacks a committed record cannot be elected, so the voters that it uses do not matter.
         """
         found: dict[frozenset[ReplicaKey], None] = {}
         for node in self.nodes.values():

@@ -34,7 +34,7 @@ class SimulatedClient(ABC):
         self.nodes = nodes
         self.lineages = lineages
         self._answers = lineages.main.answers
-        """Those of the lineage that was the main one when this operation began."""
+        """The answers of the lineage that was the main one when this operation started."""
         self.is_stopped = False
         self._is_idle = False
         self._leader_hint: NodeId | None = None
@@ -50,7 +50,7 @@ class SimulatedClient(ABC):
         self.scheduler.after(delay, self._begin)
 
     def resume(self) -> None:
-        """Go on after `is_stopped`."""
+        """Continue after `is_stopped`."""
         self.is_stopped = False
         if self._is_idle:
             self._is_idle = False
@@ -90,7 +90,7 @@ class SimulatedClient(ABC):
         return self._is_waiting and attempt == self._attempts
 
     def _answered(self, attempt: int, leader_id: NodeId | None) -> None:
-        """Take note of an answer, and go on in an event of its own."""
+        """Take note of an answer, and continue in an event of its own."""
         if self._is_current(attempt):
             self._is_waiting = False
             self._leader_hint = leader_id

@@ -60,7 +60,7 @@ from yakt.raft.pace import SLOW_S
 from yakt.raft.voter_changes import RollCall, begin_roll_call, is_confirmed
 
 BATCH_MAX = 100
-"""Writes in one batch."""
+"""The most writes in one batch."""
 
 
 @attrs.frozen
@@ -179,7 +179,10 @@ class CoreNode(SimulatedNode):
     def rewrite(
         self, disk: SimulatedDisk, end_offset: Offset, repair: Callable[[MetadataImage], RestoredState]
     ) -> tuple[RestoredState, StoredSnapshot]:
-        """The image that is repaired has the position and the voters of the log, and no metadata."""
+        """Create a restored or recovered snapshot.
+
+        In fast mode, its image has the log's position and voters, but no metadata.
+        """
         applied = _load(disk)
         for batch in disk.between(applied.applied_end, end_offset):
             applied.apply(batch)

@@ -1,7 +1,7 @@
 """The simulated disk of one node: its log, quorum-state and snapshots, and which part of them survives a crash.
 
-It gives the same guarantees as `yakt.storage`. Everything but an append is durable on return; an append is durable
-after the next flush. A flush that began before a truncation covers only what the truncation has left.
+The disk gives the same guarantees as `yakt.storage`. Everything but an append is durable on return; an append is
+durable after the next flush. A flush that began before a truncation covers only what the truncation has left.
 """
 
 from bisect import bisect_left, bisect_right
@@ -41,7 +41,7 @@ class StoredSnapshot:
     control: tuple[ControlRecord, ...] = ()
     """The KRaftVersion and Voters records in its first batch."""
     mark: int = 0
-    """That of its epoch."""
+    """The mark of the snapshot's epoch."""
 
 
 class SimulatedDisk:
@@ -58,11 +58,11 @@ class SimulatedDisk:
         """All records below are committed, as far as the node has written that down."""
         self._synced_high_watermark = Offset(0)
         self._committed = Offset(0)
-        """What the node knows. Only as much of it is written down as is durable in the log."""
+        """The high watermark that the node knows. It is stored only as far as the log is durable."""
         self._is_probing = False
         self.batches: list[RecordBatch] = []
         self._control_batches: list[RecordBatch] = []
-        """Those of `batches` that have control records."""
+        """The members of `batches` that have control records."""
         self.hashes: list[int] = []
         """The hash of the log up to the end of each batch."""
         self.ends: list[int] = []

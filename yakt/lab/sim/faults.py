@@ -12,9 +12,9 @@ from yakt.lab.sim.repairs import Repairs
 from yakt.lab.sim.scheduler import Scheduler
 
 BEYOND_REPAIR = 0.05
-"""The probability that a disk is lost although the cluster cannot go on without it."""
+"""The probability that a disk is lost although the cluster cannot make progress without it."""
 LOOK_EVERY_S = 3.0
-"""Mean time until the operator sees that a cluster cannot go on."""
+"""Mean time until the operator notices that a cluster cannot make progress."""
 
 
 class FaultInjector:
@@ -114,7 +114,7 @@ class FaultInjector:
             node.crash("with all others")
 
     def _wipe(self) -> None:
-        """Replace a node's disk by an empty one. Mostly, the cluster can bear the loss."""
+        """Replace a node's disk by an empty one. In most cases, the cluster can survive the loss."""
         node = self._choose_node()
         if node is not None and (self.operator.can_go_on([node]) or self.scheduler.random.random() < BEYOND_REPAIR):
             node.crash("and its disk is lost")
@@ -144,7 +144,10 @@ class FaultInjector:
             self.scheduler.after(delay, self._roll_back, node, node.disk.copy(), node.key, node.lineage)
 
     def _roll_back(self, node: SimulatedNode, copy: SimulatedDisk, key: ReplicaKey, lineage: SimulatedLineage) -> None:
-        """Often the others stop too, so that the node with the copy has a say in the next election."""
+        """Put an earlier copy of a disk back.
+
+        Often the other nodes are stopped too, so that this node takes part in the next election.
+        """
         if not self.is_stopped and node.key == key and node.lineage is lineage:
             if self.scheduler.random.random() < 0.5:
                 self._crash_all()

@@ -1,7 +1,7 @@
 """Under any load, the leader fences a silent broker within two sessions, and no living one (L12). Full mode only.
 
-Two brokers register, and one of them sends heartbeats. Beside the clients of the seed, a load runs that never pauses:
-whenever a sync of the leader ends, further commands wait already.
+Two brokers register, and one of them sends heartbeats. In addition to the clients of the seed, a load runs that never
+pauses: whenever a sync of the leader ends, further commands wait already.
 """
 
 import attrs
@@ -17,12 +17,15 @@ from yakt.metadata.request import Request
 CHECK = "L12 SilentBrokerIsFenced"
 LIVING, SILENT = 101, 102
 STEPS_A_SESSION = 4
-"""A session lasts for so many syncs, or slices of a large command."""
+"""The length of a broker session, in syncs or in slices of a large command."""
 COMMANDS_A_SYNC = 2
 
 
 def check_fencing(simulation: Simulation, limit: float) -> None:
-    """Raises ViolationError. The cluster must be repaired; `limit` is how long it may take to have a controller."""
+    """Check L12, and raise ViolationError if it fails.
+
+    The faults must have ended; `limit` is the time allowed for electing an active controller.
+    """
     before = simulation.parameters
     if not all(isinstance(node, FullNode) for node in simulation.nodes.values()):
         return
@@ -52,7 +55,10 @@ def _controller(simulation: Simulation) -> tuple[FullNode, ActiveController] | N
 
 
 def _lasts_until_fenced(simulation: Simulation) -> bool:
-    """Run the load at the present leader. False if it loses its leadership meanwhile: sessions begin anew then."""
+    """Run the load at the present leader.
+
+    Returns False if it loses its leadership meanwhile, which restarts the sessions.
+    """
     found, scheduler = _controller(simulation), simulation.scheduler
     assert found is not None
     node, active = found

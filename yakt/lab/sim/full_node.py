@@ -66,11 +66,12 @@ UNAVAILABLE = frozenset(("NOT_LEADER", "NO_LEADER", "TIMEOUT", "OVERLOADED"))
 LARGE = PIECE_RECORDS + 1
 """How many ACLs a large command adds: more than a slice."""
 LARGE_PREFIX = "last-of-"
-"""The last of them is named so, with the number of the write."""
+"""The name of a large command's last ACL: this prefix, followed by the number of the write."""
 SLICE_S = 0.05
 """How long the leader works on other things between two slices of a large command."""
 SNAPSHOT_BYTES_A_RECORD = 500
-"""After a large snapshot, the next one waits for a record for each so many of its bytes. They take most of the time."""
+"""Limits how often large snapshots are taken, since they dominate the run time: the next one waits for one record per
+this many bytes of the last."""
 
 
 class CrashedError(Exception):
@@ -83,12 +84,12 @@ class ForwardedWrites:
 
     requests: tuple[Request, ...]
     generation: int
-    """Of the connection that they are sent over. The answer takes the same way back, or is lost with it."""
+    """The generation of the connection that carries the commands. The answer returns over it, or is lost with it."""
 
 
 @attrs.frozen
 class ForwardedResults:
-    """The leader's decisions about them, as in `WriteGroup`."""
+    """The leader's decisions about forwarded commands, as in `WriteGroup`."""
 
     results: tuple[Result, ...]
     ends: tuple[int, ...]
@@ -157,7 +158,8 @@ class FatalFaults(DecisionFaults):
 
 
 class SlowLoader(Loader):
-    """Needs simulated time to load a downloaded snapshot, while the node goes on with everything else."""
+    """A loader that needs simulated time to load a downloaded snapshot, while the node continues with
+    everything else."""
 
     node: "FullNode"
     loaded_at = Instant(0.0)

@@ -1,6 +1,6 @@
 """Which lineage each disk really belongs to, whatever its node believes.
 
-A lineage is a log and all that follows from it. A run begins with one. Another begins with each restore and recovery,
+A lineage is a log and all that follows from it. A run starts with one. Another starts with each restore and recovery,
 and with each empty disk, which may become a cluster of its own. A node with an empty log moves to the lineage that it
 first takes an epoch or a record from. Each lineage has its own checker, since Raft promises nothing between them.
 """
@@ -17,7 +17,7 @@ from yakt.lab.sim.disk import StoredSnapshot
 
 @attrs.frozen(eq=False)
 class SimulatedLineage:
-    """What its nodes have done, and what they have told their clients."""
+    """One lineage: what its nodes have done, and what they have told their clients."""
 
     checker: Checker
     answers: ClientHistory
@@ -33,7 +33,7 @@ class Lineages:
         self._all: list[SimulatedLineage] = []
         self._excuses: list[str] = []
         self.main = self.begin(voters)
-        """The one that the operator means. Clients write to it, and it must make progress in the end."""
+        """The lineage that the operator wants. Clients write to it, and it must make progress in the end."""
 
     def begin(
         self, voters: Collection[NodeId], start: OffsetAndEpoch = BEGINNING, log_hash: int = 0
@@ -44,7 +44,7 @@ class Lineages:
         return self._all[-1]
 
     def excuse(self, reason: str) -> None:
-        """The run is spared a check or a fault, for this reason."""
+        """Record why the run skips a check or a fault."""
         self._excuses.append(reason)
 
     @property

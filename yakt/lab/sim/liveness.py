@@ -1,14 +1,16 @@
 """The second phase of a run: faults stop, and the cluster must elect a leader and commit within some time (L1 to L8).
 
 A cluster that does nothing violates no safety invariant, so this phase checks that it does something. There are three
-ways to begin it. Either everything is repaired; or only a majority of the voters is connected again, while other
+ways to start it. Either everything is repaired; or only a majority of the voters is connected again, while other
 connections stay blocked, some in one direction only, which needs both pre-vote and check-quorum; or all nodes restart
-at the same moment under equal conditions, so that only random election timeouts can prevent split votes for ever.
-If nothing was committed, everything is repaired, because a new cluster begins only when all of its nodes have met.
+at the same moment under equal conditions, so that only random election timeouts can prevent split votes for ever. If
+nothing was committed, everything is repaired, because a new cluster is bootstrapped only when all of its nodes have
+met.
 
 A cluster that is whole must then pass `yakt.lab.sim.trials`. One that has lost the disks of a majority, or whose
-lineage has split after a rollback, cannot go on under any Raft. It runs for a while, in which no node may end or lose
-what it knows to be committed. Then the operator recovers one of its nodes, and that must go on.
+lineage has split after a rollback, cannot make progress under any Raft. It runs for a while, in which no node may end
+or lose what it knows to be committed. Then the operator recovers one of its nodes, and the recovered cluster must make
+progress.
 """
 
 from collections.abc import Collection
@@ -28,14 +30,14 @@ from yakt.raft.fetch_snapshot import RETRY_TIMEOUTS
 from yakt.raft.trust.rules import is_repair
 
 LEADER_WITHIN = 10
-"""Election timeouts."""
+"""The time allowed for electing a leader, in election timeouts."""
 COMMITS_WITHIN = 60
-"""Election timeouts."""
+"""The time allowed for committing writes, in election timeouts."""
 COMMITS = 5
 STABLE_FOR = 20
-"""Election timeouts."""
+"""How long the leader of an idle cluster must stay, in election timeouts."""
 STEPS_MAX = 2000
-"""Steps of an idle node in a second."""
+"""The most steps that an idle node may take in a second."""
 
 
 def heal_and_wait(simulation: Simulation) -> None:
@@ -80,7 +82,7 @@ def _can_go_on(simulation: Simulation, members: Collection[NodeId]) -> bool:
 
 
 def _time_of_old_delays(simulation: Simulation, before: Parameters) -> float:
-    """A message, a sync, a timer or a client's request that began before the repair may still take so long."""
+    """Return how long a message, sync, timer or client request from before the repair may still take."""
     ends = [max(node.hangs_until, node.blocked_until) for node in simulation.nodes.values()]
     left = max(_time_of_slow_messages(simulation), max(ends) - simulation.scheduler.now)
     paces = [node.core.quorum.pace for node in simulation.nodes.values() if node.core is not None]
@@ -96,20 +98,24 @@ def _time_of_old_delays(simulation: Simulation, before: Parameters) -> float:
 
 
 def _time_of_slow_messages(simulation: Simulation) -> float:
-    """What was sent over a slow link does not arrive sooner when the link is repaired."""
+    """Return how long messages on slow links may still take.
+
+    Repairing a link does not speed up what was already sent.
+    """
     ends = [end for link in simulation.network.links.values() for end in link.busy_until.values()]
     return max(0.0, max(ends, default=0.0) - simulation.scheduler.now)
 
 
 def _time_of_download(simulation: Simulation, nodes: list[SimulatedNode]) -> float:
-    """A download takes a round trip for each chunk, and some seeds have chunks of a few bytes."""
+    """Return how long a snapshot download may take. Each chunk needs a round trip, and some seeds have tiny chunks."""
     parameters = simulation.parameters
     size = max((size for node in nodes if node.core for size in node.core.quorum.log.snapshots.values()), default=0)
     return size / parameters.chunk * 2 * parameters.delay * (1 + parameters.jitter / 2)
 
 
 def _check_progress_of_main(simulation: Simulation, members: Collection[NodeId], late: float, unit: float) -> None:
-    """If the lineage that the operator wants is a repair with only one voter, that may have given way to another."""
+    """Check that the main lineage makes progress, allowing for a restored or recovered only voter that has given way to
+    another lineage."""
     try:
         _check_progress(simulation, members, late, unit)
     except ViolationError as violation:

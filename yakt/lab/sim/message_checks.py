@@ -24,12 +24,12 @@ class CheckedNode(Protocol):
     id: NodeId
     disk: SimulatedDisk
     high_watermark: Offset
-    """What it has committed since its last start."""
+    """The offset below which the node has committed records since its last start."""
     vote_requests: dict[tuple[Source, int], VoteRequest]
 
     @property
     def change_asked_at(self) -> float:
-        """When it got the oldest request to change the voters that it has not answered."""
+        """When the node received its oldest unanswered request to change the voters."""
 
     @property
     def key(self) -> ReplicaKey: ...
@@ -45,7 +45,7 @@ class CheckedNode(Protocol):
 
     @property
     def voters_in_force(self) -> Voters | None:
-        """The voter set that the core goes by, if it comes from the log."""
+        """The voter set that the core uses, if it comes from the log."""
 
 
 class MessageChecks:

@@ -30,14 +30,14 @@ Direction: TypeAlias = tuple[NodeId, NodeId]
 
 REQUESTS = frozenset(get_args(Request))
 RESET_S = 0.002
-"""After a restart, this long until the peers of a node learn that their old connections to it have ended."""
+"""Seconds after a restart until the node's peers learn that their old connections to it have ended."""
 REPEAT_TIMEOUTS = 60.0
 """A repeated message arrives up to this many election timeouts later."""
 KEEP_ALIVE_S = (0.5, 2.0)
 """A node gives up a blocked connection after a time in this range. One blocked direction is enough for that."""
 REDIAL_S = (0.005, 0.2)
 HELD_MAX = 1000
-"""Messages that wait on a blocked connection. It ends when there are more."""
+"""The most messages that may wait on a blocked connection. The connection ends when there are more."""
 STRANGER_TIMEOUTS = 3.0
 """A node that was refused for its lineage dials again after this many election timeouts."""
 READ_EVERY_S = 0.05
@@ -51,7 +51,10 @@ class SenderFacts(NamedTuple):
 
     lineage: SimulatedLineage
     has_log: bool
-    """Whether any node of that lineage had a log. Until then, it has no epoch of its own to hand on."""
+    """Whether any node of the sender's lineage had a log.
+
+    Until then, the lineage has no epoch of its own to pass on.
+    """
     empty_disk: ReplicaKey | None
     """The sender, if its own log was empty."""
 
@@ -132,7 +135,7 @@ class Network:
         self.slow: frozenset[NodeId] = frozenset()
         """The nodes whose links carry only `Parameters.bandwidth`."""
         self.links = {(a, b): SimulatedConnection(a, b) for a in nodes for b in nodes if a != b}
-        """By dialler and acceptor."""
+        """The connections, by dialler and acceptor."""
         self._random = scheduler.random.random
 
     def send(

@@ -56,7 +56,10 @@ START_MS = 1_700_000_000_000
 DEFERRED_MAX = 2000
 """How many events wait for a paused node; further ones are lost."""
 CHECK_EVERY = 5
-"""The core's state is checked with each new role, and after so many steps. To do it after each takes 20 % longer."""
+"""The core's state is checked with each new role, and after this many steps.
+
+Checking after every step takes 20 % longer.
+"""
 TAKING = (do.SaveElection, do.Append, do.Truncate, do.Commit, do.WriteSnapshot, do.ConfirmReads)
 """The effects by which a node takes something over from the sender of a message."""
 
@@ -90,7 +93,7 @@ class SimulatedNode(ABC):
         self.scheduler = scheduler
         self.parameters = parameters
         self.voters = voters
-        """Those of its configuration."""
+        """The voters in the node's configuration."""
         self.lineages = lineages
         self.on_crash = on_crash
         self.disks = 0
@@ -124,11 +127,11 @@ class SimulatedNode(ABC):
         self.steps = 0
         self.high_watermark = Offset(0)
         self.changes_asked: list[float] = []
-        """When it got each request to change the voters that it has not answered."""
+        """When the node received each unanswered request to change the voters."""
         self._founded: dict[ReplicaKey, SimulatedLineage] = {}
-        """The lineage in which each of its disks has last stood for election without a log."""
+        """For each disk of this node, the lineage in which it last stood for election without a log."""
         self._sender: SenderFacts | None = None
-        """Of the message that the next step handles."""
+        """The sender of the message that the next step handles."""
 
     @property
     def next_key(self) -> ReplicaKey:
@@ -167,7 +170,7 @@ class SimulatedNode(ABC):
 
     @property
     def voters_in_force(self) -> Voters | None:
-        """The voter set that the core goes by, if it comes from the log."""
+        """The voter set that the core uses, if it comes from the log."""
         assert self.core is not None
         return self.core.voters.record
 
@@ -237,14 +240,15 @@ class SimulatedNode(ABC):
         self.changes_asked = []
         self._sender = None
         self._last_role: Role | None = None
-        """After the last step. The core makes a new one for each change of role or epoch."""
+        """The role after the last step. The core creates a new object for each change of role or epoch."""
         self.storage = NodeStorage(self)
         if not self.disk.end_offset and not self.disk.quorum_state.epoch:
             self.disk.voters = self.voters
             if self._would_found_a_cluster():
                 self.move_to(self.lineages.begin(self.voters))
         self.vote_requests: dict[tuple[Source, int], VoteRequest] = {}
-        """By sender and correlation number, so that the checker knows what a VoteResponse answers."""
+        """The vote requests received, by sender and correlation id, so that the checker knows what a VoteResponse
+        answers."""
         self._deferred: list[tuple[Callable[..., None], tuple[object, ...]]] = []
         self._timer: float = NEVER
         self._has_flushed = False
@@ -257,7 +261,7 @@ class SimulatedNode(ABC):
             self.network.process_started(self.id)
 
     def _would_found_a_cluster(self) -> bool:
-        """Whether this node, whose log is empty, would begin another cluster than that of its lineage if it led."""
+        """Whether this node, whose log is empty, would bootstrap a second cluster if it were elected."""
         checker = self.checker
         if set(self.disk.voters) != checker.first_voters.keys():
             return True
@@ -265,7 +269,11 @@ class SimulatedNode(ABC):
         return checker.committed_end > 0 and not any(member.disk.end_offset for member in members)
 
     def _stand_without_a_log(self) -> None:
-        """A disk that is rolled back to before it founded a lineage gives the same name again: that is a rollback."""
+        """Handle a candidacy without a log.
+
+        A disk that is rolled back to before it bootstrapped a lineage gives the same name again, which counts as a
+        rollback.
+        """
         before = self._founded.get(self.key)
         if before is not None and self.key in before.checker.rolled_back:
             self.move_to(before)
@@ -359,14 +367,15 @@ class SimulatedNode(ABC):
             self.scheduler.at(self.blocked_until, self._wake, self.incarnation)
 
     def sync(self, count: int) -> None:
-        """The event loop waits for so many syncs."""
+        """Block the event loop for `count` syncs."""
         self.block(self._time_of_hang() + count * self.parameters.sync)
 
     def _time_of_hang(self) -> float:
         return max(0.0, self.hangs_until - max(self.blocked_until, self.scheduler.now))
 
     def _wake(self, incarnation: int) -> None:
-        """Go on with the events that waited and with the timer, in either order, unless the process must still wait."""
+        """Continue with the events that waited and with the timer, in either order, unless the process must
+        still wait."""
         if incarnation != self.incarnation or self.core is None or not self.is_paused:
             return
         if self._is_stopped or self.scheduler.now < self.blocked_until:
@@ -498,7 +507,10 @@ class SimulatedNode(ABC):
         return -1
 
     def _is_own_voters_vote(self, sender: SenderFacts, effect: do.Effect) -> bool:
-        """A voter without a log may have heard another lineage's epoch. Its vote in this lineage's own still counts."""
+        """Whether the effect stores this node's own election, after a message from one of its voters that has no log.
+
+        That voter's vote counts in this lineage, even if it has heard another lineage's epoch.
+        """
         is_own_election = (
             type(effect) is do.SaveElection and effect.voted == self.key and effect.leader_id in (None, self.id)
         )

@@ -18,9 +18,9 @@ from yakt.node.replica.environment import Flush
 from yakt.wire.batch import read_batches
 
 REPLACE_SYNCS = 2
-"""It takes so many syncs to replace a file: one for it, and one for its directory."""
+"""The syncs needed to replace a file: one for the file, and one for its directory."""
 EPOCH_SYNCS, TRUNCATE_SYNCS, INSTALL_SYNCS = 3, 9, 11
-"""As many as `yakt.storage` takes for the first batch of an epoch, for a truncation, and to install a snapshot."""
+"""The syncs that `yakt.storage` needs for the first batch of an epoch, for a truncation, and to install a snapshot."""
 
 
 class SimulatedFlush:
@@ -81,7 +81,7 @@ class NodeStorage:
         self._node.sync(REPLACE_SYNCS)
 
     def save_voters(self, voters: Sequence[NodeId]) -> None:
-        """Store who votes while the log names none."""
+        """Store the voter set that applies while the log names none."""
         self.disk.voters = tuple(voters)
         self._node.sync(REPLACE_SYNCS)
 

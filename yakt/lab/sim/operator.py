@@ -14,7 +14,7 @@ from yakt.raft.events import AddVoterRequested, RemoveVoterRequested
 
 
 class Operator:
-    """Asks whichever node of the main lineage says that it leads."""
+    """The simulated operator, who sends requests to whichever node of the main lineage says that it leads."""
 
     def __init__(self, scheduler: Scheduler, nodes: dict[NodeId, SimulatedNode], lineages: Lineages) -> None:
         self.scheduler = scheduler
@@ -35,9 +35,10 @@ class Operator:
         return sorted(found, key=lambda node: node.epoch)
 
     def can_go_on(self, without: Collection[SimulatedNode] = ()) -> bool:
-        """Whether Raft promises that the main lineage goes on, even if the disks of these nodes are lost too.
+        """Whether Raft promises that the main lineage makes progress, even if the disks of these nodes are lost too.
 
-        It does if a majority of each voter set that may be in force has intact disks. A new cluster needs all of them.
+        Raft promises that if a majority of each voter set that may be in force has intact disks. A new cluster needs
+        all of them.
         """
         checker = self.lineages.main.checker
         voter_sets = checker.active_voter_sets()
@@ -55,7 +56,7 @@ class Operator:
         if node.key != voter or node.lineage is not self.lineages.main:
             return False
         if node.disk.end_offset < checker.start.offset:
-            return False  # The backup was not restored on it.
+            return False  # The backup was not restored on this node.
         if voter in checker.rolled_back and not checker.has_all_committed(node.disk):
             return False
         return all(

@@ -120,23 +120,23 @@ class Parameters:
     lockstep: bool = False
     """At the end of the run all nodes restart at the same moment, with equal clocks and no jitter."""
     ailment: Ailment | None = None
-    """What the cluster must bear after the other faults have ended."""
+    """The permanent fault that the cluster must tolerate after the other faults have ended."""
     election_timeout: float = 0.3
     fetch_timeout: float = 0.6
     kraft_version: int = 0
     """The configured level. At 1, nodes also change their addresses when they restart."""
     # voters
     spares: int = 0
-    """Nodes that are no voters at first, but follow as observers."""
+    """The number of nodes that start as observers, and may be added as voters."""
     change_voters_every: float | None = None
     """Mean time between attempts to add or remove a voter."""
     edit_every: float | None = None
     """Mean time between restarts of one node with other `voters` in its configuration."""
     repair_every: float | None = None
-    """Mean time between restores and recoveries, of which some are mistakes beside a healthy majority."""
+    """Mean time between restores and recoveries, of which some are made by mistake while a healthy majority runs."""
 
     keeps_files: bool = False
-    """Whoever adds a voter changes `voters` in the files as `yakt example-config --join` does. Otherwise they stay."""
+    """Whether the operator updates `voters` in the files when adding a voter, as `yakt example-config --join` does."""
 
     def line(self) -> str:
         """All parameters that differ from their defaults, on one line."""
@@ -150,7 +150,7 @@ class Parameters:
 
 def draw(seed: int, nodes: int | None = None) -> Parameters:
     """The parameters of a seed; with `nodes`, only the number of voters differs."""
-    # Not the random numbers of the run: changes of the simulator would change the parameters of each seed.
+    # A separate generator: otherwise, any change to the simulator would change the parameters of each seed.
     random = Random(f"parameters {seed}")
 
     def maybe(low: float, high: float, probability: float = 0.5) -> float:

@@ -1,7 +1,7 @@
 """What an operator does to stopped nodes: restores, recoveries and emptied directories, right ones and mistaken ones.
 
 The new log is the one that the pure parts of `yakt.ops.backup` compute. Their guards are left out, as if no other node
-could be reached while the command ran. Nobody keeps the old nodes from starting again, as systemd would not.
+could be reached while the command ran. The old nodes may start again at any time, as they would under systemd.
 """
 
 from collections.abc import Callable, Sequence
@@ -21,17 +21,20 @@ from yakt.ops.backup.restored_state import RestoredState, restore_state
 from yakt.raft.trust.rules import DiskStatus
 
 AGAIN_MAX = 8
-"""No operator keeps count of more jumps than these."""
+"""The most counter jumps that the simulated operator keeps track of."""
 REPAIR_MS = 4 * 3600 * 1000
-"""Each repair takes so long by the clock on the wall. The cluster is down meanwhile, so no simulated time passes."""
+"""The wall-clock time that each repair takes. The cluster is down meanwhile, so no simulated time passes."""
 SPEED = 100
-"""A simulated cluster has as many elections in a second as a real one in so many."""
+"""How many times more often a simulated cluster holds elections than a real one."""
 
 Repair: TypeAlias = Callable[[MetadataImage], RestoredState]
 
 
 class Repairs:
-    """Each method crashes the nodes that it changes. `voters` are those that the cluster was first configured with."""
+    """Restores and recovers nodes.
+
+    Each method crashes the nodes that it changes. `voters` are the initially configured voters.
+    """
 
     def __init__(self, operator: Operator, voters: tuple[NodeId, ...]) -> None:
         self.operator = operator
@@ -40,13 +43,13 @@ class Repairs:
         self.nodes = operator.nodes
         self.voters = voters
         self._backup: tuple[SimulatedLineage, SimulatedDisk, Offset, int] | None = None
-        """A copy of a disk of that lineage, the end of what its node knew to be committed, and the time."""
+        """The last backup: its lineage, a copy of a disk, the high watermark of that disk's node, and the time."""
         self._restored: set[Uuid] = set()
         self._has_lost_count = False
         self._made: dict[SimulatedLineage, int] = {}
-        """By all restores and recoveries so far, each with the number of jumps that it counts as."""
+        """The lineages created by restores and recoveries, each with the number of counter jumps that it counts as."""
         self._fixed: set[SimulatedLineage] = set()
-        """Those of them that have made a fixed jump: on all nodes, or with `again`."""
+        """The lineages whose counters jumped by a fixed amount: those restored on all nodes, or with `again`."""
 
     @property
     def _now_ms(self) -> int:
@@ -88,7 +91,10 @@ class Repairs:
                     self._empty(other)
 
     def begin_anew(self, when: str) -> None:
-        """The main lineage cannot go on: recover the node whose log ends last. If none has a log, start all anew."""
+        """Recover the node with the longest log, because the main lineage cannot make progress.
+
+        If no node has a log, bootstrap a new cluster.
+        """
         checker = self.lineages.main.checker
         why = "a rollback had split the lineage" if checker.split else "too few voters had all that they had stored"
         members = [node for node in self.operator.members if node.disk.end_offset]
@@ -121,7 +127,10 @@ class Repairs:
         return False
 
     def _empty(self, node: SimulatedNode) -> None:
-        """Its configuration gets the voters of the main lineage, or all nodes if that has named them in its log."""
+        """Give a node an empty disk.
+
+        Its configuration gets the voters of the main lineage, or all nodes if that lineage names its voters in the log.
+        """
         node.crash("to be emptied")
         is_in_log = any(one.disk.voters_below(one.disk.end_offset) for one in self.operator.members)
         node.voters = tuple(self.nodes if is_in_log else self.lineages.main.checker.first_voters)
@@ -150,7 +159,7 @@ class Repairs:
         return partial(recovered_state, me=me, epoch=epoch, lineage_id=name, now_ms=now_ms, again=self._again(since))
 
     def _restore_one(self, node: SimulatedNode, *, is_mistake: bool) -> SimulatedLineage | None:
-        """None if the backup is of a cluster that had not begun."""
+        """Restore one node as the only voter. Returns None if the backup is of a cluster that was not bootstrapped."""
         assert self._backup is not None
         source, saved, end_offset, saved_ms = self._backup
         if end_offset <= source.checker.start.offset:
@@ -189,7 +198,10 @@ class Repairs:
     def _restore(
         self, nodes: Sequence[SimulatedNode], voters: tuple[NodeId, ...], *, is_mistake: bool
     ) -> SimulatedLineage | None:
-        """None if the backup is of a cluster that had not begun, or if an equal one was restored."""
+        """Restore the backup on `nodes`.
+
+        Returns None if it is of a cluster that was not bootstrapped, or if an equal one was restored before.
+        """
         assert self._backup is not None
         source, saved, end_offset, saved_ms = self._backup
         if end_offset <= source.checker.start.offset:
@@ -229,7 +241,10 @@ class Repairs:
         node.log(f"is restored at {state.snapshot_id}")
 
     def _made_since(self, lineage: SimulatedLineage, *, is_fixed: bool = False) -> list[SimulatedLineage]:
-        """A careful operator tells the command how many restores and recoveries there were since its source began."""
+        """Return the lineages created since `lineage`.
+
+        A careful operator tells the command how many restores and recoveries there were since its source.
+        """
         made = list(self._made)
         since = made[made.index(lineage) + 1 :] if lineage in made else made
         self._has_lost_count |= (self._jumps(since) if is_fixed else self._again(since)) > AGAIN_MAX
@@ -238,7 +253,10 @@ class Repairs:
         return [] if self._has_lost_count else since
 
     def _again(self, since: Sequence[SimulatedLineage]) -> int:
-        """For a jump by the clock, the operator counts nothing, unless there was a fixed jump since."""
+        """Return the operator's value for `again`.
+
+        A jump by the clock needs no count, unless there was a fixed jump since.
+        """
         return self._jumps(since) if self._fixed.intersection(since) else 0
 
     def _jumps(self, lineages: Sequence[SimulatedLineage]) -> int:
@@ -252,7 +270,10 @@ class Repairs:
         snapshot: StoredSnapshot,
         again: int,
     ) -> SimulatedLineage:
-        """`earlier` are the lineage that the snapshot comes from, and those that were made since."""
+        """Create the lineage of a restore or recovery.
+
+        `earlier` are the snapshot's own lineage, and those created since.
+        """
         start = state.snapshot_id
         for lost in (lineage.checker for lineage in earlier):
             if any(end >= start.offset or epoch >= start.epoch for end, epoch, *_ in (*lost.hashes, lost.start[::-1])):
@@ -276,7 +297,7 @@ def _at(source_ms: int, repair: Repair) -> Repair:
 
 
 def _restored(image: MetadataImage, now_ms: int, again: int, voters: Sequence[NodeId]) -> RestoredState:
-    """A restored snapshot names no voters: they are those of the configuration."""
+    """Restore an image. A restored snapshot names no voters: they come from the configuration."""
     state = restore_state(image, OffsetAndEpoch(Epoch(image.epoch), Offset(image.end_offset)), now_ms, again, voters)
     image.kraft_version, image.voters = 0, None
     return state

@@ -33,7 +33,7 @@ class ClientWrites:
 
     ids: tuple[WriteId, ...]
     answers: ClientHistory
-    """Those of the lineage that the client means. What a node of another lineage answers is not checked."""
+    """The answers of the lineage that the client means to use. Answers from other lineages are not checked."""
     acked_before: Offset
     """The largest offset acknowledged to any client before this client first sent one of these."""
     respond: Callable[[Sequence[WriteResult], NodeId | None], None]

@@ -1,6 +1,6 @@
-"""What a disk that was rolled back has forgotten, and where it has gone against that.
+"""Tracks the promises that a rolled-back disk has forgotten, and where it has broken them.
 
-Such a disk forgets votes and records that others rely on. No Raft can prevent that it then helps to elect a second
+Such a disk forgets votes and records that others rely on. No Raft can then keep it from helping to elect a second
 leader of an epoch, or one that lacks committed records. A violation is excused only if such a disk took part in it: it
 has broken a promise, and no later leader has shown since that the cluster is whole.
 """
@@ -14,7 +14,7 @@ from yakt.lab.sim.disk import SimulatedDisk
 
 
 class Breach(StrEnum):
-    """How a disk has gone against what it has forgotten."""
+    """The way in which a rolled-back disk has broken a forgotten promise."""
 
     VOTED_AGAIN = "voted in an epoch that it had been in"
     VOTED_FOR_LESS = "voted for a log without records that it had stored"
@@ -32,20 +32,20 @@ class _Forgotten:
 
 
 class Rollbacks:
-    """Those of one lineage."""
+    """The rollbacks of one lineage."""
 
     def __init__(self) -> None:
         self._forgotten: dict[ReplicaKey, _Forgotten] = {}
         self.lost: list[tuple[ReplicaKey, SimulatedDisk]] = []
         """The disks as they were before each rollback. What they have acknowledged still counts for a commit."""
         self._breaches: dict[Breach, Epoch] = {}
-        """The highest epoch that each kind concerns."""
+        """The highest epoch that each kind of breach concerns."""
 
     def __contains__(self, key: ReplicaKey) -> bool:
         return key in self._forgotten
 
     def rolled_back(self, key: ReplicaKey, lost: SimulatedDisk) -> None:
-        """`lost` is the disk as it was before the copy was put back."""
+        """Record a rollback. `lost` is the disk as it was before the copy was put back."""
         self.lost.append((key, lost))
         now = _Forgotten(lost.quorum_state.epoch, _end(lost), lost.directories, frozenset(lost.voters))
         before = self._forgotten.get(key, now)

@@ -35,11 +35,11 @@ class Outcome:
     seconds: float
     """Simulated time."""
     epochs: int
-    """That had a leader. This and the next four are of the lineage that was the main one in the end."""
+    """The number of epochs that had a leader. This field and the next four describe the final main lineage."""
     committed: int
-    """Records."""
+    """The number of committed records."""
     acknowledged: int
-    """Writes."""
+    """The number of acknowledged writes."""
     refused: int
     """Writes that were refused for certain."""
     reads: int

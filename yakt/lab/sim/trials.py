@@ -1,4 +1,4 @@
-"""What a repaired cluster must bear before a run ends (L9 to L12).
+"""The last trials of a run: what a repaired cluster must tolerate (L9 to L12).
 
 First, its leader must count on every voter that has its disk, and fence a silent broker (`yakt.lab.sim.fencing`).
 Then the cluster gets the ailment of its seed, which does not go away: one disk hangs, one node's link is slow, or every
@@ -17,7 +17,7 @@ from yakt.node.quorum.health import assess, replica_rows
 
 COMMITS = 3
 COMMITS_WITHIN = 60
-"""Election timeouts."""
+"""The time allowed for committing writes, in election timeouts."""
 HANG_S = 1e6
 BEHIND_BYTES = 3_000_000
 """How far a node falls behind before it must catch up over a slow link."""
@@ -26,7 +26,7 @@ LINK_SHARE = 0.5
 
 
 def run_trials(simulation: Simulation, late: float, unit: float) -> None:
-    """Raises ViolationError. Afterwards, the ailment is over.
+    """Run the trials, and raise ViolationError if one fails. Afterwards, the ailment has ended.
 
     `late` is how long the delays of the first phase may still last, and `unit` the longest election timeout.
     """
@@ -71,7 +71,7 @@ def _is_settled(simulation: Simulation) -> bool:
 
 
 def _fall_ill(simulation: Simulation, limit: float) -> SimulatedNode | None:
-    """Begin the ailment. Returns the node that has it, if it is only one."""
+    """Start the ailment. Returns the affected node, if there is only one."""
     parameters, scheduler, operator = simulation.parameters, simulation.scheduler, simulation.operator
     leader = operator.leaders[-1]
     node = leader if scheduler.random.random() < 0.3 else scheduler.random.choice(operator.members)
@@ -144,7 +144,7 @@ def _check_tolerates(simulation: Simulation, ailing: SimulatedNode | None, limit
 
 
 def _tolerates(leader: SimulatedNode) -> int:
-    """What HEALTH says."""
+    """Return how many voters may be lost, as HEALTH reports it."""
     assert leader.core is not None
     rows = replica_rows(leader.core.statistics(leader.now()), leader.id, lambda _: None)
     return assess(rows, leader.parameters.fetch_timeout * 1000).tolerates

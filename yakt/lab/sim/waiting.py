@@ -7,11 +7,11 @@ from yakt.lab.sim.node import SimulatedNode
 from yakt.lab.sim.simulation import Simulation
 
 EVENTS_MAX = 100_000
-"""Events in a hundredth of a wait. More are a loop without end."""
+"""The most events in a hundredth of a wait. More indicate an endless loop."""
 
 
 def wait(simulation: Simulation, limit: float, is_done: Callable[[], bool], check: str, problem: str) -> None:
-    """Let time pass until it is done. Raises ViolationError after `limit` seconds, or if the main lineage splits."""
+    """Let time pass until `is_done()`. Raises ViolationError after `limit` seconds, or if the main lineage splits."""
     scheduler = simulation.scheduler
     end = scheduler.now + limit
     step = min(max(limit / 100, 1e-3), simulation.parameters.election_timeout / 2)
@@ -26,7 +26,7 @@ def wait(simulation: Simulation, limit: float, is_done: Callable[[], bool], chec
 
 
 def wait_for_commits(simulation: Simulation, count: int, limit: float, check: str, when: str = "") -> None:
-    """Let time pass until the main lineage has acknowledged so many more writes, and not only repeated ones."""
+    """Let time pass until the main lineage has acknowledged `count` more writes, and not only repeated ones."""
     answers, checker = simulation.lineages.main.answers, simulation.lineages.main.checker
     acknowledged, committed = answers.acknowledged + count, len(checker.writes) + count
 

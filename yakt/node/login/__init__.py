@@ -1,1 +1,1 @@
-"""Checks the passwords of those who log in."""
+"""Password authentication: checks passwords, and tracks the logins that depend on them."""

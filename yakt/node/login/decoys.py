@@ -1,10 +1,10 @@
-"""Credentials for users that do not exist, so that a login does not tell who does.
+"""Decoy credentials for unknown users, so that a login attempt does not reveal which users exist.
 
-A client that begins a SCRAM login is told a salt and a number of iterations. For an unknown name, they are made after a
-model, which is the credential of a real user: its iterations, and a salt of the same form that is derived from its
-ServerKey. So every node gives the same answer, also after a restart, and nobody can compute it without a secret of the
-log. Names are spread over the models on a ring: when one user changes, most unknown names keep their salt, as most real
-ones do.
+A client that starts a SCRAM login is told a salt and a number of iterations. For an unknown name, these are modelled on
+the credential of a real user: the same iterations, and a salt of the same form that is derived from its ServerKey. So
+every node gives the same answer, also after a restart, and nobody can compute it without a secret from the log. Names
+are spread over the models by consistent hashing: when one user changes, most unknown names keep their salt, as most
+real ones do.
 """
 
 import hashlib
@@ -17,21 +17,21 @@ from yakt.metadata.records import UserScramCredentialRecord
 from yakt.metadata.scram import ITERATIONS_MIN
 
 _BASE_36 = b"0123456789abcdefghijklmnopqrstuvwxyz"
-"""The salts of Kafka's tools are numbers in these digits."""
+"""Kafka's tools generate salts as numbers in base 36."""
 _NO_MODEL = UserScramCredentialRecord("", 1, bytes(32), b"", b"", ITERATIONS_MIN)
 
 
 class Decoys:
-    """There is one for each node."""
+    """Creates the decoy credentials. Each node has one instance."""
 
     def __init__(self) -> None:
         self._no_key = secrets.token_bytes(32)
         self._made_from: tuple[object, int] | None = None
         self._ring: list[tuple[bytes, str, int]] = []
-        """The place, the user and the mechanism of each credential, sorted."""
+        """The hash ring: the position, the user and the mechanism of each credential, sorted."""
 
     def credential(self, image: MetadataImage, user: str, mechanism: int) -> UserScramCredentialRecord:
-        """One that fits no password, as its StoredKey is no hash of anything known."""
+        """Return a decoy credential for `user`. No password matches it, because its StoredKey has no known preimage."""
         name = f"{mechanism} {user}".encode("utf-8", "surrogatepass")
         model = self._model(image, name)
         salt = hashlib.shake_256(hmac.digest(model.server_key, name, "sha256")).digest(len(model.salt))

@@ -1,6 +1,6 @@
-"""Who is logged in with a password. A login ends when the password changes, or when the user is deleted.
+"""Tracks who is logged in with a password. A login ends when the password changes, or when the user is deleted.
 
-Commands pay nothing for this: after each batch that was applied, two comparisons show that no credential has changed.
+Tracking adds no cost to commands: after each applied batch, two comparisons show that no credential has changed.
 """
 
 from collections.abc import Callable
@@ -16,7 +16,7 @@ from yakt.metadata.rows import ScramRow
 
 
 class ImageSource(Protocol):
-    """Where the credentials are."""
+    """Provides the metadata image that contains the credentials."""
 
     @property
     def image(self) -> MetadataImage: ...
@@ -24,7 +24,7 @@ class ImageSource(Protocol):
 
 @attrs.frozen(eq=False)
 class _User:
-    """The credentials that the logins of one user rest on. `ends` has what each login wants to be called at its end."""
+    """The logins of one user, and the credentials that they depend on. `ends` has the callback that ends each login."""
 
     credentials: list[UserScramCredentialRecord]
     ends: dict[object, Callable[[], None]] = attrs.field(factory=dict)

@@ -1,18 +1,19 @@
 """Checks the passwords of users, which are the SCRAM credentials in the metadata.
 
-Theory of operation. To check a password takes milliseconds of CPU time, so it is done in a thread, one password at a
+Theory of operation. Checking a password takes milliseconds of CPU time, so it is done in a thread, one password at a
 time, and after each the thread rests for three times as long: guesses never take more than a quarter of a CPU. A wrong
-answer comes after a delay that grows with each one that the client's host has got lately. A host has few checks at a
-time, so it cannot guess faster by asking more often. Whoever asks must let a check come to its end, even if the client
-is gone, as it counts until then. Clients of a host with the same user and password share one check. An unknown user
-is checked against a credential that nobody has, and so takes as long as a known one.
+password is refused after a delay that grows with each recent failure of the client's host. A host may have only a few
+checks in progress, so it cannot guess faster by asking more often. The caller must let a check finish even if the
+client has disconnected, because the check counts against the limit until then. Clients of a host with the same user and
+password share one check. An unknown user is checked against a credential that nobody has, and so takes as long as a
+known one.
 
-A client that logs in with SCRAM proves that it knows the password without sending it. To check that takes microseconds,
-but a wrong proof is a wrong guess of the host, with the same delays and limits.
+A client that logs in with SCRAM proves that it knows the password without sending it. Checking the proof takes
+microseconds, but a wrong proof counts as a failure of the host, with the same delays and limits.
 
-What was right a moment ago is recognized by a keyed hash, which takes microseconds: an HTTP client sends its password
-with each request, and must not wait because others guess. A host at its limit is refused at once, and could try
-passwords at full speed until one is recognized. So a password is recognized only from the host that sent it, and no
+A password that was recently verified is recognized by a keyed hash, which takes microseconds: an HTTP client sends its
+password with each request, and must not wait because others guess. A host at its limit is refused at once, and could
+try passwords at full speed until one is recognized. So a password is recognized only from the host that sent it, and no
 longer after that host was refused for the same user.
 """
 
@@ -40,23 +41,23 @@ from yakt.node.interface import ScramChallenge
 from yakt.node.login.decoys import Decoys
 
 CHECKS_MAX = 256
-"""Passwords that are being checked, or whose refusal is delayed."""
+"""The most checks that may be in progress, including those whose refusal is being delayed."""
 HOST_CHECKS_MAX = 16
-"""Those of one host."""
+"""The most checks that one host may have in progress."""
 REST = 3
 DELAY_MIN_S, DELAY_MAX_S = 0.25, 8.0
 FORGET_S = 60.0
 """A host's last wrong password is forgotten after this time."""
 HOSTS_MAX = 10_000
 KNOWN_MAX = 4096
-"""Right passwords that are recognized without another check."""
+"""The most verified passwords that are remembered, so that they need no second check."""
 CATCH_UP_S = 1.0
 NAME_SIZE_MAX = 256
-"""Characters of a user's name in the log."""
+"""The most characters of a user name that are logged."""
 
 
 class CredentialSource(Protocol):
-    """Where the credentials are."""
+    """Provides the metadata that contains the credentials."""
 
     @property
     def image(self) -> MetadataImage: ...
@@ -65,7 +66,7 @@ class CredentialSource(Protocol):
 
 
 class Passwords:
-    """There is one for each node. `in_thread` runs what takes long."""
+    """The password checker of one node. `in_thread` runs the slow hash computation."""
 
     def __init__(
         self,
@@ -77,15 +78,18 @@ class Passwords:
         self._thread = trio.Lock()
         self._key = secrets.token_bytes(32)
         self._known: dict[tuple[str, bytes], bytes] = {}
-        """By host and StoredKey, the keyed hash of the host, the user and the password that was right."""
+        """The keyed hash of host, user and password for each verified password, by host and StoredKey."""
         self._under_way: dict[bytes, trio.Event] = {}
-        """By such keyed hashes; set when the check is over."""
+        """The checks in progress, by the keyed hash of host, user and password.
+
+        Each event is set when its check ends.
+        """
         self._has_caught_up = False
         """Whether this node has had all credentials since its start."""
         self._checks: Counter[str] = Counter()
-        """By host."""
+        """The number of checks in progress, by host."""
         self._wrong: dict[str, tuple[int, float]] = {}
-        """By host: how many wrong passwords came lately, and when the last did."""
+        """For each host, the number of recent wrong passwords, and the time of the last one."""
         self._decoys = Decoys()
         self._log_limiter = LogLimiter()
         self.refused = Counter({"wrong_password": 0, "unknown_user": 0, "overloaded": 0})
@@ -128,7 +132,8 @@ class Passwords:
         row = self._metadata.image.scram.get((user, mechanism))
         if row is None and not self._has_caught_up:
             raise RefusedError("NO_LEADER", "this node has just started, and does not know all users yet", retry=True)
-        decoy = self._decoys.credential(self._metadata.image, user, mechanism)  # for known users too: it takes time
+        # Also for known users, so that timing does not reveal them.
+        decoy = self._decoys.credential(self._metadata.image, user, mechanism)
         return ScramChallenge(decoy if row is None else row.record, secrets.token_hex(16))
 
     async def judge_proof(self, credential: UserScramCredentialRecord, address: str, *, is_right: bool) -> None:
@@ -140,7 +145,8 @@ class Passwords:
                 raise self._wrong_password(credential.name, host)
 
     def _wrong_password(self, user: str, host: str) -> RefusedError:
-        """A name that is no user's is not logged: it may be a password that was typed in the wrong place."""
+        """Record a failed login. An unknown user name is not logged: it may be a password typed into the wrong
+        field."""
         if scram_credentials(self._metadata.image, user):
             self._note_refusal("wrong_password", host, user=user[:NAME_SIZE_MAX], why="the password is wrong")
         else:
@@ -170,12 +176,12 @@ class Passwords:
         return self._checks[host] >= HOST_CHECKS_MAX or self._checks.total() >= CHECKS_MAX
 
     def _is_known(self, host: str, user: str, mark: bytes) -> bool:
-        """Whether this was right before, and the user still has that password."""
+        """Whether this password was verified earlier, and the user still has it."""
         credentials = scram_credentials(self._metadata.image, user)
         return any(self._known.get((host, one.stored_key)) == mark for one in credentials)
 
     async def _find(self, user: str, password: str, host: str) -> UserScramCredentialRecord | None:
-        """The credential that has this password; None, later, if there is none."""
+        """Return the user's credential that matches this password. If there is none, return None after a delay."""
         started_at = trio.current_time()
         tried = scram_credentials(self._metadata.image, user)
         found = await self._first_match(password, tried or [self._decoys.credential(self._metadata.image, user, 1)])
@@ -185,7 +191,7 @@ class Passwords:
             if newer := [one for one in scram_credentials(self._metadata.image, user) if one not in tried]:
                 found = await self._first_match(password, newer)
         if found not in scram_credentials(self._metadata.image, user):
-            found = None  # it has changed meanwhile
+            found = None  # The credential has changed during the check.
         if found is None:
             await trio.sleep_until(started_at + self._delay_s(host))
         return found
@@ -204,7 +210,7 @@ class Passwords:
         return None
 
     def _delay_s(self, host: str) -> float:
-        """Count a wrong password; how long its answer takes."""
+        """Count a wrong password from `host`, and return how many seconds to delay the refusal."""
         now = trio.current_time()
         count, last = self._wrong.pop(host, (0, now))
         count = count + 1 if now - last < FORGET_S else 1

@@ -60,14 +60,17 @@ async def show_health(node: LocalNode, *, as_voter: bool = False) -> Answer:
         ready = False
         if node.node_id not in node.driver.core.voter_ids:
             reasons.append(node.explainer.no_vote())
-        elif found is None or not found.problems:  # otherwise, they name this node
+        elif found is None or not found.problems:  # Otherwise, the problems already name this node.
             text = "the leader has not confirmed that this node counts as a voter"
             reasons.append(Reason(ReasonCode.VOTER_NOT_COUNTED, text))
     return Answer(health_pairs(reasons, ready=ready, tolerates=tolerates))
 
 
 def _strain_of_leader(node: LocalNode, rows: Sequence[Row]) -> Iterator[Reason]:
-    """What another node that leads says of itself in its row. A later release may have codes that this one lacks."""
+    """Yield the overload reasons that the leader reports about itself in its row, if the leader is another node.
+
+    A later release may send codes that this one does not know.
+    """
     for row in rows:
         sentences, codes = row.pairs.get("strain"), row.pairs.get("strain_codes")
         if row.pairs["id"] != node.node_id and isinstance(sentences, list) and isinstance(codes, list):
@@ -105,7 +108,7 @@ async def explain_write(node: LocalNode) -> Answer:
 async def show_quorum(node: LocalNode, request: Request) -> Result:
     """QUORUM SHOW: what the leader knows, or what this node knows if no leader can be asked."""
     if node.leadership.leader_id is not None:
-        # Half of the time is left, so that this node can still answer if the leader does not.
+        # Use at most half of the timeout, so that this node can still answer if the leader does not.
         with trio.move_on_after(min(HEALTH_S, request.options.timeout_ms / 2000)):
             result = await node.leadership.ask(request)
             if isinstance(result, Answer):
@@ -152,8 +155,8 @@ def _assess(node: LocalNode, rows: Sequence[Row]) -> QuorumHealth:
 async def transfer(node: LocalNode, to: int | None) -> Answer:
     """QUORUM TRANSFER at the leader. Returns when another node leads.
 
-    On a busy machine, the successor may be too slow for its election, and this node leads again: then it tries again.
-    Or a third node wins, and the answer has a warning.
+    On a busy machine, the successor may be too slow for its election, and this node is elected again; the transfer is
+    then repeated. If a third node wins, the answer has a warning.
     """
     driver = node.driver
     if to is not None and to not in driver.core.voter_ids:

@@ -1,6 +1,6 @@
-"""What is wrong between this node and others, or with their configurations, in words for HEALTH and the log. Pure.
+"""Describes conflicts with other nodes and their configurations, for HEALTH and the log. Pure.
 
-`yakt.raft.trust` has the rules; this module says what they have met, and what to do.
+`yakt.raft.trust` detects the conflicts; this module explains them to the operator, and says what to do.
 """
 
 from collections.abc import Iterator
@@ -44,7 +44,10 @@ def _second_cluster(me: NodeId) -> Reason:
 
 
 def _of_lineages(node: Statistics) -> Iterator[Reason]:
-    """Neither side can know which lineage the operator wants, so the advice names none and first says how to choose."""
+    """Report each node of another lineage.
+
+    Neither side can know which lineage the operator wants, so the advice prefers neither, and first says how to choose.
+    """
     has_leader = node.hears_leader or node.leader_id == node.me.id
     for other, lineage_id in sorted(node.verdicts.strangers.items()):
         state = "The two do not replicate from each other"

@@ -1,4 +1,4 @@
-"""Logs why each election begins: at the node that stops leading, and at each node that stands for election."""
+"""Logs why each election starts: at the node that stops leading, and at each node that stands for election."""
 
 from yakt.logger import logger
 from yakt.node.replica.driver import Driver
@@ -7,7 +7,7 @@ from yakt.raft.roles import Candidate, Follower, Leader, LeaderContact, Prospect
 
 
 class ElectionLog:
-    """Follows the roles of one driver."""
+    """Watches the role changes of one driver, and logs their causes."""
 
     def __init__(self, driver: Driver) -> None:
         self._driver = driver

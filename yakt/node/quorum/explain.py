@@ -34,12 +34,19 @@ _AFTER_ONE_NODE = (
     "still none, stop all nodes, move the data directories of all nodes except the restored one away, and start the "
     "nodes again"
 )
-"""An empty node that has met an old directory or an earlier restore remembers its disks, and cannot be counted on."""
+"""Advice for a restored cluster without a leader.
+
+An empty node that has met an old directory or an earlier restore remembers the directory ids from there, so its vote
+may not count.
+"""
 
 
 @attrs.frozen(kw_only=True)
 class Explainer:
-    """`link_trouble` returns why there is no connection to another node, or None while there is one."""
+    """Explains the state of one node.
+
+    `link_trouble` returns why there is no connection to another node, or None while there is one.
+    """
 
     driver: Driver
     store: OwnStore
@@ -90,7 +97,7 @@ class Explainer:
         return self.driver.core.statistics(self.driver.environment.now())
 
     def troubles(self) -> list[Reason]:
-        """What an operator has to see to at this node, whether or not the quorum works."""
+        """Return the problems of this node that need an operator, whether or not the quorum works."""
         found = conflicts.describe(self.statistics(), self.driver.environment.peer_address, self.file)
         return found + disk_troubles(self.driver, self.store, self.disk_bytes())
 
@@ -141,7 +148,8 @@ class Explainer:
         return Reason(ReasonCode.NO_MAJORITY, text)
 
     def _lost_disks(self, statistics: Statistics, unreachable: Collection[NodeId]) -> Reason | None:
-        """What to do if voters that run cannot elect a leader, because they have other disks than those that vote."""
+        """Return advice if the running voters cannot elect a leader because their disks were replaced;
+        otherwise None."""
         me, voters = statistics.me.id, [voter.id for voter in statistics.voters]
         replaced = {peer.key.id for peer in statistics.verdicts.other_disks} - {*unreachable}
         replaced |= {me} if me in voters and not statistics.is_voter else set()
@@ -325,7 +333,7 @@ class Explainer:
 
 
 def disk_troubles(driver: Driver, store: OwnStore, disk_bytes: tuple[int, int] | None) -> list[Reason]:
-    """What an operator has to see to at the disk of a node. `disk_bytes` are its size, and what is free."""
+    """Return the problems of a node's disk. `disk_bytes` are the total and the free bytes of its file system."""
     me, verdicts, found = driver.core.me.id, driver.core.statistics(driver.environment.now()).verdicts, []
     if verdicts.disk_hangs:
         text = f"the disk of this node, {me}, does not finish a sync: check the kernel log (dmesg)"
@@ -348,7 +356,8 @@ def disk_troubles(driver: Driver, store: OwnStore, disk_bytes: tuple[int, int] |
 
 
 def _beside_repair(statistics: Statistics) -> str | None:
-    """Why a node without a log founds no cluster, if a node that is none of its voters is the reason."""
+    """Explain why an empty node bootstraps no cluster, if the cause is a restored node that is not one of its
+    voters."""
     others = set(statistics.repaired_voters) - {voter.id for voter in statistics.voters}
     if statistics.log_end_offset or not others:
         return None

@@ -1,7 +1,8 @@
 """How many more voters the quorum can lose, and what to do about the voters that do not count now. Pure.
 
-It is computed from the rows of QUORUM SHOW, which a node gets from the leader, so that it is the same at every node.
-`tolerates` is a promise: writes go on if that many voters stop, whichever they are. In doubt, it says less.
+The result is computed from the rows of QUORUM SHOW, which a node gets from the leader, so that it is the same at every
+node. `tolerates` is a promise: writes continue if that many voters stop, whichever they are. In doubt, the number is
+too low, never too high.
 """
 
 import math
@@ -35,7 +36,7 @@ _TROUBLES: dict[object, Reason] = {
         "then add it again with QUORUM ADD",
     ),
 }
-"""Each sentence lacks the name of the voter."""
+"""The reason for each kind of trouble. The caller puts the voter's name in front of the text."""
 _UNKNOWN_TROUBLE = Reason(
     ReasonCode.VOTER_NOT_COUNTED, "does not count towards the majority: QUORUM SHOW shows the reason"
 )
@@ -43,9 +44,9 @@ _UNKNOWN_TROUBLE = Reason(
 
 @attrs.frozen
 class QuorumHealth:
-    """`tolerates` is how many more voters may be lost before writes stop.
+    """The state of a quorum. `tolerates` is how many more voters may be lost before writes stop.
 
-    `to_replace` are the voters that run with another disk than the one that votes.
+    `to_replace` are the voters that run with a data directory other than the one that the quorum knows for them.
     """
 
     can_commit: bool
@@ -73,7 +74,7 @@ def _replica_pairs(
     role: str | None = None
     if replica.id == statistics.me.id and kind == "voter":
         role = statistics.role
-    elif replica.id == leader_id:  # None once it has stopped answering
+    elif replica.id == leader_id:  # `leader_id` is None once the leader has stopped answering.
         role = "leader"
     elif replica.last_fetch is not None:
         role = "follower" if kind == "voter" else "observer"
@@ -107,7 +108,7 @@ def assess(rows: Sequence[Row], fetch_timeout_ms: float, strangers: Collection[o
     missing = [voter for voter in voters if voter not in counting]
     to_replace = tuple(voter["id"] for voter in missing if _has_other_disk(voter, observers.get(voter["id"])))
     problems = [_problem(voter, fetch_timeout_ms, to_replace, strangers) for voter in missing]
-    # Without the leader, voters that cannot reach one another elect nobody.
+    # If the leader fails, voters that cannot reach one another cannot elect a new one.
     linked: list[Pairs] = []
     for voter in sorted(counting, key=lambda one: one["role"] != "leader"):
         cut_off = [other["id"] for other in linked if other["role"] != "leader" and not _are_linked(voter, other)]
@@ -124,7 +125,7 @@ def assess(rows: Sequence[Row], fetch_timeout_ms: float, strangers: Collection[o
         problems.append(Reason(ReasonCode.NO_MAJORITY, f"writes need {majority} of {len(voters)} voters"))
     elif problems and len(linked) <= majority:
         problems.append(no_spare_voter(len(voters)))
-    # A leader without room ends at the next write, and then the others go on.
+    # A leader with a full disk shuts down at the next write, and the others then elect a new one.
     is_stuck = any(voter["role"] == "leader" and voter.get("trouble") != Trouble.NO_ROOM for voter in missing)
     can_commit = len(counting) >= majority and not is_stuck
     tolerates = max(0, len(linked) - majority) if can_commit else 0
@@ -138,7 +139,11 @@ def assess(rows: Sequence[Row], fetch_timeout_ms: float, strangers: Collection[o
 
 
 def _counts(voter: Pairs, observer: Pairs | None, fetch_timeout_ms: float) -> bool:
-    """Whether the voter counts; `observer` is the node with its id and another directory, which it may have become."""
+    """Whether the voter counts towards the majority.
+
+    `observer` is the row of an observer with the same id and another directory id, if there is one: that is how a voter
+    appears after its disk was replaced.
+    """
     if voter.get("trouble"):
         return False
     if voter["role"] == "leader":
@@ -160,7 +165,7 @@ def _are_linked(one: Pairs, other: Pairs) -> bool:
 
 
 def _silence_ms(replica: Pairs) -> float:
-    """The time since its last fetch; infinity if it has not fetched from this leader."""
+    """Return the time since a replica's last fetch; infinity if it has not fetched from this leader."""
     silent_ms = replica.get("last_fetch_ms")
     return silent_ms if isinstance(silent_ms, int) else math.inf
 
@@ -205,5 +210,5 @@ def other_directory(node_id: object) -> str:
 
 
 def name_of(node_id: object, address: object) -> str:
-    """`node 2 (10.0.0.2:7101)`."""
+    """Return a node's name for messages, such as `node 2 (10.0.0.2:7101)`."""
     return f"node {node_id}" + (f" ({address})" if address else "")

@@ -1,5 +1,5 @@
-"""Logs each new leader, and once each: the loss of the leader with its reason, that this node has no vote, and what
-else an operator has to see to."""
+"""Logs each new leader. Also logs, once each: why there is no leader, why this node has no vote, and any other problem
+that needs an operator."""
 
 import trio
 
@@ -11,7 +11,7 @@ from yakt.node.replica.driver import Driver
 
 CHECK_S = 1.0
 NO_LEADER_S = 3.0
-"""An election takes less time. After this long without a leader it is logged."""
+"""Seconds without a leader before a warning is logged. A normal election takes less time."""
 
 
 class LeaderLog:
@@ -21,7 +21,7 @@ class LeaderLog:
         self._driver = driver
         self._explainer = explainer
         self._leader: tuple[NodeId, Epoch] | None = None
-        """The one that was logged last, while there is a leader."""
+        """The leader and epoch that were logged last; None while there is no leader."""
         self._lost_at: float | None = None
         self._is_loss_logged = False
         self._is_observer_logged = False
@@ -29,7 +29,7 @@ class LeaderLog:
         self._troubles: list[Reason] = []
 
     async def run(self) -> None:
-        """Look once a second, until cancelled."""
+        """Check for changes once a second, until cancelled."""
         while True:
             self.check(trio.current_time())
             await trio.sleep(CHECK_S)

@@ -1,8 +1,10 @@
-"""QUORUM ADD waits, within its timeout, for a node that has just started to connect and to catch up, and for
-the change of the voters that a new leader may begin with.
+"""QUORUM ADD: adds a voter, and retries until the request's timeout if the obstacle is temporary.
 
-With TLS, a node whose certificate names only its host cannot connect before the leader knows that host. It is let in
-by the command's `address=`.
+A node that has just started needs time to connect and to catch up, and a new leader may first have to commit a change
+of the voters of its own.
+
+With TLS, a node whose certificate names only its host cannot connect before the leader knows that host. The command's
+`address=` tells the leader the host.
 """
 
 import msgspec
@@ -19,12 +21,12 @@ from yakt.node.local_node import LocalNode
 PAUSE_S = 0.1
 """How long to wait before the leader is asked again."""
 ANSWER_S = 0.2
-"""So long before `timeout=` is over, the answer is why the node is not ready."""
+"""Seconds before the request's timeout at which we give up and report why the node is not ready."""
 _PASSING = ("VOTER_NOT_READY", "CHANGE_IN_PROGRESS")
 
 
 async def add_voter(node: LocalNode, request: Request) -> Result:
-    """Ask the leader until it has added the voter, or refuses for a reason that does not pass by itself."""
+    """Ask the leader repeatedly, until it has added the voter or refuses for a reason that is not temporary."""
     deadline = trio.current_time() + request.options.timeout_ms / 1000
     while True:
         left_ms = max(1, int((deadline - trio.current_time()) * 1000))
@@ -38,9 +40,10 @@ async def add_voter(node: LocalNode, request: Request) -> Result:
 
 
 def invite(node: LocalNode, request: Request, result: Result) -> Result:
-    """If the leader could not add a voter because it is not ready, let it in by the address that the command gives.
+    """If the leader refused a new voter as not ready, allow that node to connect from the address in the command.
 
-    The result shows that the sender may add voters. It is returned; with the certificate, if that keeps the node out.
+    Such a refusal proves that the client is authorized to add voters. Returns `result`, or a more precise refusal if
+    the node's certificate is what keeps it from connecting.
     """
     command = request.command
     if not isinstance(command, AddVoter) or not isinstance(result, RefusedError) or result.code != "VOTER_NOT_READY":

@@ -1,8 +1,9 @@
 """QUORUM REPLACE: a voter whose disk was lost or replaced votes again.
 
-These are two changes, since sets of voters that differ in two disks may have majorities without a common member: first
-the old disk is removed, and when that is committed, the new one is added. The node that was asked sees to both. Each
-step begins with what the leader says, so the command can be repeated, at any node, whatever interrupted it.
+A replacement consists of two changes, because voter sets that differ in two disks may have majorities without a common
+member: first the old disk is removed, and when that is committed, the new one is added. The node that was asked carries
+out both. Each step starts from the leader's current view, so the command can be repeated, at any node, whatever
+interrupted it.
 """
 
 import math
@@ -25,14 +26,13 @@ from yakt.node.quorum.commands import leader_rows
 PAUSE_S = 0.05
 """How long to wait before a step is tried again."""
 MEET_MS = 2000
-"""So long a node has to connect to the leader and to fetch from it, with whatever disk it has: it may have just been
-started."""
+"""Milliseconds that the node gets to connect to the leader and fetch, because it may have just been started."""
 ANSWER_S = 0.2
-"""So long before `timeout=` is over, the answer is that the command is not complete."""
+"""Seconds before the request's timeout at which we give up and report that the replacement is incomplete."""
 
 
 async def replace_voter(node: LocalNode, request: Request, voter: int) -> Result:
-    """Go on from what the leader sees, until the node votes with its new disk. Raises RefusedError."""
+    """Continue from the leader's current state, until the node votes with its new disk. Raises RefusedError."""
     began = trio.current_time()
     with trio.move_on_after(max(request.options.timeout_ms / 1000 - ANSWER_S, ANSWER_S)):
         while True:
@@ -44,13 +44,16 @@ async def replace_voter(node: LocalNode, request: Request, voter: int) -> Result
 
 
 def may_pass(refusal: RefusedError) -> bool:
-    """Whether the reason may be gone in a moment, or whether the step must be looked at again."""
+    """Whether a refusal is temporary or its outcome unknown, so that the step should be tried again."""
     return isinstance(refusal, NotLeaderError) or refusal.maybe or refusal.code in ("CHANGE_IN_PROGRESS", "NO_LEADER")
 
 
 async def _step(node: LocalNode, request: Request, voter: int, since_ms: float) -> Result | None:
-    """One of the two changes. None: look again, as it is done, or cannot be done yet. `since_ms` is the time since the
-    command came."""
+    """Make the next of the two changes.
+
+    Returns None if the caller should call again, because the first change is done or nothing can be done yet.
+    `since_ms` is the time since the command arrived.
+    """
     seen = await leader_rows(node, trio.current_time() + HEALTH_S)
     if seen is None:
         return None
@@ -62,7 +65,8 @@ async def _step(node: LocalNode, request: Request, voter: int, since_ms: float) 
         new = None  # The node was started with the new disk once, and runs with the old one again.
     if new is None:
         if old is not None and old["directory"] is not None and _silence_ms(old) < since_ms:
-            # A repeated command is answered as before, by its request id; any other is told that the node votes.
+            # A retry gets its earlier answer, by its request id. A new request is told that the node is already a
+            # voter.
             added = AddVoter(voter, parse_uuid(str(old["directory"])))
             return await node.leadership.write(msgspec.structs.replace(request, command=added))
         if since_ms < MEET_MS:
@@ -82,7 +86,7 @@ async def _step(node: LocalNode, request: Request, voter: int, since_ms: float) 
         options = msgspec.structs.replace(request.options, if_offset=None)  # the first step has changed the voters
         return await node.leadership.write(Request(added, request.origin, options))
     if new["lag"] != 0 and not request.options.check:
-        return None  # Without the old disk, the quorum needs the new one soon.
+        return None  # Wait until the new disk has caught up: once the old one is removed, the quorum needs it soon.
     directory = old["directory"] or format_uuid(ZERO_UUID)
     removed = RemoveVoter(voter, parse_uuid(str(directory)))
     # The request id belongs to the second change, which completes the command.
@@ -92,7 +96,7 @@ async def _step(node: LocalNode, request: Request, voter: int, since_ms: float) 
 
 
 def _silence_ms(replica: Mapping[str, Value]) -> float:
-    """The time since its last fetch, rounded up; infinity if it has not fetched from this leader."""
+    """Return the time since a replica's last fetch, rounded up; infinity if it has not fetched from this leader."""
     silent_ms = replica["last_fetch_ms"]
     return silent_ms + 1 if isinstance(silent_ms, int) else math.inf
 

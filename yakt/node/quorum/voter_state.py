@@ -1,7 +1,7 @@
-"""QUORUM ENSURE: a node votes with the disk that it has now, or it does not vote. Scripts can repeat that.
+"""QUORUM ENSURE: makes a node a voter with its current disk, or removes it. The command is idempotent, for scripts.
 
-The node that was asked adds, replaces or removes the voter, whichever is needed. What the leader says when there is
-nothing to do is taken for success.
+The node that was asked adds, replaces or removes the voter, whichever is needed. If the leader refuses because there is
+nothing to do, that counts as success.
 """
 
 import msgspec
@@ -18,7 +18,7 @@ from yakt.node.quorum.voter_replacement import may_pass, replace_voter
 
 
 async def ensure_voter(node: LocalNode, request: Request, wanted: EnsureVoter) -> Result:
-    """Try until the state is reached, the leader refuses for a reason that stays, or the time is over."""
+    """Retry until the wanted state is reached, the leader refuses permanently, or the timeout expires."""
     deadline = trio.current_time() + request.options.timeout_ms / 1000
     # With a request id, a step would be answered as the first time, whatever has happened to the voter since.
     request = msgspec.structs.replace(request, origin=msgspec.structs.replace(request.origin, request=""))

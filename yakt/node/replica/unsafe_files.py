@@ -13,7 +13,7 @@ PeerAddress: TypeAlias = Callable[[NodeId], str | None]
 
 
 def unsafe_files(node: Statistics, voters: Sequence[NodeId], address_of: PeerAddress, file: str = "") -> list[Reason]:
-    """A reason for each of these voters whose file lacks other voters, with the command that repairs it."""
+    """Return a reason for each voter whose configuration omits other voters, with the command that corrects it."""
     found = []
     for voter in voters:
         named = node.verdicts.files.get(voter, ())

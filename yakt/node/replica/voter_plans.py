@@ -1,4 +1,4 @@
-"""Whether the voters can be changed as somebody asks, and if not, why and what to do. The leader's core knows."""
+"""Checks a requested change of the voters against the leader's core, and explains any refusal."""
 
 from collections.abc import Callable
 
@@ -63,7 +63,8 @@ class VoterPlanner:
     def _check_releases(self, node: NodeId) -> None:
         """Raise RefusedError if a voter runs a release that refuses all nodes that its configuration does not name.
 
-        Such a release does not say where its node is reached. This node does, unless it is simulated.
+        Such a release is recognized by the missing peer address in its hello. Simulated nodes have no peer address
+        either, so the check is skipped if this node has none.
         """
         core = self.core
         known = {replica: info.peer_address for replica, info in core.quorum.peer_info.items()}
@@ -85,7 +86,7 @@ class VoterPlanner:
         return VoterChange(voter, False, tuple(one for one in core.voter_ids if one != node))
 
     def _refusal(self, obstacle: Obstacle, voter: ReplicaKey, now: Instant) -> RefusedError:
-        """The obstacle in words, with what to type."""
+        """Turn an obstacle into an error that says what to do."""
         node, core = voter.id, self.core
         voters = core.voter_ids
         match obstacle:
@@ -130,7 +131,7 @@ class VoterPlanner:
                 )
 
     def _unknown_node(self, voter: ReplicaKey, now: Instant) -> RefusedError:
-        """Why a replica that has not connected as a node does cannot vote."""
+        """Explain why a replica that has no peer connection to the leader cannot become a voter."""
         node, newcomer = voter.id, self.core.find_newcomer(voter.id)
         if newcomer is not None:
             return errors.unready_voter(_other_directory("node", newcomer, voter), node, hint="QUORUM SHOW")
@@ -147,9 +148,9 @@ class VoterPlanner:
 
 
 class RollCalls:
-    """Keeps a change of the voters from being decided until the disks that it rests on have confirmed it.
+    """Delays a change of the voters until the disks that the new voter set needs have confirmed that they are alive.
 
-    `start_read_round` has the core begin a read round in this turn. See `yakt.raft.voter_changes` for the roll call.
+    `start_read_round` makes the core start a read round in this turn. See `yakt.raft.voter_changes` for the roll call.
     """
 
     def __init__(self, core: RaftCore, start_read_round: Callable[[], object]) -> None:
@@ -160,7 +161,10 @@ class RollCalls:
         """If not 0, the request that was checked last must be checked again after each fetch, and at this time."""
 
     def check(self, request: Request, now: Instant) -> RefusedError | None:
-        """The refusal of a change that was not confirmed in time. Otherwise, it may be decided unless `wait_until`."""
+        """Return a refusal if the change was not confirmed in time.
+
+        If the result is None and `wait_until` is 0, the change may be decided now.
+        """
         core, command = self._core, request.command
         assert isinstance(command, VOTER_CHANGES)
         voter = _replica_of(core, command)

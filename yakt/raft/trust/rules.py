@@ -1,9 +1,9 @@
 """The rules of trust, as tables. They are YAKt's own: Raft assumes one log, and disks that keep what they have stored.
 
 Operators restore backups, make a survivor the only voter, and replace disks. A first leader, a restore and a recovery
-each begin a **lineage** of the log, and give it a name (`lineage_id`). Offsets and epochs can be compared only within
-a lineage. A node without a log has none yet, and joins that of its first leader. Until then it talks to all, so it
-stores which lineage its epoch comes from. Each node says in its hello where it stands (`PeerState`).
+each start a **lineage** of the log, and give it a name (`lineage_id`). Offsets and epochs can be compared only within a
+lineage. A node without a log has none yet, and joins that of its first leader. Until then it talks to all, so it stores
+which lineage its epoch comes from. Each node says in its hello which lineage it has (`PeerState`).
 
 A voter is a node together with its disk. While the log names no voters, as at kraft.version 0, a voter's disk is the
 first that any node of the lineage has known it by; hellos pass that on. If a node with a log first meets a voter that
@@ -18,16 +18,18 @@ from yakt.ids import ZERO_UUID, NodeId, ReplicaKey, Uuid
 from yakt.raft.messages import PeerState
 
 FOUNDED = b"new-"
-"""The name that a first leader gives to its lineage begins with these bytes."""
+"""The prefix of a lineage id that a first leader gives when it bootstraps a cluster."""
 RESTORED = b"from"
-"""The name of a lineage that was restored with the voters of its configuration begins with these bytes."""
+"""The prefix of the id of a lineage that was restored with the voters of its configuration."""
 RESTORED_ALONE = b"only"
-"""The name of a lineage that was restored or recovered as an only voter begins with these bytes. The time follows, so
-the greater of two such names is that of the later repair."""
+"""The prefix of the id of a lineage that was restored or recovered as an only voter.
+
+The time follows, so the greater of two such ids belongs to the later repair.
+"""
 
 
 class This(Enum):
-    """What this node has."""
+    """The state of this node's own log, for the table `DROPPED`."""
 
     NOTHING = auto()  # no log, and no epoch from a lineage with a name
     EPOCH = auto()  # no log, but an epoch that comes from a lineage with a name
@@ -35,15 +37,18 @@ class This(Enum):
 
 
 class Sender(Enum):
-    """What the sender of a message has, by its last hello. One of the first five always holds."""
+    """The state of a message's sender, according to its last hello.
 
-    EARLIER_RELEASE = auto()  # It does not say where it stands.
+    One of the first five always holds; the last two are additional reasons for distrust.
+    """
+
+    EARLIER_RELEASE = auto()  # The hello has no PeerState.
     NO_LOG = auto()
-    VOTER_WITHOUT_LOG = auto()  # It has no log, but a disk that this node is sure is a voter's.
+    VOTER_WITHOUT_LOG = auto()  # The sender has no log, but a disk that is known to be a voter's.
     SAME_LINEAGE = auto()
     OTHER_LINEAGE = auto()
-    OTHER_DISK = auto()  # It has a voter's id but not that voter's disk, and no newer voter set explains that.
-    LACKS_COMMITTED = auto()  # As the leader, it has asked this node to remove committed records.
+    OTHER_DISK = auto()  # The sender has a voter's id but another disk, and no newer voter set explains that.
+    LACKS_COMMITTED = auto()  # As the leader, the sender has asked this node to truncate committed records.
 
 
 class Says(Flag):
@@ -52,7 +57,7 @@ class Says(Flag):
     ANYTHING = auto()
     LOWER_EPOCH = auto()  # The answer would tell the sender this node's epoch.
     HIGHER_EPOCH = auto()
-    WHO_LEADS = auto()  # It names the leader of this node's epoch, which this node does not know.
+    WHO_LEADS = auto()  # The message names the leader of this node's epoch, which this node does not know.
     I_LEAD = auto()
     VOTE_FOR_ME = auto()
 
@@ -66,9 +71,10 @@ DROPPED: dict[tuple[This, Sender], Says] = {
     (This.LOG, Sender.NO_LOG): Says.HIGHER_EPOCH | Says.WHO_LEADS,  # empty_node_names_the_leader_of_another_history
     # The higher epoch of another lineage would make this node give up committed records.
     (This.LOG, Sender.OTHER_LINEAGE): Says.ANYTHING,  # recovered_node_beside_a_healthy_majority
-    # The voters cannot have elected a disk that is not one of theirs. It may follow.
+    # The voters cannot have elected a disk that is not one of theirs. Such a node may still follow.
     (This.LOG, Sender.OTHER_DISK): Says.I_LEAD,  # voter_with_another_disk_is_not_believed_as_leader
-    # Only a disk that was rolled back can elect such a leader. It may follow, and counts again once it has caught up.
+    # Only a disk that was rolled back can elect such a leader. That node may still follow, and counts again once it has
+    # caught up.
     (This.LOG, Sender.LACKS_COMMITTED): Says.I_LEAD | Says.VOTE_FOR_ME,  # refused_leader_gets_no_vote
 }
 """A message is dropped if it says one of these things. Everything else is believed as Raft believes it. Each row names
@@ -76,22 +82,27 @@ its transcript in tests/raft/testdata."""
 
 
 class DiskStatus(Enum):
-    """What the other nodes have made of this node's own disk. Every start begins with SOUND, or with what is stored."""
+    """Whether the other nodes accept this node's disk. At a start, the status is SOUND unless another is stored."""
 
     SOUND = auto()
-    OTHER_DISK = auto()  # It cannot know what its earlier disk promised, so it votes only if the log names this one.
-    SECOND_CLUSTER = auto()  # Its disk was emptied, and it has bootstrapped a cluster alone, or was about to.
-    SECOND_RESTORE = auto()  # Another lineage serves in place of its own: see `gives_way`.
+    # The disk was replaced, and the old one's promises are lost. The node votes only if the log names the new disk.
+    OTHER_DISK = auto()
+    SECOND_CLUSTER = auto()  # The disk was emptied, and the node has bootstrapped a cluster alone, or was about to.
+    SECOND_RESTORE = auto()  # Another lineage serves in place of this node's: see `gives_way`.
 
 
 class Finding(Enum):
     """What this node can learn about its own disk, each with its transcript."""
 
-    KNOWN_BY_OTHER_DISK = auto()  # from a node of its lineage: replaced_disk_makes_an_observer
-    KNOWN_BY_THIS_DISK = auto()  # from a leader: voter_is_known_by_a_disk_from_before_the_first_election
-    CLUSTER_WAS_THERE = auto()  # before the one that it started alone: first_node_returns_with_an_empty_disk
-    RIVAL_RESTORE = auto()  # or recovery, of which only one may serve: one_file_of_a_restore_names_only_its_node
-    JOINED = auto()  # It had no log, and takes a leader's: first_node_is_told_before_it_begins_a_cluster
+    # A node of this lineage knows this id by another disk: replaced_disk_makes_an_observer
+    KNOWN_BY_OTHER_DISK = auto()
+    # A leader knows this id by this disk: voter_is_known_by_a_disk_from_before_the_first_election
+    KNOWN_BY_THIS_DISK = auto()
+    # A cluster existed before the one that this node bootstrapped alone: first_node_returns_with_an_empty_disk
+    CLUSTER_WAS_THERE = auto()
+    # This node was restored or recovered, but another lineage must serve: one_file_of_a_restore_names_only_its_node
+    RIVAL_RESTORE = auto()
+    JOINED = auto()  # This node had no log, and takes a leader's: first_node_is_told_before_it_begins_a_cluster
 
 
 NEXT_DISK_STATUS = {
@@ -103,7 +114,7 @@ NEXT_DISK_STATUS = {
     (DiskStatus.OTHER_DISK, Finding.RIVAL_RESTORE): DiskStatus.SECOND_RESTORE,
     (DiskStatus.SECOND_CLUSTER, Finding.JOINED): DiskStatus.OTHER_DISK,
 }
-"""Any other finding changes nothing."""
+"""The next status, by the current status and a finding. Any other finding changes nothing."""
 SIDELINED = frozenset({DiskStatus.SECOND_CLUSTER, DiskStatus.SECOND_RESTORE})
 """A node in one of these states neither votes nor leads. Only a node that is the only voter of its lineage gets here.
 SECOND_CLUSTER lasts until the node is restarted, if it has a log. SECOND_RESTORE is stored, and survives a restart."""
@@ -116,20 +127,27 @@ def is_unsafe_file(node: NodeId, named: Collection[NodeId], voters: Collection[N
 
 
 def is_repair(lineage_id: Uuid | None) -> bool:
-    """Whether this is the name of a restore or a recovery. Earlier releases gave names that do not tell."""
+    """Whether a restore or a recovery (a **repair**) created this lineage.
+
+    The ids of earlier releases do not show that.
+    """
     return lineage_id is not None and lineage_id.startswith((RESTORED, RESTORED_ALONE))
 
 
 def votes_in_repair(node: NodeId, said: PeerState | None) -> bool:
-    """Whether `node` is a voter of a restored or recovered cluster. Nodes without a log must join that one, even if
-    their files do not name it: if they founded their own, with more voters, the repair would give way to it."""
+    """Whether `node` is a voter of a restored or recovered cluster.
+
+    Nodes without a log must join that one, even if their files do not name it: if they bootstrapped their own, with
+    more voters, the repair would give way to it.
+    """
     return said is not None and is_repair(said.lineage_id) and node in said.voters
 
 
 def may_give_way(node: ReplicaKey, mine: PeerState) -> bool:
     """Whether `node` was restored or recovered, and is still the only voter. No other node gives way.
 
-    The disk is compared too: a node that catches up on a new disk passes through the time when its id voted alone.
+    The disk is compared too: a node that catches up on a new disk replays the part of the log in which its id was the
+    only voter.
     """
     return is_repair(mine.lineage_id) and mine.voters == (node.id,) and node in mine.disks
 
@@ -169,9 +187,10 @@ def _is_later_repair(one: PeerState, other: PeerState) -> bool:
 def are_strangers(one: Uuid | None, disks: Collection[ReplicaKey], other: PeerState | None) -> bool:
     """Whether the node that says `other` is known to be of another lineage than `one`, which is None without a log.
 
-    `disks` are those of the voters of `one`. They decide the one case that the names cannot. A node that has joined
-    its cluster with an earlier release has the name zero, even if the first leader gave one; but so has a cluster that
-    Kafka began, next to which empty nodes may have bootstrapped another. Nodes of one cluster know a common disk.
+    `disks` are the replica keys of the voters of `one`. They decide the one case that the names cannot. A node that has
+    joined its cluster with an earlier release has the name zero, even if the first leader gave one; but so has a
+    cluster that Kafka bootstrapped, next to which empty nodes may have bootstrapped another. Nodes of one cluster know
+    a common disk.
     """
     if one is None or other is None or other.lineage_id is None:
         return False

@@ -103,13 +103,15 @@ class RefusedTruncation(msgspec.Struct, frozen=True):
 
 
 class Peer(msgspec.Struct):
-    """Another node, as its hello at `met_at` described it. `said` is None from a release that does not say."""
+    """Another node, as its hello at `met_at` described it. `said` is None if the peer's release sends no PeerState."""
 
     key: ReplicaKey
     said: PeerState | None
     met_at: Instant
-    claimed_epoch: Epoch = Epoch(-1)  # the last one that it claimed to lead with another disk than the voter's
-    doubted_epoch: Epoch = Epoch(-1)  # the last one that was not taken from it or told to it, since it had no log
+    # The last epoch that the peer claimed to lead, although its disk is not the voter's.
+    claimed_epoch: Epoch = Epoch(-1)
+    # The last epoch that was neither taken from the peer nor told to it, because one side had no log.
+    doubted_epoch: Epoch = Epoch(-1)
     refusal: RefusedTruncation | None = None
 
     @property
@@ -119,7 +121,11 @@ class Peer(msgspec.Struct):
 
 @attrs.define
 class Trust:
-    """`me`, `voters` and `log` are those of the Quorum. Of `peers`, the newest `peers_max` are kept besides voters."""
+    """One replica's knowledge of lineages and disks; the module's docstring explains how it is used.
+
+    `me`, `voters` and `log` are shared with the Quorum. `peers` keeps the voters, and the newest `peers_max` other
+    nodes.
+    """
 
     me: ReplicaKey
     voters: VoterSet
@@ -130,7 +136,7 @@ class Trust:
     own: DiskStatus = attrs.field(default=DiskStatus.SOUND, init=False)
     peers: dict[NodeId, Peer] = attrs.Factory(dict)
     distrusted: dict[NodeId, Sender] = attrs.Factory(dict)  # OTHER_LINEAGE, OTHER_DISK or LACKS_COMMITTED
-    strangers: dict[NodeId, Peer] = attrs.Factory(dict)  # Their last hello was of another lineage.
+    strangers: dict[NodeId, Peer] = attrs.Factory(dict)  # the peers whose last hello was of another lineage
     unproven: set[NodeId] = attrs.Factory(set)
 
     def __attrs_post_init__(self) -> None:
@@ -156,7 +162,7 @@ class Trust:
         self.named_in_file = tuple(sorted(voters))
 
     def note(self, finding: Finding) -> None:
-        """Change this node's own standing, by the table `NEXT_DISK_STATUS`."""
+        """Change this node's disk status, by the table `NEXT_DISK_STATUS`."""
         self.own = rules.NEXT_DISK_STATUS.get((self.own, finding), self.own)
 
     def _note_stored_disk(self) -> None:
@@ -165,7 +171,7 @@ class Trust:
 
     @property
     def may_vote(self) -> bool:
-        """Whether this node's own standing allows it to vote."""
+        """Whether this node's disk status allows it to vote."""
         return self.own is DiskStatus.SOUND or (self.own is DiskStatus.OTHER_DISK and self.voters.is_in_log)
 
     @property
@@ -177,7 +183,10 @@ class Trust:
         )
 
     def _known_disks(self) -> tuple[ReplicaKey, ...]:
-        """Return the disks that this node is sure are voters', with its own earlier disk if that was replaced."""
+        """Return the replica keys that this node is sure of among the voters.
+
+        If its own disk was replaced, the earlier disk is listed.
+        """
         voters = self.voters
         keys = (voters.key(node) for node in voters.ids if voters.is_in_log or node not in self.unproven)
         own = voters.replaced_disk if not voters.is_in_log else None
@@ -198,7 +207,8 @@ class Trust:
         if distrust is not None and says & DROPPED[This.LOG, distrust]:
             if distrust is Sender.OTHER_DISK and message.epoch > peer.claimed_epoch:
                 peer.claimed_epoch = message.epoch
-                effects.add(Disconnect(source))  # Its hello may be older than the change that made its disk a voter's.
+                # The hello may be older than the change that made the sender's disk a voter's.
+                effects.add(Disconnect(source))
             return True
         sender = self._sender(peer)
         if not says & DROPPED.get((this, sender), Says(0)):
@@ -282,7 +292,7 @@ class Trust:
             # The peer runs an earlier release, or this node has no log: the first contact decides the voter's disk.
             self.admit_voter(effects, replica, epoch)
             if said is not None and said.lineage_id == _name_by(replica) and self.me in said.disks:
-                self._note_stored_disk()  # The first leader had this disk's vote, whichever others have met.
+                self._note_stored_disk()  # This disk voted for the first leader, whichever disks other nodes have met.
         elif said.lineage_id is not None:
             # Both have a log of the same lineage. Learn the disks that the peer knows, and this node does not.
             if self.lineage_id == _name_by(replica) and not voters.is_in_log and said.voters_offset < 0:
@@ -318,10 +328,14 @@ class Trust:
         older one does not tell whether the stranger has a leader now."""
         if said is not None and self.own not in rules.SIDELINED and rules.gives_way(self.me, mine, said):
             self.note(Finding.RIVAL_RESTORE)
-            effects.add(SaveGivenWay(self.lineage_id))  # Otherwise it would serve by starting first after a power cut.
+            # Stored, because otherwise this node could serve again by starting first after a power failure.
+            effects.add(SaveGivenWay(self.lineage_id))
 
     def on_not_recognized(self, effects: Effects, node: NodeId) -> None:
-        """`node` does not count this replica as a voter. That matters if it knows this id by another disk."""
+        """Handle a peer that does not count this replica as a voter.
+
+        That matters if the peer knows this id by another disk.
+        """
         voters, said = self.voters, self._said_by(node)
         if not voters.includes_me or self.is_stranger(node):
             return
@@ -363,21 +377,30 @@ class Trust:
         effects.add(RememberVoter(disk))
 
     def _store_unproven(self, effects: Effects) -> None:
-        """This node leads, so it has all committed records, and the unproven disks will get them from it."""
+        """Store the unproven disks as the voters' own.
+
+        This node leads, so it has all committed records, and those disks will get them from it.
+        """
         for node in sorted(self.unproven):
             self._store(effects, ReplicaKey(node, self.voters.known_directories[node]))
 
     def _take_disks_of_founder(self, effects: Effects, said: PeerState) -> None:
-        """The first leader had the votes of all voters, so it knows their disks better than a node that met them."""
+        """Adopt the disks that the first leader knows.
+
+        It had the votes of all voters, so it knows their disks better than a node that merely met them.
+        """
         for disk in said.disks:
             if disk.id in self.voters.others and self.voters.key(disk.id) not in (None, disk):
                 self._store(effects, disk)
-                effects.add(Disconnect(disk.id))  # This node has told that voter that it is none.
+                effects.add(Disconnect(disk.id))  # This node has wrongly told that peer that it is not a voter.
         if self.me in said.disks:
             self._note_stored_disk()
 
     def _take_disks_of_leader(self, effects: Effects, said: PeerState) -> None:
-        """The disks that this node has met while it had no log may be those of another lineage."""
+        """Replace the known disks by the leader's.
+
+        The disks that this node met while it had no log may belong to another lineage.
+        """
         disks = {disk.id: disk.directory_id for disk in said.disks}
         for node in self.voters.ids:
             directory_id = disks.get(node, REMOVED_DISK if said.voters_offset >= 0 else ZERO_UUID)
@@ -389,9 +412,12 @@ class Trust:
     # Bootstrapping and joining a lineage
 
     def on_elected(self, effects: Effects) -> None:
-        """A first leader names its lineage if all voters can store the name, and have voted, so that it has no rival.
+        """Handle this node's election.
 
-        A majority is enough to elect it if a 0-0 checkpoint names the voters. The lineage then has no name.
+        A first leader names its lineage only if all voters can store the name and have voted, which shows that it has
+        no rival.
+
+        A majority is enough to elect a first leader if a 0-0 checkpoint names the voters. The lineage then has no name.
         """
         if not self.log.end_offset:
             can_name = not self.voters.is_in_log and all(map(self._said_by, self.voters.others))
@@ -399,7 +425,10 @@ class Trust:
         self._store_unproven(effects)
 
     def repaired_voters(self, linked: Collection[NodeId]) -> tuple[NodeId, ...]:
-        """Those of `linked` beside which no cluster must be founded."""
+        """Return the nodes in `linked` that are voters of a restored or recovered cluster.
+
+        While there are any, no cluster may be bootstrapped.
+        """
         return tuple(sorted(node for node in linked if rules.votes_in_repair(node, self._said_by(node))))
 
     def must_meet_again(self, leader_id: NodeId) -> bool:
@@ -478,14 +507,18 @@ class Trust:
                 _reconnect(effects, node)
 
     def take_voters(self, effects: Effects, voters: tuple[NodeId, ...]) -> None:
-        """The leader counts these voters. They hold for this node too, as long as the log has no Voters record."""
+        """Adopt the leader's voter set, which applies to this node too as long as the log has no Voters record."""
         voters = tuple(sorted(set(voters)))
         if self.voters.record_offset == BOOTSTRAP_OFFSET and voters and voters != self.voters.configured:
             self.voters.configure(voters)
             effects.add(SaveVoters(voters))
 
     def _enter_lineage(self, effects: Effects, lineage_id: Uuid, founders: Collection[NodeId] = ()) -> None:
-        """Peers that may now be strangers must hear a new hello. The `founders` have begun the lineage together."""
+        """Store the lineage, and reconnect to the peers that may now be strangers or need to hear the new id.
+
+        `founders` are the voters that bootstrapped the lineage together. Their hellos from before the election name no
+        lineage, but need no renewal.
+        """
         self._save_lineage(effects, lineage_id)
         for node, peer in self.peers.items():
             if peer.said and peer.lineage_id != lineage_id and (peer.lineage_id is not None or node not in founders):
