@@ -83,8 +83,28 @@ async def test_status_says_who_leads(
             assert await next_message(manager) == ["STOPPING=1", "STATUS=stopping"]
 
 
-async def test_nothing_is_sent_without_a_service_manager(monkeypatch: pytest.MonkeyPatch) -> None:
+@pytest.mark.parametrize("address", [None, ""], ids=["unset", "empty"])
+async def test_nothing_is_sent_without_a_service_manager(monkeypatch: pytest.MonkeyPatch, address: str | None) -> None:
+    sent = []
+    monkeypatch.setattr(service_manager, "_send", lambda to, message: sent.append((to, message)))
     monkeypatch.delenv("NOTIFY_SOCKET", raising=False)
-    async with running_quorum(1) as nodes:
-        with trio.fail_after(HANGS_S):
-            await service_manager.report(nodes.servers[1].node.driver, trio.Event())
+    if address is not None:
+        monkeypatch.setenv("NOTIFY_SOCKET", address)
+    async with running_quorum(1) as nodes, trio.open_nursery() as nursery:
+
+        async def start_and_stop() -> None:
+            stop = trio.Event()
+            nursery.start_soon(service_manager.report, nodes.servers[1].node.driver, stop)
+            await trio.testing.wait_all_tasks_blocked()
+            stop.set()
+            await trio.testing.wait_all_tasks_blocked()
+
+        await start_and_stop()
+        assert sent == []
+        # With a service manager, the same steps do send messages, so the list above would have shown them.
+        monkeypatch.setenv("NOTIFY_SOCKET", "@manager")
+        await start_and_stop()
+        assert [(to, message.split("\n")[0]) for to, message in sent] == [
+            ("@manager", "READY=1"),
+            ("@manager", "STOPPING=1"),
+        ]
