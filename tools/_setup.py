@@ -3,10 +3,10 @@
     python3 tools/_setup.py use      packages to run yakt
     python3 tools/_setup.py tests    packages for the tests and checks, too
 
-It needs only Python 3.11 with venv and pip. A complete `.venv` contains a copy of the pyproject.toml that it was made
-from, `made-for-use.toml` or `made-for-tests.toml`. The scripts tools/yakt, tools/test and tools/yakt-shell run this
-file only if that copy is missing or differs. Two processes that run it at the same time take turns, and an interrupted
-set-up is completed by the next. Every error is one line on standard error, with exit status 1.
+This script needs only Python 3.11 with venv and pip. A complete `.venv` contains a copy of the pyproject.toml that it
+was created from, `made-for-use.toml` or `made-for-tests.toml`. The scripts tools/yakt, tools/test and tools/yakt-shell
+run this file only if that copy is missing or differs. Two processes that run it at the same time take turns, and an
+interrupted set-up is completed by the next. Every error is one line on standard error, with exit status 1.
 
 The checkout is not installed as a package. A .pth file with a relative path adds it, so that it can be moved.
 """

@@ -1,4 +1,4 @@
-# Alerts for Prometheus. Add this file to `rule_files`, and scrape each cluster in a job of its own whose name begins with
+# Alerts for Prometheus. Add this file to `rule_files`, and scrape each cluster in a job of its own whose name starts with
 # "yakt"; docs/operations.md shows how. The commands in the descriptions ask the nodes that $YAKT_SERVER names.
 groups:
   - name: yakt
@@ -8,10 +8,11 @@ groups:
         for: 30s
         labels: { severity: critical }
         annotations:
-          summary: "{{ $labels.job }}: no node commits writes."
+          summary: "{{ $labels.job }}: no node commits writes (quorum loss)."
           description: >-
-            There is no leader, or too few voters run. `yakt explain write` says what is missing. Start the nodes that are
-            down. If it says that a write would commit, Prometheus cannot scrape the nodes: see the error of its targets.
+            There is no active controller, or too few voters are running. `yakt explain write` says what is missing.
+            Start the nodes that are down. If it says that a write would commit, Prometheus cannot scrape the nodes:
+            check the errors of its targets.
 
       - alert: YaktNoFurtherLoss
         expr: |
@@ -23,27 +24,27 @@ groups:
         annotations:
           summary: "{{ $labels.job }}: if one more voter is lost, writes stop."
           description: >-
-            Stop and restart none of the nodes that still run. `yakt health` names each voter that does not count, and what
-            to do about it.
+            Do not stop or restart any node that is still running. `yakt health` lists each unhealthy voter, and what to
+            do about it.
 
       - alert: YaktVoterLost
         expr: yakt_quorum_voter_last_fetch_seconds > 10
         for: 1m
         labels: { severity: warning }
         annotations:
-          summary: "{{ $labels.job }}: voter {{ $labels.voter }} does not follow the leader."
+          summary: "{{ $labels.job }}: voter {{ $labels.voter }} is not fetching from the active controller."
           description: >-
             `yakt health` says why, and `yakt quorum show` how many more voters may be lost (tolerates=). On the voter's
-            machine, `journalctl -u yakt -n 50` shows what it logged last; a controller of Kafka's has controller.log.
+            machine, `journalctl -u yakt -n 50` shows what it logged last; for a Kafka controller, see controller.log.
 
       - alert: YaktNeedsAttention
         expr: yakt_health_reasons > 0 and yakt_ready == 1
         for: 15m
         labels: { severity: warning }
         annotations:
-          summary: "{{ $labels.job }}: node {{ $labels.instance }} serves, but has found something wrong."
+          summary: "{{ $labels.job }}: node {{ $labels.instance }} is serving, but reports a health problem."
           description: >-
-            A voter's disk hangs, or a configuration is unsafe, for instance.
+            For example, a voter's disk hangs, or a configuration is unsafe.
             `yakt health --server HOST:PORT`, with the address of this node, says what it is and what to do.
 
       - alert: YaktNodeRunsTwice
@@ -61,7 +62,7 @@ groups:
         for: 1m
         labels: { severity: critical }
         annotations:
-          summary: "{{ $labels.job }}: nodes of two lineages run, which can be split brain."
+          summary: "{{ $labels.job }}: nodes of two lineages are running (possible split brain)."
           description: >-
             An old node has returned after a restore or a recovery, or a restored one reaches this cluster. Clients of the
             wrong side see stale data. `yakt health` names the nodes. Stop those of the lineage that you do not want.
@@ -73,25 +74,25 @@ groups:
         annotations:
           summary: "{{ $labels.job }}: the configuration file of node {{ $labels.voter }} names too few voters."
           description: >-
-            With an empty disk, the node could begin a second cluster. `yakt health` on its machine names the file, and the
-            command that mends it: yakt example-config --update FILE --voters ID@HOST:PORT. With the chart, set replicas with helm.
+            With an empty disk, the node could bootstrap a second cluster. `yakt health` on its machine names the file, and the
+            command that fixes it: yakt example-config --update FILE --voters ID@HOST:PORT. With the chart, set replicas with helm.
 
       - alert: YaktNodeDown
         expr: up{job=~"yakt.*"} == 0
         for: 1m
         labels: { severity: warning }
         annotations:
-          summary: "{{ $labels.job }}: node {{ $labels.instance }} does not answer."
+          summary: "{{ $labels.job }}: node {{ $labels.instance }} is down or cannot be scraped."
           description: >-
-            On its machine, `systemctl status yakt` tells whether it runs, and the last line of `journalctl -u yakt -n 50`
-            why it ended. `systemctl start yakt` starts it again. If it runs, check the address, TLS and login of this job.
+            On its machine, `systemctl status yakt` shows whether it is running, and the last line of `journalctl -u yakt -n 50`
+            why it exited. `systemctl start yakt` starts it again. If it is running, check the address, TLS and login of this job.
 
       - alert: YaktNodeCutOff
         expr: yakt_ready == 0 and on (job) max by (job) (yakt_ready) == 1
         for: 1m
         labels: { severity: warning }
         annotations:
-          summary: "{{ $labels.job }}: node {{ $labels.instance }} does not reach the leader."
+          summary: "{{ $labels.job }}: node {{ $labels.instance }} cannot reach the active controller."
           description: >-
             The cluster commits writes, but not those that are sent to this node. `yakt explain write --server HOST:PORT`,
             with the address of this node, says what it lacks.
@@ -101,7 +102,7 @@ groups:
         for: 1m
         labels: { severity: critical }
         annotations:
-          summary: "{{ $labels.job }}: {{ $labels.instance }} has not heard from Kafka's leader for {{ $value | humanizeDuration }}."
+          summary: "{{ $labels.job }}: {{ $labels.instance }} has not heard from Kafka's active controller for {{ $value | humanizeDuration }}."
           description: >-
             Kafka's controllers have no leader, or this follower cannot reach it. Its other metrics are out of date.
             `yakt health --server HOST:PORT`, with the address of this follower, says why.
@@ -110,17 +111,17 @@ groups:
         expr: changes(process_start_time_seconds{job=~"yakt.*"}[15m]) > 2
         labels: { severity: warning }
         annotations:
-          summary: "{{ $labels.job }}: node {{ $labels.instance }} starts again and again."
-          description: "On its machine, `journalctl -u yakt -n 100` says why it ends."
+          summary: "{{ $labels.job }}: node {{ $labels.instance }} keeps restarting."
+          description: "On its machine, `journalctl -u yakt -n 100` shows why it exits."
 
       - alert: YaktLeaderChanges
         expr: max by (job) (increase(yakt_quorum_elections_total[15m])) > 4
         labels: { severity: warning }
         annotations:
-          summary: "{{ $labels.job }}: the leader changes again and again."
+          summary: "{{ $labels.job }}: the active controller changes frequently."
           description: >-
-            Its machine, disk or network stalls for longer than `fetch_timeout_ms`. `journalctl -u yakt -g because=` says
-            why. Move the work that disturbs the nodes, or raise `fetch_timeout_ms` and `election_timeout_ms` on all nodes.
+            The leader's machine, disk or network stalls for longer than `fetch_timeout_ms`. `journalctl -u yakt -g because=` says
+            why. Move other workloads off these machines, or raise `fetch_timeout_ms` and `election_timeout_ms` on all nodes.
 
       - alert: YaktDiskNearlyFull
         expr: yakt_disk_free_bytes / yakt_disk_size_bytes < 0.1
@@ -137,10 +138,10 @@ groups:
         for: 10m
         labels: { severity: warning }
         annotations:
-          summary: "{{ $labels.job }}: the disk of {{ $labels.instance }} takes {{ $value | humanizeDuration }} for a sync."
+          summary: "{{ $labels.job }}: the disk of {{ $labels.instance }} takes {{ $value | humanizeDuration }} for an fsync (p99)."
           description: >-
-            Every write waits for syncs. On its machine, `iostat -x 5` shows how busy the disk is. If this node leads,
-            `yakt quorum transfer` lets another node lead.
+            Every write waits for an fsync. On its machine, `iostat -x 5` shows how busy the disk is. If this node is the
+            active controller, `yakt quorum transfer` moves the leadership to another node.
 
       - alert: YaktOverloaded
         expr: quantile_over_time(0.5, yakt_waiting_seconds{work!="background"}[2m]) > 1
@@ -149,16 +150,16 @@ groups:
         annotations:
           summary: "{{ $labels.job }}: at node {{ $labels.instance }}, {{ $labels.work }} wait for {{ $value | humanizeDuration }}."
           description: >-
-            The node has more work than time. `yakt health` says how much waits, and yakt_requests_total who asks for it.
-            Give the node a core of its own, and send lists and watches to the other nodes.
+            The node is overloaded. `yakt health` shows how much work is queued, and yakt_requests_total which commands cause it.
+            Give the node a dedicated CPU core, and send lists and watches to the other nodes.
 
       - alert: YaktDecisionsFail
         expr: increase(yakt_decisions_failed_total[10m]) > 0
         labels: { severity: critical }
         annotations:
-          summary: "{{ $labels.job }}: node {{ $labels.instance }} has failed to decide something."
+          summary: "{{ $labels.job }}: node {{ $labels.instance }} hit an internal error in the controller."
           description: >-
-            This is a fault in YAKt, and the node goes on with everything else. `yakt health` says what failed, and the
+            This is a bug in YAKt. The node keeps doing all its other work. `yakt health` says what failed, and the
             node's log has the details to report.
 
       - alert: YaktOpenFiles
@@ -166,18 +167,18 @@ groups:
         for: 5m
         labels: { severity: warning }
         annotations:
-          summary: "{{ $labels.job }}: node {{ $labels.instance }} has nearly as many files open as it may."
+          summary: "{{ $labels.job }}: node {{ $labels.instance }} is close to its open-file limit."
           description: >-
-            It will accept no more clients. On its machine, `ss -tn state established` shows who is connected; raise
+            At the limit, the node accepts no more clients. On its machine, `ss -tn state established` shows who is connected; raise
             LimitNOFILE= in the systemd unit.
 
       - alert: YaktCertificateExpires
         expr: yakt_certificate_expires_timestamp_seconds - time() < 14 * 86400
         labels: { severity: warning }
         annotations:
-          summary: "{{ $labels.job }}: the certificate of node {{ $labels.instance }}, or an authority in its chain, expires within two weeks."
+          summary: "{{ $labels.job }}: the certificate of node {{ $labels.instance }}, or a CA certificate in its chain, expires within two weeks."
           description: >-
-            Then no node and no client can connect to it any more. `yakt health --server HOST:PORT`, with the address of
+            Rotate it: once it expires, nothing can connect to this node. `yakt health --server HOST:PORT`, with the address of
             this node, names the file to replace; no restart is needed.
 
       - alert: YaktPartitionsLeaderless
@@ -185,9 +186,9 @@ groups:
         for: 1m
         labels: { severity: critical }
         annotations:
-          summary: "{{ $labels.job }}: {{ $value }} partitions have no leader."
+          summary: "{{ $labels.job }}: {{ $value }} partitions are offline (they have no leader)."
           description: >-
-            Nobody can read or write them. `yakt partition list leaderless=true` lists them, and
+            Clients cannot produce to them or consume from them. `yakt partition list leaderless=true` lists them, and
             `yakt explain TOPIC:PARTITION` says which broker would help.
 
       - alert: YaktPartitionsBelowMinIsr
@@ -195,10 +196,10 @@ groups:
         for: 1m
         labels: { severity: critical }
         annotations:
-          summary: "{{ $labels.job }}: {{ $value }} partitions refuse writes with acks=all."
+          summary: "{{ $labels.job }}: {{ $value }} partitions are under min ISR, and reject writes with acks=all."
           description: >-
-            They have fewer replicas in sync than min.insync.replicas. `yakt partition list below-min-isr=true` lists them.
-            Stop no broker, and start those that `yakt broker list fenced=true` shows. If there are none,
+            They have fewer in-sync replicas than min.insync.replicas. `yakt partition list below-min-isr=true` lists them.
+            Do not stop any broker. Start those that `yakt broker list fenced=true` shows. If there are none,
             `yakt explain TOPIC:PARTITION` says why a replica is out of sync.
 
       - alert: YaktPartitionsUnderReplicated
@@ -206,7 +207,7 @@ groups:
         for: 30m
         labels: { severity: warning }
         annotations:
-          summary: "{{ $labels.job }}: {{ $value }} partitions have replicas that are not in sync."
+          summary: "{{ $labels.job }}: {{ $value }} partitions are under-replicated."
           description: >-
             `yakt partition list under-replicated=true` lists them. Most often a broker is down or slow:
             `yakt broker list counts=true` shows the brokers with out_of_sync=. For other causes, such as a broker that
@@ -219,7 +220,7 @@ groups:
         annotations:
           summary: "{{ $labels.job }}: {{ $value }} brokers are fenced."
           description: >-
-            They are down, cut off or still starting. `yakt broker list fenced=true` lists them; see `yakt explain broker/ID`.
-            Start them. If one will not come back, reassign its replicas: `yakt partition list broker=ID` lists them, and
+            They are down, unreachable or still starting. `yakt broker list fenced=true` lists them; see `yakt explain broker/ID`.
+            Start them. To decommission one, reassign its replicas: `yakt partition list broker=ID` lists them, and
             `yakt partition reassign TOPIC:PARTITION replicas=[12,13,14]` names other brokers for one. Unregister the broker
             only when it has no replicas left.
