@@ -1,1 +1,1 @@
-"""Kafka's wire protocol, for unmodified brokers and the tools of Kafka. See README.md in this directory."""
+"""Kafka's wire protocol, for unmodified brokers and Kafka's tools. See README.md in this directory."""

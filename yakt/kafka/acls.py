@@ -49,7 +49,7 @@ def delete_acls(request: wire.DeleteAclsRequest, context: RequestContext) -> Pla
 
     def respond(results: Sequence[Result]) -> wire.DeleteAclsResponse:
         responses = []
-        number = 0  # of the filter, among those of the command
+        number = 0  # the filter's index within the command
         for result in results:
             if isinstance(result, RefusedError):
                 responses.append(wire.DeleteAclsFilterResult(error_of(result), message_of(result)))
@@ -64,7 +64,7 @@ def delete_acls(request: wire.DeleteAclsRequest, context: RequestContext) -> Pla
 
 
 def _filter(asked: wire.DeleteAclsFilter | wire.DescribeAclsRequest) -> AclFilter:
-    """Raises RefusedError (INVALID_REQUEST) for a number that Kafka does not define."""
+    """Convert an ACL filter. Raises RefusedError (INVALID_REQUEST) for a number that Kafka does not define."""
     for what, number, known in (
         ("patternFilter", asked.resource_type_filter, a.RESOURCE_TYPE_NAMES),
         ("patternFilter", asked.pattern_type_filter, (a.MATCH, *a.PATTERN_NAMES)),
@@ -99,8 +99,9 @@ def _deleted(row: Row) -> wire.DeleteAclsMatchingAcl:
 
 
 def _number(numbers: Mapping[str, int], word: object) -> int:
-    """The number of a word. Rows have the number itself where a later release of Kafka wrote one without a word
-    here."""
+    """Kafka's numeric code for a name. A row holds the code itself if a later Kafka release wrote one that has no name
+    here.
+    """
     found = numbers.get(str(word))
     return int(str(word)) if found is None else found
 

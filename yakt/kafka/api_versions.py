@@ -26,7 +26,7 @@ def unsupported_version() -> wire.ApiVersionsResponse:
 def api_versions(
     request: wire.ApiVersionsRequest, version: int, image: MetadataImage, cluster_id: str, *, has_sasl: bool
 ) -> wire.ApiVersionsResponse:
-    """All APIs, those of SASL only where clients log in with it, and the features of `image`."""
+    """The supported APIs and the features of `image`. The SASL APIs are listed only on a SASL listener."""
     if version >= API_VERSIONS.flexible_since and not (
         _SOFTWARE_NAME.fullmatch(request.client_software_name)
         and _SOFTWARE_NAME.fullmatch(request.client_software_version)

@@ -23,17 +23,18 @@ from yakt.wire.codec import Codec, codec_of
 from yakt.wire.schema import Struct, schema_of
 
 ELEMENTS_MAX = 25_000
-"""The elements that a request may have in all its arrays together, those of numbers not counted. It is more than a
-request for 10,000 records, the largest operation, needs, and is answered in well under a second."""
+"""The maximum total number of elements in a request's arrays, not counting arrays of numbers. This is more than a
+request for 10,000 records, the largest operation, needs, and is answered in well under a second.
+"""
 BROKER_ELEMENTS_MAX = 100_000
-"""The same for requests in which a broker lists its partitions."""
+"""The element limit for requests in which a broker lists its partitions."""
 
 
 @attrs.frozen(eq=False)
 class Api:
     """Versions `min_version` to `max_version`, both inclusive, are supported.
 
-    Those from `flexible_since` on have compact lengths and tagged fields (KIP-482).
+    Versions from `flexible_since` on have compact lengths and tagged fields (KIP-482).
     """
 
     key: int
@@ -70,7 +71,7 @@ class Api:
 
 
 APIS: dict[int, Api] = {}
-"""By key, in the order of ApiVersions responses."""
+"""All supported APIs by key, in the order of ApiVersions responses."""
 
 
 def _api(
@@ -135,4 +136,4 @@ METADATA = Api(3, "Metadata", 0, 13, 9, replicas)
 DESCRIBE_LOG_DIRS = Api(35, "DescribeLogDirs", 1, 5, 2, replicas)
 
 BEFORE_LOGIN = (API_VERSIONS, SASL_HANDSHAKE, SASL_AUTHENTICATE)
-"""What a client may ask before it has said who it is."""
+"""The APIs that a client may use before it has authenticated."""

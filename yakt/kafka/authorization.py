@@ -4,8 +4,8 @@ Brokers leave the authorization of administration to the controller (KIP-590). `
 permissions that each API needs are those of Kafka's `ControllerApis`: either one for an operation on the cluster, or
 one for each item of the request, which the API's handler checks with `RequestContext.viewer`.
 
-A node authorizes forwarded requests if its configuration names super users or has `allow_without_acl`, and all
-requests if it serves known users only.
+A node authorizes forwarded requests if its configuration names super users or has `allow_without_acl`, and all requests
+if it requires authentication.
 """
 
 from collections.abc import Mapping
@@ -23,7 +23,9 @@ from yakt.metadata.permissions import on_cluster
 
 @attrs.frozen
 class Authorizer:
-    """`is_required`: clients must say who they are, and their own requests are authorized too."""
+    """Authorizes requests. With `is_required`, clients must authenticate, and their direct requests are
+    authorized too.
+    """
 
     rules: AccessRules
     is_required: bool = False
@@ -34,7 +36,7 @@ def authorize(api: Api, caller: Caller, viewer: Viewer) -> None:
     if viewer is UNRESTRICTED or api in apis.BEFORE_LOGIN:
         return
     if not caller.principal:
-        why = "This cluster serves known users only, and the client has not said who it is."
+        why = "This cluster serves known users only, and the client has not authenticated."
         raise refusal(ErrorCode.CLUSTER_AUTHORIZATION_FAILED, why)
     operation = _CLUSTER_OPERATIONS.get(api.key, "ALTER")
     if operation is not None and not viewer.may(on_cluster(operation)):
@@ -43,7 +45,7 @@ def authorize(api: Api, caller: Caller, viewer: Viewer) -> None:
 
 
 _CLUSTER_OPERATIONS: Mapping[int, str | None] = {
-    # Their handlers check each item.
+    # The handlers of these APIs check each item.
     apis.CREATE_TOPICS.key: None,
     apis.DELETE_TOPICS.key: None,
     apis.CREATE_PARTITIONS.key: None,

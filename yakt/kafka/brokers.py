@@ -128,7 +128,7 @@ def alter_partition(request: wire.AlterPartitionRequest, context: RequestContext
 
 
 def _altered(number: int, partition: Mapping[str, Any]) -> wire.AlterPartitionPartitionResult:
-    """A partition with an error has no other fields."""
+    """The AlterPartition result for one partition. A partition with an error has no other fields."""
     if partition["error"]:
         return wire.AlterPartitionPartitionResult(number, partition["error"])
     return wire.AlterPartitionPartitionResult(

@@ -23,9 +23,9 @@ from yakt.net.connect_errors import connect_error
 from yakt.wire.frame import FrameDecoder, encode_frame
 
 READING = (*apis.BEFORE_LOGIN, apis.FETCH, apis.FETCH_SNAPSHOT, apis.DESCRIBE_QUORUM, apis.DESCRIBE_CLUSTER)
-"""All that it takes to follow the log. None of these changes the cluster."""
+"""The APIs that are needed to follow the log. None of them changes the cluster."""
 API_VERSIONS_VERSION = 3
-"""Every release with KRaft knows it."""
+"""The version of ApiVersions that is sent. Every Kafka release with KRaft supports it."""
 RESPONSE_SIZE_MAX = 64 << 20
 """Kafka 3.9 sends 8 MiB of records, however few were asked for."""
 LIFETIME_SHARE = 0.75
@@ -50,7 +50,7 @@ class ClientSettings:
     user: SaslUser | None = None
     client_id: str = "yakt-follow"
     sendable: tuple[Api, ...] = READING
-    """All that this client ever sends."""
+    """The only APIs that this client may send."""
     silence_s: float = 8.0
     """How long the server may take to accept a connection, and to send the next bytes of a response."""
     role: Literal["controller", "broker"] = "controller"
@@ -68,7 +68,7 @@ class KafkaError(YaktError):
 
 
 class UnreachedError(KafkaError):
-    """There is no connection. `is_refused`: the host has said that nothing listens at the address."""
+    """There is no connection. `is_refused` means that the host refused it, so nothing listens at the address."""
 
     def __init__(self, address: Address, reason: str, *, is_refused: bool, role: str = "controller") -> None:
         super().__init__(f"{address} cannot be reached ({reason}): check that a {role} listens there")
@@ -76,11 +76,13 @@ class UnreachedError(KafkaError):
 
 
 class KafkaRefusalError(KafkaError):
-    """The same, but it will stay so until somebody changes a setting."""
+    """A KafkaError that persists until somebody changes a setting, so that retrying does not help."""
 
 
 class Connection:
-    """Made by `connect` or `open_connection`. After an error or a cancellation it cannot be used again."""
+    """A connection to Kafka, created by `connect` or `open_connection`. After an error or a cancellation it cannot be
+    used again.
+    """
 
     def __init__(self, stream: trio.SocketStream, address: Address, settings: ClientSettings) -> None:
         self.address = address
@@ -92,7 +94,7 @@ class Connection:
         self._frames = FrameDecoder(settings.response_size_max)
         self._correlation = 0
         self._log_in_at = inf
-        """When to log in again, because the server ends logins after a time (KIP-368)."""
+        """When to log in again, because the server requires re-authentication after a time (KIP-368)."""
         self._versions = {apis.API_VERSIONS.key: API_VERSIONS_VERSION}
         self.offered_keys: frozenset[int] = frozenset()
         """The keys of all APIs of the other side, also of those that YAKt does not know."""
@@ -159,8 +161,8 @@ class Connection:
     def _explain_end(self, cause: BaseException | None) -> KafkaError:
         if isinstance(cause, ssl.SSLCertVerificationError):
             return KafkaRefusalError(
-                f"the certificate of {self.address} is not trusted ({cause.verify_message}): use a host name that it "
-                "is for, and name its CA with ssl.truststore.location in --command-config"
+                f"the certificate of {self.address} is not trusted ({cause.verify_message}): use a host name that the "
+                "certificate covers, and specify its CA with ssl.truststore.location in --command-config"
             )
         advice = self._advice
         if self.settings.tls is not None:
@@ -194,7 +196,7 @@ class Connection:
             others = "" if shaken is None else printable(", ".join(shaken.mechanisms)[:200])
             advice = f"set sasl.mechanism to one of {others}" if others else "it has no SASL: change security.protocol"
             raise KafkaRefusalError(
-                f"{self.address} takes no login with {user.mechanism}; {advice} in --command-config"
+                f"{self.address} does not accept logins with {user.mechanism}; {advice} in --command-config"
             )
         if user.mechanism == PLAIN:
             await self._authenticate(user, f"\0{user.name}\0{user.password}".encode())
@@ -241,6 +243,6 @@ async def open_connection(address: Address, settings: ClientSettings) -> Connect
 
 @asynccontextmanager
 async def connect(address: Address, settings: ClientSettings) -> AsyncIterator[Connection]:
-    """The same, closed at the end of the block."""
+    """Like `open_connection`, but the connection is closed at the end of the block."""
     with closing(await open_connection(address, settings)) as connection:
         yield connection

@@ -27,7 +27,7 @@ _TAGGED_SECTION = codec_of(struct_of(_Nothing), elements_max=ELEMENTS_MAX)
 
 
 class Header(msgspec.Struct, frozen=True, gc=False):
-    """A request's header. The body begins at the byte `body_at` of the frame."""
+    """A request's header. The body starts at byte `body_at` of the frame."""
 
     api: Api
     version: int
@@ -109,7 +109,7 @@ def encode_response(header: Header, body: Any) -> bytes:
 
 
 def response_pieces(header: Header, body: Any) -> tuple[bytes, bytes]:
-    """The same as its header and its body."""
+    """Like `encode_response`, but returns the header and the body separately."""
     api = header.api
     # The header of an ApiVersions response never has tagged fields, so that an old client can read the error (KIP-511).
     tags = _NO_TAGS if api.is_flexible(header.version) and api.key != API_VERSIONS.key else b""
@@ -117,7 +117,7 @@ def response_pieces(header: Header, body: Any) -> tuple[bytes, bytes]:
 
 
 def encode_body(header: Header, body: Any) -> bytes:
-    """The same without the header, so that it can answer several requests of this version."""
+    """Encode a response body without its header, so that the bytes can answer several requests of this version."""
     api = header.api
     if header.version < api.max_version:
         body = at_version(api.response, body, header.version)

@@ -23,15 +23,15 @@ from yakt.metadata.rows import BROKER_CONFIG, CLIENT_METRICS_CONFIG, ENTITY_KIND
 BROKER_LOGGER = 8
 """The resource type of a broker's loggers."""
 OPERATIONS = ("set", "delete", "append", "subtract")
-"""By the number of Kafka's `AlterConfigOp.OpType`."""
+"""The names of config operations, indexed by Kafka's `AlterConfigOp.OpType`."""
 CONFIG_SOURCES = {TOPIC_CONFIG: 1, BROKER_CONFIG: 2, CLIENT_METRICS_CONFIG: 7, GROUP_CONFIG: 8}
-"""By resource type: the number of Kafka's `ConfigSource` for a value that is set for one resource."""
+"""Maps a resource type to Kafka's `ConfigSource` for a value that is set on a single resource."""
 
 
 def incremental_alter_configs(request: wire.IncrementalAlterConfigsRequest, context: RequestContext) -> Plan:
     """Changes single configs of a resource. A resource is changed as a whole, or not at all.
 
-    Of several changes of one config, only the last is looked at.
+    Of several changes of one config, only the last is applied.
     """
 
     def command(resource: wire.IncrementalAlterConfigsResource) -> commands.AlterConfigs:
@@ -101,7 +101,7 @@ def _authorize(operation: str, resource_type: int, name: str, context: RequestCo
 
 
 def _entity(resource_type: int, name: str) -> Entity:
-    """Raises RefusedError for a type whose configs the controller does not keep."""
+    """Convert a config resource. Raises RefusedError for a type whose configs the controller does not keep."""
     kind = ENTITY_KINDS.get(resource_type)
     if kind is not None:
         return Entity(kind, name)
@@ -111,7 +111,7 @@ def _entity(resource_type: int, name: str) -> Entity:
 
 
 def _change(config: wire.IncrementalAlterConfig) -> ConfigChange:
-    """Raises RefusedError for an operation that does not exist, or lacks its value."""
+    """Convert a config change. Raises RefusedError for an operation that does not exist, or lacks its value."""
     if not 0 <= config.config_operation < len(OPERATIONS):
         why = f"Unknown operation type {config.config_operation} for {config.name}"
         raise refusal(ErrorCode.INVALID_REQUEST, why)
@@ -175,6 +175,6 @@ def default_topic_configs(context: RequestContext) -> dict[str, tuple[str, int]]
 
 
 def _described_config(resource_type: int, key: str, value: str, source: int) -> wire.DescribedConfig:
-    """The value of a secret is null, as Kafka has it."""
+    """Describe one config. As in Kafka, the value of a sensitive config is null."""
     is_sensitive = is_secret(resource_type, key)
     return wire.DescribedConfig(key, None if is_sensitive else value, config_source=source, is_sensitive=is_sensitive)

@@ -1,6 +1,6 @@
-"""Enforces the quota connection_creation_rate: the connections that an address may open a second (KIP-612).
+"""Enforces the quota connection_creation_rate: the connections that an address may open per second (KIP-612).
 
-Brokers enforce it for their clients, and controllers for theirs. A connection too many is held until it would have been
+Brokers enforce it for their clients, and controllers for theirs. An excess connection is held until it would have been
 allowed, for a second at most, and then closed without an answer.
 """
 
@@ -37,7 +37,7 @@ class ConnectionRates:
 
 
 def _rate_of(image: MetadataImage, host: str) -> float | None:
-    """The quota of an address, or else that of all addresses that have none."""
+    """The quota of an address, or else the default quota for addresses."""
     if not len(image.quotas):
         return None
     short = str(ipaddress.ip_address(host)) if ":" in host else host  # users may write ::1, and ACLs have 0:0:…:1

@@ -1,4 +1,6 @@
-"""Answers the requests of one connection through the node's service. It knows messages, but no frame and no socket."""
+"""Answers the requests of one connection through the node's service. This module handles messages, and knows nothing of
+frames or sockets.
+"""
 
 import time
 from collections.abc import Awaitable, Callable
@@ -29,18 +31,21 @@ from yakt.raft.messages import Error, FetchRequest, FetchResponse
 OPERATIONS_AT_ONCE = 1000
 """How many operations of one request are submitted together. Other clients are served in between."""
 FETCH_LEADER_TIMEOUT_S = 0.3
-"""How long a Fetch waits for a leader. A broker that is told of none fetches again without a pause."""
+"""How long a Fetch waits for a leader. A broker that is told that there is no leader fetches again without a pause."""
 DESCRIBE_LEADER_TIMEOUT_S = 5.0
-"""How long DescribeCluster waits for a leader. A tool that is told of none gives up after a minute without asking
-again."""
+"""How long DescribeCluster waits for a leader. A tool that is told that there is no leader gives up after a minute
+without asking again.
+"""
 HELD_HEARTBEAT_S = 0.004
 HELD_HEARTBEAT_MAX_S = 0.05
-"""A broker that is told that it has not caught up asks again after 10 ms. While many catch up, that would take most of
-the time that they need for it. So this response is held back, for each such broker and at most.
+"""A broker that is told that it has not caught up sends its next heartbeat after 10 ms. While many brokers catch up,
+those heartbeats would use most of the time that is needed to serve their fetches. So such a response is delayed by
+HELD_HEARTBEAT_S for every other broker that is catching up, but by no more than HELD_HEARTBEAT_MAX_S.
 
 From Kafka 4.1 on, a broker disconnects if it has no response after one `broker.heartbeat.interval.ms`. No request says
 how long that is, so the limit is a tenth of even a short interval of 500 ms, and the time that the decision took counts
-towards it."""
+towards it.
+"""
 _FETCH_KEY = apis.FETCH.key.to_bytes(2)
 _READS_THAT_WAIT = (apis.FETCH, apis.FETCH_SNAPSHOT, apis.DESCRIBE_CLUSTER)
 
@@ -57,14 +62,14 @@ class DispatcherSettings:
     has_sasl: bool = False
     topic_deletion: bool = True
     catching_up: "set[Dispatcher]" = attrs.Factory(set)
-    """Those whose broker had not caught up at its last heartbeat."""
+    """The dispatchers whose broker had not caught up at its last heartbeat."""
 
 
 class Dispatcher:
     """Answers one connection. Call `close` when the connection ends.
 
-    `warn(event, **details)` logs a warning about the client. `certificate_principal` is whom the client's certificate
-    names; with SASL, it does not count.
+    `warn(event, **details)` logs a warning about the client. `certificate_principal` is the principal of the client's
+    certificate, which is ignored with SASL.
     """
 
     def __init__(
@@ -90,11 +95,11 @@ class Dispatcher:
 
     @property
     def principal(self) -> str:
-        """Who the client has proved to be; "" if it has not."""
+        """The client's authenticated principal; "" if it has not authenticated."""
         return self._certificate_principal if self.login is None else self.login.principal
 
     def close(self) -> None:
-        """The connection has ended."""
+        """Release this connection's state when it has ended."""
         self._settings.catching_up.discard(self)
         if self._observer is not None:
             self._observer.close()
@@ -126,7 +131,9 @@ class Dispatcher:
         return self._refuse(header, body, self._caller(header), denied)
 
     def _note_refused(self, broker_id: int, refusal: RefusedError) -> None:
-        """A broker fetches before it registers, and exits if that is refused. Tools have a negative id."""
+        """Record a refused fetch. A broker fetches before it registers, and exits if that is refused. Tools have a
+        negative id.
+        """
         if broker_id >= 0:
             self._service.note_refused_broker(broker_id, self._address, refusal)
 
@@ -191,7 +198,7 @@ class Dispatcher:
         return response
 
     async def _hold_heartbeat(self, began: float, *, is_caught_up: bool) -> None:
-        """See HELD_HEARTBEAT_S."""
+        """Delay the heartbeat response of a broker that is catching up; see HELD_HEARTBEAT_MAX_S."""
         catching_up = self._settings.catching_up
         if is_caught_up:
             catching_up.discard(self)
@@ -257,7 +264,9 @@ class Dispatcher:
         return wire.EnvelopeResponse(encode_response(forwarded.header, response), ErrorCode.NONE)
 
     async def _answer_forwarded(self, forwarded: envelope.ForwardedRequest) -> Any:
-        """Raises NotLeaderError if this node is not the active controller."""
+        """Answer a request that a broker has forwarded. Raises NotLeaderError if this node is not the active
+        controller.
+        """
         api, caller, authorizer = forwarded.header.api, forwarded.caller, self._settings.authorizer
         if authorizer is not None:
             if not self._service.is_controller:  # its ACLs may be out of date

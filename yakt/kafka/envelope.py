@@ -52,7 +52,7 @@ def open_envelope(envelope: wire.EnvelopeRequest) -> ForwardedRequest:
 
 
 def _host(address: bytes) -> str:
-    """The address as Java writes it, and thus as ACLs have it: no zeros of an IPv6 address are left out.
+    """The address as Java writes it, and thus as it appears in ACLs: no zeros of an IPv6 address are left out.
 
     Raises ValueError.
     """
@@ -65,7 +65,7 @@ def _host(address: bytes) -> str:
 
 
 def _principal(data: bytes | None) -> str:
-    """The principal as ACLs have it, such as `User:ANONYMOUS`. Raises RefusedError."""
+    """The principal as it appears in ACLs, such as `User:ANONYMOUS`. Raises RefusedError."""
     try:
         if data is None:
             raise CodecError("it is null")

@@ -156,7 +156,7 @@ _CODES_OF_OURS = {
     "BAD_ARGUMENT": ErrorCode.INVALID_REQUEST,
     "CONFLICT": ErrorCode.INVALID_REQUEST,
 }
-"""For the errors of YAKt that Kafka does not have, or names differently."""
+"""Kafka's codes for the YAKt errors that Kafka lacks or names differently."""
 
 
 def code_of(refused: RefusedError) -> int:

@@ -1,5 +1,6 @@
-"""The messages that clients get with an error code. They have the words of Kafka's own messages, which scripts search
-for."""
+"""The messages that clients get with an error code. They keep the wording of Kafka's own messages, which scripts search
+for.
+"""
 
 from collections.abc import Mapping
 
@@ -13,7 +14,7 @@ _MESSAGES = {
     "UNKNOWN_BROKER": "Broker ID {broker} is not currently registered",
     "NOT_LEADER": "The active controller appears to be node {leader}.",
 }
-"""By `RefusedError.code`. The braces are keys of `RefusedError.details`."""
+"""Kafka's messages by `RefusedError.code`. The placeholders are keys of `RefusedError.details`."""
 NO_MESSAGES: Mapping[str, str] = {}
 ALTER_CONFIGS = {
     "UNKNOWN_TOPIC": "The topic '{topic}' does not exist.",

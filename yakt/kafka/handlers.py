@@ -47,4 +47,4 @@ HANDLERS: dict[int, Handler] = {
     apis.UPDATE_RAFT_VOTER.key: voters.update_raft_voter,
     apis.UNREGISTER_CONTROLLER.key: cluster.unregister_controller,
 }
-"""By API key."""
+"""The handler of each API, by API key."""

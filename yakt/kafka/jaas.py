@@ -1,7 +1,7 @@
 """Reads the options of `sasl.jaas.config`, which has the form `MODULE FLAG name=value name="value" …;`.
 
 Kafka splits this text with Java's `StreamTokenizer`. Outside of quotes, `/* … */` is a comment, and any other slash
-begins a comment that runs to the end of the line. Inside of quotes, a slash is an ordinary character.
+starts a comment that runs to the end of the line. Inside of quotes, a slash is an ordinary character.
 
 A text that Kafka accepts is read as Kafka reads it. YAKt also accepts texts that Kafka refuses, such as one without the
 final semicolon, or with a slash in a password that is not in quotes. Comments are left out of those too.
@@ -52,5 +52,7 @@ def _unescaped(escape: re.Match[str]) -> str:
 
 
 def _lenient_value(option: re.Match[str]) -> str:
-    """Kafka gives this text no meaning, so a backslash only protects the next character, as it did up to 0.3.0."""
+    """The value of an option in a text that Kafka would reject. A backslash only escapes the next character, as it did
+    up to 0.3.0.
+    """
     return re.sub(r"\\(.)", r"\1", option["word"] or option["quoted"])

@@ -1,8 +1,9 @@
-"""Logs in the client of one connection with SASL, in the states and with the errors of Kafka's SaslServerAuthenticator.
+"""Authenticates the client of one connection with SASL, in the states and with the errors of Kafka's
+SaslServerAuthenticator.
 
 A SaslHandshake names the mechanism. Then come the client's tokens, each in a SaslAuthenticate: one for PLAIN, two for
-SCRAM. A client that is logged in may do the same again (KIP-368), but remains who it is. Unlike in Kafka, a login ends
-when the password changes or the user is deleted.
+SCRAM. A client that is logged in may re-authenticate (KIP-368), but only as the same principal. Unlike in Kafka, a
+login ends when the password changes or the user is deleted.
 """
 
 from collections.abc import Awaitable, Callable
@@ -39,17 +40,17 @@ class LoginService(Protocol):
 
 
 def _nothing() -> None:
-    """What has to be done where nobody is logged in."""
+    """Do nothing. This is the default for callbacks while no client is logged in."""
 
 
 class SaslLogin:
-    """Who a client has proved to be. Call `close` when the connection ends."""
+    """The SASL authentication state of one connection. Call `close` when the connection ends."""
 
     def __init__(self, service: LoginService, address: str) -> None:
         self._service = service
         self._address = address
         self._take_token: _TakeToken | None = None
-        """For the token that comes next; None while no login is under way."""
+        """The handler for the next token; None while no authentication is in progress."""
         self.principal = ""
         """Such as `User:alice`; empty until the client is logged in."""
         self.credentials = b""
@@ -57,11 +58,11 @@ class SaslLogin:
         self.failure: str | None = None
         """Why the connection has to be closed after the response."""
         self.interrupt: Callable[[], None] = _nothing
-        """Called when the login has ended by itself, so that the connection waits for no other request."""
+        """Called when the login was revoked, so that the connection waits for no other request."""
         self._close_login: Callable[[], None] = _nothing
 
     def close(self) -> None:
-        """The connection has ended."""
+        """Release this login's state when the connection has ended."""
         self._close_login()
 
     def refuse(self, api: Api) -> Any | None:
@@ -78,7 +79,7 @@ class SaslLogin:
         return None
 
     def shake_hands(self, request: wire.SaslHandshakeRequest, version: int) -> wire.SaslHandshakeResponse:
-        """Begin a login. In version 0 the client would send its tokens without a request around them."""
+        """Start authentication. In version 0 the client would send its tokens as raw frames, outside of requests."""
         if version == 0:
             self.failure = "SaslHandshake 0, which was replaced in Kafka 1.0, is not supported: update the client"
             return wire.SaslHandshakeResponse(ErrorCode.UNSUPPORTED_VERSION, MECHANISMS)

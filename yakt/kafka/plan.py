@@ -35,7 +35,7 @@ Combine: TypeAlias = Callable[[tuple[Any, ...]], Command]
 
 
 def batch(commands: tuple[Command, ...]) -> Command:
-    """One atomic operation of several commands, each of which has a result of its own."""
+    """One atomic operation of several commands, each of which has its own result."""
     return Batch(commands)
 
 
@@ -52,15 +52,17 @@ class Plan(msgspec.Struct, frozen=True):
     timeout_ms: int = DEFAULT_TIMEOUT_MS
     combine: Combine | None = None
     is_check: bool = False
-    """The commands are only validated: nothing is written."""
+    """Whether the commands are only validated (a dry run), so that nothing is written."""
     mutation_quota: MutationQuota = "none"
     waits_for_commit: bool = True
-    """Otherwise the response comes as soon as the records are in the leader's log."""
+    """Whether the response waits for the commit. Otherwise it is sent as soon as the records are in the
+    leader's log.
+    """
 
     def requests(self, caller: Caller) -> list[Request]:
         """The commands to submit; none if every item is an error already.
 
-        They are never forwarded to another node. Kafka's clients look for the active controller themselves.
+        The commands are never forwarded to another node. Kafka's clients look for the active controller themselves.
         """
         commands = [item for item in self.items if not isinstance(item, RefusedError)]
         if commands and self.combine is not None:

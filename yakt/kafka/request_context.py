@@ -25,8 +25,8 @@ CLIENT_ID_SIZE_MAX = 256
 class Caller:
     """The client that sent a request. `principal` is that of the Envelope or else of the connection; it may be empty.
 
-    `is_proven`: this is certain, and not only what somebody says who may be anybody. `is_forwarded`: a broker has sent
-    the request on, in an Envelope.
+    `is_proven` means that the principal is authenticated, and not merely claimed by an unauthenticated client.
+    `is_forwarded` means that a broker forwarded the request in an Envelope.
     """
 
     client_id: str

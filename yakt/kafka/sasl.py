@@ -29,7 +29,7 @@ _FINAL = re.compile(
 
 
 def failed(why: str) -> RefusedError:
-    """The refusal of a client that could not prove who it is."""
+    """The error for a client that failed to authenticate."""
     return refusal(ErrorCode.SASL_AUTHENTICATION_FAILED, f"Authentication failed: {why}")
 
 
@@ -52,13 +52,15 @@ class ClientFirst:
     user: str
     nonce: str
     header: str
-    """Whether it supports channel binding, and as whom it wants to act."""
+    """The GS2 header: whether the client supports channel binding, and the identity that it wants to act as."""
     bare: str
-    """The message without that."""
+    """The message without the GS2 header."""
 
 
 def read_client_first(token: bytes) -> ClientFirst:
-    """Extensions are ignored, but for that of delegation tokens. Raises RefusedError."""
+    """Parse the client's first message. Extensions are ignored, except the one for delegation tokens. Raises
+    RefusedError.
+    """
     found = _FIRST.fullmatch(_text_of(token))
     if found is None:
         raise failed("Invalid SCRAM client first message")

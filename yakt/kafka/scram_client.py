@@ -13,7 +13,7 @@ _HEADER = b"n,,"
 
 
 def first_message(user: str, nonce: str) -> bytes:
-    """What the client begins with."""
+    """The client's first SCRAM message."""
     return _HEADER + f"n={user.replace('=', '=3D').replace(',', '=2C')},r={nonce}".encode()
 
 

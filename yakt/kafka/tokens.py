@@ -1,6 +1,6 @@
 """The APIs of delegation tokens, which are all refused.
 
-To make one, a controller needs the brokers' `delegation.token.secret.key`. The APIs are offered all the same, because a
+To create one, a controller needs the brokers' `delegation.token.secret.key`. The APIs are offered anyway, because a
 broker offers its clients only what the controllers offer too.
 """
 

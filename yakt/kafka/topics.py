@@ -72,7 +72,9 @@ def create_topics(request: wire.CreateTopicsRequest, context: RequestContext) ->
 
 
 def _mutation_quota(context: RequestContext, *, strict_since: int) -> MutationQuota:
-    """Clients know the error THROTTLING_QUOTA_EXCEEDED from a version of each request on (KIP-599)."""
+    """The mutation quota for this request. Clients know the error THROTTLING_QUOTA_EXCEEDED from a version of each
+    request on (KIP-599).
+    """
     return "strict" if context.version >= strict_since else "permissive"
 
 
@@ -83,7 +85,7 @@ def _authorize(context: RequestContext, need: Need) -> None:
 
 
 def _create_command(topic: wire.CreatableTopic) -> commands.CreateTopic:
-    """Raises RefusedError for what a CreateTopic command cannot express."""
+    """Convert one topic of the request. Raises RefusedError for what a CreateTopic command cannot express."""
     configs: list[tuple[str, str]] = []
     for config in topic.configs:
         if config.value is None:
@@ -156,7 +158,8 @@ def _configs(
 
 def delete_topics(request: wire.DeleteTopicsRequest, context: RequestContext) -> Plan:
     """Topics are named, or from version 6 on given by their id. The checks are in the order of Kafka's
-    `ControllerApis.deleteTopics`, so that no answer tells of a topic that the caller may not describe."""
+    `ControllerApis.deleteTopics`, so that no answer reveals a topic that the caller may not describe.
+    """
     viewer = context.viewer
     counts = Counter([*request.topics, *(wire.DeleteTopicState(name=name) for name in request.topic_names)])
     named = [(state, _name_of(state, context)) for state in counts]

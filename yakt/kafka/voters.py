@@ -27,7 +27,7 @@ the first was carried out after all. Kafka's leader ignores the timeout of the r
 
 
 def add_raft_voter(request: wire.AddRaftVoterRequest, context: RequestContext) -> Plan | wire.AddRaftVoterResponse:
-    """The listeners are only checked: what the log says of them comes from the node itself."""
+    """Add a voter. The request's listeners are only validated; those in the log come from the node itself."""
 
     def command() -> AddVoter:
         _check_cluster(request.cluster_id, context)
@@ -43,7 +43,7 @@ def add_raft_voter(request: wire.AddRaftVoterRequest, context: RequestContext) -
 def remove_raft_voter(
     request: wire.RemoveRaftVoterRequest, context: RequestContext
 ) -> Plan | wire.RemoveRaftVoterResponse:
-    """The voter may be this node, which resigns when the change is committed."""
+    """Remove a voter. The voter may be this node, which resigns when the change is committed."""
 
     def command() -> RemoveVoter:
         _check_cluster(request.cluster_id, context)
@@ -71,8 +71,9 @@ def _change(
 
 
 def update_raft_voter(request: wire.UpdateRaftVoterRequest, context: RequestContext) -> wire.UpdateRaftVoterResponse:
-    """Kafka's voters send this when they have moved to another address. YAKt's say where they are when they connect, so
-    nothing is written here: only a process that is no node of YAKt can have anything new to say."""
+    """Kafka's voters send this when they have moved to another address. YAKt's voters report their addresses when they
+    connect, so nothing is written here: a new address can only come from a process that is not a YAKt node.
+    """
     refused = attempt(_check_update, request, context)
     epoch, leader_id = context.statistics().epoch, context.leader_id
     address = None if leader_id is None else context.find_address(leader_id)
@@ -85,7 +86,7 @@ def update_raft_voter(request: wire.UpdateRaftVoterRequest, context: RequestCont
 
 
 def _check_update(request: wire.UpdateRaftVoterRequest, context: RequestContext) -> None:
-    """Raises RefusedError, of which only the code is sent."""
+    """Validate an UpdateRaftVoter request. Raises RefusedError, of which only the code is sent."""
     quorum = context.statistics()
     _check_cluster(request.cluster_id, context)
     if request.current_leader_epoch < quorum.epoch:

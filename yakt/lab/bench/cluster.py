@@ -30,7 +30,7 @@ START_S = 20.0
 POLL_S = 0.02
 REPLY_S = 30.0
 PIECE = 500
-"""Lines in flight; their replies fit into the buffers of a connection."""
+"""The number of lines in flight. Their replies fit into the buffers of a connection."""
 LOG_LINES_SHOWN = 3
 TICKS = os.sysconf("SC_CLK_TCK")
 
@@ -57,7 +57,7 @@ def send_all(address: Address, lines: Sequence[bytes]) -> None:
 
 
 def find_leader(addresses: Sequence[Address], timeout: float = START_S) -> Address:
-    """The address of the leader's listener for lines. Raises BenchError."""
+    """The address of the leader's line protocol listener. Raises BenchError."""
     end = time.monotonic() + timeout
     while time.monotonic() < end:
         for address in addresses:
@@ -75,7 +75,7 @@ def find_leader(addresses: Sequence[Address], timeout: float = START_S) -> Addre
 
 @attrs.frozen
 class Nodes:
-    """The nodes of a `Cluster`, for a caller that does not use Trio. Made by `open_nodes`."""
+    """The nodes of a `Cluster`, for a caller that does not use Trio. Created by `open_nodes`."""
 
     directory: Path
     configs: tuple[Config, ...]
@@ -84,7 +84,7 @@ class Nodes:
 
     @property
     def addresses(self) -> list[Address]:
-        """Their listeners for lines."""
+        """The addresses of the nodes' line protocol listeners."""
         return [config.line.listen for config in self.configs]
 
     @property
@@ -172,7 +172,7 @@ def own_cluster(count: int, data: Path | None, *, keep: bool = False) -> Iterato
 
 def cpu_seconds_of(pid: int) -> float:
     """CPU time that a process has used so far; 0 when it is gone."""
-    if sys.platform == "linux":  # Its ps would tell only whole seconds.
+    if sys.platform == "linux":  # On Linux, ps reports only whole seconds.
         try:
             fields = Path(f"/proc/{pid}/stat").read_text(encoding="ascii").rpartition(")")[2].split()
         except OSError:

@@ -30,7 +30,7 @@ WRITES = ("writes", "topics", "heartbeats", "isr")
 READS = {"reads": b"CONFIG GET client-metrics/%s\n", "local": b"CONFIG GET client-metrics/%s read=local\n"}
 KINDS = (*WRITES, *READS, "brokers", "failover")
 BESIDE_BROKERS = ("writes", "topics")
-"""The kinds that `brokers` measures with and without simulated brokers beside them."""
+"""The kinds that `brokers` measures with and without simulated brokers running."""
 OWN_BROKERS_ID = 101
 RUNNING_CLUSTER_BROKERS_ID = 1_000_000_001
 """In a cluster that is not ours, ids that no real broker has."""
@@ -45,9 +45,9 @@ class ClusterBenchmark:
     addresses: Sequence[Address]
     nodes: Nodes | None
     scratch: Path
-    """For logs."""
+    """The directory for logs."""
     name: str
-    """Begins the names of all that is created."""
+    """The prefix of the names of everything that the benchmark creates."""
     at: str
     """Where clients connect: leader, follower or any."""
     seconds: float
@@ -56,7 +56,9 @@ class ClusterBenchmark:
     _workloads: dict[str, Workload] = attrs.Factory(dict)
 
     def measure(self, kind: str, shape: Shape) -> dict[str, Any]:
-        """One kind of work: the run in the middle by throughput, and all throughputs. Raises BenchError."""
+        """Measure one kind of work. Returns the run with the median throughput, and all throughputs. Raises
+        BenchError.
+        """
         return _median([self._run(kind, shape) for _ in range(self.rounds)])
 
     def measure_idle(self, swarm: SwarmProcess) -> dict[str, Any]:
@@ -70,7 +72,7 @@ class ClusterBenchmark:
         return found
 
     def measure_beside(self, swarm: SwarmProcess, kind: str, shape: Shape) -> list[dict[str, Any]]:
-        """The same kind of work in turns without and with simulated brokers beside it. Raises BenchError."""
+        """Measure one kind of work, alternately without and with simulated brokers. Raises BenchError."""
         alone, beside = [], []
         for _ in range(self.rounds):
             swarm.pause()
@@ -166,7 +168,7 @@ def note(text: str) -> None:
 
 
 def _median(measured: list[dict[str, Any]]) -> dict[str, Any]:
-    """The run in the middle by throughput, all throughputs, and the errors of all runs."""
+    """The run with the median throughput, all throughputs, and the errors of all runs."""
     ordered = sorted(measured, key=lambda run: run["per_second"])
     middle = ordered[len(ordered) // 2]
     rounded = {key: round(value, 3) if isinstance(value, float) else value for key, value in middle.items()}

@@ -25,42 +25,51 @@ DEFAULT_KINDS = "writes,topics,reads,local,brokers,failover"
 
 
 def add_arguments(parser: argparse.ArgumentParser) -> None:
-    """Declare what may follow `yakt bench`."""
+    """Declare the arguments of `yakt bench`."""
     parser.add_argument("what", nargs="?", choices=("cluster", "loop", "image"), default="cluster",
         help="cluster: a cluster of processes; loop: the CPU time of three nodes in one process; image: the controller "
         "with many partitions (default: cluster)",
     )  # fmt: skip
     parser.add_argument(
         "--server",
-        help="measure this running cluster, HOST:PORT[,…], and delete afterwards what was created (default: start a "
-        "new cluster; $YAKT_SERVER is ignored)",
+        help="measure this running cluster, HOST:PORT[,…], and afterwards delete everything that the benchmark "
+        "created (default: start a new cluster; $YAKT_SERVER is ignored)",
     )
-    for name, of in (("ca", "the trusted certificate authorities"), ("cert", "your certificate"), ("key", "its key")):
+    for name, of in (
+        ("ca", "the trusted certificate authorities"),
+        ("cert", "the client certificate"),
+        ("key", "the private key of the client certificate"),
+    ):
         parser.add_argument(
             f"--{name}", metavar="FILE", help=f"for a --server with TLS: {of} (default: $YAKT_{name.upper()})"
         )
     parser.add_argument(
         "--user",
         default="",
-        help="log in at the --server as this user (default: $YAKT_USER); the password is $YAKT_PASSWORD, or asked for",
+        help="log in to --server as this user (default: $YAKT_USER); the password is read from $YAKT_PASSWORD, or "
+        "prompted for",
     )
-    parser.add_argument("--nodes", type=int, choices=(1, 3, 5), default=3, help="nodes of the new cluster (default: 3)")
+    parser.add_argument(
+        "--nodes", type=int, choices=(1, 3, 5), default=3, help="the number of nodes in the new cluster (default: 3)"
+    )
     parser.add_argument(
         "--data", type=Path, help="where the new cluster keeps its data (default: the temporary directory)"
     )
     parser.add_argument("--keep", action="store_true", help="keep the data and logs of the new cluster")
     parser.add_argument(
-        "--clients", help=f"numbers of clients; 8x16: 8 that send 16 lines at a time (default: {SHAPES})"
+        "--clients",
+        help="the numbers of clients to measure; 8x16 means 8 clients that each send 16 lines at a time (default: "
+        f"{SHAPES})",
     )
     parser.add_argument(
         "--only",
         help="what to measure. writes: CONFIG SET; topics: TOPIC CREATE; heartbeats: BROKER HEARTBEAT; isr: PARTITION "
-        "ISR; reads: CONFIG GET; local: the same with read=local; brokers: writes and topics, without and with "
-        f"simulated brokers beside them; failover (default: {DEFAULT_KINDS}; loop: {','.join(WRITES)})",
+        "ISR; reads: CONFIG GET; local: CONFIG GET with read=local; brokers: writes and topics, without and with "
+        f"simulated brokers running; failover (default: {DEFAULT_KINDS}; loop: {','.join(WRITES)})",
     )
-    parser.add_argument("--seconds", type=float, help="length of each run (default: 3; loop: 1)")
+    parser.add_argument("--seconds", type=float, help="the duration of each run in seconds (default: 3; loop: 1)")
     parser.add_argument(
-        "--rounds", type=int, default=1, help="repeat each run this often, and show the median (default: 1)"
+        "--rounds", type=int, default=1, help="repeat each run this many times, and show the median (default: 1)"
     )
     parser.add_argument("--trials", type=int, default=5, help="number of failovers (default: 5)")
     parser.add_argument(
@@ -73,7 +82,7 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
         "--check", action="store_true", help="loop and image: exit with status 5 if the budget is exceeded"
     )
     parser.add_argument("--topics", type=int, default=2000, help="image: number of topics (default: 2000)")
-    parser.add_argument("--partitions", type=int, default=50, help="image: partitions of each topic (default: 50)")
+    parser.add_argument("--partitions", type=int, default=50, help="image: partitions per topic (default: 50)")
     parser.add_argument("--brokers", type=int, default=200, help="number of simulated brokers (default: 200)")
     parser.add_argument(
         "--led", type=int, default=10_000, help="image: partitions led by the broker that is fenced (default: 10000)"
@@ -115,7 +124,7 @@ def _choose_tls(arguments: argparse.Namespace) -> None:
     """Have all connections, and the swarm, use the files that are named; a new cluster has no TLS."""
     options = {name: getattr(arguments, name) for name in ("ca", "cert", "key")}
     if not arguments.server and any(options.values()):
-        raise ConfigError(["yakt bench: --ca, --cert and --key are for a cluster that runs already; add --server"])
+        raise ConfigError(["yakt bench: --ca, --cert and --key are for an existing cluster; add --server"])
     try:
         if arguments.server:
             choose_for_process(*(file or os.environ.get(f"YAKT_{name.upper()}") for name, file in options.items()))
@@ -129,7 +138,7 @@ def _choose_login(arguments: argparse.Namespace) -> None:
     """Have all connections, and the swarm, log in as the user who is named; a new cluster has no users."""
     if not arguments.server:
         if arguments.user:
-            raise ConfigError(["yakt bench: --user is for a cluster that runs already; add --server"])
+            raise ConfigError(["yakt bench: --user is for an existing cluster; add --server"])
         os.environ.pop("YAKT_USER", None)
         return
     try:
@@ -217,7 +226,7 @@ def _print(report: dict[str, Any]) -> None:
     print(f"{'':10}{heads}")
     for run in report["runs"]:
         nodes_cpu = f"{run['nodes_cpu']:.0%}" if "nodes_cpu" in run else "-"
-        beside = f"   beside {run['brokers']} brokers" if "brokers" in run else ""
+        beside = f"   with {run['brokers']} brokers" if "brokers" in run else ""
         print(
             f"{run['kind']:10}{run['shape']:>9}{run['per_second']:>11,.0f}{run['p50_ms']:>9.2f}{run['p99_ms']:>9.2f}"
             f"{run['p999_ms']:>9.2f}{nodes_cpu:>11}{run['cpu']:>9.0%}{run['errors']:>5}{beside}"

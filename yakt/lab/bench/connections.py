@@ -46,5 +46,5 @@ def exchange(connection: BlockingConnection, lines: list[str], timeout_s: float)
 
 @lru_cache(1)
 def _context(ca: str, cert: str, key: str) -> ssl.SSLContext | None:
-    """One for all connections: it takes longer to make than a handshake."""
+    """One TLS context for all connections, because creating it takes longer than a handshake."""
     return find_tls(ca, cert, key)

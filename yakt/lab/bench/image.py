@@ -1,8 +1,9 @@
 """`yakt bench image`: the memory for many partitions, and the time of operations that concern many of them.
 
-It runs the controller, the encoding of records and the replay of a leader and a follower, in one process and without a
-disk. Long work is done in pieces, and other requests are handled between two of them, so the longest piece matters too.
-Times are CPU times. The budget counts in runs of the reference of `yakt bench loop`, which is timed in between.
+The benchmark runs the controller, the encoding of records and the replay of a leader and a follower, in one process and
+without a disk. Long work is done in pieces, and other requests are handled between two of them, so the longest piece
+matters too. Times are CPU times. The budget is expressed in runs of the reference code of `yakt bench loop`, which is
+timed in between.
 """
 
 import argparse
@@ -39,7 +40,8 @@ BUDGET: Mapping[str, float] = {
     "load a snapshot": 1.1,
 }
 """What each partition may cost over leader and follower, in runs of the reference: 1.5 times what it took when last
-measured. It does not depend on the size of the cluster."""
+measured. The cost does not depend on the size of the cluster.
+"""
 
 
 def load(data: bytes) -> MetadataImage:
@@ -111,7 +113,7 @@ def over_budget(costs: Sequence[PartitionCost], bytes_a_partition: float) -> lis
 def sections(
     scale: Scale, costs: Mapping[str, PartitionCost], snapshot_size: int, small_bytes: int
 ) -> dict[str, dict[str, float]]:
-    """The costs of the whole work in seconds, as programs read them that were written before there was a list."""
+    """The total costs in seconds, in the older JSON layout that existing programs still read."""
 
     def creation(cost: PartitionCost, partitions: int) -> dict[str, float]:
         return {

@@ -1,7 +1,7 @@
 """The load generator: each connection always has the same number of lines in flight.
 
-It must leave as much of the machine as possible to the nodes. So it uses plain sockets and a selector, looks only at
-the first word of each reply, and measures its own CPU time.
+The generator must leave as much of the machine as possible to the nodes. So it uses plain sockets and a selector, looks
+only at the first word of each reply, and measures its own CPU time.
 """
 
 import selectors
@@ -71,9 +71,9 @@ class _LoadClient:
     sent: deque[tuple[float, int]] = attrs.Factory(deque)
     """When lines were sent, and how many at once; the oldest first."""
     rest: bytes = b""
-    """The beginning of a line whose end has not been received."""
+    """The start of a line whose end has not been received."""
     waits: bool = False
-    """Whether it waits until the socket can take more data."""
+    """Whether the connection is waiting for its socket to accept more data."""
     unsent: memoryview = attrs.Factory(lambda: memoryview(b""))
 
 
@@ -107,7 +107,8 @@ class Load:
     def run(self, seconds: float, warm_up: float = 0.0) -> Measured:
         """Send for `warm_up` and then `seconds` seconds, of which only the latter count. Raises OSError.
 
-        If no reply has come by then, the run goes on until one does, for at most STALL_S: it would measure nothing.
+        If no reply has come by then, the run continues until one does, for at most STALL_S, because it would otherwise
+        measure nothing.
         """
         for client in self._clients.values():
             self._send(client, self._shape.depth)

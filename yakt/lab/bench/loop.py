@@ -1,7 +1,7 @@
 """`yakt bench loop`: how much Python a committed command costs, at the leader and at a follower.
 
-Only CPU time counts, and of many cycles the fast decile is shown, so a busy machine changes little. The budget counts
-in runs of a fixed piece of Python that is timed at the same time, so it holds on any machine.
+Only CPU time counts, and the 10th percentile of many cycles is shown, so a busy machine changes little. The budget is
+expressed in runs of a fixed piece of Python that is timed at the same time, so it holds on any machine.
 """
 
 import gc
@@ -51,7 +51,7 @@ WORKLOADS: Mapping[str, tuple[str, Callable[[Ask], Workload]]] = {
     "topics": ("TOPIC CREATE", _topics),
     "isr": ("PARTITION ISR", lambda ask: PartitionIsr(ask, "bench", _brokers(ask).epochs)),
 }
-"""By the word that `--only` takes: the command, and how its workload is prepared."""
+"""For each value of `--only`: the command, and the function that prepares its workload."""
 
 
 @attrs.frozen(kw_only=True)
@@ -68,12 +68,12 @@ class CommandCost:
 
     @property
     def all_us(self) -> float:
-        """Over all nodes."""
+        """The cost summed over all nodes, in µs."""
         return self.leader_us + (NODES - 1) * self.follower_us
 
     @property
     def references(self) -> float:
-        """Over all nodes, in runs of the reference: nearly the same on every machine."""
+        """The cost summed over all nodes, in runs of the reference code. This is nearly the same on every machine."""
         return self.all_us / self.reference_us
 
 
@@ -107,7 +107,7 @@ def measure(kind: str, shape: Shape, seconds: float = SECONDS) -> CommandCost:
 
 
 def fast_decile(values: Sequence[float]) -> float:
-    """A tenth of the values are below this one."""
+    """The 10th percentile of the values."""
     return sorted(values)[len(values) // 10]
 
 

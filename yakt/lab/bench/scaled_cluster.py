@@ -113,7 +113,7 @@ class PartitionCost:
 
     @property
     def references(self) -> float:
-        """The same in runs of the reference: nearly the same on every machine."""
+        """The total cost in runs of the reference code. This is nearly the same on every machine."""
         return self.all_us / self.reference_us
 
 

@@ -1,4 +1,4 @@
-"""A `yakt swarm` beside the load: simulated brokers that heartbeat, and whose ISRs shrink and grow."""
+"""Runs `yakt swarm` alongside the load: simulated brokers that heartbeat, and whose ISRs shrink and grow."""
 
 import json
 import signal
@@ -19,7 +19,7 @@ READY_S = 60.0
 LEAVE_S = 30.0
 TOPICS = 50
 CHAOS_S = 0.5
-"""About this often a broker lags, flaps or dies for a while, and leaves some ISRs."""
+"""The mean time between failures, in seconds: a broker lags, flaps or crashes for a while, and leaves some ISRs."""
 SESSION_S = 3600
 """Nothing is fenced while the swarm is paused."""
 
@@ -36,7 +36,7 @@ class SwarmProcess:
         self._process.send_signal(signal.SIGSTOP)
 
     def resume(self) -> None:
-        """The brokers go on."""
+        """Let the brokers continue."""
         self._process.send_signal(signal.SIGCONT)
 
     def cpu_seconds(self) -> float:

@@ -1,4 +1,5 @@
-"""The commands that the benchmarks send. Each kind of work is a class whose `lines` makes as many new lines as asked.
+"""The commands that the benchmarks send. Each kind of work is a class whose `lines` generates as many new lines as
+asked.
 
 `CONFIG SET` stands for configuration, `TOPIC CREATE` for topics, `BROKER HEARTBEAT` and `PARTITION ISR` for what
 running brokers send. This module opens no connection: what must exist before the first line is created through `ask`,
@@ -88,7 +89,7 @@ class Brokers:
 
 
 class Heartbeat:
-    """The brokers in turn say that they live and are caught up, which changes nothing."""
+    """The brokers take turns sending heartbeats that report them alive and caught up, which changes nothing."""
 
     def __init__(self, epochs: dict[int, int]) -> None:
         last = max(epochs.values())

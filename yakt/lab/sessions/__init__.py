@@ -1,1 +1,1 @@
-"""The sessions of brokers that are only played, for `yakt swarm` and for the simulated brokers."""
+"""The controller sessions of simulated brokers, shared by `yakt swarm` and `yakt.lab.broker`."""

@@ -1,8 +1,8 @@
 """One simulated broker: what it sends next, and how its state changes with the results. Pure.
 
-It does what a Kafka broker does (KIP-631): registers a new incarnation at each
-start, heartbeats with its epoch and with how far it has read the log, stops by a controlled shutdown, and ends when
-another process has registered its id.
+The broker does what a Kafka broker does (KIP-631): registers a new incarnation at each start, heartbeats with its epoch
+and with how far it has read the log, stops by a controlled shutdown, and ends when another process has registered its
+id.
 """
 
 from enum import Enum
@@ -18,15 +18,15 @@ from yakt.metadata.answers import Answer, Result
 TIMEOUT_MS = 3000
 """How long a node may take to answer: less than a session, so that there is time to ask a new leader."""
 RETRY_S = 0.5
-"""Before a failed request is repeated."""
+"""Seconds before a failed request is retried."""
 CATCH_UP_S = 0.1
-"""Between heartbeats while the broker is fenced because it has not read its own registration yet."""
+"""Seconds between heartbeats while the broker is fenced because it has not read its own registration yet."""
 STOPPING_S = 5.0
 """How long a broker waits for the controller to let it shut down."""
 FLAP_UP_S = (2.0, 8.0)
-"""How long a flapping broker heartbeats, from and to."""
+"""The minimum and maximum time for which a flapping broker sends heartbeats."""
 FLAP_DOWN_SESSIONS = (1.1, 1.6)
-"""How long it is silent after that, in session timeouts: long enough to be fenced."""
+"""How long a flapping broker is then silent, in session timeouts: long enough to be fenced."""
 
 
 class BrokerPhase(Enum):
@@ -53,23 +53,23 @@ class SimulatedBroker:
     due: Instant = NEVER
     epoch: int = -1
     is_fenced: bool = True
-    """According to the answer to its last heartbeat."""
+    """Whether the broker is fenced, according to the response to its last heartbeat."""
     is_lagging: bool = False
     is_flapping: bool = False
     is_silent: bool = False
-    """It is paused or flapping, and sends nothing at the moment."""
+    """Whether the broker sends nothing at the moment, because it is paused or flapping."""
     recovers_at: Instant = NEVER
-    """When it is started again, if the last order was limited in time."""
+    """When the broker is started again, if the last order was limited in time."""
     generation: int = 0
     """Counts the phases, so that the result of a request from an earlier one can be ignored."""
     incarnation: str = ""
     """Kafka's incarnation id: a new one for each start, the same when the registration is repeated."""
     reason: str = ""
-    """Why it is down without an order, or not registered yet."""
+    """Why the broker is down without an order, or not registered yet."""
     seen_offset: int = -1
-    """How far it has read the log, while it is lagging."""
+    """How far the broker has read the log, while it is lagging."""
     _flaps_at: Instant = NEVER
-    """When it falls silent or returns, while it is flapping."""
+    """When the broker falls silent or returns, while it is flapping."""
     _gives_up_at: Instant = NEVER
 
     @property
@@ -85,12 +85,12 @@ class SimulatedBroker:
 
     @property
     def can_lead(self) -> bool:
-        """Whether it can change the ISRs of the partitions that it leads."""
+        """Whether the broker can change the ISRs of the partitions that it leads."""
         return self.phase in (BrokerPhase.RUNNING, BrokerPhase.STOPPING) and not self.is_fenced and not self.is_silent
 
     @property
     def is_in_sync(self) -> bool:
-        """Whether its replicas keep up with their leaders."""
+        """Whether the broker's replicas keep up with their leaders."""
         return self.phase is BrokerPhase.RUNNING and not (self.is_fenced or self.is_silent or self.is_lagging)
 
     # --- orders -------------------------------------------------------------------------------------------------------
@@ -121,7 +121,7 @@ class SimulatedBroker:
             self.recovers_at = Instant(now + order.for_s)
 
     def start(self, now: Instant) -> None:
-        """Start it; a running one returns to normal."""
+        """Start the broker. A running broker that lags or flaps returns to normal."""
         self.recovers_at = NEVER
         if self.phase is BrokerPhase.RUNNING:
             self._return_to_normal(now)
@@ -130,11 +130,11 @@ class SimulatedBroker:
             self.incarnation = _uuid(self.random)
 
     def kill(self) -> None:
-        """Crash: it sends nothing more, and is fenced when its session times out."""
+        """Crash the broker: it sends nothing more, and is fenced when its session times out."""
         self._become(BrokerPhase.DOWN, NEVER)
 
     def stop(self, now: Instant) -> None:
-        """Begin a controlled shutdown: the controller first moves the leadership of its partitions."""
+        """Start a controlled shutdown: the controller first moves the leadership of its partitions."""
         if self.phase is BrokerPhase.RUNNING:
             self._become(BrokerPhase.STOPPING, now)
             self._gives_up_at = Instant(now + STOPPING_S)
@@ -142,7 +142,7 @@ class SimulatedBroker:
             self._become(BrokerPhase.DOWN, NEVER)
 
     def leave(self, now: Instant) -> None:
-        """Unregister it. It must be down."""
+        """Unregister the broker, which must be down."""
         if self.phase is not BrokerPhase.GONE:
             self._become(BrokerPhase.LEAVING, now)
 
@@ -283,7 +283,7 @@ def is_replaced(result: Result | None) -> bool:
 
 
 def _uuid(random: RandomFloat) -> str:
-    """A random uuid (version 4) in Kafka's form, which does not begin with `-`."""
+    """A random uuid (version 4) in Kafka's form, which does not start with `-`."""
     made = bytearray(int(random() * 256) for _ in range(16))
     made[0] &= 0x7F
     made[6] = made[6] & 0x0F | 0x40

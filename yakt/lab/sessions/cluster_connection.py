@@ -1,4 +1,4 @@
-"""A connection to the cluster that is made again whenever it is lost, for any number of requests at a time."""
+"""A connection to the cluster that is re-established whenever it is lost, for any number of requests at a time."""
 
 from collections.abc import Callable, Sequence
 from functools import partial
@@ -38,16 +38,16 @@ class ClusterConnection:
         self._hello = hello_line(name)
         self._login = choose_login(None, None)
         self._silence_s = silence_s
-        """A node that does not reply for this long is taken to hang: its connection is closed."""
+        """A node that does not reply for this long is assumed to hang, and its connection is closed."""
         self._complete = complete
         self._on_reachable = on_reachable
         self._pipeline: Pipeline | None = None
         self._waiting: list[SwarmRequest] = []
-        """For a connection."""
+        """The requests that wait for a connection."""
         self.is_reachable = True
 
     def send(self, request: SwarmRequest) -> None:
-        """Send it, or as soon as there is a connection."""
+        """Send the request now, or as soon as there is a connection."""
         if self._pipeline is None or self._pipeline.is_lost:
             self._waiting.append(request)
         else:

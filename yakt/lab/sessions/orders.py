@@ -12,10 +12,10 @@ from yakt.lab.sessions.settings import RandomFloat, SwarmSettings, rack_of
 Action: TypeAlias = Literal["kill", "start", "stop", "lag", "flap", "pause", "resume"]
 Question: TypeAlias = Literal["status", "wait", "help", "quit"]
 ACTIONS: tuple[Action, ...] = ("kill", "start", "stop", "lag", "flap")
-"""Those of a swarm."""
+"""The actions that a swarm accepts."""
 QUESTIONS: tuple[str, ...] = get_args(Question)
 NAMED_MAX = 8
-"""Brokers that one line names; further ones are counted."""
+"""The maximum number of brokers that one line lists by id; the rest are only counted."""
 
 HELP = """\
 kill WHO     crash: the broker sends no more heartbeats and is fenced when its session times out
@@ -136,7 +136,7 @@ def _seconds(value: str) -> float:
 
 
 def named(ids: Sequence[int]) -> str:
-    """Brokers for people: the first few by id, the others by their number."""
+    """Format broker ids for a message: the first few ids, and a count of the rest."""
     shown = ", ".join(str(number) for number in ids[:NAMED_MAX])
     more = len(ids) - NAMED_MAX
     return f"broker{'s' if len(ids) != 1 else ''} {shown}{f' and {more} more' if more > 0 else ''}"

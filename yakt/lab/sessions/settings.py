@@ -23,7 +23,7 @@ class SwarmSettings:
     racks: int
     topics: int
     partitions: int
-    """Of each topic."""
+    """The number of partitions per topic."""
     replication: int
     session_ms: int
     heartbeat_ms: int
@@ -32,7 +32,7 @@ class SwarmSettings:
 
     @property
     def ids(self) -> range:
-        """Of the brokers."""
+        """The ids of the swarm's brokers."""
         return range(self.base_id, self.base_id + self.brokers)
 
     @property
@@ -50,7 +50,9 @@ class SwarmSettings:
 
 @attrs.frozen
 class BrokerStep:
-    """The next step in the life of a broker. `generation` tells results for its current phase from late ones."""
+    """The next step in the life of a broker. `generation` distinguishes results for its current phase from
+    late ones.
+    """
 
     id: int
     generation: int

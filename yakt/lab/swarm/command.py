@@ -32,7 +32,7 @@ Exit status: 0 done, 1 refused, 2 usage, 3 no server reached."""
 
 
 def add_arguments(parser: argparse.ArgumentParser) -> None:
-    """Declare what may follow `yakt swarm`."""
+    """Declare the arguments of `yakt swarm`."""
     parser.formatter_class = argparse.RawDescriptionHelpFormatter
     parser.epilog = EPILOG
     parser.add_argument(
@@ -42,10 +42,8 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
         help=f"the number of brokers, or one of {', '.join((*ACTIONS, *QUESTIONS))}",
     )
     parser.add_argument("--topics", type=int, default=0, metavar="N", help="number of topics (default: 0)")
-    parser.add_argument("--partitions", type=int, default=6, metavar="N", help="partitions of each topic (default: 6)")
-    parser.add_argument(
-        "--replication", type=int, default=3, metavar="N", help="replicas of each partition (default: 3)"
-    )
+    parser.add_argument("--partitions", type=int, default=6, metavar="N", help="partitions per topic (default: 6)")
+    parser.add_argument("--replication", type=int, default=3, metavar="N", help="the replication factor (default: 3)")
     parser.add_argument("--racks", type=int, default=3, metavar="N", help="number of racks, r1 to rN (default: 3)")
     parser.add_argument(
         "--base-id",
@@ -64,16 +62,18 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
         "--chaos", type=float, metavar="S", help="about every S seconds, one broker lags, flaps or crashes for a while"
     )
     parser.add_argument(
-        "--seed", default="", help="runs with the same seed make the same random choices (default: a new seed)"
+        "--seed",
+        default="",
+        help="the random seed; runs with the same seed make the same choices (default: a new seed)",
     )
     parser.add_argument("--keep", action="store_true", help="leave brokers and topics registered at the end")
     parser.add_argument(
         "--server",
         default="",
         metavar="HOST:PORT[,…]",
-        help="servers of the cluster (default: those of $YAKT_SERVER, else 127.0.0.1:7201 to 7203)",
+        help="the servers to connect to (default: $YAKT_SERVER, or else 127.0.0.1:7201 to 7203)",
     )
-    parser.add_argument("--json", action="store_true", help="print events or the answer as JSON objects, one a line")
+    parser.add_argument("--json", action="store_true", help="print events or the answer as JSON, one object per line")
 
 
 def run(arguments: argparse.Namespace) -> int:

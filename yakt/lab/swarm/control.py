@@ -1,6 +1,6 @@
 """Sends orders to a running swarm: one line to its Unix socket, one JSON object back.
 
-The socket is in a directory that only this user can enter, so no other one can give orders.
+The socket is in a directory that only this user can enter, so no other user can give orders.
 """
 
 import json

@@ -17,13 +17,13 @@ from yakt.lab.sessions.settings import RandomFloat, SwarmRequest, WantedIsr
 from yakt.metadata.answers import Answer, Pairs, Result
 
 REACT_S = (0.5, 3.0)
-"""How long a replica takes to catch up, and a leader to notice that one has fallen behind; from and to."""
+"""The minimum and maximum time that a replica takes to catch up, or a leader to notice that one has fallen behind."""
 RETRY_S = 1.0
-"""Before a refused change is requested again."""
+"""Seconds before a refused change is requested again."""
 UNSEEN_S = 5.0
 """When to check again a change that was answered with OK but has not appeared in the log."""
 REQUESTS_MAX = 256
-"""Changes under way at a time, so that those caused by the next order do not wait long."""
+"""The maximum number of changes in flight, so that those caused by the next order do not wait long."""
 
 
 @attrs.define(eq=False)
@@ -80,7 +80,7 @@ class IsrKeeper:
             self._wake(partition, now)
 
     def topic_deleted(self, topic: str) -> None:
-        """Forget its partitions, whose deletion is not reported one by one."""
+        """Forget the topic's partitions, whose deletion is not reported one by one."""
         for key in [key for key in self._partitions if key[0] == topic]:
             del self._partitions[key]
 

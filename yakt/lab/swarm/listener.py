@@ -13,7 +13,7 @@ from yakt.metadata.answers import Pairs
 
 ORDER_BYTES = 65_536
 ORDER_S = 10.0
-"""A connection that sends no complete order for so long is closed."""
+"""A connection that sends no complete order for this many seconds is closed."""
 
 
 @asynccontextmanager

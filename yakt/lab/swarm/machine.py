@@ -34,9 +34,9 @@ from yakt.lab.swarm.topics import SwarmTopics
 from yakt.metadata.answers import Answer, Pairs, Result, Value
 
 LEAVING_S = 15.0
-"""If no topic is deleted and no broker unregistered for so long, the swarm ends and names what is left."""
+"""If no topic is deleted and no broker unregistered for this many seconds, the swarm ends and names what is left."""
 FAILURES: tuple[tuple[Action, float, float], ...] = (("lag", 6.0, 20.0), ("flap", 15.0, 40.0), ("kill", 5.0, 25.0))
-"""The random failures of `--chaos`, and how many seconds they last, from and to."""
+"""The random failures of `--chaos`, and their minimum and maximum duration in seconds."""
 
 
 class Stage(Enum):
@@ -312,7 +312,9 @@ class Swarm:
             heapq.heappush(self._wakes, (broker.wakes_at, broker.id))
 
     def _list_out_of_sync(self) -> None:
-        """Replicas that are being added do not make a partition under-replicated, so this takes two lists."""
+        """Request all partitions with out-of-sync replicas. Replicas that are being added do not make a partition
+        under-replicated, so this takes two lists.
+        """
         self._list_partitions("under-replicated=true")
         self._list_partitions("reassigning=true")
 

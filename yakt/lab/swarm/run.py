@@ -121,7 +121,7 @@ class SwarmRun:
         )
         self._work = ClusterConnection(servers, settings.name, WORK_SILENCE_S, self._step)
         self._changes: list[Event] = []
-        """Since the last tick."""
+        """The changes since the last tick."""
         self._sleeps_until = Instant(0.0)
         self._woken = trio.Event()
         self._is_ready = trio.Event()
@@ -129,7 +129,9 @@ class SwarmRun:
         self._is_cut_short = False
 
     async def run(self) -> int:
-        """Run until it has left, or, if it is to be kept, was told to end; the exit status. Raises ConfigError."""
+        """Run until the swarm has been removed or, with `--keep`, is told to end. Returns the exit status. Raises
+        ConfigError.
+        """
         settings = self._swarm.settings
         servers = [str(server) for server in self._servers]
         text = (
@@ -294,8 +296,8 @@ class SwarmRun:
 async def find_free_ids(servers: Sequence[Address], name: str, count: int, base_id: int | None) -> tuple[int, int]:
     """The first id for this number of brokers, and the offset at which the ids were free.
 
-    It is `base_id` if that is given. Brokers left by an earlier swarm of this name do not count: the new one takes them
-    over. Raises ConfigError if the ids are taken, and NotReachedError.
+    The id is `base_id` if that is given. Brokers left by an earlier swarm of this name do not count: the new one takes
+    them over. Raises ConfigError if the ids are taken, and NotReachedError.
     """
     taken: set[int] = set()
     async with open_client(servers, name=name, timeout=REACH_S) as client:

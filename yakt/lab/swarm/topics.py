@@ -14,9 +14,9 @@ from yakt.lab.sessions.settings import RandomFloat, SwarmRequest, SwarmSettings,
 from yakt.metadata.answers import Result
 
 CREATED_TOGETHER_MAX = 1000
-"""Partitions of one TOPIC CREATE, which keeps a node busy; further ones are added one by one."""
+"""The maximum number of partitions in one TOPIC CREATE, which keeps a node busy. The rest are added one by one."""
 ASSIGNMENT_SIZE_MAX = 60_000
-"""Characters of an `assignment=`: a line has at most 64 KiB."""
+"""The maximum length of an `assignment=`, because a line has at most 64 KiB."""
 PARTITIONS_UNDER_WAY_MAX = 2000
 """Partitions requested and not answered yet: a node creates as many in a fraction of a second."""
 TIMEOUT_MS = 20_000
@@ -43,7 +43,9 @@ def place(settings: SwarmSettings, random: RandomFloat) -> Iterator[Sequence[int
 
 
 class SwarmTopics:
-    """Creates them and, when the swarm leaves, deletes them; never more than PARTITIONS_UNDER_WAY_MAX at a time."""
+    """Creates the swarm's topics and, when the swarm leaves, deletes them; never more than PARTITIONS_UNDER_WAY_MAX at
+    a time.
+    """
 
     def __init__(self, settings: SwarmSettings, random: RandomFloat) -> None:
         self._settings = settings
@@ -59,17 +61,17 @@ class SwarmTopics:
 
     @property
     def wanted(self) -> int:
-        """Partitions in all."""
+        """The total number of partitions to create."""
         return self._settings.topics * self._settings.partitions
 
     @property
     def is_made(self) -> bool:
-        """Whether all exist, or no more will be created."""
+        """Whether all topics exist, or no more will be created."""
         return self.made >= self.wanted or bool(self.failure) or self.is_removing
 
     @property
     def is_removed(self) -> bool:
-        """Whether all are deleted."""
+        """Whether all topics are deleted."""
         return self.is_removing and not self._under_way and not self._waiting
 
     @property
