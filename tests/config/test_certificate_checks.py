@@ -54,10 +54,12 @@ def test_files_that_are_each_fine_but_do_not_fit_together(root: Issued, check: C
     own = config_text(0, root.issue("n0.yakt.example").files())
     [line] = check(own, config_text(1, root.issue("*.yakt.example").files()))
     assert line.startswith("1: the node of 0 refuses this node: its certificate is for *.yakt.example")
-    assert "a wildcard counts only between nodes whose certificates both have it" in line
+    assert "a wildcard is accepted only between nodes whose certificates both have it" in line
     issuing = root.authority("issuing")
     [line] = check(own, config_text(1, issuing.issue("n1.yakt.example").files(issuing)))
-    assert line.startswith("0: the node of 1 refuses this node: its certificate is refused: it is foreign")
+    assert line.startswith(
+        "0: the node of 1 refuses this node: its certificate is refused: it is not signed by a trusted CA"
+    )
 
 
 def test_a_node_that_joins_is_told_the_command(root: Issued, check: Check) -> None:

@@ -27,7 +27,7 @@ def certs(tmp_path_factory: pytest.TempPathFactory) -> Path:
         ("node1.pem", "node2.key", "ca.pem", "key", 'node2.key" is not the key of "'),
         ("node1.key", "node1.key", "ca.pem", "certificate", 'node1.key" has no certificate in PEM form'),
         ("node1.pem", "node1.key", "ca.key", "authorities", 'ca.key" has no certificate in PEM form'),
-        ("node1.pem", "node1.key", "other/ca.pem", "certificate", "it is foreign: no authority that is believed here"),
+        ("node1.pem", "node1.key", "other/ca.pem", "certificate", "it is not signed by a trusted CA"),
         ("alice.pem", "alice.key", "ca.pem", "certificate", "its extended key usage does not allow this"),
     ],
 )

@@ -31,14 +31,14 @@ def test_an_intermediate_that_expires_first_counts_wherever_it_is(root: Issued) 
         credentials = Credentials(*files)
         assert days_left(credentials) == 2
         trouble = str(credentials.trouble())
-        assert trouble.startswith("""the intermediate authority of this node's certificate ("policy") expires at""")
+        assert trouble.startswith("""the intermediate CA of this node's certificate ("policy") expires at""")
         assert f"in 2 days: replace {file};" in trouble
 
 
 def test_a_root_above_an_intermediate_counts(tmp_path: Path) -> None:
     credentials = Credentials(*new_root(tmp_path, days=3).authority("issuing").issue(HOST).files())
     assert days_left(credentials) == 3
-    assert str(credentials.trouble()).startswith("""the authority of this node's certificate ("root") expires at""")
+    assert str(credentials.trouble()).startswith("""the root CA of this node's certificate ("root") expires at""")
 
 
 def test_an_authority_of_the_same_name_counts_only_with_the_same_key(tmp_path: Path) -> None:
@@ -59,12 +59,12 @@ def test_an_intermediate_alone_is_believed_but_not_its_siblings(root: Issued) ->
     ours, theirs = root.authority("ours"), root.authority("theirs")
     node = ours.issue(HOST).files(ours).read()
     assert ours.issue(HOST).files().read().refusal_by(node) is None
-    assert "it is foreign" in str(theirs.issue(HOST).files().read().refusal_by(node))
+    assert "it is not signed by a trusted CA" in str(theirs.issue(HOST).files().read().refusal_by(node))
 
 
 def test_a_missing_intermediate_is_named(root: Issued) -> None:
     node = root.authority("issuing").issue(HOST)
-    with pytest.raises(CredentialsError, match="or the missing intermediate ones after it"):
+    with pytest.raises(CredentialsError, match="or append the missing intermediate certificates to it"):
         node.files()._replace(certificate=node.pem).read()
 
 

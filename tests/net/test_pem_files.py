@@ -41,8 +41,8 @@ def refusal(files: Files) -> CredentialsError:
 @pytest.mark.parametrize(
     ("part", "command", "cause"),
     [
-        ("certificate", r"perl -0pe 's/-\n-/--/' crt > x; mv x crt", "has no line end between two of its parts"),
-        ("authorities", 'printf %s "$(cat ca)" "$(cat ca)" > x; mv x ca', "has no line end between two of its parts"),
+        ("certificate", r"perl -0pe 's/-\n-/--/' crt > x; mv x crt", "has no newline between two PEM blocks"),
+        ("authorities", 'printf %s "$(cat ca)" "$(cat ca)" > x; mv x ca', "has no newline between two PEM blocks"),
         ("certificate", f"{PKCS12} x; mv x crt", "is PKCS#12"),
         ("key", f"{PKCS12} x; mv x key", "is PKCS#12"),
         ("authorities", "openssl pkcs12 -export -nokeys -in ca -passout pass: -out x; mv x ca", "is PKCS#12"),
@@ -50,10 +50,10 @@ def refusal(files: Files) -> CredentialsError:
         ("key", "openssl pkey -in key -outform DER -out x; mv x key", "seems to be DER"),
         ("certificate", "openssl crl2pkcs7 -nocrl -certfile crt -out x; mv x crt", "is PKCS#7"),
         ("certificate", "openssl crl2pkcs7 -nocrl -certfile crt -outform DER -out x; mv x crt", "is PKCS#7"),
-        ("certificate", "base64 < crt > x; mv x crt", "is encoded in base64 once more"),
+        ("certificate", "base64 < crt > x; mv x crt", "has an extra layer of base64 encoding"),
         ("authorities", "iconv -t UTF-16 ca > x; mv x ca", "is in UTF-16"),
-        ("key", r"perl -pi -e 's/\n/\\n/' key", r"has \n in the place of its line ends"),
-        ("certificate", "perl -pi -e 's/^/    /' crt", "has spaces before its lines"),
+        ("key", r"perl -pi -e 's/\n/\\n/' key", r"has \n instead of newlines"),
+        ("certificate", "perl -pi -e 's/^/    /' crt", "has lines with leading spaces"),
     ],
 )
 def test_the_command_in_the_message_mends_the_file(
@@ -73,13 +73,13 @@ def test_the_command_in_the_message_mends_the_file(
 @pytest.mark.parametrize(
     ("part", "command", "cause"),
     [
-        ("certificate", "head -c 900 crt > x; mv x crt", "is cut short"),
+        ("certificate", "head -c 900 crt > x; mv x crt", "is truncated"),
         ("certificate", "sed 3d crt > x; mv x crt", "is damaged: a certificate in it cannot be read"),
         ("certificate", "openssl req -new -key key -subj /CN=a -out crt", "only: CERTIFICATE REQUEST"),
-        ("certificate", "cat ca crt > x; mv x crt", "the certificate has to come before its authorities"),
+        ("certificate", "cat ca crt > x; mv x crt", "the certificate has to come before its CA certificates"),
         ("key", "openssl genpkey -algorithm ed25519 -out key", "is not the key of"),
         ("key", "openssl pkey -in key -pubout -out x; mv x key", "has no private key in PEM form, only: PUBLIC KEY"),
-        ("key", r"printf '\376\355\376\355' > key", "is a keystore of Java's"),
+        ("key", r"printf '\376\355\376\355' > key", "is a Java keystore"),
         ("authorities", ": > ca", "has no certificate in PEM form: it is empty"),
     ],
 )

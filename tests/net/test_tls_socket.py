@@ -47,7 +47,7 @@ def test_connections_in_every_state_when_their_authority_is_removed(tmp_path: Pa
         assert credentials.replace(own.files(ours, theirs).read()) == 0
         assert credentials.replace(own.files(ours).read()) == 2
         for ended in (served, greeting):
-            with pytest.raises(ConnectionAbortedError, match="no longer believed"):
+            with pytest.raises(ConnectionAbortedError, match="no longer trusted"):
                 ended.recv(RECORD_SIZE)
 
 

@@ -118,7 +118,7 @@ async def test_a_cluster_changes_over_node_by_node(certs: Path, one: str, two: s
         ("", "it has no certificate"),
         ("expired", "its certificate is refused: it has expired"),
         ("selfsigned", "its certificate is refused: it is self-signed"),
-        ("other/node2", "its certificate is refused: it is foreign: no authority that is believed here has signed it"),
+        ("other/node2", "its certificate is refused: it is not signed by a trusted CA"),
         (
             "node3",
             "its certificate CN=node3 is for yakt://c/3, and not for node 2, which needs yakt://c/2 or 127.0.0.1",
@@ -132,7 +132,7 @@ async def test_who_has_no_certificate_of_the_node_hears_nothing(certs: Path, nam
 
 async def test_a_peer_needs_tls_1_3(certs: Path) -> None:
     reason = await refusal_of(certs, "node2", identity(2), ssl.TLSVersion.TLSv1_2)
-    assert reason == "it speaks no version of TLS that is allowed here"
+    assert reason == "it supports none of the TLS versions that are allowed here"
 
 
 async def test_the_certificate_of_any_host_makes_no_further_node(certs: Path) -> None:

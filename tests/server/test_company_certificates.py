@@ -99,7 +99,7 @@ async def test_each_listener_resumes_no_session_and_drops_the_users_of_a_removed
             waiting.sendall(b"FETCH since=%s wait=60000\nSCRAM SET back password=door\n" % since)
 
             mount(tmp_path / "secret", own.files(ours))
-            await logged(cluster.node(1), "connections closed: their authority is no longer believed")
+            await logged(cluster.node(1), "connections closed: their CA is no longer trusted")
             for name, connections in opened.items():
                 assert [is_served(one, name) for one in connections] == [True, False, True], name
             # A change ends the wait of the FETCH. The command behind it must not follow.
@@ -126,7 +126,7 @@ async def test_a_listener_with_passwords_asks_for_no_certificate(tmp_path: Path)
                 for context in (foreign, expired):
                     with connect(config.listeners[name].listen, context) as connection:
                         assert is_served(connection, name) is (name == "kafka")
-            await logged(cluster.node(1), "it is foreign")
+            await logged(cluster.node(1), "it is not signed by a trusted CA")
             await logged(cluster.node(1), "it has expired")
 
 

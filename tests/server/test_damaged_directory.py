@@ -50,7 +50,7 @@ async def test_a_node_gets_its_intact_writes_back_from_its_own_directory(tmp_pat
         await cluster.stop()
         damage(node.config.node.data)
         said = await yakt("serve", config_of(node, tmp_path), status=1)
-        advice = re.search(r"move the directory to (\S+), and type `yakt ([^`]+)`", said)
+        advice = re.search(r"move the directory to (\S+), and run `yakt ([^`]+)`", said)
         assert advice, said
         for other in others:
             other.config.node.data.rename(tmp_path / f"away{other.id}")

@@ -93,8 +93,8 @@ async def test_a_node_waits_for_a_name_that_is_not_in_dns_yet_or_still_has_its_o
     trio.socket.set_custom_hostname_resolver(Names([], [], ["192.0.2.1"], ["192.0.2.1", "127.0.1.1", "127.0.1.2"]))
     places, [waiting, loopback] = await bound("n0.invalid")
     assert [host for host, _ in places] == ["127.0.1.1", "127.0.1.2"]
-    assert waiting == "waiting up to 300 s for n0.invalid to name this machine"
-    assert loopback.startswith("no other machine can reach n0.invalid:0: here, n0.invalid stands for 127.0.1.1 and")
+    assert waiting == "waiting up to 300 s for n0.invalid to resolve to this machine"
+    assert loopback.startswith("no other machine can reach n0.invalid:0: here, n0.invalid resolves to 127.0.1.1 and")
 
 
 @pytest.mark.usefixtures("autojump_clock")

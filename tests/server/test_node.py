@@ -75,6 +75,6 @@ async def test_different_super_users_are_reported_by_health_and_logged_once(
         [log] = [log["event"] for log in logs]
         health = await service.submit(parse("HEALTH"))
         assert health.pairs == {"ready": True, "reasons": [log], "tolerates": 0, "codes": ["settings_differ"]}
-        assert log.startswith("node 2 has other [controller] settings than node 1")
+        assert log.startswith("node 2 has different [controller] settings than node 1")
         desk.peer_met(identity(2, "User:admin"))
         assert (await service.submit(parse("HEALTH"))).pairs["reasons"] == []

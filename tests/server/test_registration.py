@@ -69,7 +69,7 @@ def test_super_users_that_only_one_node_has_are_a_difference() -> None:
     assert differences(mine, saying("User:b", "User:a", "User:a")) == ()
     for other in (saying(), saying("User:a"), saying("User:a", "User:b", partitions=3)):
         [told] = differences(mine, other)
-        assert told.text.startswith("node 2 has other [controller] settings than node 1: ")
+        assert told.text.startswith("node 2 has different [controller] settings than node 1: ")
     assert differences(mine, HELLO) == (), "a node that sends no hash of its settings"
 
 

@@ -1,1 +1,1 @@
-"""Reads a directory, a segment or a snapshot without changing it, and says what it has found."""
+"""Reads a metadata directory, a segment or a snapshot without changing it, and reports corrupt or missing data."""

@@ -1,4 +1,4 @@
-"""A file that is open for reading, and the errors of those who read logs."""
+"""A file that is open for reading, and the errors that reading a log can raise."""
 
 import os
 
@@ -39,5 +39,5 @@ class OpenFile:
 
 
 def as_text(text: str) -> str:
-    """A text with a path, in which bytes that are no UTF-8 are escaped."""
+    """Escape the bytes of a path in `text` that are not valid UTF-8, so that the text can be printed."""
     return os.fsencode(text).decode(errors="backslashreplace")

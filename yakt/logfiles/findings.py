@@ -1,4 +1,4 @@
-"""What a reader of a log says beside the state: what is damaged, missing or unknown."""
+"""What a reader of a log reports along with the state: what is corrupt, missing or unknown."""
 
 from typing import Literal
 
@@ -11,7 +11,7 @@ from yakt.metadata.reasons import Reason, ReasonCode
 class FileFinding(Reason, frozen=True):
     """`text` says what was found, and what to do. `harm` says what that means for the latest state:
 
-    - `incomplete`: the state lacks records that the cluster has written, or may lack them. Nothing that rests on it
+    - `incomplete`: the state lacks records that the cluster has written, or may lack them. Nothing that is based on it
       may be called safe or complete.
     - `unsure`: the state has all records up to its end, but may be misread, or is not the latest one.
     - `none`: the state is the latest one. A part of the past may be missing.
@@ -19,11 +19,13 @@ class FileFinding(Reason, frozen=True):
 
     harm: Literal["incomplete", "unsure", "none"]
     is_at_end: bool = False
-    """Only the end of the log is lost, as after a power failure or a copy that left files out. A restore goes on."""
+    """Only the end of the log is lost, as after a power failure or a copy that left files out. A restore is still
+    allowed.
+    """
 
 
 def doubts_about(image: MetadataImage) -> list[FileFinding]:
-    """Why the answers from a lenient image may be wrong."""
+    """Reasons why an image that was loaded leniently (skipping unknown records) may give wrong answers."""
     found = [
         FileFinding(
             ReasonCode.UNKNOWN_LEVEL,
@@ -37,8 +39,8 @@ def doubts_about(image: MetadataImage) -> list[FileFinding]:
     if image.skipped:
         records = "1 record was" if image.skipped == 1 else f"{image.skipped} records were"
         text = (
-            f"{records} skipped as unknown or not fitting, so answers may be wrong, no snapshot is written and nothing "
-            "is trimmed: use a newer release of YAKt"
+            f"{records} skipped as unknown or inconsistent, so answers may be wrong, no snapshot is written and "
+            "nothing is trimmed: use a newer release of YAKt"
         )
         found.append(FileFinding(ReasonCode.RECORDS_SKIPPED, text, "incomplete"))
     return found

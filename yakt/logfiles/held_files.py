@@ -1,7 +1,7 @@
-"""Finds the segments and snapshots that a path stands for, and opens all of them at once.
+"""Finds the segments and snapshots that a path refers to, and opens all of them at once.
 
-A server may be appending to them, and deleting old ones. What is open stays readable, and each file is read only up to
-the size that it had then. Nothing is written or locked.
+A server may be appending to them, and deleting old ones. An open file stays readable after it is deleted, and each file
+is read only up to the size that it had when it was opened. Nothing is written or locked.
 """
 
 import os
@@ -30,12 +30,12 @@ from yakt.storage import format as fmt
 from yakt.storage.scan import Damage, walk
 
 LISTINGS_MAX = 5
-"""How often a directory is listed while a running server deletes one of its files each time."""
+"""How many times a directory is listed again if a running server keeps deleting files before they are opened."""
 SEARCHED_MAX = 500
 LINKS_MAX = 8
 BOOTSTRAP = "bootstrap.checkpoint"
 LEFT_BY_KAFKA = (".lock", "recovery-point-offset-checkpoint")
-WHAT_TO_NAME = f"name a directory that has {fmt.LOG_DIRECTORY}, that directory itself, a snapshot or a backup"
+WHAT_TO_NAME = f"specify a directory that contains {fmt.LOG_DIRECTORY}, that directory itself, a snapshot or a backup"
 _OFFSET_IN_NAME = re.compile(r"\d{20}")
 _ID_IN_NAME = re.compile(r"(\d{20})-\d{10}")
 
@@ -46,20 +46,20 @@ class HeldFiles:
 
     name: str
     directory: Path | None = None
-    """None if files were named, and not their directory."""
+    """The directory of the log; None if individual files were specified."""
     segments: list[tuple[Offset, OpenFile]] = attrs.Factory(list)
     snapshots: list[tuple[OffsetAndEpoch, OpenFile]] = attrs.Factory(list)
     cluster_id: str = ""
-    """Empty if no file has it."""
+    """The cluster id; empty if none of the files contains it."""
     backup: BackupTag | None = None
     """What the header of the newest backup says, if there is one."""
     ends_with_segment: bool = False
-    """The path is a segment: the past is wanted, even if a snapshot has a later state."""
+    """Whether the path is a segment. The state at its end is wanted then, even if a snapshot has a later state."""
     formatted: list[OpenFile] = attrs.Factory(list)
-    """The snapshots that `kafka-storage format` has written. They count only while the log is empty."""
+    """The bootstrap snapshots that `kafka-storage format` wrote. They are used only while the log is empty."""
     traces: list[Trace] = attrs.Factory(list)
     stored_voters: tuple[int, ...] = ()
-    """Those of the directory's `quorum-state`, which has them only at kraft.version 0."""
+    """The voters in the directory's `quorum-state` file, which lists them only at kraft.version 0."""
     findings: list[FileFinding] = attrs.Factory(list)
 
     def add(self, path: Path, closing: ExitStack) -> bool:
@@ -74,13 +74,13 @@ class HeldFiles:
         return True
 
     def missing_after(self, end_offset: int) -> str | None:
-        """Why the log may have gone on after this offset and after all snapshots; None if nothing says so."""
+        """Evidence that the log continued past this offset and past all snapshots; None if there is none."""
         reached = max([end_offset, *(snapshot_id.offset for snapshot_id, _ in self.snapshots)])
         missing = what_is_missing(self.traces, [base_offset for base_offset, _ in self.segments], reached)
         return missing and f"{self.name}: {missing}"
 
     def segments_from(self, offset: int) -> list[tuple[Offset, OpenFile]]:
-        """The segments without those that end before an offset."""
+        """The segments that contain this offset or later ones."""
         return self.segments[max(0, bisect_right(self.segments, offset, key=_offset_of) - 1) :]
 
 
@@ -101,7 +101,7 @@ def hold_files(path: Path, closing: ExitStack) -> HeldFiles:
     else:
         held, directory = hold_alone(path, closing), path.parent
         if held.segments and held.segments[0][0] and not is_stream(path):
-            with suppress(UnreadableError):  # what came before this segment may lie beside it
+            with suppress(UnreadableError):  # earlier segments and snapshots may be in the same directory
                 held = _up_to(*held.segments[0], _hold_directory(directory, closing))
     held.name = name
     if held.backup is not None:
@@ -115,9 +115,10 @@ def hold_files(path: Path, closing: ExitStack) -> HeldFiles:
 
 
 def _with_its_own_name(path: Path) -> Path:
-    """Of the links that lead to a file or directory, the first that is named as in a log; else `path` itself.
+    """Follow symbolic links to the first one that is named like a file of a log; `path` itself if there is none.
 
-    That name tells the offset, and the other files lie beside it. Only the shell knows by which link `.` was entered.
+    That name contains the offset, and the other files of the log are in the same directory. Only the shell knows
+    through which link `.` was entered.
     """
     if is_stream(path):
         return path
@@ -133,13 +134,13 @@ def _with_its_own_name(path: Path) -> Path:
 
 
 def _up_to(base_offset: Offset, file: OpenFile, held: HeldFiles) -> HeldFiles:
-    """The log of a directory, which ends with this segment."""
+    """The log of a directory, up to and including this segment."""
     earlier = [one for one in held.segments if one[0] < base_offset]
     findings = list(held.findings)
     if later := [one.path for offset, one in held.segments if offset > base_offset and one.size]:
         text = (
-            f"{file.path}: the log goes on in {Path(later[0]).name}, so this is not its latest state: name the "
-            "directory to get that"
+            f"{file.path}: the log continues in {Path(later[0]).name}, so this is not its latest state: specify the "
+            "directory to get the latest state"
         )
         findings.append(FileFinding(ReasonCode.EARLIER_SEGMENT, text, "unsure"))
     segments = [*earlier, (base_offset, file)]
@@ -147,8 +148,9 @@ def _up_to(base_offset: Offset, file: OpenFile, held: HeldFiles) -> HeldFiles:
 
 
 def hold_logs(paths: Sequence[Path], closing: ExitStack) -> list[HeldFiles]:
-    """One log for each path, but one for all files of the same directory that have the names of its log. No file
-    is read that was not named. Raises UnreadableError."""
+    """Open one log per path, except that the log files of one directory together form a single log. Only the specified
+    files are read. Raises UnreadableError.
+    """
     logs: list[HeldFiles] = []
     named: dict[Path, HeldFiles] = {}
     for path in paths:
@@ -194,22 +196,24 @@ def _hold_listed(directory: Path, closing: ExitStack) -> HeldFiles:
         taken = {Path(file.path).name for _, file in (*held.segments, *held.snapshots)}
         held.traces += find_strays(directory, [name for name in names if name not in taken])
     held.formatted = [file for snapshot_id, file in held.snapshots if snapshot_id.offset == 0]
-    # Each of a server's log.dirs has this file. Where the server has run and left no log, that is elsewhere, or lost.
+    # Each of a server's log.dirs has this file. If the server has run but there is no log here, the log is in another
+    # of its directories, or lost.
     top = Path(os.path.abspath(directory)).parent if is_named else directory
     is_used = not held.segments and any(os.path.lexists(top / name) for name in LEFT_BY_KAFKA)
     if not is_used and not any(file.size for _, file in held.segments):
         with suppress(UnreadableError):
             held.formatted.append(_open(top / BOOTSTRAP, closing))
-    # The partitions of topics have such segments too, and nothing tells an empty one from that of a new controller.
+    # Partitions of ordinary topics have segments too, and an empty one cannot be distinguished from that of a new
+    # controller.
     if not held.snapshots and not held.formatted and not any(is_named or file.size for _, file in held.segments):
         if is_named and (missing := what_is_missing(held.traces, (), 0)):
             raise UnreadableError(f"{directory}: {missing}, and there is no snapshot: copy the whole directory")
         below = _data_directory_below(directory)
-        advice = WHAT_TO_NAME if below is None else f"name a directory that has one, such as {below}"
+        advice = WHAT_TO_NAME if below is None else f"specify a directory that contains one, such as {below}"
         if is_used and below is None:
             advice += ". Kafka keeps it in metadata.log.dir, or else in the first of its log.dirs"
         raise UnreadableError(f"{directory}: there is no metadata log here: {advice}")
-    for _, file in held.snapshots:  # a directory may be one of backups
+    for _, file in held.snapshots:  # the directory may contain backups
         held.backup = _backup_tag(file) or held.backup
     held.findings += _if_part(held)
     return held
@@ -220,7 +224,7 @@ def _offset_of(segment: tuple[Offset, OpenFile]) -> Offset:
 
 
 def _data_directory_below(top: Path) -> Path | None:
-    """The nearest directory below this one that has a metadata log. It gives up after SEARCHED_MAX directories."""
+    """The nearest subdirectory that has a metadata log. The search gives up after SEARCHED_MAX directories."""
     waiting = [top]
     for directory in islice(waiting, SEARCHED_MAX):  # the list grows meanwhile
         with suppress(OSError), os.scandir(directory) as entries:
@@ -240,7 +244,7 @@ def hold_alone(path: Path, closing: ExitStack) -> HeldFiles:
     except StopIteration:
         raise LogFileError(f"{path}: the file is empty") from None
     except Damage as damage:
-        other = f"{damage}; this is no snapshot and no segment, or its start is damaged: {WHAT_TO_NAME}"
+        other = f"{damage}; this is neither a snapshot nor a segment, or its start is damaged: {WHAT_TO_NAME}"
         raise LogFileError(f"{path}: {packed(file.read(0, HEAD_BYTES), path) or other}") from None
     held = HeldFiles(str(path), backup=_backup_tag(file))
     held.findings += _if_part(held)
@@ -255,8 +259,8 @@ def hold_alone(path: Path, closing: ExitStack) -> HeldFiles:
     held.snapshots.append((OffsetAndEpoch(first.leader_epoch, Offset(end_offset)), file))
     if named is None and held.backup is None:
         text = (
-            f"{path}: only the name of a snapshot says at which offset it ends, so all offsets count as 0 or 1: give "
-            "it the name again that it had, such as 00000000000000001230-0000000004.checkpoint"
+            f"{path}: a snapshot's end offset is stored only in its file name, so all offsets are shown as 0 or 1: "
+            "restore its original name, such as 00000000000000001230-0000000004.checkpoint"
         )
         held.findings.append(FileFinding(ReasonCode.SNAPSHOT_MISNAMED, text, "unsure"))
     elif (by_name := fmt.parse_snapshot_name(path.name)) is not None and by_name != held.snapshots[0][0]:
@@ -272,7 +276,7 @@ def _if_part(held: HeldFiles) -> list[FileFinding]:
     """The finding of a backup that was saved with --partial."""
     if held.backup is None or not held.backup.missing:
         return []
-    text = f"{held.name}: this backup has only a part of the metadata. When it was saved: {held.backup.missing}"
+    text = f"{held.name}: this backup contains only part of the metadata. When it was saved: {held.backup.missing}"
     return [FileFinding(ReasonCode.PARTIAL_BACKUP, printable(text), "incomplete", is_at_end=True)]
 
 
@@ -304,13 +308,15 @@ def _open(path: Path, closing: ExitStack) -> OpenFile:
     closing.callback(os.close, handle)
     status = os.fstat(handle)
     if not stat.S_ISREG(status.st_mode):
-        raise UnreadableError(f"{path}: this has the name of a log's file, but is no file: open a copy without it")
+        raise UnreadableError(
+            f"{path}: this is named like a log file, but is not a regular file: open a copy of the directory without it"
+        )
     return OpenFile(str(path), status.st_size, handle)
 
 
 def _unreadable(path: Path, exc: OSError) -> UnreadableError:
     if isinstance(exc, PermissionError):
-        return UnreadableError(f"{path}: you may not read this: run the command as the user who owns it, or on a copy")
+        return UnreadableError(f"{path}: permission denied: run the command as the user who owns it, or on a copy")
     if isinstance(exc, FileNotFoundError | NotADirectoryError):
         return _MissingError(f"{path}: there is no such file or directory: {WHAT_TO_NAME}")
     return UnreadableError(f"{path}: {exc.strerror}")

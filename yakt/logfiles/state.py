@@ -1,4 +1,4 @@
-"""The latest state of a directory, a segment or a snapshot, with what was found on the way to it.
+"""The latest state of a directory, a segment or a snapshot, with the problems that were found while reading it.
 
 The caller chooses what findings mean: `yakt open` warns of them, and a restore refuses a state that lacks records.
 """
@@ -28,7 +28,7 @@ from yakt.storage.format import BOOTSTRAP_SNAPSHOT_ID
 from yakt.storage.snapshots import checked_batches
 
 Report = Callable[[str, float], None]
-"""Is told what is being done, and which share of that is done."""
+"""A progress callback, called with the current activity and the fraction of it that is done."""
 
 
 @attrs.frozen
@@ -55,16 +55,19 @@ class StateOfFiles:
 
 
 def open_state(path: Path, closing: ExitStack, report: Report = lambda _what, _share: None) -> StateOfFiles:
-    """Check all files, and make as much of the latest state as they allow. Records that are unknown or do not fit are
-    skipped. The files stay open until `closing` ends. Raises UnreadableError."""
+    """Check all files, and rebuild as much of the latest state as they allow. Records that are unknown or inconsistent
+    are skipped. The files stay open until `closing` ends. Raises UnreadableError.
+    """
     files = hold_files(path, closing)
     size = sum(file.size for _, file in (*files.segments, *files.snapshots))
     return _replay(files, HeldStore(files, closing, _counter(report, "checking the files", size)), report, lenient=True)
 
 
 def whole_state(files: HeldFiles, closing: ExitStack) -> StateOfFiles:
-    """The latest state for a node to go on from, read from the newest intact snapshot on. It ends before records of
-    an unsupported level of a feature. Raises LogFileError if more than the end of the log is missing."""
+    """The latest state that a node could start from: the newest intact snapshot and the log after it. The state ends
+    before the first record that needs an unsupported feature level. Raises LogFileError if more than the end of the log
+    is missing.
+    """
     store = HeldStore(files, closing, lambda _size: None, with_past=False)
     for finding in store.findings:
         if finding.harm == "incomplete" and not finding.is_at_end:
@@ -85,7 +88,9 @@ def load_snapshot(
     *,
     lenient: bool = False,
 ) -> from_log.SnapshotImage:
-    """Load a whole snapshot. Only that of a formatted directory has several parts. Raises LogFileError."""
+    """Load a whole snapshot. Only the bootstrap snapshot of a formatted directory has several parts. Raises
+    LogFileError.
+    """
 
     def batches() -> Iterator[RecordBatch]:
         for batch in chain.from_iterable(checked_batches(file, snapshot_id) for file in parts):
@@ -122,17 +127,17 @@ def _replay(files: HeldFiles, store: HeldStore, report: Report, *, lenient: bool
     if image.transaction is not None:
         text = (
             f"the log ends inside a transaction of Kafka's controllers, whose {len(image.transaction)} records were "
-            "left out: a later copy shows what became of it"
+            "ignored: a later copy of the log shows whether it was committed"
         )
         findings.append(FileFinding(ReasonCode.OPEN_TRANSACTION, text, "unsure"))
     return StateOfFiles(files, store, image, findings)
 
 
 def _dated(finding: FileFinding, files: HeldFiles, image: MetadataImage) -> FileFinding:
-    """The finding as it is shown. If records are missing, it says of when the state is."""
+    """The finding as it is displayed. If records are missing, the time of the state is added to it."""
     text = as_text(finding.text)
     if finding.harm == "incomplete" and finding not in files.findings and image.end_offset and image.timestamp_ms > 0:
-        text += f". The state is that of {Time(image.timestamp_ms)}"
+        text += f". The state is as of {Time(image.timestamp_ms)}"
     return replace(finding, text=text)
 
 

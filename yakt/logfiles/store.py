@@ -1,8 +1,9 @@
-"""The reading half of a node's store, on files that belong to somebody else.
+"""The read-only part of a node's store, for files that belong to another process.
 
-The state that is served is the latest one that the files prove: the newest intact snapshot, and the stretch of the log
-that follows it. The past reaches back to the start of that stretch, or to the oldest snapshot in it. Older snapshots
-can still be read, each at its own offset. A snapshot that a client asks for is written to a temporary file.
+The state that is served is the latest one that the files prove: the newest intact snapshot, and the unbroken run of
+batches (a *stretch*) that follows it. History reaches back to the start of that stretch, or to the oldest snapshot in
+it. Older snapshots can still be read, each at its own offset. A snapshot that a client asks for is written to a
+temporary file.
 """
 
 import tempfile
@@ -23,14 +24,14 @@ from yakt.metadata.reasons import ReasonCode
 from yakt.storage.snapshots import SnapshotFile, checked_batches
 
 FINDINGS_MAX = 6
-"""How many damaged places get a warning of their own. The worst come first."""
+"""The maximum number of corrupt regions that get their own warning. The worst come first."""
 
 
 class HeldStore:
     """The log has the offsets `[start_offset, end_offset)`. `findings` say what is damaged or missing.
 
-    `count_bytes` is told of each piece that is checked. Only `with_past` is anything read that lies before the newest
-    intact snapshot. Raises LogFileError if no state can be made of the files.
+    `count_bytes` is called for each piece that is checked. Data before the newest intact snapshot is read only if
+    `with_past` is set. Raises LogFileError if no state can be built from the files.
     """
 
     def __init__(
@@ -41,7 +42,7 @@ class HeldStore:
         segments = files.segments_from(0 if with_past else max((one.offset for one in self._files), default=0))
         stretches, breaks = find_stretches(segments, count_bytes)
         self.unfinished = breaks.pop() if breaks and breaks[-1].is_unfinished else None
-        """The batch that was being written. It is no finding, since it is normal."""
+        """The batch that was still being written, if any. That is normal, so it is not a finding."""
         if files.ends_with_segment:
             wanted = breaks[0].offset if breaks else stretches[-1].end_offset if stretches else 0
             self._files = {one: file for one, file in self._files.items() if one.offset <= wanted}
@@ -58,7 +59,7 @@ class HeldStore:
             if snapshot_id.offset < self.start_offset or self._log.follows(snapshot_id)
         }
         self.leader_change = self._log.leader_change
-        """The last one in the log."""
+        """The last LeaderChange record in the log."""
         starts = [*(one.start_offset for one in stretches), *(base_offset for base_offset, _ in segments)]
         found = [
             FileFinding(
@@ -73,7 +74,7 @@ class HeldStore:
             found += self._misfit(files, stretches, starts)
         missing = files.missing_after(self.end_offset)
         if missing is not None and all(one.harm == "none" for one in found):
-            text = f"{missing}; only what lies before offset {self.end_offset} is read"
+            text = f"{missing}; only the log before offset {self.end_offset} is read"
             text += ": copy the whole directory to get the rest"
             found.append(FileFinding(ReasonCode.SEGMENTS_MISSING, text, "incomplete", is_at_end=True))
         found.sort(key=lambda one: (one.harm == "none", one.is_at_end))
@@ -97,38 +98,38 @@ class HeldStore:
         return Stretch(Offset(0), Offset(0))
 
     def _describe(self, found: Break, starts: list[Offset]) -> FileFinding:
-        """`starts` are the offsets at which the log is known to go on."""
+        """Turn a break in the log into a finding. `starts` are the offsets at which the log is known to continue."""
         if any(found.offset < start <= self.end_offset for start in starts):
-            advice = "open a .log file instead of the directory to see what lies before"
+            advice = "open a .log file instead of the directory to see earlier records"
             return FileFinding(
                 ReasonCode.PAST_DAMAGED,
-                f"{found.reason}; the past begins with the snapshot at offset {self.start_offset}: {advice}",
+                f"{found.reason}; history starts at the snapshot at offset {self.start_offset}: {advice}",
                 "none",
             )
-        text = f"{found.reason}; only what lies before offset {self.end_offset} is read, and the rest was left out"
+        text = f"{found.reason}; only the log before offset {self.end_offset} is read, and the rest was left out"
         return FileFinding(
             ReasonCode.LOG_DAMAGED, f"{text}: another copy may have it", "incomplete", found.is_last_batch
         )
 
     def _misfit(self, files: HeldFiles, stretches: list[Stretch], starts: list[Offset]) -> Iterator[FileFinding]:
-        """Say if the log goes on after the newest snapshot, but not from it."""
+        """Report a log that continues past the newest snapshot but does not connect to it."""
         if starts and min(starts) > self.end_offset:
             yield FileFinding(
                 ReasonCode.SEGMENTS_MISSING, _starts_late(files, min(starts), self.end_offset), "incomplete"
             )
         elif stretches and stretches[-1].end_offset > self.end_offset:
             newest, _ = self.snapshots[-1]
-            # A node may end after it has received a snapshot from a later leader, and before it has removed its log.
+            # A node may crash after it has received a snapshot from a later leader, and before it has removed its log.
             is_overtaken = stretches[-1].epoch < newest.epoch
             yield FileFinding(
                 ReasonCode.SNAPSHOT_MISFITS,
-                f"{self._files[newest].path}: the log does not fit this snapshot, so only that is read: if they are "
-                "copies, take the .log and .checkpoint files from one directory at one time",
+                f"{self._files[newest].path}: the log does not match this snapshot, so only the snapshot is read: if "
+                "they are copies, take the .log and .checkpoint files from one directory at the same time",
                 "none" if is_overtaken else "incomplete",
             )
 
     def read(self, start_offset: Offset, end_offset: Offset, max_bytes: int) -> list[RecordBatch]:
-        """See `Store.read`. It also reads the records before `start_offset` that `next_record` finds."""
+        """See `Store.read`. This method also reads the records before `start_offset` that `next_record` finds."""
         stretch = next(one for one in self._stretches if start_offset < one.end_offset)
         return stretch.read(start_offset, end_offset, max_bytes)
 
@@ -173,7 +174,7 @@ def _starts_late(files: HeldFiles, start_offset: int, known_offset: int) -> str:
 def _check_snapshots(
     files: HeldFiles, count_bytes: Callable[[int], None], *, with_past: bool
 ) -> tuple[dict[OffsetAndEpoch, OpenFile], dict[str, int]]:
-    """The intact snapshots, and what is wrong with each of the others, with its offset. The newest come first."""
+    """The intact snapshots, and what is wrong with each of the others, with its offset. The newest are first."""
     intact: dict[OffsetAndEpoch, OpenFile] = {}
     damaged: dict[str, int] = {}
     for snapshot_id, file in reversed(files.snapshots):
@@ -190,7 +191,7 @@ def _check_snapshots(
 
 @attrs.define(eq=False)
 class TemporarySnapshot:
-    """As `SnapshotWriter`, with a file that has no name. The finished one is put into `files`."""
+    """Like `SnapshotWriter`, but writes to an unnamed temporary file. The finished snapshot is put into `files`."""
 
     id: OffsetAndEpoch
     _files: dict[OffsetAndEpoch, OpenFile]
@@ -205,10 +206,10 @@ class TemporarySnapshot:
             raise _no_room(exc) from None
 
     def sync(self) -> None:
-        """It need not outlive the process."""
+        """Do nothing: a temporary snapshot need not survive the process."""
 
     def finish(self) -> SnapshotFile:
-        """Let it be read."""
+        """Make the snapshot available for reading."""
         file = OpenFile(f"the snapshot at offset {self.id.offset}", self._file.tell(), self._file.fileno())
         self._files[self.id] = file
         return _described(self.id, file)
@@ -220,7 +221,7 @@ class TemporarySnapshot:
 
 
 def _no_room(exc: OSError) -> StorageError:
-    return StorageError(f"a snapshot needs a temporary file: {exc.strerror}: set TMPDIR to a directory with room")
+    return StorageError(f"a snapshot needs a temporary file: {exc.strerror}: set TMPDIR to a directory with free space")
 
 
 def _described(snapshot_id: OffsetAndEpoch, file: OpenFile) -> SnapshotFile:

@@ -1,4 +1,4 @@
-"""Paths that are no regular files: `-`, /dev/stdin, pipes. They can be read once, from their start to their end."""
+"""Paths that are not regular files: `-`, /dev/stdin, pipes. They can be read once, from their start to their end."""
 
 import os
 import shlex
@@ -14,7 +14,7 @@ STDIN, STDOUT = Path("/dev/stdin"), Path("/dev/stdout")
 _MAGIC_AT, _MAGIC = 16, b"\x02"
 """Every record batch has this byte, and so has every file of a log."""
 HEAD_BYTES = 262
-"""So much of a file tells what it is."""
+"""The number of leading bytes that are needed to identify a file's type."""
 _COMPRESSORS = {
     b"\x1f\x8b": ("gzip", "gunzip"),
     b"\xfd7zXZ\0": ("xz", "unxz"),
@@ -29,7 +29,7 @@ def input_path(text: str) -> Path:
 
 
 def output_path(text: str) -> Path:
-    """The same for standard output."""
+    """The path that an output argument names; `-` is standard output, and `./-` a file."""
     return STDOUT if text == "-" else Path(text)
 
 
@@ -40,22 +40,21 @@ def is_stream(path: Path) -> bool:
     try:
         mode = path.stat().st_mode
     except OSError:
-        return False  # whoever opens it says what is wrong
+        return False  # the error is reported when the path is opened
     return not (stat.S_ISREG(mode) or stat.S_ISDIR(mode))
 
 
 def copy_stream(path: Path, closing: ExitStack) -> OpenFile:
-    """A copy of a stream that has no name, unless its first bytes are not those of a log's file. Raises
-    UnreadableError."""
+    """Copy a stream to an unnamed temporary file. Raises UnreadableError, also if it does not start like a log file."""
     try:
         copy = closing.enter_context(tempfile.TemporaryFile())  # noqa: SIM115
         # Standard input is not opened by its name: that fails if it is a socket, or a pipe of another user's.
         with open(os.dup(0) if path == STDIN else path, "rb") as stream:
             if stream.isatty():
-                raise UnreadableError(f"{path}: this is a terminal: name a file, or send one through a pipe")
+                raise UnreadableError(f"{path}: this is a terminal: specify a file, or send one through a pipe")
             head = stream.read(HEAD_BYTES)
             if head[_MAGIC_AT : _MAGIC_AT + 1] != _MAGIC and head:
-                other = "this is no snapshot and no log, or it is damaged"
+                other = "this is neither a snapshot nor a log, or it is damaged"
                 raise UnreadableError(f"{path}: {packed(head, path) or other}")
             copy.write(head)
             shutil.copyfileobj(stream, copy)
@@ -66,9 +65,9 @@ def copy_stream(path: Path, closing: ExitStack) -> OpenFile:
 
 
 def packed(head: bytes, path: Path) -> str | None:
-    """What to do with a file that begins with these bytes, if it is an archive or compressed; None if it is neither."""
+    """Advice for a file that starts with these bytes, if it is an archive or compressed; None if it is neither."""
     name = "FILE" if is_stream(path) else shlex.quote(str(path))
-    then = "and name the directory that comes out"
+    then = "and specify the extracted directory"
     if head.startswith(b"PK\x03\x04"):
         return f"this is a zip archive: unpack it with unzip {name}, {then}"
     if head[257:] == b"ustar":
@@ -77,6 +76,6 @@ def packed(head: bytes, path: Path) -> str | None:
         if head.startswith(start):
             return (
                 f"this is compressed with {program}: if it is a tar archive, unpack it with tar -xf {name}, {then}; "
-                f"if it is one file, send it through {unpacker}, and name - as the file"
+                f"if it is one file, send it through {unpacker}, and specify - as the file"
             )
     return None

@@ -1,4 +1,4 @@
-"""The one rule for what is intact in a log (`scan`), and the stretches in which no batch is damaged or missing."""
+"""Defines what is intact in a log (`scan`), and finds its *stretches*: runs of batches with none corrupt or missing."""
 
 from bisect import bisect_right
 from collections.abc import Callable, Iterator, Sequence
@@ -14,11 +14,12 @@ from yakt.storage.scan import Damage, next_valid_batch, walk
 from yakt.wire.batch import read_batch
 
 BLOCK_BYTES = 16 * 1024
-"""About so much is read to find one batch."""
+"""Approximately how many bytes are read to find one batch."""
 NORMAL = "which is normal after a crash and during a write"
-"""What to say of a batch that is unfinished."""
+"""The remark that is added to messages about an unfinished batch."""
 END_BYTES = 8 << 20
-"""So much of the end of the log is kept in memory, because a running server may truncate what is not committed."""
+"""This many bytes at the end of the log are kept in memory, because a running server may truncate uncommitted records.
+"""
 
 
 class _Block(msgspec.Struct, gc=False):
@@ -38,13 +39,13 @@ class Stretch:
     start_offset: Offset
     end_offset: Offset
     epoch: int = 0
-    """That of the last batch."""
+    """The epoch of the last batch."""
     leader_change: LeaderChange | None = None
-    """The last one."""
+    """The last LeaderChange record."""
     _blocks: list[_Block] = attrs.Factory(list)
 
     def add(self, file: OpenFile, position: int, batch: RecordBatch) -> None:
-        """Take note of the next batch, which is at this position."""
+        """Record the next batch, which is at this position."""
         block = self._blocks[-1] if self._blocks else None
         if block is None or block.size >= BLOCK_BYTES or block.file is not file:
             block = _Block(batch.base_offset, file, position)
@@ -64,7 +65,7 @@ class Stretch:
                 break
 
     def read(self, start_offset: Offset, end_offset: Offset, max_bytes: int) -> list[RecordBatch]:
-        """As `Store.read`. Raises StorageError if the file no longer has what it had."""
+        """As `Store.read`. Raises StorageError if the file has changed since it was opened."""
         assert self.start_offset <= start_offset < self.end_offset, f"offset {start_offset} is not in the log"
         block = self._blocks[bisect_right(self._blocks, start_offset, key=lambda one: one.base_offset) - 1]
         data = block.data or block.file.read(block.position, block.size)
@@ -97,8 +98,9 @@ class Stretch:
 
 @attrs.frozen
 class Break:
-    """Why the log does not go on at `offset`. `is_last_batch`: nothing intact follows. `is_unfinished`: that batch was
-    being written, so nothing is lost."""
+    """Why the log does not continue at `offset`. `is_last_batch`: nothing intact follows. `is_unfinished`: that batch
+    was being written, so nothing is lost.
+    """
 
     offset: int
     reason: str
@@ -139,17 +141,19 @@ def _check(batch: RecordBatch, position: int, last: RecordBatch | None, next_off
         raise _Misplaced(position, f"leader epoch {batch.leader_epoch} after {last.leader_epoch}")
     is_next = batch.base_offset == (0 if last is None else last.end_offset)
     if is_next and not (batch.control and isinstance(batch.control[0], LeaderChange)):
-        raise _Misplaced(position, f"leader epoch {batch.leader_epoch} does not begin with a LeaderChange")
+        raise _Misplaced(position, f"leader epoch {batch.leader_epoch} does not start with a LeaderChange")
 
 
 class _Misplaced(Damage):
-    """The batch is whole, so no power failure has torn it."""
+    """A batch with a wrong offset or epoch. The batch itself is complete, so this is not a torn write."""
 
 
 def find_stretches(
     segments: Sequence[tuple[Offset, OpenFile]], count_bytes: Callable[[int], None]
 ) -> tuple[list[Stretch], list[Break]]:
-    """The stretches of a log in the order of their offsets, and the breaks. `count_bytes` is told what is read."""
+    """The stretches of a log in the order of their offsets, and the breaks. `count_bytes` is called with the number of
+    bytes read.
+    """
     stretches: list[Stretch] = []
     breaks: list[Break] = []
     uncounted = 0

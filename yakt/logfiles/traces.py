@@ -1,4 +1,6 @@
-"""What the other files of a directory say of its log. They tell of lost segments, which leave no gap at its end."""
+"""Evidence about a log in the other files of its directory. Segments that are lost from the end of a log leave no gap,
+so only these files reveal them.
+"""
 
 import re
 import struct
@@ -19,7 +21,7 @@ _OF_A_SEGMENT = re.compile(r"(\d{20})\.(index|timeindex|snapshot)")
 _WITH_A_SUFFIX = re.compile(r"(\d{20})(\.log|-\d{10}\.checkpoint)\W.*")
 """A segment or a snapshot that was compressed or set aside."""
 _OF_THE_SERVER = (".deleted", ".part", fmt.TEMPORARY)
-"""A server gives these endings to files that are no longer, or not yet, a part of its log."""
+"""The suffixes that a server gives to files that are no longer, or not yet, part of its log."""
 _STRAYS_MAX = 500
 _INDEX_ENTRY = struct.Struct(">ii")
 """The offset of a record, counted from that of the segment, and its position."""
@@ -29,7 +31,8 @@ _INDEX_BYTES_MAX = 16 << 20
 @attrs.frozen
 class Trace:
     """The file `name` shows that the log has reached `offset`, and with `is_segment` that a segment began there.
-    `is_stray`: it has records of the log, but not a name under which they are read."""
+    `is_stray` means that the file contains records of the log, but has a name that is not read.
+    """
 
     name: str
     offset: int
@@ -38,7 +41,7 @@ class Trace:
 
 
 def find_traces(directory: Path, names: Sequence[str]) -> Iterator[Trace]:
-    """Call this before the segments are opened: a running server only ever goes on from what is found here."""
+    """Call this before the segments are opened: a running server can only advance past what is found here."""
     for name in names:
         if found := _OF_A_SEGMENT.fullmatch(name):
             yield Trace(name, int(found[1]), is_segment=found[2] != "snapshot")
@@ -65,7 +68,8 @@ def find_strays(directory: Path, names: Sequence[str]) -> Iterator[Trace]:
         if name.endswith(_OF_THE_SERVER) or _OF_A_SEGMENT.fullmatch(name):
             continue
         found = _WITH_A_SUFFIX.fullmatch(name)
-        if found and not (directory / (found[1] + found[2])).exists():  # Beside its file, it may be a checksum.
+        # If the original file is there too, this one may be its checksum.
+        if found and not (directory / (found[1] + found[2])).exists():
             yield Trace(name, int(found[1]) + (found[2] == ".log"), is_stray=True)
         elif (first := _first_batch(directory / name)) is not None and not is_snapshot_header(first):
             yield Trace(name, first.end_offset, is_stray=True)
@@ -80,12 +84,12 @@ def _first_batch(path: Path) -> RecordBatch | None:
 
 
 def is_snapshot_header(batch: RecordBatch) -> bool:
-    """Whether a file that begins with this batch is a snapshot."""
+    """Whether a file that starts with this batch is a snapshot."""
     return bool(batch.control) and isinstance(batch.control[0], SnapshotHeader)
 
 
 def quorum_state(directory: Path) -> fmt.QuorumState | None:
-    """What the file of this name has; None if it is missing or damaged."""
+    """The contents of the directory's `quorum-state` file; None if it is missing or corrupt."""
     try:
         return fmt.parse_quorum_state(_small_file(directory / Path(fmt.QUORUM_STATE).name))
     except (OSError, CodecError):
@@ -109,9 +113,9 @@ def _small_file(path: Path) -> bytes:
 
 
 def what_is_missing(traces: Sequence[Trace], base_offsets: Sequence[int], end_offset: int) -> str | None:
-    """Why the log may have gone on after `end_offset`, if it has segments at these offsets; None if nothing says so."""
+    """Evidence that a log with segments at `base_offsets` continued past `end_offset`; None if there is none."""
     if strays := sorted((one.offset, one.name) for one in traces if one.is_stray and one.offset > end_offset):
-        return f"{strays[0][1]} has further records, but is read only if it is unpacked and has the name that it had"
+        return f"{strays[0][1]} has more records, but is read only if it is unpacked and has its original name"
     if lost := sorted({one.offset for one in traces if one.is_segment and one.offset > max(base_offsets, default=-1)}):
         more = f" and {len(lost) - 1} more are" if len(lost) > 1 else " is"
         return f"the segment {lost[0]:020}.log{more} missing, though Kafka's indexes are there"

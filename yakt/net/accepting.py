@@ -13,9 +13,10 @@ _HUNG_UP = select.POLLHUP | select.POLLERR | getattr(select, "POLLRDHUP", 0)
 
 
 class EagerListener(trio.abc.Listener[trio.SocketStream]):
-    """Takes over a listener. Trio's own accepts one client in each pass, which are only a few a second under load.
+    """Wraps a Trio listener to accept many clients at once. Trio's own listener accepts one client per pass of the
+    event loop, which is only a few per second under load.
 
-    Clients are accepted before others are served further, so that they wait where `budget.backlogs` can count them.
+    New clients are accepted before existing ones are served, so that they wait where `budget.backlogs` can count them.
     """
 
     def __init__(self, listener: trio.SocketListener) -> None:
@@ -25,7 +26,7 @@ class EagerListener(trio.abc.Listener[trio.SocketStream]):
 
     async def accept(self) -> trio.SocketStream:
         await budget.wait(budget.CONNECTIONS, is_begun=True)
-        with suppress(OSError):  # nobody waits, or an error that Trio's listener knows how to handle
+        with suppress(OSError):  # no client is waiting, or an error that Trio's listener knows how to handle
             return trio.SocketStream(trio.socket.from_stdlib_socket(self._socket.accept()[0]))
         return await self._listener.accept()
 
@@ -35,7 +36,7 @@ class EagerListener(trio.abc.Listener[trio.SocketStream]):
 
 
 async def is_still_there(work: budget.Work, fd: int) -> bool:
-    """Wait until this work may be done for the client of a socket. False if it has hung up during a long wait."""
+    """Wait until the budget allows this work for a client. False if the client disconnected during a long wait."""
     return await budget.wait(work) < budget.LATE_S or not has_hung_up(fd)
 
 

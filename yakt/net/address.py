@@ -51,7 +51,9 @@ class Address(NamedTuple):
 
     @property
     def is_wildcard(self) -> bool:
-        """Whether it means all interfaces: one can listen there, but not connect to it."""
+        """Whether the host means all interfaces. A server can listen on such an address, but clients cannot connect to
+        it.
+        """
         return self.host in _WILDCARDS
 
     def __str__(self) -> str:
@@ -59,7 +61,7 @@ class Address(NamedTuple):
 
 
 def _is_ipv4(host: str) -> bool:
-    """Whether digits and dots are four numbers from 0 to 255, without zeros before them, which some read as octal."""
+    """Whether the host is four numbers from 0 to 255, without leading zeros, which some programs read as octal."""
     numbers = host.split(".")
     return len(numbers) == 4 and all(number.isdecimal() and str(min(int(number), 255)) == number for number in numbers)
 

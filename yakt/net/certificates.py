@@ -1,4 +1,4 @@
-"""Reads certificates: whom one names, which hosts and nodes it is for, and in words what is wrong with it. Pure."""
+"""Reads certificates: their principal, the hosts and nodes that they are valid for, and why one was rejected. Pure."""
 
 import ipaddress
 import ssl
@@ -8,8 +8,9 @@ from typing import Annotated, Any, TypeAlias
 from yakt.net.principal_rules import mapped_name
 
 PrincipalRule: TypeAlias = Annotated[str, "rule for names"]
-"""What of a client's certificate is its principal: the "subject", its common name ("cn"), or what Kafka's mapping rules
-make of the subject."""
+"""How a principal is derived from a client certificate: from its whole "subject", from its common name ("cn"), or by
+applying Kafka's mapping rules to the subject.
+"""
 
 _SCHEME = "yakt://"
 _COMMON_NAME = "2.5.4.3"
@@ -28,19 +29,19 @@ _KEYWORDS = {
 _EXPLICIT_VERSION = 0xA0
 """The tag of a certificate's version in DER, which may be left out."""
 _FAULTS = {
-    2: "it is foreign: no authority that is believed here has signed it",
+    2: "it is not signed by a trusted CA",
     9: "it is not valid yet",
     10: "it has expired",
     18: "it is self-signed",
-    19: "it is foreign: no authority that is believed here has signed it",
-    20: "it is foreign: no authority that is believed here has signed it",
-    21: "it is foreign: no authority that is believed here has signed it",
-    26: "its extended key usage does not allow this: a node's needs serverAuth and clientAuth",
+    19: "it is not signed by a trusted CA",
+    20: "it is not signed by a trusted CA",
+    21: "it is not signed by a trusted CA",
+    26: "its extended key usage does not allow this: a node certificate needs serverAuth and clientAuth",
     66: "its key is too small: it needs RSA with 2048 bits or more, or P-256",
-    67: "the key of its authority is too small: that needs RSA with 2048 bits or more, or P-256",
+    67: "the key of its CA is too small: it needs RSA with 2048 bits or more, or P-256",
     68: "it is signed with SHA-1 or MD5, and has to be issued again with SHA-256",
 }
-"""By OpenSSL's numbers, X509_V_ERR_…"""
+"""Explanations of verification errors, by OpenSSL's X509_V_ERR_… number."""
 
 
 class CertificateTrouble(str):
@@ -51,26 +52,26 @@ class CertificateTrouble(str):
 
 _REASONS = {
     "CERTIFICATE_EXPIRED": CertificateTrouble("the other side refuses this certificate: it has expired"),
-    "UNKNOWN_CA": CertificateTrouble("the other side refuses this certificate: it does not know the authority"),
+    "UNKNOWN_CA": CertificateTrouble("the other side refuses this certificate: it does not trust the CA"),
     "BAD_CERTIFICATE": CertificateTrouble("the other side refuses this certificate"),
     "CERTIFICATE_UNKNOWN": CertificateTrouble("the other side refuses this certificate"),
     "UNSUPPORTED_CERTIFICATE": CertificateTrouble(
         "the other side refuses this certificate: its key usage does not allow this"
     ),
-    "CERTIFICATE_REQUIRED": CertificateTrouble("the other side needs a certificate"),
+    "CERTIFICATE_REQUIRED": CertificateTrouble("the other side requires a client certificate (mTLS)"),
     "PEER_DID_NOT_RETURN_A_CERTIFICATE": CertificateTrouble("it has no certificate"),
-    "UNSUPPORTED_PROTOCOL": "it speaks no version of TLS that is allowed here",
-    "PROTOCOL_VERSION": "it speaks no version of TLS that is allowed here",
-    "HTTP_REQUEST": "it speaks no TLS, but HTTP",
-    "WRONG_VERSION_NUMBER": "it speaks no TLS",
-    "PACKET_LENGTH_TOO_LONG": "it speaks no TLS",
-    "RECORD_LAYER_FAILURE": "it speaks no TLS",
+    "UNSUPPORTED_PROTOCOL": "it supports none of the TLS versions that are allowed here",
+    "PROTOCOL_VERSION": "it supports none of the TLS versions that are allowed here",
+    "HTTP_REQUEST": "it uses plain HTTP instead of TLS",
+    "WRONG_VERSION_NUMBER": "it does not use TLS",
+    "PACKET_LENGTH_TOO_LONG": "it does not use TLS",
+    "RECORD_LAYER_FAILURE": "it does not use TLS",
 }
-"""By the end of OpenSSL's name for an error or for an alert of the other side."""
+"""Explanations of handshake failures, by the suffix of OpenSSL's name for the error or for the peer's alert."""
 
 
 def principal_of(certificate: bytes, rule: PrincipalRule) -> str:
-    """Whom a client's certificate in DER form names, as a principal of Kafka's: `User:CN=alice,O=Example`.
+    """The Kafka principal of a client certificate in DER form, such as `User:CN=alice,O=Example`.
 
     With the rule "cn", it is `User:alice`. "" if the certificate has no such name.
     """
@@ -108,7 +109,7 @@ def _subject(certificate: bytes) -> list[list[tuple[str, bytes, bytes]]]:
 
 
 def _elements(data: bytes) -> Iterator[tuple[int, bytes, bytes]]:
-    """The elements of DER that follow one another: the tag of each, all of it, and its contents.
+    """Split DER data into consecutive elements: for each its tag, its whole encoding, and its contents.
 
     OpenSSL has parsed the certificate before, so it is well-formed.
     """
@@ -134,7 +135,7 @@ def _object_identifier(data: bytes) -> str:
 
 
 def _format(kind: str, element: bytes, value: bytes) -> str:
-    """An attribute. Java takes every text for UTF-8, whichever encoding the certificate states."""
+    """Format one attribute of a subject. Java decodes every string as UTF-8, whatever its declared encoding."""
     keyword = _KEYWORDS.get(kind)
     return f"{kind}=#{element.hex()}" if keyword is None else f"{keyword}={_escape(value.decode(errors='replace'))}"
 
@@ -149,13 +150,14 @@ def _escape(value: str) -> str:
 
 
 def names_of(certificate: Mapping[str, Any], *kinds: str) -> Iterator[str]:
-    """Its alternative names of these kinds: "DNS", "IP Address", "URI"."""
+    """The certificate's subject alternative names of the given kinds: "DNS", "IP Address", "URI"."""
     return (value for kind, value in certificate.get("subjectAltName", ()) if kind in kinds)
 
 
 def covers(name: str, host: str) -> bool:
-    """Whether a name in a certificate stands for this host. As in RFC 9525, section 6.3, a wildcard is the whole first
-    label, and stands for one label. Case and a final dot do not count."""
+    """Whether a name in a certificate matches this host. As in RFC 9525, section 6.3, a wildcard is the whole first
+    label, and matches exactly one label. Case and a final dot are ignored.
+    """
     name, host = _canonical(name), _canonical(host)
     if not name.startswith("*."):
         return name == host
@@ -166,10 +168,11 @@ def covers(name: str, host: str) -> bool:
 def name_problem(
     certificate: Mapping[str, Any], cluster_id: str, node: int, hosts: Collection[str], own_names: Collection[str] = ()
 ) -> str | None:
-    """Why a certificate does not speak for a node that is reached at these hosts; None if it does.
+    """Why a certificate is not valid for a node that is reached at these hosts; None if it is valid.
 
-    If it names nodes, as yakt://CLUSTER/ID, its hosts do not matter: several nodes may be on one. A wildcard counts
-    only if it is among `own_names`, those of the node that asks: a company's web servers may have one for its domain.
+    If the certificate names nodes, as yakt://CLUSTER/ID, its host names are ignored, because several nodes may share a
+    host. A wildcard is accepted only if it is also in `own_names`, the names of the verifying node. Otherwise any of a
+    company's web servers with a wildcard certificate for its domain could act as a node.
     """
     wanted = f"{_SCHEME}{cluster_id}/{node}"
     uris = [uri for uri in names_of(certificate, "URI") if uri.startswith(_SCHEME)]
@@ -180,12 +183,12 @@ def name_problem(
         return None
     said = ", ".join(names) or "no host"
     needed = " or ".join([wanted, *sorted(host for host in hosts if host)])
-    why = "; a wildcard counts only between nodes whose certificates both have it" if fitting else ""
+    why = "; a wildcard is accepted only between nodes whose certificates both have it" if fitting else ""
     return f"is for {said}, and not for node {node}, which needs {needed}{why}"
 
 
 def _canonical(name: str) -> str:
-    """A host so that equal ones are the same text."""
+    """Normalize a host, so that equivalent hosts compare equal."""
     return _address(name) or name.lower().removesuffix(".")
 
 

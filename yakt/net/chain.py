@@ -1,4 +1,4 @@
-"""The chain from a certificate up to its root, and when all of it is valid. Pure: the time is passed in."""
+"""The chain from a certificate to its root CA, and the chain's validity period. Pure: the time is passed in."""
 
 import ssl
 import time
@@ -9,7 +9,7 @@ from typing import Any
 import msgspec
 
 SOON_S = 14 * 86400
-"""So long before its end, a certificate counts as soon expiring."""
+"""A certificate is reported as expiring soon this many seconds before it expires."""
 
 
 class Link(msgspec.Struct, frozen=True):
@@ -23,7 +23,7 @@ class Link(msgspec.Struct, frozen=True):
 
     @classmethod
     def of(cls, certificate: Mapping[str, Any], file: Path) -> "Link":
-        """From what `ssl.SSLSocket.getpeercert` or `ssl.SSLContext.get_ca_certs` returns."""
+        """Create a link from what `ssl.SSLSocket.getpeercert` or `ssl.SSLContext.get_ca_certs` returns."""
         begins_at, expires_at = _seconds(certificate["notBefore"]), _seconds(certificate["notAfter"])
         return cls(certificate["subject"], certificate["issuer"], begins_at, expires_at, file)
 
@@ -33,10 +33,10 @@ class Link(msgspec.Struct, frozen=True):
 
 
 def chain_of(certificate: Link, sent: Sequence[Link], believed: Sequence[Link], now: float) -> tuple[Link, ...]:
-    """The certificate, and all authorities above it that somebody needs to verify it.
+    """The certificate, followed by the CA certificates that are needed to verify it.
 
-    `sent` are those that come with the certificate, on which clients rely that know only the root. Nodes prefer those
-    in `believed`. Of an authority that was renewed, the copy counts that lasts longest.
+    `sent` are the intermediate certificates that accompany it, which clients need if they trust only the root. Nodes
+    prefer the trusted CAs in `believed`. If a CA certificate was renewed, the copy that is valid longest is used.
     """
 
     def best(links: Iterable[Link], subject: object) -> list[Link]:
@@ -56,12 +56,12 @@ def chain_of(certificate: Link, sent: Sequence[Link], believed: Sequence[Link], 
 
 
 def is_valid(chain: Sequence[Link], now: float) -> bool:
-    """Whether no part of the chain has expired, and none is still to begin."""
+    """Whether every certificate of the chain is within its validity period."""
     return all(link.begins_at <= now < link.expires_at for link in chain)
 
 
 def time_problem(chain: Sequence[Link], now: float) -> str | None:
-    """That a part of a node's chain is not valid now, or expires soon, and what to do; None while there is time."""
+    """A message with advice if a certificate in a node's chain is not valid now or expires soon; otherwise None."""
     last, first = max(chain, key=lambda link: link.begins_at), min(chain, key=lambda link: link.expires_at)
     if now < last.begins_at:
         begin = format_time(last.begins_at)
@@ -74,7 +74,7 @@ def time_problem(chain: Sequence[Link], now: float) -> str | None:
 
 
 def format_time(seconds: float) -> str:
-    """`2030-01-31 12:00 UTC`."""
+    """Format a Unix time like `2030-01-31 12:00 UTC`."""
     return time.strftime("%Y-%m-%d %H:%M UTC", time.gmtime(seconds))
 
 
@@ -89,7 +89,7 @@ def _name(link: Link, chain: Sequence[Link]) -> str:
     if link is chain[0]:
         return "the certificate of this node"
     names = [value for part in link.subject for kind, value in part if kind == "commonName"]
-    kind = "authority" if link.is_root else "intermediate authority"
+    kind = "root CA" if link.is_root else "intermediate CA"
     return f"the {kind} of this node's certificate" + (f' ("{names[-1]}")' if names else "")
 
 

@@ -1,7 +1,7 @@
-"""The certificate that a running node uses, which can be replaced, and who its clients are.
+"""The certificate of a running node, which can be rotated, and the principals of its clients.
 
-New connections get the certificate of now. One that is open keeps what it began with, unless the authority that the
-other side's certificate rests on is no longer believed: then it is ended.
+New connections use the current certificate. An open connection keeps the one that it started with. It is closed only if
+the CA that signed the peer's certificate is no longer trusted.
 """
 
 import ssl
@@ -16,8 +16,9 @@ from yakt.net.tls_socket import TlsSocket
 
 
 class Credentials:
-    """Which node this is, as its certificate says, and who its clients are. Raises CredentialsError if the files cannot
-    be used."""
+    """A node's TLS contexts, and the rule that maps client certificates to principals. Raises CredentialsError if the
+    files cannot be used.
+    """
 
     def __init__(
         self, certificate: Path, key: Path, authorities: Path, principal_rule: PrincipalRule = "subject"
@@ -28,37 +29,39 @@ class Credentials:
 
     @property
     def for_clients(self) -> ssl.SSLContext:
-        """For listeners that clients connect to, who may show a certificate."""
+        """The TLS context for client listeners. A client certificate (mTLS) is optional."""
         return self.current.for_clients
 
     @property
     def for_passwords(self) -> ssl.SSLContext:
-        """For listeners at which only a password counts: clients are not asked for a certificate."""
+        """The TLS context for listeners that authenticate by password only, and do not request a client certificate."""
         return self.current.for_passwords
 
     def principal_of(self, client: TlsSocket) -> str:
-        """Who a client is that has completed its handshake, such as `User:CN=alice`; "" if it showed no certificate."""
+        """The principal of a client that has completed its handshake, such as `User:CN=alice`; "" if it presented no
+        certificate.
+        """
         certificate = client.certificate_der
         return "" if certificate is None else principal_of(certificate, self._principal_rule)
 
     @property
     def for_peers(self) -> ssl.SSLContext:
-        """For nodes that connect to this one: TLS 1.3, with a certificate of both."""
+        """The TLS context for incoming connections from other nodes: TLS 1.3 with mTLS."""
         return self.current.for_peers
 
     @property
     def for_dialling(self) -> ssl.SSLContext:
-        """The same for nodes that this one connects to. Who they are is checked by the caller."""
+        """The TLS context for outgoing connections to other nodes. The caller verifies which node has answered."""
         return self.current.for_dialling
 
     @property
     def expires_at(self) -> float:
-        """When the certificate or an authority in its chain expires, whichever is first, in seconds since 1970."""
+        """When the certificate or a CA in its chain expires, whichever is first, in seconds since 1970."""
         return min(link.expires_at for link in self.current.chain)
 
     @property
     def subject(self) -> str:
-        """Whose certificate it is."""
+        """The subject of the certificate."""
         return self.current.subject
 
     @property
@@ -72,11 +75,13 @@ class Credentials:
         return self.current.dns_names
 
     def trouble(self) -> str | None:
-        """That the certificate or an authority in its chain is not valid, or expires soon; None while there is time."""
+        """A message if the certificate or a CA in its chain is not valid or expires soon; otherwise None."""
         return time_problem(self.current.chain, time.time())
 
     def replace(self, new: NodeCertificate) -> int:
-        """Use this certificate from now on. Returns how many connections were ended, as their authority is gone."""
+        """Use this certificate from now on. Returns how many connections were closed because their CA is no longer
+        trusted.
+        """
         old, self.current = self.current, new
         ended = 0
         for before, after in zip(old.contexts, new.contexts, strict=True):

@@ -9,8 +9,7 @@ from yakt.net.address import Address
 
 
 def find_address_problem(address: Address) -> str | None:
-    """Why nobody can listen on this address on this machine, whatever the port, or be reached there; None if all
-    is well."""
+    """Why nothing on this machine can listen or be reached at this address, on any port; None if the address works."""
     try:
         found = socket.getaddrinfo("0.0.0.0" if address.is_wildcard else address.host, 0, type=socket.SOCK_STREAM)
     except OSError as exc:
@@ -27,7 +26,7 @@ def find_address_problem(address: Address) -> str | None:
 
 
 def is_name(host: str) -> bool:
-    """Whether it has to be looked up."""
+    """Whether the host is a name that must be resolved, as opposed to an IP address."""
     try:
         ipaddress.ip_address(host)
     except ValueError:
@@ -36,18 +35,18 @@ def is_name(host: str) -> bool:
 
 
 def is_loopback(host: str) -> bool:
-    """Whether it stands for the machine on which it is used, whichever that is."""
+    """Whether the host always means the local machine."""
     if is_name(host):
         return f".{host.lower().removesuffix('.')}".endswith(".localhost")
     return ipaddress.ip_address(host).is_loopback
 
 
 def loopback_warning(address: Address, found: Collection[str]) -> str | None:
-    """A sentence if a name that other machines may know has only loopback addresses here, which are `found`."""
+    """A warning if a host name that other machines may use resolves here only to the loopback addresses in `found`."""
     if is_loopback(address.host) or not all(map(is_loopback, found)):
         return None
     return (
-        f"no other machine can reach {address}: here, {address.host} stands for {' and '.join(found)}; correct "
+        f"no other machine can reach {address}: here, {address.host} resolves to {' and '.join(found)}; correct "
         f'/etc/hosts, or write listen = "0.0.0.0:{address.port}"'
     )
 

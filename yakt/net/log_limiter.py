@@ -8,7 +8,7 @@ from yakt.ids import Instant
 QUIET_S = 10.0
 """After a message about an address, others about it with the same reason are suppressed for this long."""
 REASONS_MAX = 8
-"""So many reasons are logged about one address in that time: the other side may choose words in them."""
+"""The maximum number of distinct reasons logged per address in that time. A peer can influence the text of a reason."""
 ADDRESSES_MAX = 256
 KAFKA_CLIENT_AT_WRONG_PORT = "a Kafka client connected to this port; the port for Kafka is in the table [kafka]"
 

@@ -1,6 +1,6 @@
-"""The certificate of a node, its key and the authorities that it believes, as the files had them at one moment.
+"""A node's certificate, its private key and its trusted CAs, as read from the files at one moment.
 
-Whether others would accept the certificate is found out as they would: by a handshake, here in memory.
+To find out whether other nodes would accept the certificate, this module performs a real TLS handshake in memory.
 """
 
 import contextlib
@@ -26,26 +26,26 @@ from yakt.net.pem_files import (
 from yakt.net.tls_socket import NodeContext
 
 READINGS_MAX = 3
-"""How often files are read that change meanwhile."""
+"""The maximum number of attempts to read files that keep changing while they are read."""
 _IGNORE_TIME = ssl.VerifyFlags(0x200000)
 """OpenSSL's X509_V_FLAG_NO_CHECK_TIME, which the `ssl` module does not name."""
 _NO_ISSUER = (2, 19, 20, 21)
-"""OpenSSL's numbers for a chain that leads to no authority that is believed."""
+"""OpenSSL's error numbers for a chain that does not lead to a trusted CA."""
 _SHARE_WITH_GROUP = (
-    "let it belong to root and a group of the node, with mode 0440 (in Kubernetes: defaultMode: 0440 in the volume of "
-    "the secret, and an fsGroup)"
+    "make it owned by root and by a group of the node's user, with mode 0440 (in Kubernetes: defaultMode: 0440 in the "
+    "volume of the secret, and an fsGroup)"
 )
 
 
 class Files(NamedTuple):
-    """Those of the table [tls]."""
+    """The files that the [tls] table names."""
 
     certificate: Path
     key: Path
     authorities: Path
 
     def state(self) -> object:
-        """Differs when a file was written, replaced or given another mode; also where it is a link."""
+        """A value that changes when a file is written, replaced or given another mode, also behind a symbolic link."""
         states: list[tuple[int, ...] | None] = []
         for path in self:
             try:
@@ -59,10 +59,10 @@ class Files(NamedTuple):
         return states
 
     def read(self) -> "NodeCertificate":
-        """What they contain. Raises CredentialsError.
+        """Load the files. Raises CredentialsError.
 
-        Each is opened several times, and Kubernetes may swap the directory of all three in between. So they are read
-        again if they have changed meanwhile.
+        Each file is opened several times, and Kubernetes may swap the directory of all three in between. So they are
+        read again if they have changed meanwhile.
         """
         for _ in range(READINGS_MAX):
             state = self.state()
@@ -74,11 +74,13 @@ class Files(NamedTuple):
             else:
                 if self.state() == state:
                     return found
-        raise CredentialsError("certificate", f'"{self.certificate}" or the files beside it change all the time')
+        raise CredentialsError("certificate", f'"{self.certificate}" or the other TLS files keep changing')
 
 
 class NodeCertificate:
-    """Made by `Files.read`. Only its time is not checked: a node with an expired certificate starts, and says so."""
+    """A verified certificate with its TLS contexts, created by `Files.read`. The validity period is not checked: a node
+    with an expired certificate starts, and reports the problem.
+    """
 
     def __init__(self, files: Files, state: object) -> None:
         self.state_of_files = state
@@ -93,7 +95,7 @@ class NodeCertificate:
         self.fields, self.subject = self._examine()
         believed = certificates_in(files.authorities)
         self.authorities = frozenset(self.for_peers.get_ca_certs(binary_form=True)) | _in_der(believed)
-        """All that are believed, in DER form."""
+        """All trusted CA certificates, in DER form."""
         self.chain = self._chain(believed)
         self._client = _verifier()
         load_authorities(self._client, files.authorities)
@@ -107,7 +109,7 @@ class NodeCertificate:
         return list(names_of(self.fields, "DNS"))
 
     def is_accepted_at(self, host: str) -> bool:
-        """Whether a client that connects to this host takes the certificate for that of the host."""
+        """Whether a client that connects to this host would accept the certificate's host names."""
         for name in (host.removesuffix("."), host):
             with contextlib.suppress(ssl.SSLError, ValueError):
                 _shake_hands(self._client, self.for_passwords, name)
@@ -115,7 +117,7 @@ class NodeCertificate:
         return False
 
     def refusal_by(self, other: "NodeCertificate") -> str | None:
-        """Why the authorities of another node do not believe this certificate; None if they do."""
+        """Why the trusted CAs of another node reject this certificate; None if they accept it."""
         try:
             _shake_hands(other._client, self.for_passwords)
         except ssl.SSLError as exc:
@@ -125,7 +127,8 @@ class NodeCertificate:
     def _for_clients(self, verify_mode: ssl.VerifyMode) -> NodeContext:
         context = self._context(ssl.PROTOCOL_TLS_SERVER)
         context.verify_mode = verify_mode
-        context.options |= ssl.OP_IGNORE_UNEXPECTED_EOF  # who has ended without a word still gets the replies
+        # a client that closes without close_notify still gets its replies
+        context.options |= ssl.OP_IGNORE_UNEXPECTED_EOF
         return context
 
     def _for_peers(self, protocol: int) -> NodeContext:
@@ -146,13 +149,14 @@ class NodeCertificate:
         key = self._files.key
         removal = removal_of_passphrase(shlex.quote(str(key)))
         raise CredentialsError(
-            "key", f'"{key}" needs a passphrase, which nobody types at a start; remove it: {removal}'
+            "key", f'"{key}" needs a passphrase, which a node cannot prompt for; remove it: {removal}'
         )
 
     def _examine(self) -> tuple[Mapping[str, Any], str]:
-        """The certificate and its subject, as another node sees it that believes the same authorities.
+        """The certificate and its subject, as seen by another node that trusts the same CAs.
 
-        Both ends of the handshake have it, so it is also tried whether its key usage allows both.
+        Both ends of the test handshake use the certificate, which checks that its key usage allows client and server
+        use.
         """
         for context in (self.for_peers, self.for_dialling):
             context.verify_flags = VERIFY_FLAGS | _IGNORE_TIME
@@ -161,7 +165,10 @@ class NodeCertificate:
         except ssl.SSLError as exc:
             why = explain_tls_error(exc)
             if isinstance(exc, ssl.SSLCertVerificationError) and exc.verify_code in _NO_ISSUER:
-                why += f'; add its authority to "{self._files.authorities}", or the missing intermediate ones after it'
+                why += (
+                    f'; add its CA to "{self._files.authorities}", or append the missing intermediate certificates '
+                    "to it"
+                )
             message = f'"{self._files.certificate}" would be refused by the other nodes: {why}'
             raise CredentialsError("certificate", message) from None
         for context in (self.for_peers, self.for_dialling):
@@ -176,7 +183,7 @@ class NodeCertificate:
         own = Link.of(self.fields, files.certificate)
         sent = _links(_verifier(*certificates_in(files.certificate)), files.certificate)
         authorities = _links(self.for_peers, files.authorities)
-        # An authority with a new key often has the name of the old one. Only those that have signed count.
+        # A CA with a new key often has the same name as the old one, so keep only the CAs that really signed.
         for subject in {link.subject for link in chain_of(own, sent, authorities, now)}:
             if sum(link.subject == subject for link in authorities) > 1 and (
                 signers := self._signers(believed, subject)
@@ -185,7 +192,7 @@ class NodeCertificate:
         return chain_of(own, sent, authorities, now)
 
     def _signers(self, believed: list[str], subject: object) -> list[Link]:
-        """The authorities of this name that are enough, each alone, to verify the certificate."""
+        """The trusted CAs with this subject that can each verify the certificate on their own."""
         found = []
         for client in map(_verifier, believed):
             if named := [link for link in _links(client, self._files.authorities) if link.subject == subject]:
@@ -200,7 +207,7 @@ def _links(context: ssl.SSLContext, file: Path) -> list[Link]:
 
 
 def _verifier(*authorities: str) -> ssl.SSLContext:
-    """A client that believes these authorities, whatever the time."""
+    """A client context that trusts these CAs and ignores validity periods."""
     context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
     context.verify_flags = VERIFY_FLAGS | _IGNORE_TIME
     for authority in authorities:
@@ -218,7 +225,9 @@ def _in_der(certificates: list[str]) -> frozenset[bytes]:
 
 
 def _shake_hands(dialling: ssl.SSLContext, accepting: ssl.SSLContext, host: str | None = None) -> ssl.SSLObject:
-    """The client's end after a handshake in memory. It checks the name only if there is a `host`. Raises SSLError."""
+    """Perform a handshake in memory and return the client's end. The host name is verified only if `host` is given.
+    Raises SSLError.
+    """
     there, back = ssl.MemoryBIO(), ssl.MemoryBIO()
     dialling.check_hostname = host is not None
     client = dialling.wrap_bio(back, there, server_hostname=host)
@@ -230,17 +239,17 @@ def _shake_hands(dialling: ssl.SSLContext, accepting: ssl.SSLContext, host: str 
 
 
 def _check_file(part: Part, path: Path) -> None:
-    """Whether it can be read, and whether nobody else may read a key."""
+    """Check that the file is readable and, if it is a private key, that other users cannot read it."""
     try:
         with path.open("rb"):
             pass
         mode = path.stat()
     except OSError as exc:
-        advice = "; `yakt certs new` makes certificates for a trial" if isinstance(exc, FileNotFoundError) else ""
+        advice = "; `yakt certs new` creates certificates for testing" if isinstance(exc, FileNotFoundError) else ""
         if isinstance(exc, PermissionError) and part == "key":
             advice = f"; give it to the node's user, or {_SHARE_WITH_GROUP}"
         raise CredentialsError(part, f'"{path}" cannot be read: {exc.strerror}{advice}') from None
-    # A key of root's may be shared with a group, as systems that hand out keys do it.
+    # A key owned by root may be group-readable, which is how systems that distribute keys set it up.
     exposed = stat.S_IRWXO if mode.st_uid == 0 else stat.S_IRWXG | stat.S_IRWXO
     if part == "key" and mode.st_mode & exposed:
         raise CredentialsError(

@@ -26,8 +26,9 @@ def raise_limit() -> int:
 
 
 def share(files: int, wanted: Mapping[str, int]) -> dict[str, int]:
-    """How many connections each listener may have. If there is not room for all, those that want fewest get them, and
-    the others get equal shares."""
+    """How many connections each listener may have. If the limit is too low for all, listeners with small demands get
+    what they want, and the others share the rest equally.
+    """
     room = max(files - min(OWN, files // 2), len(wanted))
     shared: dict[str, int] = {}
     for name, most in sorted(wanted.items(), key=lambda one: one[1]):

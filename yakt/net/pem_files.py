@@ -1,7 +1,7 @@
-"""Loads certificates, keys and authorities into a context of `ssl`, for nodes and clients alike.
+"""Loads certificates, keys and trusted CAs into an `ssl` context, for both nodes and clients.
 
-OpenSSL says little about a file that it refuses, and not even which of two it is. So a file is looked at after it was
-refused, to say what it is and which command converts it.
+OpenSSL says little about a file that it refuses, and not even which of two it is. So a rejected file is inspected here,
+to say what it is and which command converts it.
 """
 
 import re
@@ -14,18 +14,18 @@ from typing import Literal, TypeAlias
 Part: TypeAlias = Literal["certificate", "key", "authorities"]
 
 VERIFY_FLAGS = ssl.VERIFY_X509_TRUSTED_FIRST | ssl.VERIFY_X509_PARTIAL_CHAIN
-"""Every authority that is named is believed, also an intermediate one. Python's defaults vary by release."""
+"""Trust every listed CA, even an intermediate one. The flags are explicit because Python's defaults vary by release."""
 SIZE_MAX = 4 << 20
-"""So much of a file is looked at."""
+"""The maximum number of bytes of a file that are inspected."""
 
 _CERTIFICATE = re.compile(rb"-----BEGIN CERTIFICATE-----[A-Za-z0-9+/=\s]+-----END CERTIFICATE-----")
 _LABEL = re.compile(rb"-----BEGIN ([A-Z0-9 ]+)-----")
 _WEAK = {
     "CA_MD_TOO_WEAK": "is signed with SHA-1 or MD5, which TLS no longer accepts: have it issued again with SHA-256",
     "EE_KEY_TOO_SMALL": "is for a key that is too small: have one issued for RSA with 2048 bits or more, or for P-256",
-    "CA_KEY_TOO_SMALL": "is of an authority whose key is too small: that needs RSA with 2048 bits or more, or P-256",
+    "CA_KEY_TOO_SMALL": "belongs to a CA whose key is too small: it needs RSA with 2048 bits or more, or P-256",
 }
-"""By OpenSSL's name for the error."""
+"""Explanations for weak certificates, by OpenSSL's name for the error."""
 _MISMATCHES = ("KEY_VALUES_MISMATCH", "KEY_TYPE_MISMATCH", "NO_CERTIFICATE_ASSIGNED")
 
 
@@ -38,7 +38,7 @@ class CredentialsError(Exception):
 
 
 def load_authorities(context: ssl.SSLContext, path: Path) -> None:
-    """Have the context believe the authorities in this file. Raises CredentialsError."""
+    """Make the context trust the CAs in this file. Raises CredentialsError."""
     try:
         context.load_verify_locations(path)
     except OSError:
@@ -48,9 +48,9 @@ def load_authorities(context: ssl.SSLContext, path: Path) -> None:
 def load_certificate(
     context: ssl.SSLContext, certificate: Path, key: Path, passphrase: Callable[[], str] | None = None
 ) -> None:
-    """Have the context show this certificate; the key may be in the same file. Raises CredentialsError.
+    """Make the context present this certificate; the key may be in the same file. Raises CredentialsError.
 
-    Without a function for it, OpenSSL asks for a key's passphrase at the terminal.
+    Without a `passphrase` callback, OpenSSL asks for a key's passphrase at the terminal.
     """
     try:
         context.load_cert_chain(certificate, key, passphrase)
@@ -59,7 +59,7 @@ def load_certificate(
         if reason in _WEAK:
             raise CredentialsError("certificate", f'a certificate in "{certificate}" {_WEAK[reason]}') from None
         if reason in _MISMATCHES:
-            order = ", in which the certificate has to come before its authorities"
+            order = ", in which the certificate has to come before its CA certificates"
             advice = order if len(certificates_in(certificate)) > 1 else ""
             raise CredentialsError("key", f'"{key}" is not the key of "{certificate}"{advice}') from None
         raise (
@@ -86,7 +86,9 @@ def _has_certificates(path: Path) -> bool:
 
 
 def _read(path: Path) -> bytes:
-    """Raises OSError. A pipe counts as empty: OpenSSL has read it, and opening it again could wait for ever."""
+    """Read a file for diagnosis; raises OSError. A pipe is treated as empty: OpenSSL has consumed it, and opening it
+    again could block forever.
+    """
     if path.is_fifo():
         return b""
     with path.open("rb") as file:
@@ -94,7 +96,7 @@ def _read(path: Path) -> bytes:
 
 
 def unusable(part: Part, path: Path) -> CredentialsError:
-    """Why OpenSSL has refused this file."""
+    """Explain why OpenSSL rejected this file."""
     try:
         data = _read(path)
     except OSError as exc:
@@ -105,16 +107,16 @@ def unusable(part: Part, path: Path) -> CredentialsError:
 
 
 def _other_form(data: bytes, part: Part, file: str) -> str | None:
-    """What a file is that is not in PEM form, by its first bytes."""
+    """Identify a file that is not in PEM format by its first bytes, and say how to convert it."""
     convert = f"not in PEM form; convert it: {'umask 077; ' if part == 'key' else ''}"
-    if re.match(rb"(?s)0(\x80|\x82..|\x83...)\x02\x01\x03", data):  # a sequence that begins with the version 3
+    if re.match(rb"(?s)0(\x80|\x82..|\x83...)\x02\x01\x03", data):  # a sequence that starts with version 3
         return f"is PKCS#12, {convert}{_from_pkcs12(part, file)}"
     if data.startswith((b"\xfe\xed\xfe\xed", b"\xce\xce\xce\xce")):
         return (
-            f"is a keystore of Java's, {convert}keytool -importkeystore -srckeystore {file} -destkeystore store.p12 "
+            f"is a Java keystore, {convert}keytool -importkeystore -srckeystore {file} -destkeystore store.p12 "
             f"-deststoretype PKCS12; {_from_pkcs12(part, 'store.p12')}"
         )
-    if re.match(rb"(?s)0(\x80|\x82..)\x06\x09", data):  # one that begins with an object identifier
+    if re.match(rb"(?s)0(\x80|\x82..)\x06\x09", data):  # a sequence that starts with an object identifier
         return f"is PKCS#7, {convert}openssl pkcs7 -inform DER -in {file} -print_certs -out {part}.pem"
     if data.startswith(b"0") and not data.isascii():
         tool = "pkey" if part == "key" else "x509"
@@ -122,12 +124,12 @@ def _other_form(data: bytes, part: Part, file: str) -> str | None:
     if data.startswith((b"\xff\xfe", b"\xfe\xff")):
         return f"is in UTF-16, {convert}iconv -f UTF-16 -t ASCII {file} > {part}.pem"
     if data.startswith(b"LS0tLS1CRUdJTi"):
-        return f"is encoded in base64 once more, {convert}base64 -d {file} > {part}.pem"
+        return f"has an extra layer of base64 encoding, {convert}base64 -d {file} > {part}.pem"
     return None
 
 
 def _from_pkcs12(part: Part, file: str) -> str:
-    """A file with a certificate has its key too, so the commands write both."""
+    """The commands that convert a PKCS#12 file. Such a file holds a certificate with its key, so both are extracted."""
     read = f"openssl pkcs12 -in {file}"
     if part == "authorities":
         return f"{read} -nokeys -cacerts -out authorities.pem"
@@ -135,15 +137,15 @@ def _from_pkcs12(part: Part, file: str) -> str:
 
 
 def _damage(data: bytes, file: str) -> str | None:
-    """What has happened to a file in PEM form on its way."""
+    """Diagnose a PEM file that was mangled when it was copied, and say how to repair it."""
     if b"----------BEGIN" in data:
-        return f"has no line end between two of its parts; add it: perl -pi -e 's/-{{10}}/-----\\n-----/g' {file}"
+        return f"has no newline between two PEM blocks; add it: perl -pi -e 's/-{{10}}/-----\\n-----/g' {file}"
     if b"-----\\n" in data:
-        return f"has \\n in the place of its line ends; replace them: perl -pi -e 's/\\\\n/\\n/g' {file}"
+        return f"has \\n instead of newlines; replace them: perl -pi -e 's/\\\\n/\\n/g' {file}"
     if re.search(rb"(?m)^[ \t]+-----(BEGIN|END)", data):
-        return f"has spaces before its lines; remove them: perl -pi -e 's/^[ \\t]+//' {file}"
+        return f"has lines with leading spaces; remove them: perl -pi -e 's/^[ \\t]+//' {file}"
     if data.count(b"-----BEGIN") != data.count(b"-----END"):
-        return "is cut short: a line BEGIN has no line END; copy it again"
+        return "is truncated: a BEGIN line has no matching END line; copy it again"
     return None
 
 

@@ -1,6 +1,6 @@
-"""Kafka's `ssl.principal.mapping.rules` (KIP-371), which make a user's name from the subject of a certificate. Pure.
+"""Kafka's `ssl.principal.mapping.rules` (KIP-371), which derive a user name from the subject of a certificate. Pure.
 
-`RULE:^CN=(.*?),OU=ops$/$1/L,DEFAULT` has two rules. The first whose pattern matches the whole subject counts.
+`RULE:^CN=(.*?),OU=ops$/$1/L,DEFAULT` has two rules. The first whose pattern matches the whole subject is applied.
 """
 
 import re
@@ -17,7 +17,7 @@ _ESCAPE_OR_NAMED_GROUP = re.compile(r"\\.|\(\?<(?=[A-Za-z])")
 class _Rule(NamedTuple):
     pattern: re.Pattern[str]
     template: str
-    """The replacement as Python writes it."""
+    """The replacement, in the syntax of Python's `re` module."""
     case: str
 
 
@@ -25,7 +25,7 @@ _DEFAULT = _Rule(re.compile(r"\A.*", re.DOTALL), r"\g<0>", "")
 
 
 def check_rules(text: str) -> None:
-    """Raises ValueError, whose message says which rule is wrong."""
+    """Validate mapping rules. Raises ValueError, whose message says which rule is wrong."""
     if not _parse(text):
         raise ValueError("there is no rule: write RULE:PATTERN/REPLACEMENT/ or DEFAULT")
 
@@ -45,7 +45,7 @@ def _parse(text: str) -> tuple[_Rule, ...]:
     while rest:
         found = _RULE.match(rest)
         if found is None:
-            raise ValueError(f"{rest[:80]} is no rule: write RULE:PATTERN/REPLACEMENT/, then L, U or nothing")
+            raise ValueError(f"{rest[:80]} is not a rule: write RULE:PATTERN/REPLACEMENT/, then L, U or nothing")
         if found["pattern"] is not None:
             pattern = _compile(found["pattern"])
             rules.append(_Rule(pattern, _template(found["replacement"], pattern), found["case"]))
@@ -56,7 +56,9 @@ def _parse(text: str) -> tuple[_Rule, ...]:
 
 
 def _compile(pattern: str) -> re.Pattern[str]:
-    """A pattern of Java's. What Python would understand in another way, such as `[a-z&&[^x]]`, is refused."""
+    """Compile a Java regular expression. Syntax that Python would interpret differently, such as `[a-z&&[^x]]`, is
+    rejected.
+    """
     own = _ESCAPE_OR_NAMED_GROUP.sub(lambda found: {"(?<": "(?P<", r"\z": r"\Z"}.get(found[0], found[0]), pattern)
     with warnings.catch_warnings():
         warnings.simplefilter("error", FutureWarning)
@@ -69,7 +71,9 @@ def _compile(pattern: str) -> re.Pattern[str]:
 
 
 def _template(replacement: str, pattern: re.Pattern[str]) -> str:
-    """`$12` is group 12 if there is one, and else group 1 and a 2. A number that is no group stays as it is."""
+    """Convert a Java replacement to Python's syntax. `$12` is group 12 if there is one, and else group 1 and a 2. A
+    number that is not a group stays as it is.
+    """
 
     def translate(found: re.Match[str]) -> str:
         if found["literal"] is not None:

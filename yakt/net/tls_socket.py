@@ -1,6 +1,6 @@
 """TLS on a non-blocking socket, for a listener with an epoll of its own and for Trio.
 
-OpenSSL works on the socket itself, so nothing is copied, and one that is idle keeps no buffers.
+OpenSSL works on the socket itself, so nothing is copied, and an idle connection keeps no buffers.
 """
 
 import contextlib
@@ -25,22 +25,22 @@ Certificate: TypeAlias = Mapping[str, Any]
 """What `ssl.SSLSocket.getpeercert` returns."""
 
 HANDSHAKE_S = 5.0
-"""A client has so long to begin its handshake, and so long to complete it once the node has time for it."""
+"""Seconds that a client has to start its handshake, and again to complete it once the node has time for it."""
 RECORD_SIZE = 16 * 1024
-"""The most that one record holds. A read of this size leaves nothing behind that epoll would not report."""
+"""The maximum size of a TLS record. A read of this size leaves nothing behind that epoll would not report."""
 
 _HANDSHAKE_BYTE = b"\x16"
 
 
 async def comes_with_tls(stream: trio.SocketStream) -> bool:
-    """Whether the first that comes over a connection is the beginning of TLS. Nothing is read. Raises OSError."""
+    """Whether the first bytes on a connection start a TLS handshake. No data is consumed. Raises OSError."""
     return await stream.socket.recv(1, socket.MSG_PEEK) in (_HANDSHAKE_BYTE, b"")
 
 
 class NodeContext(ssl.SSLContext):
-    """A context that knows the sockets that use it, and with which no client resumes a session.
+    """A TLS context that tracks its sockets and disables session resumption.
 
-    A resumed session would not show its certificate again, which may have expired since.
+    A resumed session would not present its certificate again, which may have expired since.
     """
 
     def __init__(self, protocol: int) -> None:
@@ -54,12 +54,14 @@ class NodeContext(ssl.SSLContext):
         """Wrap the socket of a client, without a handshake.
 
         TLS 1.2 also resumes without tickets, from a cache that `ssl` can neither turn off nor empty. OpenSSL uses the
-        cache of the context that a socket begins with. So it begins with one whose cache is empty, and then changes.
+        cache of the context that a socket is created with. So the socket is created with a context whose cache is
+        empty, and then switched to this one.
         """
         if self._empty is None or self._empty.session_stats()["number"]:
             self._empty = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
             for setting in ("options", "num_tickets", "minimum_version", "verify_mode", "verify_flags"):
-                setattr(self._empty, setting, getattr(self, setting))  # A socket keeps these when it changes.
+                # A socket keeps these settings when its context is switched.
+                setattr(self._empty, setting, getattr(self, setting))
         secured = self._empty.wrap_socket(sock, server_side=True, do_handshake_on_connect=False)
         secured.context = self
         return secured
@@ -86,8 +88,10 @@ class TlsSocket:
             context.sockets.add(self)
 
     def end_unless_believed(self, authorities: Collection[bytes]) -> bool:
-        """End the connection if the other side's certificate was verified by none of these authorities, in DER form,
-        or is still to be verified. Its owner finds it lost, and closes it. Returns whether it was ended now."""
+        """Shut the connection down unless the peer's certificate was verified by one of these CAs, given in DER form. A
+        connection that is still in its handshake is shut down too. Its owner then sees a lost connection and closes the
+        socket. Returns whether this call shut it down.
+        """
         if not self._is_believed or self._is_shut_down or self.fileno() == -1:
             return False
         with contextlib.suppress(ValueError, OSError):  # the handshake is not complete, or the connection is lost
@@ -111,7 +115,7 @@ class TlsSocket:
 
     @property
     def certificate_der(self) -> bytes | None:
-        """The same certificate in DER form."""
+        """The peer's certificate in DER form."""
         return self._socket.getpeercert(binary_form=True)
 
     def fileno(self) -> int:
@@ -133,7 +137,7 @@ class TlsSocket:
         return self._socket.pending() > 0
 
     def shake_hands(self) -> None:
-        """Go on with the handshake. Raises SSLWantReadError or SSLWantWriteError until it is complete, or OSError."""
+        """Continue the handshake. Raises SSLWantReadError or SSLWantWriteError until it is complete, or OSError."""
         self._socket.do_handshake()
         # A client's kernel may hold back its first request until the end of its handshake is acknowledged, which would
         # take 40 ms: nothing else is sent now.
@@ -141,13 +145,13 @@ class TlsSocket:
             self._socket.setsockopt(socket.IPPROTO_TCP, socket.TCP_QUICKACK, 1)
 
     def recv(self, size: int) -> bytes:
-        """At most a record; empty at the end. `size` is at least RECORD_SIZE where epoll reports what comes.
+        """Read at most one TLS record; empty at the end of the stream. With epoll, `size` must be at least RECORD_SIZE.
 
-        An end without close_notify is an end too, because nodes up to 0.3.0 and many clients send none. So the caller
-        must tell by its own protocol whether a message is complete.
+        A close without close_notify is treated as a normal end, because nodes up to 0.3.0 and many clients send none.
+        So the caller must tell by its own protocol whether a message is complete.
         """
-        if not self._is_believed:  # The kernel would still hand over what came before the end.
-            raise ConnectionAbortedError(errno.ECONNABORTED, "the authority of its certificate is no longer believed")
+        if not self._is_believed:  # The kernel would still deliver data that arrived before the shutdown.
+            raise ConnectionAbortedError(errno.ECONNABORTED, "the CA of its certificate is no longer trusted")
         try:
             return self._socket.recv(size)
         except (ssl.SSLWantReadError, ssl.SSLWantWriteError):
@@ -158,7 +162,7 @@ class TlsSocket:
             return b""
 
     def send(self, data: bytes | bytearray | memoryview) -> int:
-        """How many bytes were taken. What was not taken has to come first in the next call."""
+        """Returns how many bytes were accepted. The next call must start with the remaining bytes."""
         sent = 0
         view = memoryview(data)
         try:
@@ -187,14 +191,16 @@ class TlsSocket:
         return True
 
     def shutdown(self, how: int) -> None:
-        """Send close_notify if there is room for it, and shut the socket down. What still comes is not decrypted."""
+        """Send close_notify if there is room for it, and shut the socket down. Data that arrives later is not
+        decrypted.
+        """
         self.send_close_notify()
         self._socket.shutdown(how)
 
     def end_writing(self) -> None:
-        """Shut down the sending half of TCP, and go on reading.
+        """Shut down the sending half of TCP, and keep reading.
 
-        No close_notify is sent, because `ssl` can send one only by a call that also discards the data that has come.
+        No close_notify is sent, because `ssl` can send one only by a call that also discards the data already received.
         """
         socket.socket.shutdown(self._socket, socket.SHUT_WR)
 
@@ -203,7 +209,7 @@ class TlsSocket:
 
 
 class TlsStream(trio.abc.HalfCloseableStream):
-    """A TlsSocket under Trio. `handshake` comes first."""
+    """A Trio stream on a TlsSocket. Call `handshake` first."""
 
     def __init__(
         self,
@@ -222,7 +228,7 @@ class TlsStream(trio.abc.HalfCloseableStream):
             raise trio.BrokenResourceError(explain_tls_error(exc)) from None
 
     async def handshake(self, before_step: Callable[[], Awaitable[object]] | None = None) -> None:
-        """Raises BrokenResourceError, which says in words what is wrong with a certificate."""
+        """Perform the handshake. Raises BrokenResourceError, which says in words what is wrong with a certificate."""
         await (before_step or trio.lowlevel.checkpoint)()
         await self._when_ready(self.socket.shake_hands, after_wait=before_step)
 
@@ -288,18 +294,18 @@ async def accept_tls(
 ) -> S:
     """Do the handshake with a client of any port, within the budget, and return the stream with TLS.
 
-    `context` is asked when the handshake begins. `answer_in_the_clear` says what a client is told that sends something
-    other than TLS. Raises BrokenResourceError if the handshake fails, or takes longer than HANDSHAKE_S; the connection
-    is closed then.
+    `context` is called when the handshake starts. `answer_in_the_clear` returns the reply for a client that sends
+    something other than TLS. Raises BrokenResourceError if the handshake fails, or takes longer than HANDSHAKE_S; the
+    connection is closed then.
     """
     close = stream.socket.close
     try:
         with trio.fail_after(HANDSHAKE_S):
             is_tls = await comes_with_tls(stream)
             if not is_tls and answer_in_the_clear is not None:
-                # What is not read would reset the connection before the answer is there.
+                # Closing with unread data would reset the connection before the client receives the answer.
                 await stream.send_all(answer_in_the_clear(bytes(await stream.receive_some())))
-                raise trio.BrokenResourceError("it speaks no TLS")
+                raise trio.BrokenResourceError("it does not use TLS")
         if not await is_still_there(budget.CONNECTIONS, stream.socket.fileno()):
             raise trio.BrokenResourceError("it gave up while its TLS handshake waited for this busy node")
         secured = kind(stream, context(), server_side=True)

@@ -1,1 +1,1 @@
-"""The commands that an operator types beside a node. No node imports them."""
+"""The commands that an operator runs alongside a node. No node imports them."""

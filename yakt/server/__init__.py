@@ -1,1 +1,1 @@
-"""One node as a process: all its parts put together, run until SIGTERM or Ctrl-C."""
+"""Runs one node as a process: assembles its parts, and runs them until SIGTERM or Ctrl-C."""

@@ -1,4 +1,6 @@
-"""Tells HEALTH when the log sends Kafka's brokers to an address that leads to a voter only on its own machine."""
+"""Reports in HEALTH when the log advertises a voter address to Kafka's brokers that works only on the voter's own
+machine.
+"""
 
 from collections.abc import Callable
 from contextlib import suppress
@@ -12,9 +14,9 @@ from yakt.raft.voters import VoterSet
 
 
 def advertised_troubles(voters: VoterSet, peer_address: Callable[[NodeId], str | None]) -> list[Reason]:
-    """A reason for each such voter.
+    """A HEALTH reason for each such voter.
 
-    Below kraft.version 1 there is none: the log has no addresses then, and brokers use those of their own files.
+    Below kraft.version 1 there is no reason: the log has no addresses then, and brokers use those of their own files.
     """
     hosts: dict[NodeId, str] = {}
     for voter in voters.ids:

@@ -17,14 +17,18 @@ from yakt.net.credentials import Credentials, CredentialsError
 from yakt.net.node_certificate import NodeCertificate
 
 CHECK_S = 1.0
-"""How often the files are looked at. An event of the kernel's would miss a link that leads to another directory now."""
+"""Seconds between checks of the files. Polling is used because inotify would miss a symbolic link that is pointed at
+another directory.
+"""
 REMIND_S = 86400.0
 RETRY_MAX_S = 60.0
-"""Files that were not taken are read again, after a pause that doubles up to this: their time may have come."""
+"""Rejected files are read again after a pause that doubles up to this limit, because a certificate that was not yet
+valid may have become valid.
+"""
 
 
 def load_credentials(files: TlsConfig) -> Credentials:
-    """Raises ConfigError that names the key."""
+    """Load the node's certificate. Raises ConfigError, whose message names the configuration key."""
     try:
         return Credentials(files.certificate, files.key, files.authorities, files.principal)
     except CredentialsError as exc:
@@ -33,7 +37,7 @@ def load_credentials(files: TlsConfig) -> Credentials:
 
 @attrs.define(eq=False)
 class CertificateKeeper:
-    """Keeps the certificate of a node as its files are, unless they are worse, and says what is wrong with it."""
+    """Rotates a node's certificate when its files change, unless the new one is worse, and reports problems with it."""
 
     credentials: Credentials
     config: Config
@@ -42,17 +46,17 @@ class CertificateKeeper:
     _asked: trio.Event = attrs.field(factory=trio.Event)
     _reminded_at: float = -REMIND_S
     _not_replaced: str | None = None
-    """Why the files are not in use."""
+    """Why the current files were rejected; None if they are in use."""
 
     def read_again(self) -> None:
-        """Have `run` read the files, whether they have changed or not."""
+        """Make `run` read the files, whether they have changed or not."""
         self._asked.set()
 
     def troubles(self) -> list[Reason]:
         """What is wrong with the certificate or its files, for HEALTH."""
         found = self._troubles_in_use()
         if self._not_replaced is not None:
-            text = f"the files of [tls] are not used, and the certificate before still is: {self._not_replaced}"
+            text = f"the [tls] files were rejected, and the previous certificate is still in use: {self._not_replaced}"
             found.append(Reason(ReasonCode.CERTIFICATE_NOT_REPLACED, text))
         return found
 
@@ -64,7 +68,7 @@ class CertificateKeeper:
         return [Reason(code, text) for code, text in found.items() if text is not None]
 
     async def run(self) -> None:
-        """Until cancelled. Files that still change are left alone."""
+        """Watch the files until cancelled. Files that are still changing are not read yet."""
         read = before = self.credentials.current.state_of_files
         pause_s = retry_at = 0.0
         self._warn_of_hosts()
@@ -91,13 +95,14 @@ class CertificateKeeper:
             if (why := self._why_worse(new)) is None:
                 self._replace(new)
         if why is not None and (is_new or why != self._not_replaced):
-            logger.warning("certificate not replaced: the one before stays in use", reason=why)
+            logger.warning("certificate not replaced: the previous one stays in use", reason=why)
         self._not_replaced = why
 
     def _why_worse(self, new: NodeCertificate) -> str | None:
         """Why others would refuse the new certificate, where they accept the one in use; None if they would not.
 
-        Its time counts most, then what nodes say, then what clients say. One that mends a greater fault is taken.
+        The validity period matters most, then acceptance by other nodes, then acceptance by clients. A certificate that
+        fixes a more serious problem is used even if it has a lesser one.
         """
         old, now = self.credentials.current, time.time()
         for problem_of in (
@@ -117,10 +122,11 @@ class CertificateKeeper:
         self._reminded_at = -REMIND_S
         logger.info("certificate read again", subject=new.subject, expires=format_time(self.credentials.expires_at))
         if ended:
-            logger.warning("connections closed: their authority is no longer believed", count=ended)
+            logger.warning("connections closed: their CA is no longer trusted", count=ended)
         if before != after:
             logger.warning(
-                "the wildcards of the certificate have changed: one counts only between nodes that both have it",
+                "the wildcards of the certificate have changed: a wildcard is accepted only between nodes that both "
+                "have it",
                 before=sorted(before),
                 now=sorted(after),
             )
@@ -130,7 +136,9 @@ class CertificateKeeper:
         return peers_problem(self.config, certificate, self.logged_hosts())
 
     def _warn_of_hosts(self) -> None:
-        """These are no reasons in HEALTH: clients may well use other names than those that the node advertises."""
+        """Log advertised hosts that the certificate does not cover. HEALTH does not report them, because clients may
+        use other names.
+        """
         for problem in clients_problems(self.config, self.credentials.current).values():
             logger.warning(problem)
 

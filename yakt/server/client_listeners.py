@@ -1,6 +1,6 @@
 """The listeners for clients. A node imports the modules of those that its configuration names.
 
-What HTTP and Kafka's protocol need is a third of what a node would import otherwise.
+The modules for HTTP and Kafka's protocol would otherwise be a third of a node's imports.
 """
 
 from collections.abc import Mapping
@@ -18,14 +18,16 @@ from yakt.tasks import start_supervised
 
 
 class ClientListener(Protocol):
-    """The function that the module of such a listener has."""
+    """The interface that the module of each client listener implements."""
 
     async def serve(self, node: RunningNode, listener: OpenListener, connections: int) -> None:
-        """Serve clients until cancelled, or, if they have to be told, until `node.stop` is set and all is answered."""
+        """Serve clients until cancelled. A listener that must notify its clients returns once `node.stop` is set and
+        all requests are answered.
+        """
 
 
 def client_listeners(config: Config) -> Mapping[str, ClientListener]:
-    """Those of this configuration, by the names of their tables."""
+    """The client listeners that this configuration enables, by the names of their tables."""
     found: dict[str, ClientListener] = {"line": line_listener}
     if config.http is not None:
         from yakt.server import http_listener

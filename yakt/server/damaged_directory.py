@@ -17,28 +17,29 @@ def with_advice(error: DamagedDirectoryError, config: Config, file: Path | None)
     aside = shlex.quote(str(_unused_name(config.node.data.absolute())))
     configuration = "CONFIGURATION" if file is None else shlex.quote(str(file))
     restore = (
-        f"move the directory to {aside}, and type `yakt snapshot restore {aside} --config {configuration} "
-        "--one-node`. That keeps the intact records, but writes that were answered with OK may be lost. If the "
-        "command refuses, or if a broker's directory or a backup ends later (yakt snapshot verify PATH), restore that "
-        "instead"
+        f"move the directory to {aside}, and run `yakt snapshot restore {aside} --config {configuration} --one-node`. "
+        "That keeps the intact records, but writes that were acknowledged may be lost. If the command refuses, or if "
+        "a broker's directory or a backup ends later (yakt snapshot verify PATH), restore that instead"
     )
     if [voter.id for voter in config.cluster.voters] == [config.node.id]:
         advice = (
             f"If this is still the only voter, {restore}. If others were added since, restore nothing: name them in "
-            "`voters`, and start this node again to be told what helps"
+            "`voters`, and start this node again for further advice"
         )
     else:
         advice = (
-            "If most of the voters work, move the directory away, start this node with an empty one, and type: yakt "
-            f"quorum replace id={config.node.id}. If most of them are lost, use yakt recover on one that is not "
-            "damaged. If there is none, stop all nodes, and choose the one whose log ends last. Move the directories "
-            f"of the others away, so that they start empty. At the chosen node, {restore}"
+            "If a majority of the voters is healthy, move the directory away, start this node with an empty one, and "
+            f"run: yakt quorum replace id={config.node.id}. If a majority is lost (quorum loss), use yakt recover on "
+            "one that is not damaged. If there is none, stop all nodes, and choose the one whose log ends last. Move "
+            f"the directories of the others away, so that they start empty. At the chosen node, {restore}"
         )
     escaped = advice.replace("{", "{{").replace("}", "}}")  # The advice of a StorageError is a format string.
     return DamagedDirectoryError(error.fault, f". Nothing was changed. {escaped}")
 
 
 def _unused_name(directory: Path) -> Path:
-    """If the name were taken, `mv` would put the directory inside an older one, and that one would be restored."""
+    """A name that is not in use, to move the directory to. If the name were taken, `mv` would put the directory inside
+    an older one, and that one would be restored.
+    """
     suffixes = itertools.chain([""], (f"-{number}" for number in itertools.count(2)))
     return next(path for suffix in suffixes if not os.path.lexists(path := Path(f"{directory}.damaged{suffix}")))

@@ -1,4 +1,6 @@
-"""Gives a cluster without any password its first one, from a file: so it can require logins from its first start."""
+"""Sets the first password of a new cluster from a file, so that the cluster can require authentication from its first
+start.
+"""
 
 import trio
 
@@ -15,13 +17,16 @@ from yakt.node.service import NodeService
 
 PAUSE_S = 1.0
 _SCRAM_SHA_256 = 1
-"""Only this mechanism, the default of SCRAM SET: a credential of the other would outlast a change of the password."""
+"""Only the default mechanism of SCRAM SET is used. A credential for the other mechanism would stay valid after a
+password change.
+"""
 
 
 async def set_first_password(config: Config, service: NodeService) -> None:
     """Return once some user has a password, or after a warning if that cannot be arranged.
 
-    So a password that was changed stays changed, and a deleted user does not come back while any other has one.
+    Nothing is set if any user has a password. So a password that was changed stays changed, and a deleted user does not
+    come back while any other has one.
     """
     user, file = config.access.first_user, config.access.first_password_file
     lockout, logged = lockout_warning(config), ""

@@ -1,8 +1,8 @@
 """Commands that a node forwards to the leader for its clients. Both ends are here: commands become lines for the frame
 between the nodes, and results become replies.
 
-This runs inside the driver's turn, where an exception ends the node. So whatever cannot be written, or does not fit
-into a frame, becomes the refusal of one command.
+This runs inside the driver's turn, where an exception ends the node. So a command that cannot be encoded, or does not
+fit into a frame, is refused individually.
 """
 
 from collections.abc import Callable, Sequence
@@ -59,13 +59,15 @@ def _too_large(size: int, leader: NodeId) -> RefusedError:
     return RefusedError(
         "TOO_LARGE",
         f"a node forwards at most {FORWARD_SIZE_MAX} bytes to the leader, and this command has {size}",
-        hint=f"divide it, or send it to node {leader}, which leads",
+        hint=f"split it, or send it directly to node {leader}, the active controller",
         details={"leader": leader},
     )
 
 
 def take_request(service: NodeService, request: ForwardRequest, reply: Callable[[ForwardResponse], None]) -> None:
-    """Writes are answered as soon as they are decided; the node that forwarded them waits for the commit."""
+    """Handle commands that another node has forwarded. Writes are answered as soon as they are decided; the node that
+    forwarded them waits for the commit.
+    """
     parsed = [
         grammar.parse_forwarded(
             line, client=request.client, address=request.address, principal=request.principal, login=request.login
@@ -89,7 +91,7 @@ def take_request(service: NodeService, request: ForwardRequest, reply: Callable[
 
 
 def take_response(service: NodeService, leader: NodeId, response: ForwardResponse, correlation: int) -> None:
-    """Raises RemoteProtocolError if a result is not a reply."""
+    """Pass the leader's results to the service. Raises RemoteProtocolError if a result is not a reply."""
     results = [_explain(service, leader, grammar.parse_result(result.text)) for result in response.results]
     if service.node.leadership.answered(correlation, results):
         return
@@ -99,12 +101,15 @@ def take_response(service: NodeService, leader: NodeId, response: ForwardRespons
 
 
 def _explain(service: NodeService, leader: NodeId, result: Result) -> Result:
-    """This node knew the command that it forwarded. If the leader does not, it runs an earlier release."""
+    """Explain an unknown-command error from the leader. This node knew the command, so the leader runs an earlier
+    release.
+    """
     if not isinstance(result, RefusedError) or result.code != "UNKNOWN_COMMAND":
         return result
     return RefusedError(
         result.code,
-        f"node {leader} leads, and its release does not have this command: upgrade it, or let another node lead",
+        f"node {leader} is the active controller, and its release does not have this command: upgrade it, or transfer "
+        "leadership to another node",
         hint=f"QUORUM TRANSFER to={service.driver.core.me.id}",
         details=result.details,
     )

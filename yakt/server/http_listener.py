@@ -37,7 +37,7 @@ async def serve(node: RunningNode, listener: OpenListener, connections: int) -> 
 
 @attrs.frozen
 class HostNames:
-    """The names under which a node answers: these, and those of the certificate that it uses now."""
+    """The host names that a node accepts in HTTP requests: the given ones, and those in its current certificate."""
 
     configured: frozenset[str]
     credentials: Credentials | None

@@ -7,7 +7,7 @@ HTTP_PACKAGES = ("hypercorn", "prometheus_client", "starlette")
 
 
 def install_command() -> str | None:
-    """The command that installs those that are missing; None if none is."""
+    """The command that installs the missing packages; None if all are installed."""
     missing = [name for name in HTTP_PACKAGES if importlib.util.find_spec(name) is None]
     return f"{sys.executable} -m pip install {' '.join(missing)}" if missing else None
 

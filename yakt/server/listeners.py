@@ -15,7 +15,9 @@ from yakt.net.address import Address
 from yakt.net.listening import explain_listen_error, is_name, loopback_warning
 
 NAME_WAIT_S = 300.0
-"""How long a node waits for its own name. Name servers may learn of a new machine, or its new address, that late."""
+"""Seconds that a node waits for its own host name to resolve. DNS may take this long to learn of a new machine or
+address.
+"""
 NAME_PAUSE_S = 1.0
 NOT_HERE = (errno.EADDRNOTAVAIL, errno.EAFNOSUPPORT)
 
@@ -34,7 +36,7 @@ class OpenListener(msgspec.Struct, frozen=True):
     sockets: list[trio.SocketListener]
     address: Address
     is_private: bool = False
-    """Whether only this process itself may connect. Only the listener for lines can be private."""
+    """Whether only this process itself may connect. Only the line protocol listener can be private."""
 
     def close(self) -> None:
         """Close the sockets. The port is free once those of `borrow_sockets` are closed too."""
@@ -68,7 +70,7 @@ async def open_listener(listener: Listener, table: str) -> OpenListener:
         if not has_warned:
             has_warned = True
             logger.warning(
-                f"waiting up to {NAME_WAIT_S:g} s for {listen.host} to name this machine", reason=str(problem)
+                f"waiting up to {NAME_WAIT_S:g} s for {listen.host} to resolve to this machine", reason=str(problem)
             )
         await trio.sleep(NAME_PAUSE_S)
 

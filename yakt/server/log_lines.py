@@ -1,4 +1,4 @@
-"""The log lines of a node, on standard error: as text for people, or as one JSON object a line."""
+"""The log lines of a node, on standard error: as text for people, or as one JSON object per line."""
 
 import json
 import os
@@ -23,8 +23,8 @@ _LEVEL_COLORS = {"debug": "32;1", "info": "32;1", "warning": "33;1", "error": "3
 class LogLines:
     """Writes an event as a line to a file descriptor; it can be `logger.write`.
 
-    A line that cannot be written is lost, and the node goes on: its terminal may have been closed, or the disk with its
-    log file may be full.
+    A line that cannot be written is lost, and the node keeps running: its terminal may have been closed, or the disk
+    with its log file may be full.
     """
 
     def __init__(self, descriptor: int, form: Literal["text", "json"], lowest: Level, *, colors: bool = False) -> None:
@@ -50,7 +50,7 @@ def _timestamp() -> str:
 
 
 def format_json(level: Level, event: str, details: dict[str, object], timestamp: str, fault: str) -> str:
-    """The line as a JSON object. What JSON has no form for is shown as Python does."""
+    """The line as a JSON object. Values that JSON cannot represent are converted to Python's text for them."""
     shown = {**details, "event": event, "level": level, "timestamp": timestamp}
     return json.dumps(shown | ({"exception": fault} if fault else {}), default=repr)
 
@@ -75,7 +75,8 @@ def _leave(_code: str, text: str) -> str:
 
 
 def _shown(value: object) -> str:
-    """A detail of an event. Control characters in what clients and peers sent could change the terminal or forge
-    lines."""
+    """Format one value of an event. Control characters in what clients and peers sent could change the terminal or
+    forge lines.
+    """
     text = printable(value) if isinstance(value, str) else repr(value)
     return repr(text) if isinstance(value, str) and _QUOTED & set(text) else text

@@ -1,4 +1,4 @@
-"""When a node frees memory, so that clients never wait long for it."""
+"""Schedules garbage collection and the freeing of old images, so that neither delays clients for long."""
 
 import gc
 import sys
@@ -9,24 +9,31 @@ from yakt import budget
 from yakt.past.history import Present
 
 THRESHOLDS = (50_000, 2, 100_000)
-"""Of the garbage collector. Tables reach its oldest generation while they are small, and that is seldom collected."""
+"""The garbage collector's thresholds. Tables reach the oldest generation while they are small, and that generation is
+rarely collected.
+"""
 FREE_S = 1.0
 """How often a node looks for images that nobody uses any more."""
 COLLECT_S = 10.0
-"""How often garbage is collected besides. The thresholds count objects, which a quiet node takes hours to reach, while
-each failed attempt to connect leaves 15 KB in a reference cycle."""
+"""Seconds between additional, timed collections. The thresholds count objects, which a quiet node takes hours to reach,
+while each failed attempt to connect leaves 15 KB in a reference cycle.
+"""
 YOUNG_S = 0.5
-"""How often the young generations are collected while clients wait. The thresholds count only the growth, so in a crowd
-they would hold the objects of thousands of connections, and one collection would take longer than the fetch timeout."""
+"""How often the young generations are collected while clients wait. The thresholds count only the growth, so under
+heavy load the young generations would hold the objects of thousands of connections, and one collection would take
+longer than the fetch timeout.
+"""
 SMALL_BLOCKS = 1_000_000
-"""A process with fewer blocks of memory than this collects all generations then. That takes up to 0.2 s."""
+"""In a timed collection, a process with fewer allocated blocks than this collects all generations, which takes up to
+0.2 s.
+"""
 
 
 def begin_serving() -> None:
-    """Keep the garbage collector away from all that exists now, and let it look at newer objects.
+    """Exclude all existing objects from garbage collection, and enable it for newer ones.
 
-    No collection comes first. It would stop tracking the large tables, and each would count as a new object after its
-    next change, which the collector then goes through twice.
+    No collection is run first, because it would stop tracking the large tables, and each would count as a new object
+    after its next change, which the collector then goes through twice.
     """
     gc.freeze()
     gc.set_threshold(*THRESHOLDS)
@@ -42,7 +49,9 @@ async def free_unused(present: Present) -> None:
 
 
 async def collect_garbage() -> None:
-    """Runs until it is cancelled. A collection cannot be done in pieces, so a busy node makes only small ones."""
+    """Collect garbage periodically, until cancelled. A collection cannot be done in pieces, so a busy node runs only
+    small ones.
+    """
     due_at = trio.current_time() + COLLECT_S
     while True:
         await trio.sleep(YOUNG_S)

@@ -1,6 +1,6 @@
-"""Refuses a directory of Kafka's whose cluster YAKt would damage, before any file in it is changed.
+"""Refuses a Kafka controller's directory that YAKt cannot migrate safely, before any file in it is changed.
 
-It only reads, and leaves whatever it cannot read to the storage, which says what is wrong.
+This check only reads. Unreadable files are left to the storage layer, which reports what is wrong with them.
 """
 
 from collections.abc import Iterator
@@ -42,8 +42,9 @@ def check_movable(directory: Path) -> None:
 
 
 def _records(files: HeldFiles) -> Iterator[Record]:
-    """The first records of the newest snapshot, among which are the levels and the migration, and then the log up to
-    its first break."""
+    """The first records of the newest snapshot, which include the feature levels and the ZooKeeper migration state, and
+    then the log up to its first break.
+    """
     start_offset = 0
     for snapshot_id, file in files.snapshots[-1:]:
         start_offset = snapshot_id.offset

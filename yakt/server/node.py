@@ -40,13 +40,13 @@ from yakt.storage.store import Store, open_store
 from yakt.tasks import start_supervised
 
 STOP_S = 3.0
-"""The limit for each part of an orderly stop: handing over the leadership, and ending HTTP responses."""
+"""The limit for each part of a controlled shutdown: handing over the leadership, and ending HTTP responses."""
 
 
 async def run(config: Config, *, stop: trio.Event | None = None, file: Path | None = None) -> None:
     """Run a node until SIGTERM, SIGINT or `stop`. `file` is where `config` was read.
 
-    Raises ConfigError or StorageError if it cannot start or go on.
+    Raises ConfigError or StorageError if it cannot start or continue.
     """
     sys.setswitchinterval(0.0005)  # so that a worker thread continues soon after it has synced the log
     if config.http is not None and (missing := missing_packages_problem()):
@@ -131,7 +131,7 @@ async def _run(config: Config, store: Store, stop: trio.Event, file: Path | None
 
 
 async def _open_unless_stopped(config: Config, stop: trio.Event) -> Listeners | None:
-    """The listeners; None if the node is stopped while it waits for its name."""
+    """Open the listeners; None if the node is stopped while it waits for its host name to resolve."""
     listeners = None
     async with until(stop):
         listeners = await open_listeners(config)
@@ -155,7 +155,8 @@ async def _serve(
     start_supervised(nursery, "garbage collection", memory.collect_garbage)
     start_supervised(nursery, "figures", local.figure_history.run)
     if driver.core.voter_ids == (local.node_id,) and not driver.core.is_leader:
-        with trio.move_on_after(2 * FOUNDING_WAIT_S):  # A single voter leads when its first client is served.
+        # Wait briefly, so that a single voter is already the leader when its first client is served.
+        with trio.move_on_after(2 * FOUNDING_WAIT_S):
             await local.leadership.wait_change()
     log_elections(driver)
     start_supervised(nursery, "leader log", LeaderLog(driver, local.explainer).run)
@@ -167,7 +168,7 @@ async def _serve(
     await node.stop.wait()
     logger.info("stopping")
     await hand_over(driver, local.leadership)
-    if "http" in done:  # It ends its streams of events in order; the other listeners are cancelled.
+    if "http" in done:  # The HTTP listener closes its event streams cleanly; the other listeners are cancelled.
         with trio.move_on_after(STOP_S):
             await done["http"].wait()
 
@@ -181,7 +182,9 @@ def _announce(config: Config, clients: Mapping[str, OpenListener]) -> None:
 
 
 async def hand_over(driver: Driver, leadership: Leadership) -> None:
-    """Before a stop: if this node leads, let another node take over, so that none has to notice that it is gone."""
+    """Controlled shutdown: if this node is the leader, transfer leadership first, so that the others need not wait for
+    a timeout.
+    """
     led = driver.core.is_leader
     driver.take(events.ShutdownRequested())
     driver.end_turn()

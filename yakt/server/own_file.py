@@ -19,7 +19,7 @@ CHECK_S = 1.0
 
 @attrs.define(eq=False)
 class OwnFile:
-    """The configuration file of a running node, which does not depend on it any more."""
+    """Watches the configuration file of a running node. The node keeps running if the file becomes invalid."""
 
     _path: Path
     _named: set[NodeId]
@@ -33,7 +33,7 @@ class OwnFile:
     """The peers that have not heard of the last change yet."""
 
     async def watch(self) -> None:
-        """Look once a second, until cancelled."""
+        """Check the file once per second, until cancelled."""
         while True:
             await trio.sleep(CHECK_S)
             try:
@@ -54,7 +54,7 @@ class OwnFile:
         try:
             voters = {voter.id for voter in parse_config(text, str(self._path), driver.core.me.id).cluster.voters}
         except ConfigError:
-            return  # Somebody may be editing it. A start would say what is wrong.
+            return  # The file may be in the middle of an edit. The next start reports any error that remains.
         if voters != self._named:
             self._named = voters
             driver.take(FileChanged(tuple(voters)))

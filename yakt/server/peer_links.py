@@ -11,7 +11,7 @@ from yakt.tasks import start_supervised
 
 
 def start_links(nursery: trio.Nursery, links: Links, listener: OpenListener, local: LocalNode) -> None:
-    """Dial the other nodes and accept their connections. After a failure, all connections are made anew."""
+    """Dial the other nodes and accept their connections. After a failure, all connections are re-established."""
 
     async def run() -> None:
         try:
@@ -25,9 +25,9 @@ def start_links(nursery: trio.Nursery, links: Links, listener: OpenListener, loc
 
 
 def renew_hello(links: Links, driver: Driver, peer: NodeId) -> None:
-    """Close one of the two connections with a peer. When it is made again, both nodes send a new hello over it.
+    """Close one of the two connections with a peer. When it is re-established, both nodes send a new hello over it.
 
-    The connection that a voter has dialled to its leader is spared. It carries the voter's fetches and forwarded
+    The connection that a voter has dialled to its leader is kept, because it carries the voter's fetches and forwarded
     commands: without it the voter would start an election, and could not tell its clients what became of their writes.
     An observer may have no other connection.
     """
@@ -36,12 +36,12 @@ def renew_hello(links: Links, driver: Driver, peer: NodeId) -> None:
         return
     is_own_leader = peer == driver.leader_id and driver.core.me.id in driver.core.voter_ids
     connection = member.accepted if is_own_leader or not member.is_named else member.dialled
-    if connection is not None:  # Otherwise it is being made, and will have the new hello.
+    if connection is not None:  # Otherwise the connection is being established, and will carry the new hello.
         connection.close("the two nodes have to exchange new hellos")
 
 
 def _forget_connections(links: Links, local: LocalNode) -> None:
-    """The tasks of all connections were cancelled, so none of them has reported its end."""
+    """Report all connections as lost. Their tasks were cancelled, so none of them has reported that itself."""
     links.members.start_dialling = None
     for node, member in list(links.members.items()):
         was_dialling, member.is_dialling, member.accepted = member.is_dialling, False, None

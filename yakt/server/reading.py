@@ -27,7 +27,7 @@ from yakt.tasks import start_supervised
 STOP_S = 3.0
 """How long HTTP responses may take to end."""
 DOUBTS_S = 1.0
-"""How often the node looks for skipped records and unknown levels, to warn of them."""
+"""How often the node looks for skipped records and unknown levels, to log a warning."""
 ANY_PORT = Address("127.0.0.1", 0)
 
 
@@ -41,7 +41,9 @@ def reading_config(
     access: AccessConfig | None = None,
     tls: TlsConfig | None = None,
 ) -> Config:
-    """The configuration of such a node. With `tls`, both listeners use it. The listener for peers is never opened."""
+    """The configuration of a read-only node. With `tls`, both listeners use it. The listener for peers is
+    never opened.
+    """
     return Config(
         cluster=ClusterConfig(cluster_id, ()),
         node=NodeConfig(READER_ID, data),
@@ -55,7 +57,9 @@ def reading_config(
 
 
 async def open_client_listeners(config: Config) -> Mapping[str, OpenListener]:
-    """The listeners for lines and HTTP. If an address cannot be used, raises YaktError that names its option."""
+    """Open the line protocol and HTTP listeners. If an address cannot be used, raises YaktError that names
+    its option.
+    """
     try:
         return {name: await open_listener(one, name) for name, one in config.listeners.items() if name != "peer"}
     except ListenError as exc:
@@ -91,13 +95,13 @@ async def serve(
         with suppress(OSError):  # as for log lines, see `yakt.server.log_lines`
             print(f"yakt {view.role} of {view.name} serving: {where}", file=sys.stderr, flush=True)
     await stop.wait()
-    if "http" in done:  # It ends its streams of events in order; the other listener is cancelled.
+    if "http" in done:  # The HTTP listener closes its event streams cleanly; the other listener is cancelled.
         with trio.move_on_after(STOP_S):
             await done["http"].wait()
 
 
 async def _warn_of_doubts(service: ReadService) -> None:
-    """Log the reasons to doubt the image when there is a new one; until cancelled."""
+    """Log a warning whenever there is a new reason to doubt the image; runs until cancelled."""
     told = 0
     while True:
         doubts = doubts_about(service.image)
@@ -112,6 +116,6 @@ def _warn_if_exposed(config: Config) -> None:
     exposed = [str(one.listen) for one in config.listeners.values() if not is_loopback(one.listen.host)]
     if exposed and not config.access.required:
         logger.warning(
-            f"ports are open to all: whoever reaches {' or '.join(exposed)} can read all metadata, and download it "
-            "with its SCRAM keys and passwords; listen on 127.0.0.1 unless that is wanted"
+            f"ports are open to all: whoever reaches {' or '.join(exposed)} can read all metadata, and download "
+            "it with its SCRAM keys and passwords; listen on 127.0.0.1 unless that is intended"
         )

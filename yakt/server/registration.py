@@ -1,4 +1,4 @@
-"""What a node's hello says about it, as the records of voters and controllers need it, and for HEALTH."""
+"""Converts a node's hello into voter and controller records, and finds differences between nodes for HEALTH."""
 
 import hashlib
 
@@ -28,7 +28,7 @@ _SECURITY_KEYS = _ACCESS_KEYS | {
     "kafka": "protocol of [kafka]",
     "listener_name": "listener_name of [kafka]",
 }
-"""What `security_settings` has, in words."""
+"""The setting that each key of `security_settings` stands for, as named in messages."""
 
 FEATURES = tuple(Feature(name, levels.least, levels.most) for name, levels in SUPPORTED.items())
 """The features in this node's own hello."""
@@ -84,8 +84,9 @@ def settings_hash(controller: ControllerConfig) -> Uuid:
 
 
 def security_settings(config: Config) -> str:
-    """The settings that decide whom a node serves, as words. Those of `[access]` with their default value are left out,
-    so that a node of a release without them agrees."""
+    """The settings that control which clients a node serves, as words. Those of `[access]` with their default value are
+    left out, so that a node of a release without them agrees.
+    """
     words = []
     if config.access.required:
         words.append("required=true")
@@ -113,13 +114,14 @@ def differences(me: Identity, peer: Identity) -> tuple[Reason, ...]:
     if peer.release != me.release:
         text = (
             f"node {peer.node_id} runs {_name_release(peer)}, and node {me.node_id} {_name_release(me)}: they work "
-            "together while you upgrade one node after the other"
+            "together during a rolling upgrade"
         )
         found.append(Reason(ReasonCode.RELEASES_DIFFER, text))
     if peer.settings not in (me.settings, ZERO_UUID):
         text = (
-            f"node {peer.node_id} has other [controller] settings than node {me.node_id}: the leader decides by its "
-            "own, so make super_users and the others the same on all nodes, and restart the nodes that you change"
+            f"node {peer.node_id} has different [controller] settings than node {me.node_id}: the active controller "
+            "uses its own, so make super_users and the others the same on all nodes, and restart the nodes that you "
+            "change"
         )
         found.append(Reason(ReasonCode.SETTINGS_DIFFER, text))
     if keys := _security_differences(me, peer):

@@ -1,4 +1,4 @@
-"""What the listeners for clients need of their node."""
+"""The parts of a node that its client listeners need."""
 
 from collections.abc import Callable, Mapping
 

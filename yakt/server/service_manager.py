@@ -1,4 +1,4 @@
-"""Tells systemd, or another service manager, that the node serves, that it stops, and who leads.
+"""Tells systemd, or another service manager, when the node is ready, when it is stopping, and which node is the leader.
 
 Each message is a datagram to the socket that $NOTIFY_SOCKET names, as sd_notify(3) describes. Without that variable
 nothing is sent.
@@ -41,7 +41,7 @@ def _status(driver: Driver) -> str:
 
 
 def _send(address: str, message: str) -> bool:
-    """Whether the message was sent; it never blocks the node. An address that begins with "@" is an abstract one."""
+    """Whether the message was sent; it never blocks the node. An address that starts with "@" is an abstract one."""
     name = "\0" + address[1:] if address.startswith("@") else address
     try:
         with socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM) as sender:

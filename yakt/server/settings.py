@@ -19,11 +19,11 @@ from yakt.storage.store import LogLimits
 FOUNDING_WAIT_S = 0.3
 """See `RaftConfig.founding_wait`."""
 PIECE_BYTES_MIN = 256 * 1024
-"""Segments and the distances between snapshots are not made smaller than this to fit the retention."""
+"""The minimum to which the segment size and the snapshot interval in bytes are reduced to fit the retention."""
 
 
 def peer_security(config: Config, credentials: Credentials, addresses: Mapping[NodeId, str]) -> PeerSecurity:
-    """Whose certificates the links believe."""
+    """The rules by which the peer links accept the certificates of other nodes."""
     hosts = {voter: Address.parse(address).host for voter, address in addresses.items()}
     return PeerSecurity(credentials, config.cluster.id, hosts, is_optional=config.peer.tls == "optional")
 
@@ -35,12 +35,13 @@ def raft_config(config: Config) -> RaftConfig:
         fetch_timeout=config.quorum.fetch_timeout_ms / 1000,
         kraft_version=config.quorum.kraft_version,
         observers_max=config.limits.observers,
-        founding_wait=FOUNDING_WAIT_S if config.peer.listen.port else 0.0,  # nobody knows a port that is chosen now
+        # with port 0, no other node can know this node's address yet
+        founding_wait=FOUNDING_WAIT_S if config.peer.listen.port else 0.0,
     )
 
 
 def log_settings(config: Config) -> LogConfig:
-    """The table `[log]`, with segments and distances between snapshots that fit into what is kept.
+    """The `[log]` settings, with the segment size and snapshot interval reduced to fit the retention.
 
     Only whole segments before a snapshot can be deleted, so larger ones would fill a small disk.
     """
@@ -89,5 +90,5 @@ def controller_settings(config: Config) -> ControllerSettings:
 
 
 def access_rules(config: Config) -> AccessRules:
-    """Who may do what, wherever this node asks."""
+    """The authorization rules, which all listeners of this node share."""
     return AccessRules(config.super_users, config.access.allow_without_acl)

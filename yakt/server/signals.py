@@ -1,4 +1,4 @@
-"""What a node does on signals: SIGTERM and SIGINT stop it in order, and nothing else ends it unless it must."""
+"""Signal handling: SIGTERM and SIGINT start a controlled shutdown, and other common signals do not end the node."""
 
 import signal
 from collections.abc import AsyncIterator, Callable
@@ -34,7 +34,7 @@ async def handle_signals(
 
 @asynccontextmanager
 async def until(stop: trio.Event) -> AsyncIterator[None]:
-    """Cancel the block when `stop` is set. What it raises comes in a group."""
+    """Cancel the block when `stop` is set. Exceptions from the block are raised in an exception group."""
 
     async def cancel_at_stop() -> None:
         await stop.wait()

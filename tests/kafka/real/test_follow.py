@@ -201,7 +201,7 @@ async def test_logins_and_certificates_work_and_each_refusal_says_what_to_do(
         await kafka.tool("acls", *said.partition("kafka-acls.sh --bootstrap-server BROKER")[2].split())
         await kafka.tool("topics", "--create", "--topic", "orders")
         assert "--cluster-id" in await refusal(address, *client(pem))
-        assert "another cluster" in await refusal(address, *client(pem), "--cluster-id", CLUSTER_ID[::-1])
+        assert "a different cluster" in await refusal(address, *client(pem), "--cluster-id", CLUSTER_ID[::-1])
         assert "password" in await refusal(address, *client(pem, "SCRAM-SHA-512"))
         async with following(tmp_path, address, *client(pem), "--cluster-id", CLUSTER_ID) as follower:
             assert await follower.topics() == ["orders"]

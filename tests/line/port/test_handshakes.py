@@ -50,8 +50,8 @@ async def test_a_foreign_certificate_is_refused_with_its_reason(
             plain = await trio.open_tcp_stream(*server.address)
             async with TlsStream(plain, context, server_side=False, server_name="127.0.0.1") as stream:
                 await stream.handshake()
-                with pytest.raises(trio.BrokenResourceError, match="refuses this certificate: it does not know the"):
+                with pytest.raises(
+                    trio.BrokenResourceError, match="refuses this certificate: it does not trust the CA"
+                ):
                     await stream.receive_some()
-    assert [line["reason"] for line in lines] == [
-        "its certificate is refused: it is foreign: no authority that is believed here has signed it"
-    ]
+    assert [line["reason"] for line in lines] == ["its certificate is refused: it is not signed by a trusted CA"]

@@ -80,7 +80,7 @@ def test_a_snapshot_from_a_data_directory_needs_its_name(tmp_path: Path) -> None
     assert describe(found)["voters"] == [7]
     assert describe(found)["cluster"] is None
     (tmp_path / "renamed").write_bytes(data)
-    with pytest.raises(LogFileError, match="give it the name again"):
+    with pytest.raises(LogFileError, match="restore its original name"):
         read_backup(tmp_path / "renamed")
     other = tmp_path / "00000000000000001230-0000000005.checkpoint"
     other.write_bytes(data)

@@ -62,7 +62,7 @@ def test_a_directory_of_another_cluster_or_of_no_voter_is_refused(
     assert f"node.id=7 directory.id={format_uuid(DISK)}" in capsys.readouterr().err
     assert [path.name for path in directory.iterdir()] == ["meta.properties"]
     foreign = attrs.evolve(read_backup(backup), cluster="other")
-    with pytest.raises(RefusedError, match="is of cluster other"):
+    with pytest.raises(RefusedError, match="belongs to cluster other"):
         for_kafka.check_backup(foreign, directory, for_kafka.check_directory(directory))
 
 

@@ -55,4 +55,4 @@ def test_it_names_chown_if_it_cannot_give_the_files_away(
     monkeypatch.setattr(os, "chown", refuse)
     with keeping_owner(tmp_path):
         (tmp_path / "file").touch()
-    assert capsys.readouterr().err.endswith(f"type: sudo chown -R 4321:8765 {tmp_path}\n")
+    assert capsys.readouterr().err.endswith(f"run: sudo chown -R 4321:8765 {tmp_path}\n")

@@ -45,7 +45,7 @@ def test_a_damaged_log_does_not_become_a_complete_backup(
     assert json.loads(capsys.readouterr().out)["complete"] is False
     config.write_text(format_config(dev_configs(tmp_path, nodes=1, base_port=0)[0]))
     assert cli.main(["snapshot", "restore", str(backup), "--config", str(config)]) == 0
-    assert "only a part of the metadata" in capsys.readouterr().err
+    assert "only part of the metadata" in capsys.readouterr().err
 
 
 @pytest.mark.processes
@@ -53,4 +53,4 @@ def test_a_damaged_log_does_not_become_a_complete_backup(
 def test_a_directory_that_does_not_exist_does_not_become_a_file(kafka_logs: Path, tmp_path: Path) -> None:
     said = yakt_open(kafka_logs / "3.9.1-rich", "snapshot", "save", f"{tmp_path}/daily/")
     assert (said.returncode, list(tmp_path.iterdir())) == (1, [])
-    assert "is no directory" in said.stderr
+    assert "is not a directory" in said.stderr

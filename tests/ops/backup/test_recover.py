@@ -147,7 +147,7 @@ def test_it_says_what_may_be_lost_and_changes_nothing_without_a_yes(
     said = capsys.readouterr()
     assert "log end         3, epoch 5, last record of 2023-11-14T22:13:20Z" in said.out
     assert "Never start the old data directories of the other voters (2, 3) again" in said.out
-    assert said.err.endswith("yakt: nothing was changed: this needs a terminal to ask, or --yes\n")
+    assert said.err.endswith("yakt: nothing was changed: confirmation needs a terminal, or --yes\n")
     assert contents(directory) == before
 
 
@@ -191,7 +191,7 @@ def test_the_log_is_valid_afterwards(directory: Path, capsys: pytest.CaptureFixt
     assert "the voters are 1 with directory id AQIDBAUGBwgJCgsMDQ4PEA" in capsys.readouterr().out
     after = contents(directory)
     assert cli.main(["recover", str(directory), "--only-voter"]) == 0, "a repeat needs no answer"
-    assert "is the only voter already" in capsys.readouterr().out
+    assert "is already the only voter" in capsys.readouterr().out
     assert contents(directory) == after
 
 

@@ -70,7 +70,7 @@ def test_into_an_empty_directory(config: Path, backup: Path, capsys: pytest.Capt
     assert cli.main(["snapshot", "restore", str(backup), "--config", str(config)]) == 0
     said = capsys.readouterr().out
     assert "2 brokers, 1 topics, 3 partitions" in said
-    assert f"New records begin at offset {START}." in said
+    assert f"New records start at offset {START}." in said
     assert "Restore the same file on node 1 and node 3 too" in said
     store = open_store(config.parent / "node2", "eWFrdC1kZW1vLWNsdXN0ZQ", NodeId(2), random_uuid, voters=VOTERS)
     check(store)
@@ -87,7 +87,7 @@ def test_differences_between_backup_and_configuration_are_told(
     backup.write_bytes(marked + b"".join(map(wire.encode, others)))
     assert cli.main(["snapshot", "restore", str(backup), "--config", str(config)]) == 0
     said = capsys.readouterr().out
-    assert "(When the backup was made, they were 1, 2, 4.)" in said
+    assert "(When the backup was created, they were 1, 2, 4.)" in said
     assert "brokers of demo will not connect to it" in said
 
 

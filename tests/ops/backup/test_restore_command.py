@@ -193,7 +193,7 @@ def test_newer_refuses_a_log_that_is_behind_or_foreign(
     assert f"ends at offset 3 in epoch 1, before {backup}, which ends at 4" in capsys.readouterr().err
     (broker.path / fmt.META_PROPERTIES).write_text("version=1\ncluster.id=other\nnode.id=11\n")
     assert restore(config, backup, "--newer", broker.log(0, *LOG)) == 1
-    assert "is of cluster other" in capsys.readouterr().err
+    assert "belongs to cluster other" in capsys.readouterr().err
     assert not config.with_suffix("").exists()
 
 

@@ -127,7 +127,7 @@ def test_an_existing_file_is_kept_unless_told_otherwise(
     path.write_text("mine")
     with ScriptedNode(node_with(stored)) as node:
         assert cli.main(["snapshot", "save", str(path), "--server", node.address]) == 1
-        assert "exists already" in capsys.readouterr().err
+        assert "already exists" in capsys.readouterr().err
         assert (path.read_text(), node.asked) == ("mine", [])
         assert cli.main(["snapshot", "save", str(path), "--server", node.address, "--overwrite"]) == 0
     assert read_backup(path).snapshot_id == (4, 1230)

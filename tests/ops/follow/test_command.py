@@ -133,7 +133,7 @@ async def test_a_gap_and_a_contradiction_lose_nothing(tmp_path: Path) -> None:
 async def test_a_first_start_that_cannot_work_ends_with_one_line(tmp_path: Path) -> None:
     async with controllers(tmp_path, 1) as (cluster, address):
         node = cluster.node(1)
-        assert "another cluster" in await refusal(address, "--cluster-id", "other", "--data", str(tmp_path / "new"))
+        assert "a different cluster" in await refusal(address, "--cluster-id", "other", "--data", str(tmp_path / "new"))
         assert not (tmp_path / "new").exists()
         assert "directory of node 1" in await refusal(address, "--data", str(node.config.node.data))
         await stop_all(cluster)

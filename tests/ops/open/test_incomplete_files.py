@@ -39,7 +39,7 @@ def test_missing_segments_do_not_pass_for_the_end_of_the_log(
     [finding] = state.findings
     assert (state.end_offset, finding.harm) == (end_offset, "incomplete")
     assert words in finding.text
-    assert "The state is that of 20" in finding.text
+    assert "The state is as of 20" in finding.text
     assert read_backup(rich).notes == (finding.text,), "a restore goes on, and warns"
     assert cli.main(["log", str(rich), "--verify"]) == 5
     assert words in capsys.readouterr().out
@@ -55,7 +55,7 @@ def test_a_last_segment_under_another_name_is_not_left_out_in_silence(rich: Path
     assert opened(rich).findings == [], "a second copy does no harm"
     (rich / LAST_SEGMENT).rename(rich / f"{LAST_SEGMENT}.deleted")
     [finding] = opened(rich).findings
-    assert (finding.harm, f"{name} has further records" in finding.text) == ("incomplete", True)
+    assert (finding.harm, f"{name} has more records" in finding.text) == ("incomplete", True)
     assert read_backup(rich).is_part
     (rich / LOG / name).unlink()
     assert opened(rich).findings == [], "Kafka has truncated its log"
@@ -65,7 +65,7 @@ def test_a_directory_whose_files_are_all_compressed_does_not_pass_for_a_new_one(
     for file in list((rich / LOG).iterdir()):
         file.rename(f"{file}.gz").write_bytes(gzip.compress(b""))
     [finding] = opened(rich).findings
-    assert (finding.harm, f"{0:020}.log.gz has further records" in finding.text) == ("incomplete", True)
+    assert (finding.harm, f"{0:020}.log.gz has more records" in finding.text) == ("incomplete", True)
 
 
 def test_an_emptied_last_segment_is_noticed(rich: Path, tmp_path: Path) -> None:

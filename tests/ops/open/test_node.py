@@ -238,7 +238,7 @@ def test_a_snapshot_opens_under_any_name(rich: Path, tmp_path: Path) -> None:
     assert opened(shutil.copy(snapshot, tmp_path / f"old {snapshot.name}.deleted")).image.end_offset == 503
     odd = opened(shutil.copy(snapshot, tmp_path / "caf\udce9"))
     assert odd.image.hash == own.image.hash
-    assert "caf\\xe9: only the name" in odd.findings[0].text
+    assert "caf\\xe9: a snapshot's end offset is stored only in its file name" in odd.findings[0].text
 
 
 @pytest.mark.parametrize("name", ["3.9.1-trimmed", "3.9.1-kraft1", "4.3.1-kraft1", "4.3.1-level21"])
@@ -263,10 +263,10 @@ def test_what_cannot_be_opened_gets_a_sentence_that_says_what_to_do(rich: Path) 
     for path, words in (
         (rich / "orders-0", "no metadata log here"),
         (rich, "copy the .checkpoint files too"),
-        (rich / "none", "no such file or directory: name a directory"),
-        (rich / "dump", "no metadata log here: name a directory"),
+        (rich / "none", "no such file or directory: specify a directory"),
+        (rich / "dump", "no metadata log here: specify a directory"),
         (rich.parent, "no metadata log here: .* such as .*/rich$"),
-        (rich / "meta.properties", "no snapshot.*name a directory"),
+        (rich / "meta.properties", "neither a snapshot.*specify a directory"),
     ):
         with pytest.raises(UnreadableError, match=words):
             opened(path)

@@ -69,7 +69,7 @@ async def test_the_first_segment_is_not_safe_once_the_log_has_gone_on(kafka_logs
     assert (await ask(log, f"{question} at=140")).pairs["safe"]
     pairs = (await ask(log / f"{0:020}.log", question)).pairs
     assert (pairs["safe"], pairs["offset"]) == (False, 140)
-    assert f"goes on in {140:020}.log" in pairs["reasons"][0]
+    assert f"continues in {140:020}.log" in pairs["reasons"][0]
     assert (await ask(log / f"{505:020}.log", "HEALTH")).pairs["reasons"] == []
 
 

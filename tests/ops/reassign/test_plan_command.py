@@ -74,10 +74,10 @@ def test_an_existing_file_is_replaced_only_on_request(tmp_path, capsys):
 @pytest.mark.parametrize(
     ("words", "status", "told"),
     [
-        (SOURCE, 2, "name a goal"),
-        (("--avoid", "1", *SOURCE), 2, "name a goal"),
+        (SOURCE, 2, "specify a goal"),
+        (("--avoid", "1", *SOURCE), 2, "specify a goal"),
         (("--replication", "3", *SOURCE), 2, "needs --topics"),
-        (("--replication", "0", "--topics", "t", *SOURCE), 2, "is no replication factor"),
+        (("--replication", "0", "--topics", "t", *SOURCE), 2, "is not a replication factor"),
         (("--drain", "broker-1", *SOURCE), 2, "'broker-1' is not the id of a broker"),
         (("--drain", "", *SOURCE), 2, "one or more values"),
         (("--balance", "--from", "current.json"), 2, "add --brokers"),

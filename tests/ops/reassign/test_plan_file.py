@@ -65,7 +65,7 @@ def test_a_record_is_synced_before_the_rename_and_the_directory_after_it(path, m
 
 
 def test_an_existing_file_is_replaced_only_on_request_and_never_while_it_is_needed(path):
-    with pytest.raises(PlanFileError, match="exists already"):
+    with pytest.raises(PlanFileError, match="already exists"):
         create(path, Plan([]), overwrite=False)
     with closing(LockedPlan(path)) as file:
         with pytest.raises(PlanFileError, match="in use by another"):

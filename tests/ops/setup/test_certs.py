@@ -28,7 +28,7 @@ def test_new_add_and_renew(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -
     everything = {path: path.read_bytes() for path in certs.iterdir()}
     assert main(["certs", "new", str(certs), "3=host3"]) == 1
     assert main(["certs", "add", str(certs), "3=host3", "1=host1"]) == 1
-    assert "node1.pem: exists already; " in capsys.readouterr().err
+    assert "node1.pem: already exists; " in capsys.readouterr().err
     assert {path: path.read_bytes() for path in certs.iterdir()} == everything
 
     assert main(["certs", "add", str(certs), "3=host3"]) == 0
@@ -45,11 +45,11 @@ def test_new_add_and_renew(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -
         (["host1"], '"host1" is not ID=HOST, such as 1=host1; leave out ports'),
         (["1=host1:7101"], '"1=host1:7101" is not ID=HOST'),
         (["1=a", "1=b"], "node 1 is named twice"),
-        ([], "no node is named"),
+        ([], "no node was specified"),
         (["1=a", "--user", "ca"], '"ca" cannot be a user'),
         (["1=a", "--user", "../x"], '"../x" cannot be a user'),
-        (["1=a", "--days", "0"], "--days 0 is not from 1 to 3650"),
-        (["1=a", "--cluster", "a b"], "--cluster a b is no id"),
+        (["1=a", "--days", "0"], "--days 0 is not between 1 and 3650"),
+        (["1=a", "--cluster", "a b"], "--cluster a b is not a cluster id"),
     ],
 )
 def test_wrong_words_make_nothing(
@@ -96,4 +96,4 @@ def test_renew_leaves_alone_what_the_authority_has_not_signed(
     assert [path.name for path in ours.iterdir() if path.read_text() != before[path.name]] == ["node1.pem"]
     assert (ours / "node1.pem").read_text().count("BEGIN CERTIFICATE") == 2
     assert credentials(ours, "node1").dns_names == ["host1"]
-    assert f"eve.key: not renewed, because another authority has signed {ours}/eve.pem" in capsys.readouterr().out
+    assert f"eve.key: not renewed, because another CA has signed {ours}/eve.pem" in capsys.readouterr().out

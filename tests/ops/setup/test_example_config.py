@@ -136,7 +136,7 @@ def test_away_from_the_controllers_directory_the_gaps_are_named(translate: Trans
 @pytest.mark.parametrize(
     ("line", "words"),
     [
-        ("process.roles=broker,controller", "is a broker too"),
+        ("process.roles=broker,controller", "is also a broker"),
         ("process.roles=broker", "give the file of a controller"),
         ("node.id=7", "belongs to node 3001"),
         ("node.id=3001 # first", "node.id must be a whole number"),
@@ -164,4 +164,4 @@ def test_a_retention_of_zero_does_not_keep_the_log_for_ever(translate: Translate
     told = translate(CONTROLLER + "".join(f"{key}=0\n" for key in zeros))
     log = written().log
     assert (log.retention_ms, log.retention_bytes, log.snapshot_interval_ms) == (100, 4096, 2**63 - 1)
-    assert "metadata.max.retention.ms: nothing to do: it became 100" in told
+    assert "metadata.max.retention.ms: nothing to do: it was set to 100" in told

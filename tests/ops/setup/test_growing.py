@@ -155,4 +155,4 @@ def test_update_keeps_all_else(tmp_path, voters):
 )
 def test_update_and_voters_go_together(words, capsys):
     assert main(["example-config", *words]) == 1
-    assert "--update and --voters go together" in capsys.readouterr().err
+    assert "--update and --voters must be used together" in capsys.readouterr().err

@@ -1,1 +1,1 @@
-"""What helps when more than one disk is lost: `yakt snapshot` saves and restores backups, `yakt recover` a survivor."""
+"""Backup and disaster recovery: `yakt snapshot` saves and restores backups, and `yakt recover` repairs quorum loss."""

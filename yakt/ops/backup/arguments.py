@@ -11,15 +11,15 @@ def add_shared_arguments(parser: argparse.ArgumentParser) -> None:
         "--again",
         type=_count,
         metavar="N",
-        help="how often the cluster was restored or recovered since this metadata was written: offsets and epochs then "
-        "go on above those of these times too. One that had --again K itself counts K + 1 times. With --one-node or "
-        "--only-voter, this is needed only if one of them was a restore on all nodes or had --again, or if a clock is "
-        "wrong",
+        help="how many times the cluster was restored or recovered since this metadata was written, so that the new "
+        "offsets and epochs start above all that were used since. An earlier restore or recovery with --again K "
+        "counts as K + 1. With --one-node or --only-voter, this is needed only if one of them was a restore on "
+        "all nodes or used --again, or if a clock is wrong",
     )
     parser.add_argument(
         "--unchecked",
         action="store_true",
-        help="go on although something that cannot be asked listens at the address of another voter",
+        help="continue even if something listens at another voter's address and cannot be identified",
     )
 
 

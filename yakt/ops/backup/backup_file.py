@@ -1,4 +1,4 @@
-"""Reads and checks what a cluster can be restored from, and says what it holds.
+"""Reads and checks what a cluster can be restored from, and describes its contents.
 
 That is a backup, any other snapshot file of YAKt or Kafka, or the directory of a broker, a node or a controller.
 """
@@ -30,7 +30,7 @@ class Backup:
 
     path: Path
     snapshot_id: OffsetAndEpoch
-    """Of a directory: the epoch of its last record, and the offset after it."""
+    """For a directory: the epoch of its last record, and the offset after that record."""
     image: MetadataImage
     cluster: str
     """The id of the cluster; "" if it is not known, as for a snapshot from a data directory."""
@@ -38,29 +38,29 @@ class Backup:
     size: int | None = None
     """None for a directory."""
     record_count: int | None = None
-    """With control records; None for a directory."""
+    """The number of records, including control records; None for a directory."""
     notes: tuple[str, ...] = ()
-    """What was left out of a log, in words."""
+    """Descriptions of the parts of a log that were skipped."""
     is_part: bool = False
-    """Whether it lacks records that its cluster has written, or may lack them. `notes` say which."""
+    """Whether the backup lacks, or may lack, records that its cluster has written. `notes` say which."""
     is_saved: bool = False
-    """Whether `yakt snapshot save` has made it, so that the cluster may have moved to YAKt already."""
+    """Whether `yakt snapshot save` created it, so that the cluster may have migrated to YAKt already."""
     is_cut_short: bool = False
-    """Whether its log goes on with records of a level that this release does not know."""
+    """Whether its log continues with records of a feature level that this release does not know."""
 
     @property
     def is_directory(self) -> bool:
-        """Whether it is the log of a broker or node, and not a snapshot."""
+        """Whether the source is the log directory of a broker or node, and not a snapshot."""
         return self.size is None
 
     @property
     def unknown_levels(self) -> list[str]:
-        """Why this release may have misread it."""
+        """Reasons why this release may have misread the backup."""
         return list(unsupported_features(feature_levels(self.image)))
 
     @property
     def obstacles(self) -> list[str]:
-        """Why its cluster cannot move from Kafka's controllers to YAKt. That is no fault of the files."""
+        """Why its cluster cannot migrate from Kafka's controllers to YAKt. These are not errors in the files."""
         return obstacles_in(self.image)
 
     @property
@@ -81,9 +81,11 @@ def read_backup(path: Path) -> Backup:
         if doubts := [finding.text for finding in files.findings if not finding.is_at_end]:
             raise LogFileError(doubts[0])
         if not files.snapshots:
-            raise LogFileError(f"{path}: byte 0: this is no snapshot, but a segment of a log: name its directory")
+            raise LogFileError(f"{path}: byte 0: this is a log segment, not a snapshot: specify its directory")
         if files.formatted and parse_snapshot_name(path.name) is None:
-            raise LogFileError(f"{path}: kafka-storage format has written this, so it has no metadata of a cluster yet")
+            raise LogFileError(
+                f"{path}: kafka-storage format has written this bootstrap snapshot, so it has no cluster metadata yet"
+            )
         [(snapshot_id, file)] = files.snapshots
         loaded = load_snapshot([file], snapshot_id)
     image, tag = loaded.image, files.backup or BackupTag(snapshot_id.offset)
@@ -106,7 +108,7 @@ def read_backup(path: Path) -> Backup:
 def _of_directory(path: Path, state: StateOfFiles) -> Backup:
     image, notes = state.image, [finding.text for finding in state.findings]
     if not image.end_offset or not len(image.features):
-        raise LogFileError(f"{path}: its log has no metadata yet: take the directory of another broker or node")
+        raise LogFileError(f"{path}: its log has no metadata yet: use the directory of another broker or node")
     if state.store.unfinished is not None:
         notes.append(f"{state.store.unfinished.reason}, {NORMAL}: it was left out")
     if is_cut_short := state.end_offset < state.store.end_offset:
@@ -130,7 +132,7 @@ def _voters_of(image: MetadataImage) -> tuple[int, ...]:
 
 
 def describe(backup: Backup) -> Mapping[str, object]:
-    """What the backup holds, by name, in the order to show it. `kafka_name` is the name that `kafka-dump-log` needs."""
+    """The backup's properties by name, in display order. `kafka_name` is the name that `kafka-dump-log` needs."""
     image = backup.image
     summary = answer(image, ShowSummary())
     assert isinstance(summary, Answer)

@@ -1,4 +1,6 @@
-"""Checks the clock before a restore or a recovery takes its counters from it, and says what they then depend on."""
+"""Checks the clock before a restore or a recovery derives new offsets and epochs from it, and explains the remaining
+risk.
+"""
 
 from datetime import UTC, datetime
 
@@ -13,7 +15,8 @@ _LAST_SHOWN_MS = 253_402_300_799_000
 
 
 def check_clock(end_offset: int, source_ms: int, now_ms: int, again: int | None) -> None:
-    """Raise RefusedError if the clock cannot take the counters of a source above those of earlier repairs.
+    """Raise RefusedError if the clock is too far behind to produce counters above those of earlier restores and
+    recoveries.
 
     The source ends at `end_offset`, and its newest record is of `source_ms`. `again` is None unless the operator has
     counted the earlier repairs. With a count the repair does not need the clock, so this function only warns.
@@ -27,8 +30,8 @@ def check_clock(end_offset: int, source_ms: int, now_ms: int, again: int | None)
             raise RefusedError(
                 "CONFLICT",
                 f"nothing was changed: {behind}. New offsets are taken from the clock, so they could repeat those of "
-                "an earlier restore or recovery. Set the clock. If it is right, say with --again N how often the "
-                "cluster was restored or recovered since this metadata was written: --again 0 if never",
+                "an earlier restore or recovery. Set the clock. If it is correct, use --again N to specify how many "
+                "times the cluster was restored or recovered since this metadata was written: --again 0 if never",
             )
         complain(f"warning: {behind}. If --again {again} is too low, as it is when you repeat this command, {REUSE}.")
     elif again:
@@ -40,9 +43,9 @@ def check_clock(end_offset: int, source_ms: int, now_ms: int, again: int | None)
 
 
 def warn_if_ahead(start: OffsetAndEpoch, now_ms: int, again: int | None) -> None:
-    """Say so if the new log starts ahead of the clock, as it does for some time after a restore of all nodes.
+    """Warn if the new log starts ahead of the clock, as it does for some time after a restore of all nodes.
 
-    A later repair from another source can then get lower counters. With `again`, `check_clock` has warned.
+    A later repair from another source can then get lower counters. With `again`, `check_clock` has already warned.
     """
     if not again and is_ahead_of_clock(start, now_ms):
         complain(
@@ -52,11 +55,11 @@ def warn_if_ahead(start: OffsetAndEpoch, now_ms: int, again: int | None) -> None
 
 
 def describe_clock(now_ms: int) -> str:
-    """What only the operator can know: whether an earlier repair has taken the counters above this clock."""
+    """A note on what only the operator can know: whether an earlier repair raised the counters above this clock."""
     return (
         f"Offsets and epochs were taken from this machine's clock, {_shown(now_ms)}. They can repeat only if, since "
-        "this metadata was written, the cluster was restored on all nodes, or repaired with --again or by a clock that "
-        "showed a later time. In that case, restore with --again N."
+        "this metadata was written, the cluster was restored on all nodes, or repaired with --again or with a clock "
+        "that showed a later time. In that case, restore with --again N."
     )
 
 

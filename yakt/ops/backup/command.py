@@ -27,56 +27,60 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
     parser.formatter_class = argparse.RawDescriptionHelpFormatter
     parser.epilog = """\
 A backup is a Kafka snapshot (.checkpoint), which Kafka's tools can read; kafka-dump-log needs the name that verify
-shows as kafka_name. It has password hashes and other secrets: keep it safe.
+shows as kafka_name. It contains password hashes and other secrets: keep it safe.
 
-yakt snapshot create, list, read and verify ID are about the snapshots that a node keeps for itself:
+yakt snapshot create, list, read and verify ID manage a node's own internal snapshots:
 yakt help snapshot create explains them."""
     commands = parser.add_subparsers(dest="action", required=True, metavar="COMMAND")
-    saving = commands.add_parser("save", help="save the metadata of a running cluster in a file")
+    saving = commands.add_parser("save", help="back up the metadata of a running cluster to a file")
     saving.add_argument(
         "file",
-        help="the new file; a directory, in which the file gets its Kafka name; or - for standard output",
+        help="the file to create; a directory, in which the file gets Kafka's snapshot name; or - for standard output",
     )
     saving.add_argument(
         "--server",
         default="",
         metavar="HOST:PORT[,…]",
-        help="the servers to ask (default: those of $YAKT_SERVER, else 127.0.0.1:7201 to 7203)",
+        help="the servers to connect to (default: $YAKT_SERVER, or else 127.0.0.1:7201 to 7203)",
     )
     saving.add_argument(
         "--user",
         default="",
-        help="log in as this user (default: $YAKT_USER); the password is $YAKT_PASSWORD, or asked for",
+        help="log in as this user (default: $YAKT_USER); the password is read from $YAKT_PASSWORD, or prompted for",
     )
     add_tls_options(saving)
     saving.add_argument("--overwrite", action="store_true", help="replace the file if it exists")
     saving.add_argument(
         "--local",
         action="store_true",
-        help="save what one node has applied, which needs no leader, but may lack what was acknowledged last",
+        help="save the state that one node has applied; this works without a quorum, but may miss the latest "
+        "acknowledged writes",
     )
     saving.add_argument(
         "--partial",
         action="store_true",
-        help="with yakt open, save what is left of damaged or missing files; the backup then says that it is a part",
+        help="with yakt open, save what can still be read from corrupt or incomplete files; the backup is marked as "
+        "partial",
     )
-    verifying = commands.add_parser("verify", help="check a backup completely, and show what it holds")
+    verifying = commands.add_parser("verify", help="check a backup for corruption, and show what it contains")
     verifying.add_argument(
         "file",
         type=input_path,
         metavar="PATH",
-        help="a backup, - for one on standard input, another snapshot of YAKt or Kafka, or the data directory of a "
-        "broker or node",
+        help="a backup (- reads one from standard input), any other YAKt or Kafka snapshot, or the data directory of "
+        "a broker or node",
     )
     verifying.add_argument("--json", action="store_true", help="print one JSON object")
-    summary = "make the data directory of a node from a backup, or from the log of a broker"
+    summary = "restore a node's data directory from a backup, or from a broker's copy of the metadata log"
     restore_command.add_arguments(commands.add_parser("restore", help=summary))
 
 
 def run(arguments: argparse.Namespace) -> int:
-    """Carry out the command; the exit status. It is 5 if `verify` finds a fault, or `save` that records are missing.
+    """Run the command and return the exit status, which is 5 if `verify` finds an error or `save` finds that records
+    are missing.
 
-    Raises YaktError."""
+    Raises YaktError.
+    """
     match arguments.action:
         case "save":
             return _save(arguments)
@@ -93,7 +97,7 @@ def _save(arguments: argparse.Namespace) -> int:
         complain(f"yakt snapshot: {exc}")
         return USAGE
     if arguments.file and os.path.basename(arguments.file) in ("", ".") and not os.path.isdir(arguments.file):
-        raise RefusedError("BAD_ARGUMENT", f"{arguments.file} is no directory: make it first, or name a file")
+        raise RefusedError("BAD_ARGUMENT", f"{arguments.file} is not a directory: create it first, or specify a file")
     signal.signal(signal.SIGTERM, lambda number, _: sys.exit(128 + number))  # so that no unfinished file is left
     try:
         saved = save(
@@ -140,5 +144,5 @@ def _verify(path: Path, *, as_json: bool) -> int:
     for problem in backup.unknown_levels:
         complain(f"{path}: {problem}")
     for obstacle in backup.obstacles:
-        complain(f"{path}: no error, but its cluster cannot move to YAKt: {obstacle}")
+        complain(f"{path}: no error, but its cluster cannot migrate to YAKt: {obstacle}")
     return TROUBLE if backup.unknown_levels or backup.is_part else DONE

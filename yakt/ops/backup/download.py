@@ -1,7 +1,7 @@
 """Downloads a snapshot from a running node with the line protocol (SNAPSHOT CREATE and SNAPSHOT READ).
 
-All of it must come from one node, since each has snapshots of its own. When the node is lost, or has deleted the
-snapshot meanwhile, the download begins anew, with a new snapshot.
+The whole snapshot must come from one node, because each node has its own snapshots. When the node is lost, or has
+deleted the snapshot meanwhile, the download starts over, with a new snapshot.
 """
 
 import time
@@ -22,21 +22,21 @@ from yakt.storage.format import parse_snapshot_name
 from yakt.wire import batch as wire
 
 PATIENCE_S = 15.0
-"""How long the servers are asked again while none of them sends anything."""
+"""Seconds for which the servers are retried while none of them sends any data."""
 PAUSE_S = 0.5
 CONFIRM_MS = 5000
-"""How long a node may take to find out what was acknowledged before."""
+"""How long a node may take to confirm with the leader that it has all acknowledged writes."""
 WAIT_MS = 1000
 """How long a request may wait for a snapshot that is still being written. Then it is repeated."""
 MARGIN_S = 10.0
-"""A node that is busy may need so much longer for a reply."""
+"""Extra seconds that a busy node is allowed for a reply."""
 WRITE_S = 3600.0
-"""A snapshot that is not written by then never will be."""
+"""Seconds after which we give up waiting for a snapshot to be written."""
 MISSING_MAX = 2000
-"""So many characters of the reason why a backup is only a part are stored in it."""
+"""The maximum length of the reason that is stored in a partial backup."""
 
 Report = Callable[[str], None]
-"""Shows how far the download is."""
+"""A callback that shows the progress of the download."""
 
 
 class Downloaded(NamedTuple):
@@ -45,11 +45,11 @@ class Downloaded(NamedTuple):
     snapshot_id: OffsetAndEpoch
     node: int
     missing: str = ""
-    """What its files lacked, if it is only a part."""
+    """For a partial backup, what the source files lacked."""
 
 
 def node_name(node: int) -> str:
-    """`node 1`. Those of `yakt open` and `yakt follow` have no id, and give -1."""
+    """A node's name in messages, such as `node 1`. `yakt open` and `yakt follow` have no node id, and report -1."""
     return "a node that only reads" if node == -1 else f"node {node}"
 
 
@@ -58,7 +58,7 @@ class IncompleteError(YaktError):
 
 
 class _LostError(YaktError):
-    """This download cannot go on, but another may succeed."""
+    """This download cannot continue, but another may succeed."""
 
 
 def download(
@@ -72,9 +72,9 @@ def download(
 ) -> Downloaded:
     """Write a new snapshot to `file`, from the first server that can send one.
 
-    It has everything that was acknowledged before the call; with `is_local`, only what the node has applied, but no
-    leader is needed. Raises NotReachedError if no server answers, RefusedError if none can make a snapshot, and
-    IncompleteError if the files of `yakt open` lack records, unless it `takes_part`.
+    The snapshot has everything that was acknowledged before the call; with `is_local`, only what the node has applied,
+    but no leader is needed. Raises NotReachedError if no server answers, RefusedError if none can create a snapshot,
+    and IncompleteError if the files of `yakt open` lack records, unless `takes_part` is set.
     """
     problems: dict[Address, YaktError] = {}
     progress_at = time.monotonic()
@@ -109,13 +109,13 @@ def _is_worthwhile(problem: YaktError) -> bool:
 
 
 def _failure(problems: dict[Address, YaktError]) -> YaktError:
-    """What to say when no server has sent a snapshot."""
+    """The error to raise when no server has sent a snapshot."""
     told = "; ".join(f"{server}: {problem}" for server, problem in problems.items())
     refusals = [problem for problem in problems.values() if isinstance(problem, RefusedError)]
     if any(refusal.code == "NO_LEADER" for refusal in refusals):
         return NotReachedError(
-            f"the cluster has no leader, so nobody knows what was acknowledged ({told}); "
-            "to save what one node has, name it with --server and add --local"
+            f"the cluster has no leader, so the latest acknowledged state is unknown ({told}); to save what one node "
+            "has, specify it with --server and add --local"
         )
     if refusals:
         return RefusedError(refusals[0].code, f"no server has sent a snapshot ({told})")
@@ -123,7 +123,7 @@ def _failure(problems: dict[Address, YaktError]) -> YaktError:
 
 
 class _Download:
-    """One attempt, at one node."""
+    """One attempt to download a snapshot from one node."""
 
     def __init__(self, connection: ReplyConnection, file: BinaryIO, report: Report) -> None:
         self._connection = connection
@@ -197,7 +197,7 @@ class _Download:
 
 
 def _first_batch(data: bytes) -> RecordBatch | None:
-    """The batch that these bytes begin with; None if it is not complete."""
+    """The first batch in these bytes; None if it is incomplete."""
     try:
         return wire.read_batch(data)
     except CodecError as exc:
@@ -208,6 +208,6 @@ def mark(first: RecordBatch, tag: BackupTag) -> bytes:
     """The first batch of a snapshot, with `tag` in its header."""
     header, *others = first.control or (None,)
     if not isinstance(header, SnapshotHeader):
-        raise _LostError("the snapshot does not begin with a header")
+        raise _LostError("the snapshot does not start with a header")
     crc, body = wire.seal_control((with_backup(header, tag), *others), wire.timestamp_ms(first.body))
     return wire.encode(RecordBatch(first.base_offset, first.leader_epoch, first.count, crc, body))

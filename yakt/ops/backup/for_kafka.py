@@ -30,13 +30,14 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
         type=parsed_by(parse_controllers),
         default=(),
         metavar="HOST:PORT[,…]",
-        help="with --kafka, the controllers that must be stopped (default: those that the backup names)",
+        help="with --kafka, the controllers to check, which must all be stopped (default: those listed in the backup)",
     )
     parser.add_argument(
         "--command-config",
         type=Path,
         metavar="FILE",
-        help="with --kafka, the properties of Kafka's tools, to ask controllers that need TLS or SASL",
+        help="with --kafka, a client properties file as for Kafka's tools, to check controllers that require TLS or "
+        "SASL",
     )
 
 
@@ -54,17 +55,18 @@ def check_stopped(arguments: argparse.Namespace, backup: Backup, cluster_id: str
 
 
 def check_directory(directory: Path) -> MetaProperties:
-    """Whose directory it is. Raises RefusedError unless Kafka has formatted it, and it has no metadata log."""
+    """Read the directory's identity. Raises RefusedError unless Kafka has formatted it, and it has no metadata log."""
     path, log = directory / fmt.META_PROPERTIES, directory / fmt.LOG_DIRECTORY
     try:
         properties = fmt.parse_meta_properties(path.read_bytes())
     except (OSError, CodecError) as exc:
         reason = exc.strerror if isinstance(exc, OSError) else exc
         raise _refusal(
-            f"{path} cannot be read ({reason}). Name the controller's metadata directory, after kafka-storage.sh format"
+            f"{path} cannot be read ({reason}). Specify the controller's metadata directory, after kafka-storage.sh "
+            "format"
         ) from None
     if properties.node_id < 0:
-        raise _refusal(f"{directory} is the directory of yakt follow. Name that of one of Kafka's controllers")
+        raise _refusal(f"{directory} is the directory of yakt follow. Specify the directory of a Kafka controller")
     if log.exists():
         raise _refusal(f"{log} exists. Stop all controllers, and move it out of {directory}, even if it is new")
     return properties
@@ -74,8 +76,8 @@ def check_backup(backup: Backup, directory: Path, properties: MetaProperties) ->
     """Raise RefusedError if the backup is of another cluster, or if its voters lack this directory."""
     if backup.cluster and backup.cluster != properties.cluster_id:
         raise _refusal(
-            f"{backup.path} is of cluster {backup.cluster}, but {directory} is of cluster {properties.cluster_id}. "
-            f"Format it with --cluster-id {backup.cluster}"
+            f"{backup.path} belongs to cluster {backup.cluster}, but {directory} belongs to cluster "
+            f"{properties.cluster_id}. Format it with --cluster-id {backup.cluster}"
         )
     if backup.image.voters is None:
         return
@@ -83,8 +85,8 @@ def check_backup(backup: Backup, directory: Path, properties: MetaProperties) ->
     if (properties.node_id, properties.directory_id) not in voters:
         listed = "; ".join(f"node.id={voter} directory.id={format_uuid(disk)}" for voter, disk in voters)
         raise _refusal(
-            f"at kraft.version 1 only the voters of the backup can elect a leader, and {directory} is none of them. "
-            f"Put the ids of one into its meta.properties: {listed}"
+            f"at kraft.version 1 only the voters of the backup can elect a leader, and {directory} is not one of "
+            f"them. Put the ids of one into its meta.properties: {listed}"
         )
 
 
@@ -92,8 +94,8 @@ def check_levels(backup: Backup) -> None:
     """Raise RefusedError if records of a newer release of Kafka's would be lost, and warn if fields of them may be."""
     if backup.is_cut_short:
         raise _refusal(
-            f"{backup.path} has levels of features that this release of YAKt does not know, and its records from "
-            f"offset {backup.snapshot_id.offset} on would be lost. Use a newer release"
+            f"{backup.path} has feature levels that this release of YAKt does not know, and its records from offset "
+            f"{backup.snapshot_id.offset} on would be lost. Use a newer release"
         )
     for finding in doubts_about(backup.image):
         complain(f"warning: {finding.text}. Fields that it does not know are not restored.")
@@ -104,7 +106,7 @@ def _refusal(why: str) -> RefusedError:
 
 
 def restore_for_kafka(image: MetadataImage, state: RestoredState, directory: Path) -> None:
-    """Make the directory's metadata log, which appears only when it is complete and durable. Raises StorageError."""
+    """Create the directory's metadata log, which appears only when it is complete and durable. Raises StorageError."""
     log, unfinished = directory / fmt.LOG_DIRECTORY, directory / f"{fmt.LOG_DIRECTORY}{fmt.TEMPORARY}"
     quorum = () if image.voters is None else (KRaftVersion(image.kraft_version), image.voters)
     election = QuorumState(state.epoch, None, None, None, data_version=min(image.kraft_version, 1))
@@ -131,18 +133,22 @@ def restore_for_kafka(image: MetadataImage, state: RestoredState, directory: Pat
 
 
 def next_steps(backup: Backup, properties: MetaProperties) -> Iterator[str]:
-    """What the operator does after `restore_for_kafka`."""
+    """The instructions that are printed after `restore_for_kafka`."""
     yield "What to do next:"
     if not backup.cluster:
         yield f"- {backup.path} does not name its cluster: make sure that it is {properties.cluster_id}."
     yield "- Restore the same file, with the same options, on every other controller before you start any."
     yield (
-        "- If the cluster was restored since this metadata was written, and --again does not say how often, remove "
-        "__cluster_metadata-0 and restore with it. Otherwise offsets and epochs that the brokers know are used twice."
+        "- If the cluster was restored since this metadata was written, and --again does not say how many times, "
+        "remove __cluster_metadata-0 and restore with it. Otherwise offsets and epochs that the brokers know are used "
+        "twice."
     )
     if backup.image.voters is not None:
         voters = ", ".join(map(str, backup.voters))
-        yield f"- The voters are those of the backup, at the addresses that they had: {voters}. Most of them must run."
+        yield (
+            f"- The voters are those of the backup, at the addresses that they had: {voters}. A majority of them must "
+            "be running."
+        )
     else:
         yield "- The backup is of kraft.version 0: each controller needs controller.quorum.voters in its properties."
     if (level := backup.image.metadata_version) in range(min(RELEASES), max(RELEASES) + 1):

@@ -1,10 +1,12 @@
-"""`yakt snapshot restore BACKUP --newer PATH`: goes back to a backup, but not in what describes the brokers. Pure.
+"""`yakt snapshot restore BACKUP --newer PATH`: rolls back to a backup, but keeps the current state of brokers and
+partitions. Pure.
 
-A backup cannot know where the records of a partition are now. A broker that leads because of an old ISR makes the
-others delete what it lacks, and a broker that is no replica by an old assignment sets its copy aside. So these come
-from the newer metadata: brokers, the replicas, ISRs and leaders of partitions, producer ids, and the levels of
-features, which brokers cannot lower. Topics and brokers that the backup lacks keep their configs. All else is the
-backup's: configs, ACLs, users, quotas, tokens, and topics that were deleted since.
+A backup cannot know where the records of a partition are now. If a stale ISR makes an out-of-sync replica the leader,
+the other replicas truncate the records that it lacks. And a broker that a stale assignment does not list as a replica
+sets its copy aside. So these come from the newer metadata: brokers, the replicas, ISRs and leaders of partitions,
+producer ids, and feature levels, which brokers cannot lower. Topics and brokers that the backup lacks keep their
+configs. Everything else comes from the backup: configs, ACLs, users, quotas, tokens, and topics that were deleted
+since.
 """
 
 from collections.abc import Iterator
@@ -33,11 +35,11 @@ class Merged:
 
     image: MetadataImage
     kept_topics: list[str]
-    """Only the newer metadata has them. One may have the name of a deleted topic of the backup's."""
+    """Topics that exist only in the newer metadata. One may reuse the name of a deleted topic in the backup."""
     kept_partitions: list[str]
-    """Of topics that both have."""
+    """Partitions that exist only in the newer metadata, of topics that exist in both."""
     revived_topics: list[str]
-    """Only the backup has them. They come back without their records, which the brokers have deleted."""
+    """Topics that exist only in the backup. They are restored empty, because the brokers have deleted their records."""
 
 
 def merge(backup: MetadataImage, newer: MetadataImage) -> Merged:
@@ -81,9 +83,10 @@ def _records(backup: MetadataImage, newer: MetadataImage, revived: list[TopicRow
 
 
 def _is_newer_config(backup: MetadataImage, newer: MetadataImage, resource: ConfigKey, key: str) -> bool:
-    """Whether this config is as `newer` has it, set or not.
+    """Whether this config is taken from `newer`, whether or not it is set there.
 
-    Which replicas are eligible to lead depends on min.insync.replicas, so it goes with them.
+    Which replicas are eligible to lead depends on min.insync.replicas, so that config must come from the same source as
+    the ISRs.
     """
     resource_type, name = resource
     is_minimum = key == MIN_INSYNC_REPLICAS and eligible_leaders.is_enabled(newer)
@@ -97,7 +100,9 @@ def _is_newer_config(backup: MetadataImage, newer: MetadataImage, resource: Conf
 
 
 def _revived(row: PartitionRow, newer: MetadataImage) -> PartitionRow:
-    """A partition of a deleted topic, on the brokers as they are now. All its replicas are empty, so any can lead."""
+    """A partition of a deleted topic, adjusted to the current brokers. All its replicas are empty, so any of them can
+    be the leader.
+    """
     if row.is_deleted:
         return row
     active = tuple(one for one in row.replicas if (broker := newer.brokers.get(one)) is not None and broker.active)

@@ -1,8 +1,8 @@
-"""The snapshot that makes one node the only voter: the survivor of a lost majority, or a restored node. Pure.
+"""The snapshot that makes one node the only voter: the survivor after quorum loss, or a restored node. Pure.
 
-It has the metadata of the survivor's log or of the backup, and a voter set that names this node alone (KIP-853). So
-at its next start the node is elected by itself. The lost voters may have gone on for a while, so all counters jump by
-the clock: `restored_state` says why.
+The snapshot has the metadata of the survivor's log or of the backup, and a voter set that names this node alone
+(KIP-853). So at its next start the node elects itself. The lost voters may have kept running for a while, so all
+counters are derived from the clock: `restored_state` says why.
 """
 
 import attrs
@@ -29,21 +29,21 @@ class Survivor:
     timestamp_ms: int
     """When the last record was written."""
     has_given_way: bool
-    """Its lineage has met one that goes on in its place, so it would not lead."""
+    """Whether this node has stepped aside for another lineage, and would therefore not become the leader."""
 
     @property
     def is_only_voter(self) -> bool:
-        """Whether there is nothing to do."""
+        """Whether the node is already the only voter, so that there is nothing to recover."""
         return self.is_voter and self.voters == (self.me.id,) and not self.has_given_way
 
 
 def recovered_state(
     image: MetadataImage, me: ReplicaKey, epoch: Epoch, lineage_id: Uuid, now_ms: int, again: int = 0
 ) -> RestoredState:
-    """Change the image of a whole log or a backup to that of a cluster of this node, and say where its log begins.
+    """Change the image of a whole log or a backup to that of a cluster of this node, and say where its log starts.
 
-    `epoch` is the highest that the node knows, and `lineage_id` a name that no lineage has had. The other arguments
-    and the errors are those of `jump_counters`.
+    `epoch` is the highest that the node knows, and `lineage_id` a new, unique id. The other arguments and the errors
+    are those of `jump_counters`.
     """
     start = jump_counters(image, OffsetAndEpoch(epoch, Offset(image.end_offset)), again, now_ms)
     image.timestamp_ms = max(image.timestamp_ms, now_ms)  # The next jump must not find the counters ahead of the clock.
@@ -52,7 +52,7 @@ def recovered_state(
 
 
 def name_of_lineage(now_ms: int, chance: bytes) -> Uuid:
-    """A name that no lineage has had. If two nodes were each made the only voter, it tells them which came later.
+    """A new, unique lineage id. If two nodes were each made the only voter, the id tells them which came later.
 
     All sources count as one, since the directories and backups of a cluster differ, and only one node may serve it.
     """
@@ -60,15 +60,19 @@ def name_of_lineage(now_ms: int, chance: bytes) -> Uuid:
 
 
 def name_in_other_files(node: NodeId, address: str = "HOST:PORT") -> str:
-    """Empty nodes that have not heard of the repaired node found a cluster once all nodes in their files are there."""
+    """Advice to list the repaired node in the other nodes' files. Empty nodes that do not know of it bootstrap a new
+    cluster as soon as all voters in their own files are present.
+    """
     return (
-        f"If `voters` in their files lacks node {node}, add it first, or they may begin an empty cluster: "
-        f"yakt example-config --update FILE --voters {node}@{address}"
+        f"If `voters` in their files lacks node {node}, add it first, or they may bootstrap an empty cluster: yakt "
+        f"example-config --update FILE --voters {node}@{address}"
     )
 
 
 def _describe(image: MetadataImage, me: ReplicaKey) -> Voter:
-    """The node as the log describes it. It adds what is missing when it leads."""
+    """The node's voter entry, as far as the log has it. The node adds the missing details when it becomes
+    the leader.
+    """
     known = () if image.voters is None else image.voters.voters
     for voter in known:
         if voter.id == me.id:

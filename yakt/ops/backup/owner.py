@@ -1,6 +1,7 @@
-"""Gives the files that a repair makes to the owner of their directory.
+"""Gives the files that a restore or recovery creates to the owner of their directory.
 
-A repair is often run with sudo, and the node as a user of its own, who could not open files that belong to root.
+A repair is often run with sudo, and but the node runs as a dedicated user, who could not open files that belong to
+root.
 """
 
 import contextlib
@@ -15,9 +16,9 @@ from yakt.client.output import complain
 
 @contextlib.contextmanager
 def keeping_owner(directory: Path) -> Iterator[None]:
-    """Afterwards, also after an error, what this user has in `directory` belongs to the owner of the directory.
+    """On exit, even after an error, give this user's files in `directory` to the directory's owner.
 
-    If the directory is made meanwhile, the owner is that of the directory in which it is made.
+    If the directory is created inside the block, the owner of its parent directory is used.
     """
     directory = directory.resolve()
     made = [path for path in (directory, *directory.parents) if not os.path.lexists(path)]
@@ -32,12 +33,14 @@ def keeping_owner(directory: Path) -> Iterator[None]:
             except OSError as exc:
                 complain(
                     f"yakt: the new files could not be given to the owner of {directory} ({exc.strerror}). Before you "
-                    f"start the node, type: sudo chown -R {owner.st_uid}:{owner.st_gid} {shlex.quote(str(top))}"
+                    f"start the node, run: sudo chown -R {owner.st_uid}:{owner.st_gid} {shlex.quote(str(top))}"
                 )
 
 
 def _give(top: Path, user: int, group: int) -> None:
-    """Links are left alone: the owner of the directory could have made one to any file of this user's."""
+    """Change the owner recursively. Symbolic links are skipped, because the directory's owner could point one at any
+    file of this user.
+    """
     for _, _, names, handle in os.fwalk(top):
         for name in (".", *names):
             found = os.stat(name, dir_fd=handle, follow_symlinks=False)

@@ -1,4 +1,4 @@
-"""`yakt recover DIRECTORY --only-voter`: the survivor of a lost majority goes on alone."""
+"""`yakt recover DIRECTORY --only-voter`: recovers from quorum loss by making a surviving node the only voter."""
 
 import argparse
 import os
@@ -41,7 +41,7 @@ OLD_LOG = "yakt.before-recovery"
 
 
 class _Opened(NamedTuple):
-    """A data directory that no node can use meanwhile."""
+    """An open data directory, locked so that no node can use it."""
 
     store: Store
     cluster_id: str
@@ -52,24 +52,27 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
     """Declare the arguments of `yakt recover`."""
     parser.formatter_class = argparse.RawDescriptionHelpFormatter
     parser.epilog = """\
-Use this only if most of the voters are lost for good. If most of them work, start the node with an empty directory,
-and type QUORUM REPLACE id=ID. If several survive, recover the one whose log ends last, and empty the directories of the
-others: without --yes, this command shows where the log ends before it asks."""
-    parser.add_argument("directory", type=Path, help="the data directory of the survivor, which must not be running")
+Use this only after quorum loss, when a majority of the voters is permanently lost. If a majority still works, start the
+node with an empty directory and run QUORUM REPLACE id=ID instead. If several nodes survive, recover the one whose log
+ends last, and empty the directories of the others. Without --yes, this command shows where the log ends before it asks
+for confirmation."""
+    parser.add_argument("directory", type=Path, help="the data directory of the surviving node, which must be stopped")
     parser.add_argument("--only-voter", action="store_true", required=True, help="make this node the only voter")
-    parser.add_argument("--yes", action="store_true", help="do not ask, for scripts")
+    parser.add_argument("--yes", action="store_true", help="do not ask for confirmation (for scripts)")
     parser.add_argument(
         "--config",
         type=Path,
         metavar="FILE",
-        help="the configuration of this node: its addresses and its certificate are used to check that the other "
-        "voters do not run",
+        help="this node's configuration file; its addresses and certificate are used to check that the other voters "
+        "are not running",
     )
     add_shared_arguments(parser)
 
 
 def run(arguments: argparse.Namespace) -> int:
-    """Say what may be lost, ask, and make the node the only voter; the exit status. Raises YaktError."""
+    """Report what may be lost, ask for confirmation, and make the node the only voter. Returns the exit status. Raises
+    YaktError.
+    """
     directory: Path = arguments.directory
     config = None if arguments.config is None else load_config(arguments.config)
     with _opened(directory) as opened:
@@ -78,8 +81,8 @@ def run(arguments: argparse.Namespace) -> int:
             raise RefusedError(
                 "BAD_ARGUMENT",
                 f"nothing was changed: {directory} belongs to node {node_id} of cluster {opened.cluster_id}, but "
-                f"{arguments.config} to node {config.node.id} of cluster {config.cluster.id}. Name this "
-                "node's own file",
+                f"{arguments.config} to node {config.node.id} of cluster {config.cluster.id}. Specify this node's own "
+                "file",
             )
         image = _image(directory)
         survivor = _describe(store, image, node_id)
@@ -99,7 +102,7 @@ def run(arguments: argparse.Namespace) -> int:
         _keep_old_log(directory)
         install_recovery(store, image, state)
     print(
-        f"This begins lineage {format_uuid(state.lineage_id)}. New records begin at offset {state.snapshot_id.offset}."
+        f"This starts lineage {format_uuid(state.lineage_id)}. New records start at offset {state.snapshot_id.offset}."
     )
     if arguments.again is None:
         print(describe_clock(now_ms))
@@ -115,7 +118,7 @@ def _check_lost(
 ) -> None:
     """Raise RefusedError if another voter runs with its data, or may do so."""
     addresses = {voter: opened.store.recovered.voters.get(voter, "") for voter in survivor.voters}
-    if survivor.has_given_way:  # The other side is not among the voters of its log.
+    if survivor.has_given_way:  # The nodes of the other lineage are not among the voters in this log.
         addresses |= opened.store.recovered.voters
     disks = dict(opened.store.recovered.directories)
     for voter in () if image.voters is None else image.voters.voters:
@@ -132,14 +135,14 @@ def _check_lost(
         has = "runs with its data" if is_known or running.has_data else "runs, perhaps with its data"
         return (
             f"node {node.node_id} is a voter and {has} at {address}. If a majority of the voters can run, start this "
-            "node too, and nothing is lost. Otherwise stop the others for good first"
+            "node too, and nothing is lost. Otherwise stop the others permanently first"
         )
 
     check_voters(addresses, opened.cluster_id, config, conflict, is_unchecked=is_unchecked)
 
 
 def _warn_of_old_brokers(image: MetadataImage, directory: Path) -> None:
-    """A recovery raises kraft.version to 1."""
+    """Warn of brokers that do not support kraft.version 1, to which a recovery upgrades the cluster."""
     try:
         check_brokers(image, kraft_version=1)
     except RefusedError as refusal:
@@ -150,7 +153,7 @@ def _warn_of_old_brokers(image: MetadataImage, directory: Path) -> None:
 
 
 def _keep_old_log(directory: Path) -> None:
-    """Keep the files of the log, which the new history replaces by a snapshot. Raises StorageError."""
+    """Keep the files of the log, which the new lineage replaces with a snapshot. Raises StorageError."""
     kept = directory / OLD_LOG
     try:
         if kept.exists():
@@ -170,8 +173,8 @@ def _keep_old_log(directory: Path) -> None:
 def install_recovery(store: Store, image: MetadataImage, state: RestoredState) -> None:
     """Replace the log by the snapshot that makes the node the only voter. A crash leaves the old log or the new one.
 
-    The name of the history comes first, so that no node of the old one ever takes the new epoch or the new log. After a
-    crash in between, the node waits for the command to be repeated.
+    The lineage id is written first, so that no node of the old lineage ever accepts the new epoch or the new log. After
+    a crash in between, the node waits for the command to be repeated.
     """
     position = 0
     for part in snapshot_parts(image, state, *image.quorum_records):
@@ -244,7 +247,7 @@ def _describe(store: Store, image: MetadataImage, node_id: NodeId) -> Survivor:
 
 
 def _report(directory: Path, survivor: Survivor) -> list[str]:
-    """What the log has, and what the change means."""
+    """Describe the surviving log, and the consequences of the recovery."""
     me, end, committed = survivor.me.id, survivor.end.offset, survivor.committed_end_offset
     voters = ", ".join(map(str, survivor.voters)) or "not known"
     when = datetime.fromtimestamp(max(0, survivor.timestamp_ms) / 1000, UTC).isoformat(timespec="seconds")
@@ -254,14 +257,18 @@ def _report(directory: Path, survivor: Survivor) -> list[str]:
         f"  high watermark  {committed} or higher when it was last known",
     ]
     if survivor.is_only_voter:
-        return [*lines, f"Node {me} is the only voter already: there is nothing to do."]
+        return [*lines, f"Node {me} is already the only voter: there is nothing to do."]
     others = ", ".join(str(voter) for voter in survivor.voters if voter != me)
     lines.append("")
     if survivor.has_given_way:
-        lines.append(f"- Node {me} has given way to another lineage. What that has acknowledged is not in this log.")
+        lines.append(
+            f"- Node {me} has given way to another lineage. Writes that were acknowledged there are not in this log."
+        )
     if not survivor.is_voter:
-        lines.append(f"- This disk of node {me} was never that of a voter: its log may end long before theirs.")
-    lines.append(f"- What the lost voters acknowledged from offset {end} on is lost.")
+        lines.append(
+            f"- This disk of node {me} never belonged to a voter: its log may end long before those of the voters."
+        )
+    lines.append(f"- Writes that the lost voters acknowledged from offset {end} on are lost.")
     if committed < end:
         lines.append(
             f"- Everything from offset {committed} on counts as committed from now on. The last records may never have "
@@ -269,18 +276,18 @@ def _report(directory: Path, survivor: Survivor) -> list[str]:
         )
     lines += [
         f"- Never start the old data directories of the other voters ({others or 'any of them'}) again. They do not "
-        "know of this change: a majority of them would elect a leader of its own, and brokers and clients would write "
-        "to two clusters with the same name.",
+        "know of this change: a majority of them would elect its own leader (split brain), and brokers and clients "
+        "would write to two clusters with the same name.",
         f"- If the log of a Kafka broker ends after offset {end}, the brokers can lose acknowledged records: they "
-        "are told leaders and replicas that are out of date. yakt snapshot verify DIRECTORY shows where a log ends. If "
-        "one ends later, restore from it instead: yakt snapshot restore DIRECTORY --config CONFIGURATION --one-node",
+        "would be given outdated leaders and replicas. yakt snapshot verify DIRECTORY shows where a log ends. If one "
+        "ends later, restore from it instead: yakt snapshot restore DIRECTORY --config CONFIGURATION --one-node",
         "",
     ]
     return lines
 
 
 def _is_confirmed(survivor: Survivor) -> bool:
-    """Ask the person at the terminal. Raises RefusedError if there is none."""
+    """Ask for confirmation at the terminal. Raises RefusedError if there is no terminal."""
     if sys.stdin is None or not sys.stdin.isatty():
-        raise RefusedError("NOT_CONFIRMED", "nothing was changed: this needs a terminal to ask, or --yes")
+        raise RefusedError("NOT_CONFIRMED", "nothing was changed: confirmation needs a terminal, or --yes")
     return input(f"Make node {survivor.me.id} the only voter? Type yes: ").strip().lower() == "yes"

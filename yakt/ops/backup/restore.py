@@ -1,7 +1,7 @@
-"""Makes the data directory of one node of a restored cluster.
+"""Creates the data directory of one node of a restored cluster.
 
 `meta.properties` is written last. A node does not start without it in a directory that has a log, so a restore that was
-interrupted cannot be taken for a new node, nor for a restored one.
+interrupted cannot be mistaken for a new node or for a restored one.
 """
 
 import contextlib
@@ -25,7 +25,7 @@ from yakt.storage.store import open_store
 from yakt.wire.snapshot import SnapshotEncoder
 
 _NO_DATA = frozenset({fmt.LOCK, "lost+found"})
-"""What an empty data directory may have."""
+"""The entries that a data directory may contain and still count as empty."""
 
 
 def check_empty(directory: Path) -> None:
@@ -51,7 +51,7 @@ def restore(
     random_uuid: Callable[[], Uuid],
     only_voter: Voter | None = None,
 ) -> None:
-    """Make the data directory of the node that `config` describes. It must be empty.
+    """Create the data directory of the node that `config` describes. The directory must be empty.
 
     The snapshot names `only_voter`, or else no voters: they are then those of the configuration. Raises RefusedError
     and StorageError; then the directory is empty again.
@@ -68,7 +68,7 @@ def restore(
                 (directory / f"{name}{fmt.TEMPORARY}").unlink(missing_ok=True)
         shutil.rmtree(directory / fmt.LOG_DIRECTORY, ignore_errors=True)
         raise
-    # The first start would do the rest. It is done here so that nothing can be wrong by then.
+    # The first start would do this too. Doing it now reports any problem while the operator is still here.
     open_store(directory, config.cluster.id, config.node.id, random_uuid, voters=voters).close()
 
 
@@ -111,7 +111,7 @@ def _write_snapshot(
 
 
 def snapshot_parts(image: MetadataImage, state: RestoredState, *quorum: KRaftVersion | Voters) -> Iterator[bytes]:
-    """The batches of the snapshot that a new lineage begins with."""
+    """The batches of the snapshot that a new lineage starts with."""
     encoder = SnapshotEncoder(state.snapshot_id.epoch, image.timestamp_ms)
     yield encoder.header(*quorum)
     yield from map(encoder.data, snapshot.values_of(image))

@@ -1,4 +1,4 @@
-"""`yakt snapshot restore`: reads the source, checks that the cluster is gone, warns, and makes the directory."""
+"""`yakt snapshot restore`: reads the source, checks that the cluster is gone, warns, and creates the directory."""
 
 import argparse
 import time
@@ -45,43 +45,45 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
         "file",
         type=input_path,
         metavar="PATH",
-        help="a backup, - for one on standard input, or the data directory of a broker or node. If there are Kafka "
-        "brokers, take the directory of the one whose log ends last: yakt snapshot verify PATH shows where it ends",
+        help="a backup (- reads one from standard input), or the data directory of a broker or node. If the cluster "
+        "has Kafka brokers, use the directory of the broker whose metadata log ends last; yakt snapshot verify "
+        "PATH shows where a log ends",
     )
     target = parser.add_mutually_exclusive_group(required=True)
     target.add_argument(
         "--config",
         type=Path,
         metavar="FILE",
-        help="the configuration of the node, such as node1.toml: it names the directory, which must be empty, and the "
-        "voters of the restored cluster unless --only-voter is given",
+        help="the node's configuration file, such as node1.toml. It specifies the data directory, which must be "
+        "empty, and, unless --only-voter is given, the voters of the restored cluster",
     )
     target.add_argument(
         "--kafka",
         type=Path,
         metavar="DIR",
-        help="restore one of Kafka's own controllers instead: its formatted directory, without __cluster_metadata-0",
+        help="restore a Kafka controller instead of a node: its formatted metadata directory, which must not contain "
+        "__cluster_metadata-0",
     )
     parser.add_argument(
         "--newer",
         type=input_path,
         metavar="PATH",
-        help="go back to the backup, but take brokers, replicas, ISRs and leaders from this directory of a broker or "
-        "node, so that the brokers lose no records",
+        help="roll back to the backup, but take brokers, replicas, ISRs and leaders from this data directory of a "
+        "broker or node, so that the brokers lose no records",
     )
     way = parser.add_mutually_exclusive_group()
     way.add_argument(
         "--one-node",
         action="store_true",
-        help="restore only this node. The other voters of its configuration start with empty directories, and fetch "
-        "the metadata from it. This is the way for every cluster. Without it or --only-voter, each voter must be "
-        "restored from the same source, and earlier restores must be counted with --again",
+        help="restore only this node; the other voters in its configuration start with empty directories and fetch "
+        "the metadata from it. Recommended for all clusters. Without this option or --only-voter, every voter "
+        "must be restored from the same source, and earlier restores must be counted with --again",
     )
     way.add_argument(
         "--only-voter",
         action="store_true",
-        help="restore this node as the only voter, so that it serves without the others, which are added later. "
-        "Brokers need Kafka 3.9 or later for that",
+        help="restore this node as the only voter, so that it serves on its own; add the other voters later. Requires "
+        "brokers of Kafka 3.9 or later",
     )
     # These abbreviations worked before there was --one-node.
     way.add_argument("--o", "--on", dest="only_voter", action="store_true", help=argparse.SUPPRESS)
@@ -90,14 +92,14 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
 
 
 def run(arguments: argparse.Namespace) -> int:
-    """Make the data directory of one node; the exit status. Raises YaktError."""
+    """Create the data directory of one node, and return the exit status. Raises YaktError."""
     if arguments.kafka is not None:
         if arguments.only_voter or arguments.one_node:
             flag = "--only-voter" if arguments.only_voter else "--one-node"
             raise ConfigError([f"{flag} is for a node of YAKt: give it with --config, and not with --kafka"])
         return _restore_kafka(arguments)
     if arguments.controllers or arguments.command_config:
-        raise RefusedError("BAD_ARGUMENT", "--controllers and --command-config are for --kafka: leave them out")
+        raise RefusedError("BAD_ARGUMENT", "--controllers and --command-config are for --kafka: omit them")
     return _restore_node(arguments)
 
 
@@ -123,7 +125,7 @@ def _restore_node(arguments: argparse.Namespace) -> int:
         backup.image.timestamp_ms = latest.image.timestamp_ms
     depends_on_clock = (
         way is not Way.ALL_NODES and target.old_cluster is None
-    )  # Under a new id, nobody knows a counter.
+    )  # Under a new cluster id, no broker or client has seen any earlier offsets or epochs.
     if depends_on_clock:
         check_clock(latest.snapshot_id.offset, latest.image.timestamp_ms, now_ms, arguments.again)
     state = _jump(backup.image, latest.snapshot_id, target, only_voter, now_ms, arguments.again or 0)
@@ -153,7 +155,7 @@ def _restore_node(arguments: argparse.Namespace) -> int:
 def _jump(
     image: MetadataImage, end: OffsetAndEpoch, target: Target, only_voter: Voter | None, now_ms: int, again: int
 ) -> RestoredState:
-    """Make the counters of the image jump, and say where the restored log begins. Raises RefusedError."""
+    """Make the counters of the image jump, and say where the restored log starts. Raises RefusedError."""
     chance = uuid.uuid4().bytes
     if only_voter is not None:
         me = ReplicaKey(only_voter.id, only_voter.directory_id)
@@ -191,20 +193,22 @@ def _warn(backup: Backup, latest: Backup, target: Target, asked: Collection[Node
     if target.way is not Way.ALL_NODES and (unasked := sorted(known - {config.node.id, *asked})):
         complain(
             f"warning: could not check whether the other voters of this metadata ({numbers(unasked)}) still run, "
-            f"because {target.config_path} does not name them. Make sure that they are stopped, and stay so. "
+            f"because {target.config_path} does not name them. Make sure that they are stopped, and stay stopped. "
             f"{_TO_TEST}."
         )
 
 
 def _directory_id() -> Uuid:
-    """A new one. Kafka takes none whose text begins with a dash."""
+    """A new directory id. Kafka rejects ids whose text starts with a dash."""
     while format_uuid(drawn := Uuid(uuid.uuid4().bytes)).startswith("-"):
         pass
     return drawn
 
 
 def _only_voter(image: MetadataImage, config: Config) -> Voter:
-    """This node with a new disk, at its present addresses. Raises RefusedError if a broker could not read that."""
+    """The voter entry for this node, with a new directory id and its current addresses. Raises RefusedError if a broker
+    does not support kraft.version 1.
+    """
     try:
         check_brokers(image, kraft_version=1)
     except RefusedError as refusal:
@@ -228,7 +232,7 @@ def _restore_kafka(arguments: argparse.Namespace) -> int:
         complain(report.warning_of_lost_records(latest))
     for_kafka.restore_for_kafka(backup.image, state, directory)
     held = report.describe_source(backup, directory, properties.node_id)
-    lines = [held, f"New records begin at offset {state.snapshot_id.offset}."]
+    lines = [held, f"New records start at offset {state.snapshot_id.offset}."]
     if merged is None:
         lines.append("Leaders and ISRs are those of the backup.")
     else:
@@ -238,7 +242,7 @@ def _restore_kafka(arguments: argparse.Namespace) -> int:
 
 
 def _read_sources(arguments: argparse.Namespace) -> tuple[Backup, Backup, Merged | None]:
-    """What is restored, the source that ends last, and what --newer has changed."""
+    """Read the sources. Returns what is restored, the source that ends last, and what --newer has changed."""
     is_for_kafka = arguments.kafka is not None
     backup = _read(arguments.file, is_for_kafka=is_for_kafka)
     if arguments.newer is None:
@@ -251,7 +255,7 @@ def _read_sources(arguments: argparse.Namespace) -> tuple[Backup, Backup, Merged
 
 def _read(path: Path, *, is_for_kafka: bool) -> Backup:
     backup = read_backup(path)
-    if backup.problems and not is_for_kafka:  # they say why YAKt could not lead
+    if backup.problems and not is_for_kafka:  # these problems only prevent YAKt from running the cluster
         raise LogFileError("\n".join(f"{path}: {problem}" for problem in backup.problems))
     if is_for_kafka:
         for_kafka.check_levels(backup)
@@ -265,32 +269,34 @@ def _check_newer(backup: Backup, newer: Backup) -> None:
     if backup.cluster and newer.cluster and backup.cluster != newer.cluster:
         raise RefusedError(
             "CONFLICT",
-            f"nothing was changed: {backup.path} is of cluster {backup.cluster}, but {newer.path} is of cluster "
-            f"{newer.cluster}. Name the directory of one of its own brokers with --newer",
+            f"nothing was changed: {backup.path} belongs to cluster {backup.cluster}, but {newer.path} belongs to "
+            f"cluster {newer.cluster}. Specify the directory of one of its own brokers with --newer",
         )
     old, new = backup.snapshot_id, newer.snapshot_id
     if new.epoch < old.epoch or new.offset < old.offset:
         raise RefusedError(
             "CONFLICT",
             f"nothing was changed: {newer.path} ends at offset {new.offset} in epoch {new.epoch}, before "
-            f"{backup.path}, which ends at {old.offset} in epoch {old.epoch}. Name the broker whose log ends last. If "
-            "this is the one, the backup is newer than all of them: omit --newer",
+            f"{backup.path}, which ends at {old.offset} in epoch {old.epoch}. Specify the broker whose log ends last. "
+            "If this is the one, the backup is newer than all of them: omit --newer",
         )
 
 
 def _conflict(running: Running, address: str, config: Config, state: RestoredState) -> str | None:
-    """Why this node must not be restored beside one that runs. One that is empty, or was restored alike, is fine."""
+    """Why this node must not be restored while another one is running. A node that is empty, or came from the same
+    restore, is fine.
+    """
     if running.has_data is False or running.lineage_id == state.lineage_id:
         return None
     me = config.node.id
     has = "its metadata is not from this restore" if running.has_data else "it does not say whether it has metadata"
     return (
         f"node {running.identity.node_id} runs at {address}, and {has}. If node {me} has lost its disk, start it with "
-        f"an empty directory, and type: yakt quorum replace id={me}. To go back to the backup, stop all nodes first. "
+        f"an empty directory, and run: yakt quorum replace id={me}. To roll back to the backup, stop all nodes first. "
         f"{_TO_TEST}"
     )
 
 
 def _has_kafka_brokers(backup: Backup, cluster_id: str) -> bool:
-    """Whether one of its brokers is a process with records, and not only the result of BROKER REGISTER."""
+    """Whether one of its brokers is a process with records, and not merely the result of BROKER REGISTER."""
     return any(not is_directory_of_broker(cluster_id, row.id, row.directories) for row in backup.image.brokers.rows())

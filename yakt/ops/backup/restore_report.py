@@ -49,7 +49,7 @@ class Target:
 
 
 def warning_of_counting(again: int | None) -> str:
-    """Why a restore on all nodes is the less safe way."""
+    """A warning that explains why restoring all nodes is less safe than restoring one."""
     count = f"more often than --again {again} says" if again else "and --again does not say so"
     return (
         "warning: without --one-node, offsets jump by a fixed amount. If the cluster was restored or recovered since "
@@ -59,7 +59,7 @@ def warning_of_counting(again: int | None) -> str:
 
 
 def warning_of_missing_voters(target: Target, lacking: Sequence[int]) -> str:
-    """The configuration lacks voters that the source had."""
+    """A warning that the configuration lacks voters that the source had."""
     start = f"warning: {target.config_path} does not name {numbers(lacking)}, which the cluster of this metadata had."
     if target.way is Way.ONE_NODE:
         return (
@@ -68,12 +68,12 @@ def warning_of_missing_voters(target: Target, lacking: Sequence[int]) -> str:
         )
     return (
         f"{start} Nodes that are restored with different `voters` do not form one cluster, and can each elect a "
-        "leader: make them the same in all files, or restore only one node, with --one-node."
+        "leader (split brain): make them the same in all files, or restore only one node, with --one-node."
     )
 
 
 def warning_of_lost_records(latest: Backup) -> str:
-    """How Kafka's brokers can lose records, when what they are told about partitions ends where `latest` does."""
+    """A warning that Kafka's brokers can lose records if the restored partition state ends where `latest` does."""
     end = f"offset {latest.snapshot_id.offset} in epoch {latest.snapshot_id.epoch}"
     if latest.is_directory:
         return (
@@ -82,14 +82,13 @@ def warning_of_lost_records(latest: Backup) -> str:
             "DIRECTORY shows where a log ends."
         )
     return (
-        f"warning: Kafka's brokers can lose acknowledged records by this restore. {latest.path} ends at {end}, and "
-        "does not know where their records are now:\n"
-        "- A replica that has fallen out of sync since then can become leader, and the others delete what it lacks.\n"
-        "- A partition that was moved since then comes back empty on its old brokers.\n"
-        "- The brokers delete topics and partitions that were created since then.\n"
-        "--newer PATH prevents this, where PATH is the data directory of the broker whose log ends last. Nothing is "
-        "lost before the nodes start: until then you can empty their directories, and restore again.\n"
-        "Without it, also restart each broker that was started since the backup: until then it stays fenced."
+        f"warning: Kafka's brokers can lose acknowledged records through this restore. {latest.path} ends at {end}, "
+        "and does not know where their records are now:\n- A replica that has fallen out of sync since then can "
+        "become leader, and the others delete what it lacks.\n- A partition that was moved since then comes back "
+        "empty on its old brokers.\n- The brokers delete topics and partitions that were created since then.\n--newer "
+        "PATH prevents this, where PATH is the data directory of the broker whose log ends last. Nothing is lost "
+        "before the nodes start: until then you can empty their directories, and restore again.\nWithout it, also "
+        "restart each broker that was started since the backup: until then it stays fenced."
     )
 
 
@@ -108,10 +107,10 @@ def describe_cluster(backup: Backup, target: Target, state: RestoredState) -> It
     who = f"The voters are those of {target.config_path}: {', '.join(map(str, target.voters))}"
     if is_alone:
         who = f"Node {config.node.id} is the only voter"
-    yield f"{who}. New records begin at offset {state.snapshot_id.offset}."
+    yield f"{who}. New records start at offset {state.snapshot_id.offset}."
     if not is_alone and backup.voters and set(backup.voters) != set(target.voters):
-        yield f"(When the backup was made, they were {', '.join(map(str, backup.voters))}.)"
-    yield f"This begins lineage {format_uuid(state.lineage_id)}."
+        yield f"(When the backup was created, they were {', '.join(map(str, backup.voters))}.)"
+    yield f"This starts lineage {format_uuid(state.lineage_id)}."
     if target.old_cluster:
         yield (
             f"The backup is of cluster {target.old_cluster}, this will be cluster {config.cluster.id}: "
@@ -119,8 +118,8 @@ def describe_cluster(backup: Backup, target: Target, state: RestoredState) -> It
         )
     if not is_alone and backup.image.kraft_version > config.quorum.kraft_version:
         yield (
-            f"kraft.version was {backup.image.kraft_version} and begins at 0 again. When all nodes serve, type: "
-            f"yakt feature set kraft.version={backup.image.kraft_version}"
+            f"kraft.version was {backup.image.kraft_version} and starts at 0 again. When all nodes serve, run: yakt "
+            f"feature set kraft.version={backup.image.kraft_version}"
         )
 
 
@@ -142,7 +141,7 @@ def _listed(names: Sequence[str]) -> str:
 
 
 def next_steps(target: Target) -> Iterator[str]:
-    """What the operator does after the restore of a node."""
+    """The instructions that are printed after a node is restored."""
     config, others = target.config, target.other_voters
     they = " and ".join(f"node {voter}" for voter in others)
     yield "What to do next:"
@@ -155,7 +154,9 @@ def next_steps(target: Target) -> Iterator[str]:
     else:
         yield f"- Start this node: yakt serve {target.config_path}"
     if target.way is Way.ONLY_VOTER:
-        yield "- Restore no other node. Start each with an empty directory, and let it vote: yakt quorum add id=ID"
+        yield (
+            "- Restore no other node. Start each with an empty directory, and add it as a voter: yakt quorum add id=ID"
+        )
     elif target.way is Way.ONE_NODE and others:
         yield (
             f"- Restore no other node. Start {they} with nothing in the data directory. The cluster has no leader "

@@ -1,22 +1,23 @@
-"""What a cluster starts from after a restore or a recovery: the metadata, with counters that nobody has seen. Pure.
+"""What a cluster starts from after a restore or a recovery: the metadata, with counters (offsets, epochs and producer
+ids) that were never used before. Pure.
 
-The lost cluster may have gone on after the last record that is left of it. Brokers, clients and copies of its log still
-know offsets, epochs and producer ids from that time. If the new cluster used them again, a broker would go on from its
-offset in another lineage, and would ignore every change of a partition whose epoch is below the one that it knows. So
-all counters jump far above what the lost cluster can have reached:
+The lost cluster may have kept running after its last surviving record. Brokers, clients and copies of its log still
+know offsets, epochs and producer ids from that time. If the new cluster used them again, a broker would continue from
+its offset in another lineage, and would ignore every change of a partition whose epoch is below the one that it knows.
+So all counters jump far above what the lost cluster can have reached:
 
-- The log begins with a snapshot at a much higher offset. Brokers load it, and watches and guards are told that the log
+- The log starts with a snapshot at a much higher offset. Brokers load it, and watches and guards are told that the log
   no longer has their offset. (Users of etcd were hurt by revisions that went back:
   https://github.com/etcd-io/etcd/issues/16028.) The epoch of a broker is the offset of its registration, so it follows.
-- So do the epoch of the quorum, and the leader epoch and partition epoch of each partition.
-- Producers get ids that no other has had.
+- The epoch of the quorum jumps too, as do the leader epoch and partition epoch of each partition.
+- Producers get ids that were never allocated.
 
 A recovery and the restore of one node take the counters **from the clock**: an epoch for each second, and a million
-offsets. No cluster counts that fast for long, so each of them begins above all earlier ones, whatever its source is.
+offsets. No cluster counts that fast for long, so each repair starts above all earlier ones, whatever its source is.
 That needs a clock that is not behind the source: the commands check it (`clock.py`).
 
 All nodes that are restored from one source must have the same log, as far as Raft compares it: any majority of them can
-then begin, and the others follow later. So that log cannot depend on the time. Its counters make a **fixed jump** from
+then start, and the others follow later. So that log cannot depend on the time. Its counters make a **fixed jump** from
 those of the source, and `again` says how many earlier jumps to go above. Epochs have 32 bits, so that jump gets smaller
 when more than half of them are used.
 """
@@ -35,24 +36,26 @@ from yakt.metadata.rows import NextProducerIdRow
 from yakt.raft.trust.rules import RESTORED
 
 OFFSET_JUMP = 1_000_000_000
-"""More records than a cluster writes between two backups."""
+"""The fixed jump of offsets: more records than a cluster writes between two backups."""
 EPOCH_JUMP = 1_000_000
-"""More elections than it has in that time, and more changes than a partition has."""
+"""The fixed jump of epochs: more than the elections, or the changes to one partition, between two backups."""
 EPOCH_JUMP_MIN = 1000
 PRODUCER_ID_JUMP = 1_000_000_000
-"""More producer ids than it gives to brokers in that time."""
+"""The fixed jump of producer ids: more than a cluster allocates between two backups."""
 EPOCH_MAX = 2**31 - 1
 JUMP_SHARE = 1024
-"""A jump takes at most one in so many of the epochs that are left. So they last for more than 8,000 jumps."""
+"""A jump uses at most 1/JUMP_SHARE of the remaining epochs, so they last for more than 8,000 jumps."""
 AGE_SHARE = 64
-"""The same for the age of a backup, which counts one epoch a second: at first, for up to a year."""
+"""The age of a backup adds one epoch per second, but at most 1/AGE_SHARE of the remaining epochs. Initially, that
+covers an age of one year.
+"""
 CLOCK_ZERO_MS = 1_672_531_200_000
 """The start of 2023. The clock has used half of the epochs in 2057; after that, only fixed jumps are made."""
 OFFSETS_A_SECOND = 1_000_000
 ERA_S = 2**25
 """About a year. A counter that is ahead of the clock, as after a fixed jump, stays ahead by whole eras."""
 BURST_S = 3600
-"""A counter may be so far ahead of the clock just because it has counted fast for a moment."""
+"""Seconds by which a counter may be ahead of the clock merely because of a short burst of activity."""
 SOURCE_SIZE = 12
 """In the lineage name of a restore on all nodes, the bytes that identify the source. The rest identify the voters."""
 SKEW_MS = 60_000
@@ -61,7 +64,7 @@ SKEW_MS = 60_000
 
 @attrs.frozen
 class RestoredState:
-    """The snapshot that the new log begins with, the epoch in which the node starts, and the name of the lineage."""
+    """The snapshot that the new log starts with, the epoch in which the node starts, and the lineage id."""
 
     snapshot_id: OffsetAndEpoch
     epoch: Epoch
@@ -71,11 +74,11 @@ class RestoredState:
 def restore_state(
     image: MetadataImage, snapshot_id: OffsetAndEpoch, now_ms: int, again: int = 0, voters: Collection[NodeId] = ()
 ) -> RestoredState:
-    """Change the image of a backup to that of a cluster whose `voters` are all restored, and say where its log begins.
+    """Change the image of a backup to that of a cluster whose `voters` are all restored, and say where its log starts.
 
     `again` is as in `Jump`. In case it was forgotten, the first leader's epoch also depends on the time, so that Raft
-    never takes the records of two restores for the same. The node's own epoch may differ from that of the others, as
-    after elections that failed. Raises RefusedError if the epochs are used up.
+    never mistakes the records of one restore for those of another. The node's own epoch may differ from that of the
+    others, as after elections that failed. Raises RefusedError if the epochs are used up.
     """
     start = jump_counters(image, snapshot_id, again)
     age_s = min(max(0, now_ms - image.timestamp_ms) // 1000, _age_max_s(start.epoch))
@@ -86,10 +89,11 @@ def restore_state(
 
 @attrs.frozen
 class Jump:
-    """Where counters go on whose last record is of `source_ms`: by the clock at `now_ms`, or else by a fixed jump.
+    """Computes new counters for a source whose last record was written at `source_ms`: from the clock at `now_ms`, or
+    else by a fixed jump.
 
-    `again` is the number of restores and recoveries that the cluster has had since, where one that had an `again`
-    itself counts that many times more. The jump goes above them all, if they were made within a year of the source.
+    `again` is the number of restores and recoveries that the cluster has had since, where one that itself used `again`
+    = K counts as K + 1. The jump goes above them all, if they were made within a year of the source.
     """
 
     source_ms: int
@@ -97,7 +101,7 @@ class Jump:
     now_ms: int | None = None
 
     def offset(self, value: int, fixed: int = OFFSET_JUMP) -> int:
-        """An offset or a producer id."""
+        """The new value of an offset or a producer id."""
         for _ in range(self.again):
             value = self._by_clock(value, OFFSETS_A_SECOND, self.source_ms) + fixed + ERA_S * OFFSETS_A_SECOND
         if self.now_ms is None:
@@ -115,7 +119,7 @@ class Jump:
         return is_stuck or self.now_ms < self.source_ms - SKEW_MS
 
     def epoch(self, value: int) -> int:
-        """An epoch of 32 bits. Raises RefusedError if they are used up."""
+        """The new value of a 32-bit epoch. Raises RefusedError if the epochs are used up."""
         for _ in range(self.again):
             by_clock = self._by_clock(value, 1, self.source_ms)
             value = jumped_epoch(by_clock if by_clock <= EPOCH_MAX // 2 else value)
@@ -171,19 +175,20 @@ def jump_counters(
             image.partitions.put(
                 row.key, replace(row, leader_epoch=leader_epoch, partition_epoch=partition_epoch), offset
             )
-        image.end_batch(image.end_offset, image.epoch)  # or the old rows of all topics would be kept until the end
+        # otherwise the old rows of all topics would be kept until the end
+        image.end_batch(image.end_offset, image.epoch)
     return start
 
 
 def jumped_epoch(epoch: int, jumps: int = 1) -> int:
-    """An epoch of 32 bits after so many jumps. Raises RefusedError if too few are left above it."""
+    """A 32-bit epoch after the given number of jumps. Raises RefusedError if too few are left above it."""
     for _ in range(jumps):
         jump = min(EPOCH_JUMP, (EPOCH_MAX - epoch) // JUMP_SHARE)
         if jump < EPOCH_JUMP_MIN:
             raise RefusedError(
                 "INVALID_EPOCH",
                 f"nothing was changed: this metadata has epoch {epoch}, which leaves too few of the {EPOCH_MAX} that "
-                "Kafka can count for a cluster to go on",
+                "Kafka can count for a cluster to continue",
             )
         epoch += jump
     return epoch

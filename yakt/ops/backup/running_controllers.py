@@ -1,6 +1,6 @@
 """Asks Kafka's controllers whether they run, before one of them is restored.
 
-The restored one comes with an epoch that is a million higher, so it would take over a quorum that works, and all that
+The restored controller has an epoch that is a million higher, so it would take over a quorum that works, and all that
 is newer than the backup would be lost. `running_voters` does the same for YAKt's own nodes, and has the same answers.
 """
 
@@ -24,19 +24,21 @@ from yakt.ops.follow.search import ASK_AGAIN_S, ELECTION_S
 
 ANSWER_S = 5.0
 VOTE_KEY = 52
-"""That of the API with which Kafka's controllers elect their leader."""
+"""The key of the Vote API, which Kafka's controllers use to elect their leader."""
 _ANY_HOST = ("", "0.0.0.0", "::")
 
 
 @attrs.frozen
 class Answered:
-    """A controller of this cluster runs. `has_restore`: it leads, and its log begins with this very restore."""
+    """A controller of this cluster is running. `has_restore` means that it is the leader and its log starts with this
+    very restore.
+    """
 
     leader_id: int | None
     epoch: int
     has_restore: bool = False
     takes_votes: bool = True
-    """False at a node of YAKt. No controller of Kafka's can take over its quorum, so its leader does not count."""
+    """False for a YAKt node. A Kafka controller cannot take over a YAKt quorum, so that quorum's leader is ignored."""
 
 
 def check_controllers(
@@ -50,8 +52,8 @@ def check_controllers(
 ) -> None:
     """Ask the controllers that the user has `named`, or else those of the backup, and warn of what stays unknown.
 
-    Raises RefusedError beside a leader, unless that goes on from the snapshot `restored`; and unless `is_unchecked`,
-    for an address at which something runs and cannot be asked.
+    Raises RefusedError if there is a leader, unless it started from the snapshot `restored`. Unless `is_unchecked`,
+    also raises it if something listens at an address but cannot be queried.
     """
     known = {} if named else _addresses_in(backup)
     addresses = list(dict.fromkeys(named or known.values()))
@@ -65,14 +67,14 @@ def check_controllers(
                 "CONFLICT",
                 f"nothing was changed: the quorum works: the controller at {address} runs, and says that node "
                 f"{one.leader_id} leads epoch {one.epoch}. If only this controller has lost its log, it needs no "
-                "backup: it fetches the log from the leader. To go back to the backup, stop all controllers first",
+                "backup: it fetches the log from the leader. To roll back to the backup, stop all controllers first",
             )
     for address, one in found.items():
         if isinstance(one, Silent) and not is_unchecked:
             raise RefusedError(
                 "CONFLICT",
                 f"nothing was changed: a controller may still run: something listens at {address}, but could not be "
-                f"asked ({one.why}). If you are sure that it is no controller of this cluster, add --unchecked",
+                f"asked ({one.why}). If you are sure that it is not a controller of this cluster, add --unchecked",
             )
     for warning in _warnings(found, [] if named else [one for one in backup.voters if one not in known]):
         complain(f"warning: {warning}")
@@ -83,18 +85,21 @@ def _warnings(found: dict[Address, Answered | Silent | NotReached | None], unnam
         who = f"the voters {', '.join(map(str, unnamed))}" if unnamed else "the other controllers"
         yield (
             f"could not check whether {who} still run, because the backup does not have their addresses. Make sure "
-            "that they are stopped, or name all controllers with --controllers HOST:PORT,…"
+            "that they are stopped, or list all controllers with --controllers HOST:PORT,…"
         )
     for address, one in found.items():
         if isinstance(one, Silent | NotReached):
             yield (
                 f"could not check whether a controller still runs at {address} ({one.why}). Make sure on its machine "
-                "that it is stopped, and stays so."
+                "that it is stopped, and stays stopped."
             )
         elif one is not None and not one.takes_votes:
             yield f"a node of YAKt runs at {address}: stop it before Kafka starts. What it commits is not restored."
         elif one is not None and one.leader_id is None:
-            yield f"a controller runs at {address}, without a leader. Unless it was restored alike, stop it first."
+            yield (
+                f"a controller runs at {address}, without a leader. Unless it was restored in the same way, stop it "
+                "first."
+            )
 
 
 def _addresses_in(backup: Backup) -> dict[int, Address]:

@@ -1,7 +1,7 @@
 """Asks the other voters who they are, before a restore or a recovery that would be a mistake while they run.
 
-Both commands begin a new history. Beside a cluster that still works, that makes a second cluster of the same name. It
-is a likely mistake of somebody who has lost one disk, or who types at the wrong machine.
+Both commands start a new lineage. While the cluster still works, that creates a second cluster with the same id (split
+brain). This is an easy mistake for somebody who has lost one disk, or who runs the command on the wrong machine.
 
 "Nobody is there" and "I could not ask" are different answers. Only a host that refuses the connection gives the first.
 """
@@ -38,7 +38,9 @@ _HELLO = Identity(
     node_id=NodeId(0),
     directory_id=ZERO_UUID,
 )
-"""No cluster can have this id. So the node refuses the hello, but says who it is. Any other hello it would remember."""
+"""No cluster can have this id. So the node refuses the hello, but says who it is. The node would remember any other
+hello.
+"""
 
 
 @attrs.frozen
@@ -50,13 +52,13 @@ class Running:
 
     @property
     def lineage_id(self) -> Uuid | None:
-        """None if its log is empty, or if its release does not say."""
+        """The node's lineage id; None if its log is empty, or if its release does not report one."""
         return None if self.identity.standing is None else self.identity.standing.lineage_id
 
 
 @attrs.frozen
 class Silent:
-    """Something runs at the address, probably the node, but it could not be asked. `why` says what would help."""
+    """Something runs at the address, probably the node, but it could not be asked. `why` includes advice."""
 
     why: str
 
@@ -69,7 +71,7 @@ class NotReached:
 
 
 Finding: TypeAlias = Running | Silent | NotReached | None
-"""None: the host says that nothing listens at the address."""
+"""The result of asking one node. None means that the host refused the connection, so nothing listens there."""
 
 
 def check_voters(
@@ -83,7 +85,7 @@ def check_voters(
     """Ask the nodes at these addresses, "" where one is not known, and warn of those that were not reached.
 
     `conflict` is given each node of this cluster that runs, with its address, and says why that forbids the command.
-    Raises RefusedError for that, and unless `is_unchecked` for an address at which something runs and cannot be asked.
+    Raises RefusedError for that, and, unless `is_unchecked`, if something listens at an address but cannot be queried.
     """
     with ThreadPoolExecutor() as threads:
         findings = list(threads.map(lambda address: ask(address, config), addresses.values()))
@@ -95,13 +97,13 @@ def check_voters(
             raise RefusedError(
                 "CONFLICT",
                 f"nothing was changed: node {node_id} may still run: something listens at its address {address}, but "
-                f"{finding.why}. If you are sure that it is no node with data of this cluster, add --unchecked",
+                f"{finding.why}. If you are sure that it is not a node with data of this cluster, add --unchecked",
             )
         elif isinstance(finding, Silent | NotReached):
             where = f" at {address}" if address else ""
             complain(
                 f"warning: could not check whether node {node_id} still runs{where}: {finding.why}. Make sure on its "
-                "machine that it is stopped, and stays so."
+                "machine that it is stopped, and stays stopped."
             )
 
 
@@ -134,17 +136,18 @@ def _ask_with_tls(address: Address, config: Config | None) -> Finding:
         try:
             identity = _greet(address, hello, Credentials(tls.certificate, tls.key, tls.authorities).for_dialling)
         except CredentialsError as exc:
-            why = f"it uses TLS, and this node's certificate cannot be used ({exc}): stop it, or mend that"
+            why = f"it uses TLS, and this node's certificate cannot be used ({exc}): stop it, or fix the certificate"
         else:
             if identity is not None:
                 return Running(identity, _has_data(identity, tls))
-            why = "it and this node do not accept each other's certificates: stop it, or mend the table [tls]"
+            why = "it and this node do not accept each other's certificates: stop it, or fix the [tls] table"
     return Silent(why) if _speaks_tls(address) else NotReached("the connection was closed without an answer")
 
 
 def _greet(address: Address, hello: Identity, tls: ssl.SSLContext | None) -> Identity | None:
-    """What the node at this address says of itself; None if the connection ends without that. Raises OSError if there
-    is no connection, and _NoAnswerError."""
+    """What the node at this address reports about itself; None if the connection ends without that. Raises OSError if
+    there is no connection, and _NoAnswerError.
+    """
     frames = FrameDecoder(codec.HELLO_SIZE_MAX)
     with socket.create_connection((address.host, address.port), timeout=ANSWER_S) as plain:
         try:
@@ -161,7 +164,9 @@ def _greet(address: Address, hello: Identity, tls: ssl.SSLContext | None) -> Ide
 
 
 def _speaks_tls(address: Address) -> bool:
-    """Tells a node with TLS from a proxy that accepts connections for a node that is gone. Nothing is sent to it."""
+    """Distinguishes a node with TLS from a proxy that accepts connections for a node that is gone. Nothing is sent to
+    it.
+    """
     anybody = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
     anybody.check_hostname, anybody.verify_mode = False, ssl.CERT_NONE
     with socket.create_connection((address.host, address.port), timeout=ANSWER_S) as plain:

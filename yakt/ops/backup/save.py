@@ -1,6 +1,6 @@
 """Stores a backup in a file, which appears under its name only when it is complete, checked and durable.
 
-A stream gets its first byte only then, too, since a download may have to begin anew.
+Output to a stream also starts only then, because a download may have to start over.
 """
 
 import contextlib
@@ -32,7 +32,7 @@ class Saved(NamedTuple):
     size: int
     node: int
     missing: str
-    """What the source lacked, if the backup is only a part."""
+    """For a partial backup, what the source lacked."""
 
 
 def save(
@@ -86,11 +86,15 @@ def _store(path: Path, fill: Callable[[BinaryIO], Downloaded], *, overwrite: boo
 
 def _send(path: Path, fill: Callable[[BinaryIO], Downloaded]) -> Saved:
     if path.is_block_device():
-        raise RefusedError("BAD_ARGUMENT", f"{path} is a disk, which a backup would overwrite: name a file or a pipe")
+        raise RefusedError(
+            "BAD_ARGUMENT", f"{path} is a disk, which a backup would overwrite: specify a file or a pipe"
+        )
     # Standard output is not opened by its name: that fails if it is a socket, or a pipe of another user's.
     with open(os.dup(1) if path == STDOUT else path, "wb") as stream, tempfile.TemporaryFile() as file:
         if stream.isatty():
-            raise RefusedError("BAD_ARGUMENT", f"{path} is a terminal, and a backup is no text: name a file or a pipe")
+            raise RefusedError(
+                "BAD_ARGUMENT", f"{path} is a terminal, and a backup is binary: specify a file or a pipe"
+            )
         done = fill(file)
         size = file.tell()
         file.seek(0)
@@ -103,7 +107,7 @@ def _send(path: Path, fill: Callable[[BinaryIO], Downloaded]) -> Saved:
 
 def _check_free(path: Path, *, overwrite: bool) -> None:
     if not overwrite and os.path.lexists(path):
-        raise RefusedError("FILE_EXISTS", f"{path} exists already: choose another name, or add --overwrite")
+        raise RefusedError("FILE_EXISTS", f"{path} already exists: choose another name, or add --overwrite")
 
 
 @contextlib.contextmanager

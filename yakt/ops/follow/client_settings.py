@@ -34,12 +34,12 @@ _CURLY_QUOTES = ("\u201c", "\u201e", *(quote.encode().decode("latin-1") for quot
 
 
 def load_client_settings(path: Path) -> ClientSettings:
-    """Read the file, and the stores that it names. Other keys are ignored. Raises YaktError."""
+    """Read the file, and the keystores and truststores that it names. Other keys are ignored. Raises YaktError."""
     try:
         properties = _with_keys_of_java({key: value.strip() for key, value in _read(path).items()})
         protocol = (provided(properties, _PROTOCOL) if _PROTOCOL in properties else "PLAINTEXT").upper()
         if _is_quoted(protocol):
-            raise ValueError("security.protocol is in quotes, which count as a part of a value: remove them all")
+            raise ValueError("security.protocol is in quotes, which would be part of the value: remove them all")
         if protocol not in PROTOCOLS:
             raise ValueError(f"security.protocol is {protocol[:40]!r}: choose one of {', '.join(PROTOCOLS)}")
         _warn_of_likely_mistakes(path, properties)
@@ -58,7 +58,10 @@ def _warn_of_likely_mistakes(path: Path, properties: Mapping[str, str]) -> None:
         logger.warning(f"{path} has no security.protocol, so its sasl.* and ssl.* have no effect: add that line")
     for key in ("sasl.username", "sasl.password"):
         if _is_quoted(properties.get(key, "")):
-            logger.warning(f"{key} in {path} is in quotes, which are sent as a part of it: remove them if they are not")
+            logger.warning(
+                f"{key} in {path} is in quotes, which are sent as part of the value: remove them unless they belong "
+                "to it"
+            )
 
 
 def _is_quoted(value: str) -> bool:
@@ -66,7 +69,7 @@ def _is_quoted(value: str) -> bool:
 
 
 def _read(path: Path) -> dict[str, str]:
-    """The properties as the program reads them for which they were written: Kafka's tools, or kcat."""
+    """Parse the properties by the rules of the program that they were written for: Kafka's tools, or kcat."""
     file = read_file(path)
     if _KEY_OF_LIBRDKAFKA.search(file.data):
         return parse(_LITERAL_LINE.sub(_with_literal_backslashes, file.as_utf_8()))
@@ -93,7 +96,7 @@ def _looks_like_utf_8(value: str) -> bool:
 
 
 def _with_keys_of_java(properties: Mapping[str, str]) -> dict[str, str]:
-    """kcat and other clients on librdkafka have other names for some keys."""
+    """Translate the keys of kcat and other librdkafka clients to those of Kafka's Java clients."""
     renamed = {java: properties[key] for key, java in _OF_LIBRDKAFKA.items() if key in properties}
     return renamed | dict(properties)
 
@@ -119,7 +122,7 @@ def _user(properties: Mapping[str, str]) -> SaslUser:
             'sasl.jaas.config names no user: it has to end with username="…" password="…"; outside of any comment'
         )
     if options["password"].startswith(_CURLY_QUOTES):
-        raise ValueError('the password is in curly quotes, as word processors make them: write password="…"')
+        raise ValueError('the password is in curly quotes, as inserted by word processors: write password="…"')
     for key in ("username", "password"):
         if options[key].endswith("\n"):
             logger.warning(

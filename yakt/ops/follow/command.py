@@ -28,26 +28,42 @@ _CONTROLLERS = parsed_by(parse_controllers)
 
 
 def add_arguments(parser: argparse.ArgumentParser) -> None:
-    """Declare what may follow `yakt follow`."""
+    """Declare the arguments of `yakt follow`."""
     add = parser.add_argument
     add("controllers", type=_CONTROLLERS, metavar="HOST:PORT[,…]", help="the controller listeners of the Kafka cluster")
     add(
         "--data",
         type=Path,
         metavar="DIR",
-        help="keep 90 days or 2 GiB of history here (default: a temporary directory)",
+        help="the directory in which to keep up to 90 days or 2 GiB of history (default: a temporary directory)",
     )
-    add("--line", type=_ADDRESS, default=LINE, metavar="ADDR", help=f"serve the line protocol here (default: {LINE})")
-    add("--http", type=_ADDRESS, metavar="ADDR", help=f"serve HTTP and the live page here (default: {HTTP})")
-    add("--cluster-id", type=_cluster_id, metavar="ID", help="the id of the cluster, if Kafka does not tell it")
-    add("--command-config", type=Path, metavar="FILE", help="the properties of Kafka's tools, for TLS and SASL")
+    add(
+        "--line",
+        type=_ADDRESS,
+        default=LINE,
+        metavar="ADDR",
+        help=f"serve the line protocol at this address (default: {LINE})",
+    )
+    add("--http", type=_ADDRESS, metavar="ADDR", help=f"serve HTTP and the live page at this address (default: {HTTP})")
+    add("--cluster-id", type=_cluster_id, metavar="ID", help="the cluster id; needed only if Kafka does not report it")
+    add(
+        "--command-config",
+        type=Path,
+        metavar="FILE",
+        help="a client properties file as for Kafka's tools, with the TLS and SASL settings",
+    )
     add(
         "--min-isr",
         type=_min_isr,
         metavar="N",
-        help="min.insync.replicas of the brokers' files (default: 1)",
+        help="the min.insync.replicas that is set in the brokers' properties files (default: 1)",
     )
-    add("--config", type=Path, metavar="FILE", help="a file with a node's tables [log], [tls] and [access]")
+    add(
+        "--config",
+        type=Path,
+        metavar="FILE",
+        help="a configuration file with the [log], [tls] and [access] tables of a node",
+    )
 
 
 def _min_isr(text: str) -> int:
@@ -63,7 +79,7 @@ def _cluster_id(text: str) -> str:
 
 
 def run(arguments: argparse.Namespace) -> int:
-    """Follow until SIGTERM or Ctrl-C; the exit status. Raises YaktError if it cannot start or go on."""
+    """Follow until SIGTERM or Ctrl-C; returns the exit status. Raises YaktError if it cannot start or continue."""
     client = ClientSettings() if arguments.command_config is None else load_client_settings(arguments.command_config)
     log, access, tls = load_node_settings(arguments.config)
     install = install_command()

@@ -12,7 +12,7 @@ _PLACEHOLDER = re.compile(r"\$\{([^}:]*):(?:([^}:]*):)?([^}]*)\}")
 """The name of a provider, a path if there is one, and a key (KIP-297)."""
 _PACKAGE = "org.apache.kafka.common.config.provider."
 _USUAL = {"env": "EnvVarConfigProvider", "file": "FileConfigProvider", "dir": "DirectoryConfigProvider"}
-"""The providers of Kafka's by the names that people give them."""
+"""Kafka's built-in config providers, by their customary aliases."""
 
 
 def provided(properties: Mapping[str, str], key: str) -> str:
@@ -25,7 +25,7 @@ def provided(properties: Mapping[str, str], key: str) -> str:
     def replace(found: re.Match[str]) -> str:
         name, path, wanted = found[1], found[2] or "", found[3]
         if name not in declared and name not in _USUAL:
-            return found[0]  # It may be a part of a password.
+            return found[0]  # This may be part of a password, and not a placeholder.
         provider = properties.get(f"config.providers.{name}.class", "") if name in declared else ""
         try:
             if not provider:

@@ -1,7 +1,7 @@
-"""A follower's data directory: whose it is, and the histories before its gaps.
+"""A follower's data directory: which cluster it belongs to, and the logs that were set aside at gaps.
 
-It is the directory of a node with the id -1, which neither Kafka nor `yakt serve` starts with. `before-OFFSET` in it
-has the log and the snapshots that ended at OFFSET when a gap or a contradiction made the follower begin again.
+This is the directory of a node with the id -1, which neither Kafka nor `yakt serve` starts with. `before-OFFSET` in it
+has the log and the snapshots that ended at OFFSET when a gap or a contradiction made the follower start over.
 """
 
 import filecmp
@@ -23,8 +23,10 @@ _UNFINISHED = "yakt.unfinished"
 
 
 def stored_cluster_id(data: Path) -> str | None:
-    """The cluster that was followed into this directory; None if it is new. Raises StorageError for a server's."""
-    advice = "nothing was changed: name a new directory with --data, or read this one with yakt open"
+    """The cluster that was followed into this directory; None if it is new. Raises StorageError if it belongs to a
+    broker, a controller or a node.
+    """
+    advice = "nothing was changed: specify a new directory with --data, or read this one with yakt open"
     try:
         properties = fmt.parse_meta_properties((data / fmt.META_PROPERTIES).read_bytes())
     except FileNotFoundError:
@@ -83,7 +85,7 @@ def keep_history(data: Path, end_offset: int) -> Path:
 
 
 def forget_log(data: Path) -> None:
-    """Leave a directory of the same cluster without a log. Its store must be closed. Raises OSError."""
+    """Delete the log, but keep the directory's cluster id. The store must be closed. Raises OSError."""
     for name in (fmt.HIGH_WATERMARK, fmt.RECOVERY_POINT, fmt.VOTERS, fmt.LINEAGE):
         (data / name).unlink(missing_ok=True)
     sync_path(data)
@@ -99,7 +101,8 @@ def _delete(data: Path, directory: Path) -> None:
 
 def trim_histories(data: Path, bytes_max: int, oldest_s: float) -> None:
     """Delete the oldest `before-OFFSET` directories while all have more than `bytes_max` bytes, and those that were
-    made before the Unix time `oldest_s`. Raises OSError."""
+    created before the Unix time `oldest_s`. Raises OSError.
+    """
     kept = sorted((path.stat().st_mtime, path) for path in data.iterdir() if _KEPT.fullmatch(path.name))
     # A file that the live log has too is counted there.
     sizes = [sum(one.st_size for one in map(os.stat, _log_files(path)) if one.st_nlink == 1) for _, path in kept]

@@ -47,10 +47,10 @@ class Fetcher:
 
     leader: KafkaLeader
     _has_tried_oldest: bool = False
-    """The oldest snapshot is the next that Kafka deletes, so a second attempt takes the newest."""
+    """Whether the oldest snapshot was tried. Kafka deletes that one first, so a second attempt takes the newest."""
 
     async def answer(self, request: FetchRequest) -> FetchResponse:
-        """Raises KafkaError."""
+        """Answer one Fetch request of the core. Raises KafkaError."""
         offset, committed = request.fetch_offset, request.high_watermark or Offset(0)
         result = await self._fetch(request, offset, request.last_fetched_epoch)
         newest, start = offered_snapshot(result), result.log_start_offset
@@ -58,7 +58,7 @@ class Fetcher:
             self._has_tried_oldest &= not result.records
             return self._response(result)
         if committed < offset and request.last_fetched_epoch < self.leader.epoch:
-            # Nobody has confirmed the end of this log, so it is neither continued nor kept.
+            # The end of this log cannot be verified against Kafka's, so the log is neither continued nor kept.
             return replace(self._response(result), snapshot_id=None, diverging=OffsetAndEpoch(Epoch(0), committed))
         if start < offset or start == 0:
             response = self._response(await self._fetch(request, max(offset, 1), self.leader.epoch))
@@ -111,6 +111,8 @@ class Fetcher:
 
 
 def _first_batch(second: RecordBatch) -> RecordBatch:
-    """Stands in for offset 0, which Kafka no longer sends once it has a snapshot: the first leader's LeaderChange."""
+    """A substitute for the batch at offset 0, which Kafka no longer sends once it has a snapshot: the first leader's
+    LeaderChange.
+    """
     records = (LeaderChange(NodeId(-1), (), ()),)
     return RecordBatch(Offset(0), second.leader_epoch, 1, *seal_control(records, timestamp_ms(second.body)), records)

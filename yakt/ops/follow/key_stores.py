@@ -1,4 +1,4 @@
-"""Makes a TLS context from the `ssl.*` properties of Kafka's clients, or of librdkafka.
+"""Creates a TLS context from the `ssl.*` properties of Kafka's clients, or of librdkafka.
 
 A store is recognized by its contents and not by `ssl.*.type`, as Java also reads PKCS12 under the type JKS.
 """
@@ -19,7 +19,9 @@ _PEM_BLOCK = re.compile(r"(-----BEGIN [A-Z0-9 ]+-----)([^-]*)(-----END [A-Z0-9 ]
 
 
 def tls_context(properties: Mapping[str, str]) -> ssl.SSLContext:
-    """Without a truststore, the system's authorities are trusted. Raises ValueError and CredentialsError."""
+    """Create the client's TLS context. Without a truststore, the system's CAs are trusted. Raises ValueError and
+    CredentialsError.
+    """
     context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
     context.verify_flags = VERIFY_FLAGS
     context.check_hostname = properties.get("ssl.endpoint.identification.algorithm") not in ("", "none")
@@ -43,7 +45,9 @@ def _trust(context: ssl.SSLContext, properties: Mapping[str, str]) -> None:
     try:
         context.load_verify_locations(cadata=pem)
     except (ssl.SSLError, ValueError, TypeError):
-        raise ValueError("the truststore has no certificate that can be read: name that of Kafka's CA") from None
+        raise ValueError(
+            "the truststore has no certificate that can be read: specify one with the certificate of Kafka's CA"
+        ) from None
 
 
 def _identify(context: ssl.SSLContext, properties: Mapping[str, str]) -> None:
@@ -74,7 +78,7 @@ def _identify(context: ssl.SSLContext, properties: Mapping[str, str]) -> None:
 
 
 def _with_line_ends(text: str) -> str:
-    """PEM that was written into a property, which joins its lines."""
+    """Restore the line breaks of PEM text that was written into a property, which joins its lines."""
     return "".join("\n".join((begin, *body.split(), end, "")) for begin, body, end in _PEM_BLOCK.findall(text))
 
 

@@ -3,7 +3,7 @@
 Theory of operation. `run` looks for the leader, checks that its log continues this one, and only then names it to the
 core: so the core never learns an epoch from a controller that cannot win. Then one connection answers the core's Fetch
 and FetchSnapshot, and a second one its ReadIndex, which must not wait behind a parked Fetch. The core has one request
-of each kind in flight, so only the last is kept. Any error ends both connections, and the search begins again.
+of each kind in flight, so only the last is kept. Any error ends both connections, and the search starts again.
 """
 
 import time
@@ -33,10 +33,12 @@ from yakt.storage.store import Store
 PAUSE_MIN_S, PAUSE_MAX_S, REFUSED_PAUSE_MAX_S = 0.1, 4.0, 30.0
 """The pause between two attempts doubles. Kafka logs each refusal, so the pause grows further after those."""
 OLD_LEADER_S = 15.0
-"""A leader that is cut off resigns within seconds. If one of an earlier epoch lasts this long, the epochs went back."""
+"""A leader that is partitioned from the voters resigns within seconds. If one of an earlier epoch lasts this long, the
+cluster's epochs were reset.
+"""
 DESCRIBE_S = 3.0
 DESCRIBED_S = 0.25
-"""How long an answer to DescribeQuorum is used."""
+"""Seconds for which a DescribeQuorum response is cached."""
 IDLE_S = 60.0
 """The connection for reads is used at least this often, because Kafka closes idle ones."""
 
@@ -81,7 +83,7 @@ class KafkaLink(Environment):
         self._reads = _LastRequest[messages.ReadIndexRequest]()
         self._leader: KafkaLeader | None = None
         self.trouble: str | None = None
-        """Why Kafka cannot be followed now."""
+        """Why Kafka cannot be followed at the moment; None if it can."""
         self._fetched_at = trio.current_time()
         self._pause_s = PAUSE_MIN_S
         self._old_leader_since: dict[Epoch, float] = {}
@@ -129,7 +131,8 @@ class KafkaLink(Environment):
             self._tell(
                 events.Received(leader_id, messages.BeginQuorumEpochRequest(epoch=epoch, leader_id=leader_id), 0)
             )
-            self._tell(events.LinkLost(leader_id))  # What was sent on earlier connections is not answered.
+            # Requests that were sent on earlier connections will never be answered.
+            self._tell(events.LinkLost(leader_id))
             self._tell(events.LinkOpened(leader_id, recognized_as_voter=False))
             try:
                 async with trio.open_nursery() as nursery:
@@ -152,7 +155,7 @@ class KafkaLink(Environment):
         self._old_leader_since = {leader.epoch: since}
         if now - since >= OLD_LEADER_S:
             raise ContradictionError(f"it is in epoch {leader.epoch}, but was in epoch {core.epoch}")
-        raise KafkaError(f"{leader.connection.address} leads epoch {leader.epoch}, but epoch {core.epoch} has begun")
+        raise KafkaError(f"{leader.connection.address} leads epoch {leader.epoch}, but epoch {core.epoch} has started")
 
     def _tell(self, event: events.Event) -> None:
         self._driver.take(event)
@@ -162,7 +165,7 @@ class KafkaLink(Environment):
         fetcher, core = Fetcher(leader), self._driver.core
         while True:
             to, request, correlation = await self._fetches.take()
-            if to != leader.id:  # The core had begun to look for a leader by itself.
+            if to != leader.id:  # The core had started to look for a leader by itself.
                 self._tell(events.LinkLost(to))
                 continue
             if isinstance(request, messages.FetchSnapshotRequest):
@@ -221,7 +224,7 @@ class KafkaLink(Environment):
                 if trio.current_time() >= self._describe_at:
                     await self._ask_description(leader)
         if limit.cancelled_caught:
-            self.describe_trouble = f"Kafka's leader has not described its quorum within {DESCRIBE_S:g} s"
+            self.describe_trouble = f"Kafka's leader has not answered DescribeQuorum within {DESCRIBE_S:g} s"
         return None if self.describe_trouble else self._description
 
     async def _ask_description(self, leader: KafkaLeader) -> None:
@@ -230,7 +233,7 @@ class KafkaLink(Environment):
             async with connect(leader.connection.address, self._search.settings) as connection:
                 response = await attrs.evolve(leader, connection=connection).describe_quorum()
         except KafkaError as error:
-            trouble = f"it is not known which of Kafka's voters work: {error}"
+            trouble = f"the health of Kafka's voters is unknown: {error}"
             if isinstance(error, KafkaRefusalError):
                 pause_s = REFUSED_PAUSE_MAX_S
                 if trouble != self.describe_trouble:
@@ -263,7 +266,9 @@ class KafkaLink(Environment):
         return time.time_ns() // 1_000_000
 
     def send(self, to: events.Source, message: messages.Message, correlation: int) -> None:
-        """Only these three requests are for Kafka, and none that only shows that this node is alive."""
+        """Queue a request for Kafka. Only three kinds of request are sent, and never one that only shows that this node
+        is alive.
+        """
         assert isinstance(to, int)
         match message:
             case messages.FetchRequest(state=messages.FetcherState.RECEIVING):
@@ -280,7 +285,7 @@ class KafkaLink(Environment):
         return self.flusher.start(flush)
 
     def voters_changed(self) -> None:
-        """The search finds the leader among any voters."""
+        """Do nothing: the leader search does not depend on the voter set."""
 
     def disconnect(self, peer: NodeId) -> None:
-        """Kafka's controllers send no hello that could be out of date."""
+        """Do nothing: Kafka's controllers send no hello that could be out of date."""

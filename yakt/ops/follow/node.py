@@ -64,11 +64,14 @@ async def run(config: Config, search: LeaderSearch, min_isr: int | None = None) 
 
 
 async def _cluster_id(data: Path, search: LeaderSearch, stop: trio.Event) -> str | None:
-    """The stored id. At a first start, Kafka must answer, and confirm or tell it; None if stopped meanwhile."""
+    """The stored cluster id. On the first start, Kafka must be reachable to confirm or report it. None if the follower
+    is stopped meanwhile.
+    """
     stored = directory.stored_cluster_id(data)
     if stored is not None and search.cluster_id not in (None, stored):
         raise YaktError(
-            f"{data} has the log of another cluster, {stored}: name a new directory with --data, or omit --cluster-id"
+            f"{data} has the log of another cluster, {stored}: specify a new directory with --data, or omit "
+            "--cluster-id"
         )
     if stored is not None:
         return stored
@@ -146,7 +149,7 @@ async def _follow_one_lineage(
             store.truncate(driver.core.high_watermark)
             kept_in = directory.keep_history(data, store.end_offset)
             logger.warning(
-                "Kafka's log contradicts what it had committed, so this node begins again; yakt open reads the old log",
+                "Kafka's log contradicts what it had committed, so this node starts over; yakt open reads the old log",
                 reason=str(contradiction),
                 kept_in=str(kept_in),
             )
@@ -166,7 +169,7 @@ def _open(config: Config) -> Store:
     try:
         store = open_store(config.node.data, config.cluster.id, READER_ID, new_uuid, limits=log_limits(config))
     except DamagedDirectoryError as exc:
-        advice = "Name a new directory with --data; yakt open reads what is intact in this one"
+        advice = "Specify a new directory with --data; yakt open reads what is intact in this one"
         raise DamagedDirectoryError(exc.fault, f". Nothing was changed. {advice}") from None
     except StorageError as exc:
         raise StorageError(exc.in_words("--data")) from None

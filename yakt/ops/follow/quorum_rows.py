@@ -1,4 +1,4 @@
-"""Kafka's answer to DescribeQuorum as the answer to QUORUM SHOW, and which of its voters count. Pure."""
+"""Converts Kafka's DescribeQuorum response into the answer to QUORUM SHOW, and finds unhealthy voters. Pure."""
 
 from collections.abc import Sequence
 
@@ -14,7 +14,7 @@ from yakt.queries.quorum_outlook import Reports, tolerance
 SILENT_MS = 2000
 """Kafka's default for controller.quorum.fetch.timeout.ms. A voter that works fetches at least every 500 ms."""
 BEHIND_MS = 3 * SILENT_MS
-"""A voter is behind if it has not had the whole log for so long."""
+"""A voter is lagging if it has not been fully caught up for this many milliseconds."""
 
 
 def quorum_answer(response: DescribeQuorumResponse, wall_ms: int, kraft_version: int) -> Answer:
@@ -57,7 +57,7 @@ def quorum_answer(response: DescribeQuorumResponse, wall_ms: int, kraft_version:
 
 
 def voter_reports(rows: Sequence[Row]) -> Reports:
-    """Why each voter of these rows does not count, or None."""
+    """For each voter in these rows, why it does not count as healthy, or None."""
     return {int(str(row.pairs["id"])): _problem(row.pairs) for row in rows if row.kind == "voter"}
 
 

@@ -72,7 +72,7 @@ class KafkaLeader:
         return None if response.error_code else next(parts, None)
 
     async def high_watermark(self) -> Offset:
-        """What the leader has acknowledged."""
+        """The leader's high watermark."""
         return Offset((await self.fetch(PAST_THE_END, self.epoch)).high_watermark)
 
     async def describe_quorum(self) -> cluster.DescribeQuorumResponse:
@@ -88,7 +88,9 @@ class KafkaLeader:
         return response
 
     async def find_cluster_id(self) -> str:
-        """Ask once only: this needs the permission Alter, and each refusal is an error in Kafka's log."""
+        """Ask for the cluster id, only once: the request needs the Alter permission, and each refusal is an error in
+        Kafka's log.
+        """
         reason = "it is too old"
         if self.connection.offers(apis.DESCRIBE_CLUSTER):
             request = cluster.DescribeClusterRequest(endpoint_type=_CONTROLLERS)
@@ -97,7 +99,7 @@ class KafkaLeader:
                 return response.cluster_id
             reason = f"error {response.error_code}; that needs the permission Alter and metadata.version 3.7"
         raise KafkaRefusalError(
-            f"{self.connection.address} does not tell the id of its cluster ({reason}): add --cluster-id ID, with the "
+            f"{self.connection.address} does not report its cluster id ({reason}): add --cluster-id ID, with the "
             "cluster.id in the meta.properties of any broker or controller"
         )
 
@@ -115,8 +117,8 @@ async def fetch(
         raise _not_permitted(connection, "ClusterAction")
     if ErrorCode.INCONSISTENT_CLUSTER_ID in codes:
         raise OtherClusterError(
-            f"{connection.address} belongs to another cluster than {cluster_id}: check the address and --cluster-id, "
-            "and use a --data directory of its own for each cluster"
+            f"{connection.address} belongs to a different cluster than {cluster_id}: check the address and "
+            "--cluster-id, and use a separate --data directory for each cluster"
         )
     if response.error_code or len(results) != 1:
         raise KafkaError(f"{connection.address} has answered a fetch with error {response.error_code}: see its log")

@@ -1,4 +1,4 @@
-"""Finds the controller that leads.
+"""Finds Kafka's active controller.
 
 Any controller answers a Fetch of epoch 0 with the leader and its epoch, and from Kafka 3.9 on with its address. The
 given addresses go first, since they may be forwarded ports, and the leader is where a Fetch of its epoch succeeds.
@@ -17,10 +17,10 @@ from yakt.ops.follow import requests
 from yakt.ops.follow.requests import PAST_THE_END, KafkaLeader
 
 ELECTION_S = 6.0
-"""For so long one search keeps asking a controller that does not lead."""
+"""Seconds for which one search keeps asking a controller that is not the leader."""
 ASK_AGAIN_S = 0.25
 HEAD_START_S = 0.5
-"""What the given addresses have before those that Kafka has named."""
+"""Seconds by which the configured addresses are tried before those that Kafka advertises."""
 NAMED_MAX = 16
 
 
@@ -67,17 +67,17 @@ class LeaderSearch:
             ask_named()
         if found:
             return max(found, key=lambda one: one[2])
-        errors.sort(key=str)  # so that the same trouble has the same words, and is logged once
+        errors.sort(key=str)  # so that the same problem gives the same message, which is logged only once
         worst = max(errors, key=lambda exc: isinstance(exc, KafkaRefusalError), default=None)
         if worst is not None and (isinstance(worst, KafkaRefusalError) or len(errors) == len(asked)):
             raise worst
         raise KafkaError(
-            "none of the controllers that answer is the leader: name all controllers, and check that most of them run"
-            + ("" if worst is None else f"; {worst}")
+            "none of the controllers that answer is the leader: list all controllers, and check that a majority of "
+            "them is running" + ("" if worst is None else f"; {worst}")
         )
 
     async def _look(self, connection: Connection) -> KafkaLeader | None:
-        """The controller at the other end, if it leads and knows what is committed."""
+        """The controller at the other end, if it is the leader and knows its high watermark."""
         result, address = await requests.fetch(connection, self.cluster_id, FetchPartition(0, 0, PAST_THE_END, 0))
         if address is not None:
             self._named[address] = None

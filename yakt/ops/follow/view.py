@@ -31,7 +31,7 @@ class FollowerView(ReplicaView):
         return None if described is None else voter_reports(described.rows)
 
     def findings(self) -> list[FileFinding]:
-        """A lost link does the state no harm: no read is confirmed meanwhile."""
+        """Findings about the state. A lost link is not one, because no read is confirmed until the link is back."""
         lost = []
         if self.link.trouble is not None:
             lost = [FileFinding(ReasonCode.CANNOT_FOLLOW, self.link.trouble, "none")]

@@ -1,4 +1,4 @@
-"""`yakt log PATH …`: prints the records of a log, one a line, or checks the log with `--verify`. It needs no node."""
+"""`yakt log PATH …`: prints the records of a log, one per line, or checks the log with `--verify`. It needs no node."""
 
 import argparse
 import sys
@@ -33,14 +33,17 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
         help="a data directory, a __cluster_metadata-0 directory, or .log and .checkpoint files, of YAKt or Kafka; "
         "- reads a backup or a .log file from standard input",
     )
-    parser.add_argument("--from", dest="start", type=_offset, metavar="OFFSET", help="the first record to show")
-    parser.add_argument("--to", dest="end", type=_offset, metavar="OFFSET", help="show the records below this one")
-    parser.add_argument("--json", action="store_true", help="one JSON object a line")
+    parser.add_argument(
+        "--from", dest="start", type=_offset, metavar="OFFSET", help="the offset of the first record to show"
+    )
+    parser.add_argument("--to", dest="end", type=_offset, metavar="OFFSET", help="show only records below this offset")
+    parser.add_argument("--json", action="store_true", help="print one JSON object per line")
     parser.add_argument(
         "--verify",
         action="store_true",
-        help="print no records, but check checksums, offsets and epochs, rebuild the metadata from the records, "
-        "and compare it with every snapshot and with every hash that a leader has stored in the log",
+        help="instead of printing records, check for corruption: verify checksums, offsets and epochs, rebuild the "
+        "metadata from the records, and compare it with every snapshot and with every hash that a leader has "
+        "stored in the log",
     )
 
 
@@ -123,7 +126,7 @@ def _batches(log: HeldFiles, start: int) -> Iterator[tuple[str, RecordBatch]]:
 
 
 def format_record(row: Row) -> str:
-    """A record as text: offset, leader epoch, time, kind and fields, and after a bar who asked for it and why.
+    """A record as text: offset, leader epoch, time, kind and fields, and after a bar who requested it and why.
 
     After the bar, control records are explained in words.
     """

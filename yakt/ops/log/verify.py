@@ -1,9 +1,10 @@
-"""`yakt log --verify`: checks a log, its snapshots, and the files beside them.
+"""`yakt log --verify`: checks a log, its snapshots, and the other files of its directory.
 
 1. Each batch must be intact and follow the one before it. The files `leader-epoch-checkpoint` and `quorum-state` must
    not contradict the log.
 2. The metadata image is rebuilt from the records, starting at offset 0 or at the oldest snapshot that the log
-   continues. It is compared with the hashes that leaders stored in the log, and at the end of each snapshot with that.
+   continues. It is compared with the hashes that leaders stored in the log, and with each snapshot at that snapshot's
+   end offset.
 """
 
 from collections import Counter
@@ -39,7 +40,9 @@ SHOWN_MAX = 240
 
 @attrs.frozen
 class Result:
-    """A result in words, and as a kind and pairs for programs. The kind of an error is `trouble`."""
+    """One result, as text for people and as a kind with key-value pairs for programs. The kind of an error is
+    `trouble`.
+    """
 
     kind: str
     text: str
@@ -91,13 +94,15 @@ def _verify(files: HeldFiles) -> Iterator[Result]:
 
 
 def _check_newest(files: HeldFiles, loaded: Mapping[OffsetAndEpoch, MetadataImage]) -> Iterator[Result]:
-    """Whether a node can go on from the newest snapshot, where no records follow it."""
+    """Check that a node can start from the newest snapshot, if no records follow it."""
     if loaded:
         yield from _check_levels(files, loaded[max(loaded)])
 
 
 def _check_levels(files: HeldFiles, image: MetadataImage) -> Iterator[Result]:
-    """A level that is not known may have been misread. What only keeps the cluster from moving is no error."""
+    """Report unknown feature levels, whose records may have been misread. An obstacle to migrating to YAKt is not an
+    error.
+    """
     yield from (_trouble(f"{files.name}: {problem}") for problem in unsupported_features(feature_levels(image)))
     yield from (_note(f"{files.name}: no error, but a node cannot start here: {one}") for one in obstacles_in(image))
 
@@ -116,7 +121,9 @@ class _Rebuild:
     epochs: dict[Epoch, Offset] = attrs.Factory(dict)
     """The first offset of each leader epoch that was read."""
     has_tags: bool = True
-    """False from the first snapshot of Kafka's on. A node that went on from it lacks YAKt's own fields of that time."""
+    """False once a snapshot written by Kafka is reached. A node that started from it lacks YAKt's earlier tagged
+    fields.
+    """
 
     def run(self) -> Iterator[Result]:
         began: int | None = None
@@ -146,7 +153,7 @@ class _Rebuild:
             if self.batch_count:
                 yield _note(
                     f"{self.files.name}: the log starts at offset {min(self.epochs.values())}, and there is no "
-                    "snapshot of what was before: the image was not rebuilt"
+                    "snapshot of the earlier records: the image was not rebuilt"
                 )
             return
         for snapshot_id in self.loaded:
@@ -220,7 +227,7 @@ class _Rebuild:
         return Result("log", text, pairs)
 
     def _check_other_files(self) -> Iterator[Result]:
-        """Compare the log with the files beside it."""
+        """Compare the log with the other files of its directory."""
         if self.files.directory is None:
             return
         for name, check in ((fmt.EPOCH_CHECKPOINT, self._check_epochs), (fmt.QUORUM_STATE, self._check_quorum_state)):
@@ -237,7 +244,7 @@ class _Rebuild:
                 yield _trouble(f"{path}: {complaint}")
 
     def _check_epochs(self, data: bytes) -> str | None:
-        """Compare the epochs in `leader-epoch-checkpoint`. A running node may have begun another epoch meanwhile."""
+        """Compare the epochs in `leader-epoch-checkpoint`. A running node may have started another epoch meanwhile."""
         for start in fmt.parse_epoch_checkpoint(data):
             known = max((epoch for epoch, offset in self.epochs.items() if offset <= start.offset), default=start.epoch)
             if start.offset < self.end_offset and known != start.epoch:
@@ -291,7 +298,9 @@ def _voters(state: MetadataImage, has_tags: bool) -> Voters | None:
 
 
 def _may_be_missing(record: Record) -> bool:
-    """Whether releases differ in keeping it: remembered requests, their clock, and the state of a migration."""
+    """Whether a record may be missing because releases differ in keeping it: remembered requests, their clock, and the
+    migration state.
+    """
     tag = state_tag_of(record) if isinstance(record, NoOpRecord) else None
     return isinstance(record, ZkMigrationStateRecord) or (tag is not None and bool(tag.requests or tag.clock_ms))
 

@@ -1,4 +1,4 @@
-"""`yakt open PATH`: one command, the shell, or a server, on files that stay as they are.
+"""`yakt open PATH`: one command, the shell, or a server, on files that are never modified.
 
 For a command and for the shell, the node runs in a thread and listens on a free port of 127.0.0.1. So they are the
 usual clients, with the same output and exit status. That port refuses all other processes, whose users may have no
@@ -38,9 +38,9 @@ from yakt.server.log_lines import LogLines
 from yakt.server.signals import handle_signals
 
 PROGRESS_S = 0.3
-"""How long a load takes before it shows its progress, and how often that is renewed."""
+"""Seconds before a load starts to show its progress, and between progress updates."""
 CLUSTER_VARIABLES = ("YAKT_USER", "YAKT_CA", "YAKT_CERT", "YAKT_KEY")
-"""These say how to log in at a running cluster, and do not apply to files."""
+"""These environment variables configure the login to a running cluster, and do not apply to files."""
 CLUSTER_OPTIONS = ("--server", "--user", "--ca", "--cert", "--key")
 _ADDRESS = parsed_by(Address.parse)
 
@@ -55,27 +55,29 @@ examples:
   yakt open /var/lib/kafka history orders:0 say=true
   yakt open /var/lib/kafka snapshot save metadata.backup
   yakt open metadata.backup                          the shell, or a script on standard input
-  yakt open metadata.backup --http 127.0.0.1:7301    the page, until Ctrl-C or SIGTERM
+  yakt open metadata.backup --http 127.0.0.1:7301    the live page, until Ctrl-C or SIGTERM
 
-Nothing in PATH is written or locked, and its server may be running. Commands that change something are refused."""
+Nothing in PATH is written or locked, so the server that owns it may be running. Commands that write are refused."""
     parser.add_argument(
         "path",
         type=input_path,
         metavar="PATH",
         help="the data directory of a controller, a broker or a node; its __cluster_metadata-0; a snapshot or a "
-        "backup, - for one on standard input; or a .log file, for the log up to its end",
+        "backup, or - to read one from standard input; or a .log file, to read the log up to the end of that file",
     )
     parser.add_argument(
-        "command", nargs=argparse.REMAINDER, metavar="COMMAND", help="any command that reads; yakt help lists them"
+        "command", nargs=argparse.REMAINDER, metavar="COMMAND", help="any read-only command; yakt help lists them"
     )
     _add_options(parser)
     parser.set_defaults(print_help=parser.print_help)
 
 
 def _add_options(parser: argparse.ArgumentParser) -> None:
-    parser.add_argument("--json", action="store_true", help="print replies as JSON objects, one a line")
+    parser.add_argument("--json", action="store_true", help="print replies as JSON, one object per line")
     parser.add_argument("--line", type=_ADDRESS, metavar="HOST:PORT", help="serve the line protocol at this address")
-    parser.add_argument("--http", type=_ADDRESS, metavar="HOST:PORT", help="serve HTTP and the page at this address")
+    parser.add_argument(
+        "--http", type=_ADDRESS, metavar="HOST:PORT", help="serve HTTP and the live page at this address"
+    )
 
 
 def run(arguments: argparse.Namespace) -> int:
@@ -107,15 +109,18 @@ def run(arguments: argparse.Namespace) -> int:
 
 def _usage_fault(words: Sequence[str], *, serves: bool) -> str | None:
     if serves and words:
-        return f"with --line or --http it serves, and takes no command: leave out either that or {' '.join(words)}"
+        return (
+            "--line and --http start a server and cannot be combined with a command: omit either the option or "
+            f"{' '.join(words)}"
+        )
     for word in words:
         if (option := word.partition("=")[0]) in CLUSTER_OPTIONS:
-            return f"{option} is for a running cluster, and this reads files: leave it out"
+            return f"{option} is for a running cluster, but yakt open reads files: omit it"
     return None
 
 
 def _client(words: Sequence[str], *, as_json: bool) -> Callable[[str], int]:
-    """What sends these words, or what is typed, to the node at an address, and returns the exit status."""
+    """A function that sends these words, or the shell's input, to a node's address, and returns the exit status."""
     options = ["--json"] if as_json else []
     if not words:
         from yakt.client.shell import command as shell
@@ -140,7 +145,7 @@ def _load(path: Path, closing: ExitStack) -> StateOfFiles:
             shown_at = time.monotonic()
             progress.show(f"{what}: {share:.0%}")
 
-    gc.disable()  # until the node serves: nearly all that it makes before then stays
+    gc.disable()  # until the node serves: nearly all objects created before then are long-lived
     try:
         return open_state(path, closing, report)
     except BaseException:
@@ -169,7 +174,7 @@ async def _serve(path: Path, line: Address, http: Address | None, closing: ExitS
 
 @contextmanager
 def _serving_in_thread(opened: StateOfFiles, path: Path) -> Iterator[Address]:
-    """The address of a node that serves until the block ends. Raises what has ended the node before that."""
+    """The address of a node that serves until the block ends. If the node fails earlier, its error is raised."""
     started: Future[tuple[Address, Callable[[], None]]] = Future()
     ended: Future[None] = Future()
 
@@ -199,7 +204,7 @@ def _serving_in_thread(opened: StateOfFiles, path: Path) -> Iterator[Address]:
 
 @contextmanager
 def _plain_errors() -> Iterator[None]:
-    """Take the error that ended a node out of its group."""
+    """Unwrap the error that ended a node from its exception group."""
     try:
         yield
     except BaseExceptionGroup as group:

@@ -1,4 +1,6 @@
-"""The view of held files. Their log never grows: all of it counts as committed, and reads need no confirmation."""
+"""The `LogView` of opened files. Their log never grows: all of it is treated as committed, and reads need no
+confirmation.
+"""
 
 from collections.abc import Mapping
 
@@ -28,7 +30,7 @@ from yakt.server.listeners import OpenListener
 
 @attrs.define(eq=False, kw_only=True)
 class FilesView(LogView):
-    """Answers from what was opened."""
+    """Answers reads from the opened files."""
 
     opened: StateOfFiles
 
@@ -64,7 +66,9 @@ class FilesView(LogView):
         return [*self.opened.findings, *super().findings()]
 
     async def show_quorum(self) -> Answer:
-        """What the log says of the quorum. Nobody leads here; `last_leader` led when the log ended."""
+        """What the log says of the quorum. There is no current leader; `last_leader` is the leader at the end of the
+        log.
+        """
         change, image = self.opened.store.leader_change, self.opened.image
         directories = {voter.id: voter.directory_id for voter in image.voters.voters} if image.voters else {}
         listeners = {one.id: one.endpoints[0] for one in (image.voters.voters if image.voters else ()) if one.endpoints}
@@ -95,7 +99,7 @@ class FilesView(LogView):
 
 
 def build_reader(opened: StateOfFiles, nursery: trio.Nursery) -> ReadService:
-    """The service that answers from what was opened."""
+    """Create the service that answers reads from the opened files."""
     store = opened.store
     view = FilesView(
         name=as_text(opened.files.name),

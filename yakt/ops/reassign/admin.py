@@ -36,9 +36,11 @@ PartitionName = tuple[str, int]
 """A topic's name and a partition's number."""
 
 TIMEOUT_MS = 10_000
-"""How long the controller may take. This is less than `SILENCE_S`, so that its own answer comes first."""
+"""The timeout that is sent to the controller. This is less than `SILENCE_S`, so that its own answer comes first."""
 PARTITIONS_MAX, RESOURCES_MAX, TOPICS_MAX = 1000, 200, 10_000
-"""The most that one request names. A controller refuses a request that would write more than 10,000 records."""
+"""The maximum numbers of items in one request. A controller refuses a request that would write more than 10,000
+records.
+"""
 BROKERS_AT_ONCE = 32
 PREFERRED_ELECTION = 0
 FENCED_BROKERS_SINCE = 2
@@ -121,7 +123,9 @@ class Resource(NamedTuple):
 
 
 class Config(NamedTuple):
-    """The value in force. `is_own`: it is set on this very topic or broker, and is not a default of any kind."""
+    """A config's effective value. `is_own` means that it is set on this very topic or broker, and is not a default of
+    any kind.
+    """
 
     value: str | None
     is_own: bool
@@ -154,7 +158,7 @@ class LogDir(NamedTuple):
 
 
 class Admin:
-    """The administrative requests for one cluster. `cluster_arguments.open_admin` makes one."""
+    """The administrative requests for one cluster. `cluster_arguments.open_admin` creates one."""
 
     def __init__(self, links: BrokerLinks) -> None:
         self._links = links
@@ -275,7 +279,9 @@ class Admin:
     async def describe_log_dirs(
         self, wanted: Mapping[int, Iterable[PartitionName] | None]
     ) -> dict[int, list[LogDir] | Failure]:
-        """The online log directories of each broker, with the sizes of these partitions, or with None of all."""
+        """The online log directories of each broker, with the sizes of these partitions, or of all
+        partitions for None.
+        """
 
         async def describe(broker_id: int) -> list[LogDir] | Failure:
             names = wanted[broker_id]
@@ -337,7 +343,7 @@ class Admin:
 
 
 async def _for_each_broker(ids: Iterable[int], work: Callable[[int], Awaitable[_T]]) -> dict[int, _T]:
-    """Brokers are asked at the same time, so that several silent ones cost one timeout."""
+    """Do `work` for all brokers concurrently, so that several unresponsive brokers cost only one timeout."""
     results: dict[int, _T] = {}
     limiter = trio.CapacityLimiter(BROKERS_AT_ONCE)
 
@@ -350,7 +356,7 @@ async def _for_each_broker(ids: Iterable[int], work: Callable[[int], Awaitable[_
             for broker_id in ids:
                 nursery.start_soon(one, broker_id)
     except* KeyboardInterrupt:
-        raise KeyboardInterrupt from None  # The command line expects it bare, not in a group.
+        raise KeyboardInterrupt from None  # The command line expects a bare exception, not an exception group.
     return results
 
 
@@ -374,7 +380,9 @@ def _trouble_of(results: Iterable[Any]) -> str | None:
 
 
 def _trouble_of_metadata(response: replicas.MetadataResponse) -> str | None:
-    """A broker that has just started knows no brokers and no topics yet. That must not look like an empty cluster."""
+    """Why a Metadata response is not usable yet. A broker that has just started knows no brokers and no topics yet.
+    That must not look like an empty cluster.
+    """
     if response.error_code:
         return str(Failure(response.error_code))
     return None if response.brokers else "that no broker is alive"
@@ -403,7 +411,9 @@ def _configs_of(result: configs.DescribeConfigsResult) -> dict[str, Config]:
 
 
 def _log_dir(result: replicas.DescribeLogDirsResult) -> LogDir:
-    """A future replica is a second copy that is on its way to another disk of the same broker, and is left out."""
+    """Convert Kafka's result. A future replica is a second copy that is on its way to another disk of the same broker,
+    and is left out.
+    """
     sizes = {
         (topic.name, one.partition_index): one.partition_size
         for topic in result.topics

@@ -1,4 +1,4 @@
-"""`yakt reassign apply`: its arguments. `executor` does the work."""
+"""The arguments of `yakt reassign apply`. `executor` does the work."""
 
 import argparse
 import re
@@ -16,7 +16,7 @@ from yakt.ops.reassign.executor.report import Report
 from yakt.ops.reassign.plan_file import LockedPlan
 
 RATE_MIN = 1000
-"""Kafka's documentation names 1 KB/s as the least rate that its throttles keep accurately."""
+"""Kafka's documentation names 1 KB/s as the lowest rate that its throttles enforce accurately."""
 PER_BROKER_MAX = 100
 _RATE = re.compile(r"([0-9]{1,19}(?:\.[0-9]{1,9})?) ?([A-Za-z]*)(?:/s)?")
 _UNITS = {"b": 1, "kb": 10**3, "mb": 10**6, "gb": 10**9, "kib": 2**10, "mib": 2**20, "gib": 2**30}
@@ -58,23 +58,26 @@ def add_verb(verbs: Any) -> None:
     """Declare `apply`."""
     parser = verbs.add_parser(
         "apply",
-        help="carry out a plan, or resume it",
-        description="Carry out a plan. Run it again to resume after an interruption, also at another rate. The file "
-        "records the throttles that have to be removed, so keep it until apply or cancel has finished.",
+        help="execute a plan, or resume it",
+        description="Execute a plan. Run the command again to resume after an interruption, optionally with a "
+        "different throttle. The plan file records the throttles that must be removed, so keep it until apply or "
+        "cancel has finished.",
     )
     parser.add_argument(
         "--throttle",
         type=parsed_by(parse_rate),
         required=True,
         metavar="RATE|none",
-        help="the bytes per second that each broker may send and receive for the moves, such as 50MiB",
+        help="the replication throttle: bytes per second that each broker may send and receive for the moves, such as "
+        "50MiB",
     )
     parser.add_argument(
         "--per-broker",
         type=parsed_by(_parse_per_broker),
         default=2,
         metavar="N",
-        help="how many copies may run into each broker, and out of each leader (default: 2)",
+        help="the maximum number of replicas being copied to each broker, and from each leader, at the same time "
+        "(default: 2)",
     )
     add_common_arguments(parser)
     parser.set_defaults(run=run)

@@ -30,7 +30,7 @@ METADATA = SENDABLE[len(apis.BEFORE_LOGIN)]
 SILENCE_S = 15.0
 """How long a broker may take to accept a connection, and to send the next bytes of a response."""
 PATIENCE_S = 60.0
-"""How long a request is repeated, at one broker after another, before contact counts as lost."""
+"""How long a request is repeated, at one broker after another, before ContactLost is raised."""
 PAUSE_MIN_S, PAUSE_MAX_S = 0.1, 2.0
 RESPONSE_SIZE_MAX = 256 << 20
 """Metadata needs about 42 bytes for a partition with three replicas."""
@@ -53,7 +53,7 @@ class BrokerLinks:
     """At most one connection for each address. Tasks may share this object; requests to one broker take turns.
 
     Every new connection is first asked for its cluster's id. An address that leads to another cluster, because of a
-    typing mistake or because it was given to another machine, therefore never gets a request that changes something.
+    typo or because it was given to another machine, therefore never gets a request that changes something.
     """
 
     def __init__(
@@ -77,8 +77,9 @@ class BrokerLinks:
         self._addresses: Mapping[int, Address] = {}
         """The addresses of the brokers that the last Metadata response has listed."""
         self._current = self._bootstrap[0]
-        """Where requests go that any broker can answer. Staying with one broker keeps answers from going back in
-        time, because each broker applies the metadata log at its own pace."""
+        """The broker for requests that any broker can answer. Staying with one broker keeps answers from going back in
+        time, because each broker applies the metadata log at its own pace.
+        """
         self._connections: dict[Address, Connection] = {}
         self._locks: dict[Address, trio.Lock] = {}
 
@@ -137,7 +138,7 @@ class BrokerLinks:
         return self._connections[self._current].version_of(api)
 
     async def ask_broker(self, broker_id: int, api: Api, request: Any) -> Any:
-        """The response of this very broker. The request must be safe to repeat. Raises KafkaError."""
+        """The response of this specific broker. The request must be safe to repeat. Raises KafkaError."""
         address = self._addresses.get(broker_id)
         if address is None:
             raise KafkaError(f"broker {broker_id} is fenced or not registered")
@@ -157,7 +158,7 @@ class BrokerLinks:
             return await self._ask_on(await self._open(address), api, request)
 
     async def _ask_on(self, connection: Connection, api: Api, request: Any) -> Any:
-        """The connection is kept only if the request succeeds."""
+        """Send a request. The connection is kept only if the request succeeds."""
         try:
             response = await connection.ask(api, request)
         except BaseException:

@@ -1,4 +1,4 @@
-"""`yakt reassign cancel`: its arguments. `executor` does the work."""
+"""The arguments of `yakt reassign cancel`. `executor` does the work."""
 
 import argparse
 from typing import Any
@@ -11,9 +11,9 @@ def add_verb(verbs: Any) -> None:
     """Declare `cancel`."""
     parser = verbs.add_parser(
         "cancel",
-        help="end the running moves of a plan, and remove its throttles",
-        description="End the running moves of a plan, restore the order of their replicas, and remove the throttles "
-        "that apply has set. Finished moves stay.",
+        help="cancel the running moves of a plan, and remove its throttles",
+        description="Cancel the running moves of a plan, restore the order of their replicas, and remove the "
+        "throttles that apply has set. Completed moves are not rolled back.",
     )
     add_common_arguments(parser)
     parser.set_defaults(run=run)

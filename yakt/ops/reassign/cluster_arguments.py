@@ -1,4 +1,4 @@
-"""The options that name a cluster, and the clients that are made from them."""
+"""The options that name a cluster, and the clients that are created from them."""
 
 import argparse
 from collections.abc import AsyncIterator, Iterator
@@ -35,25 +35,26 @@ def add_cluster_arguments(parser: argparse.ArgumentParser) -> None:
         "--bootstrap-server",
         type=parsed_by(parse_addresses),
         metavar="HOST:PORT[,…]",
-        help="brokers of any Kafka cluster",
+        help="the brokers to connect to; any Kafka cluster works, with or without YAKt",
     )
     either.add_argument(
         "--server",
         default="",
         metavar="HOST:PORT[,…]",
-        help="without --bootstrap-server, the nodes or the yakt follow to ask (default: those of $YAKT_SERVER, else "
+        help="without --bootstrap-server, the nodes or the yakt follow to connect to (default: $YAKT_SERVER, or else "
         "127.0.0.1:7201 to 7203)",
     )
     parser.add_argument(
         "--command-config",
         type=Path,
         metavar="FILE",
-        help="the properties of Kafka's tools, for TLS and SASL towards the brokers",
+        help="a client properties file as for Kafka's tools, with the TLS and SASL settings for the brokers",
     )
     parser.add_argument(
         "--user",
         default="",
-        help="log in to --server as this user (default: $YAKT_USER); the password is $YAKT_PASSWORD, or asked for",
+        help="log in to --server as this user (default: $YAKT_USER); the password is read from $YAKT_PASSWORD, or "
+        "prompted for",
     )
     add_tls_options(parser)
 
@@ -112,7 +113,7 @@ def all_rows(client: BlockingClient, command: str, **keys: Any) -> Iterator[Repl
 
 
 def _links_from_node(arguments: argparse.Namespace, settings: ClientSettings) -> BrokerLinks:
-    """A node lists the first listener of each broker."""
+    """Find the brokers through a node, which lists the first listener of each broker."""
     with open_node(arguments) as client:
         cluster_id = client.ask("STATUS").optional("cluster", str)
         rows = [row for row in all_rows(client, "BROKER LIST", fenced=False) if row.pairs["host"] is not None]

@@ -23,7 +23,7 @@ from yakt.ops.reassign.planner.effects import Effects
 from yakt.ops.reassign.planner.goals import Goals
 
 PROGRESS_S = 0.3
-"""How long planning takes before it shows its progress, and how often that is renewed."""
+"""Seconds before planning starts to show its progress, and between progress updates."""
 _ID_MAX = 2**31 - 1
 _REPLICATION_MAX = 2**15 - 1
 
@@ -32,17 +32,22 @@ def add_verb(verbs: Any) -> None:
     """Declare `yakt reassign plan`."""
     parser = verbs.add_parser(
         "plan",
-        help="write a plan with the fewest moves; the cluster is not changed",
-        description="Write a plan that reaches the goals with the fewest moves. The cluster is not changed.",
+        help="create a plan with the fewest moves (a dry run: the cluster is not changed)",
+        description="Create a plan that reaches the goals with the fewest moves. This is a dry run: the cluster is "
+        "not changed.",
     )
-    parser.add_argument("file", type=Path, metavar="FILE", help="where to write the plan")
+    parser.add_argument("file", type=Path, metavar="FILE", help="the plan file to create")
     ids: dict[str, Any] = {"type": parsed_by(_parse_ids), "action": "extend", "default": [], "metavar": "ID[,…]"}
     add = parser.add_argument
-    add("--drain", **ids, help="goal: move all replicas off these brokers, which may be dead")
-    add("--balance", action="store_true", help="goal: even out the replicas; includes --racks and --leaders")
+    add("--drain", **ids, help="goal: move all replicas off these brokers, to decommission them; they may be down")
+    add(
+        "--balance",
+        action="store_true",
+        help="goal: balance the number of replicas per broker; implies --racks and --leaders",
+    )
     add("--racks", action="store_true", help="goal: spread each partition over as many racks as possible")
-    add("--leaders", action="store_true", help="goal: even out the preferred leaders, by reordering replicas")
-    add("--demote", **ids, help="goal: take preferred leadership from these brokers, by reordering replicas")
+    add("--leaders", action="store_true", help="goal: balance the preferred leaders, by reordering replicas")
+    add("--demote", **ids, help="goal: move preferred leadership away from these brokers, by reordering replicas")
     add(
         "--replication",
         type=parsed_by(_parse_replication),
@@ -56,23 +61,23 @@ def add_verb(verbs: Any) -> None:
         metavar="PATTERN[,…]",
         help="move and count only topics that match these shell patterns (default: all, including internal ones)",
     )
-    add("--avoid", **ids, help="give these brokers no new replicas")
+    add("--avoid", **ids, help="place no new replicas on these brokers")
     add("--ignore-racks", action="store_true", help="plan as if no broker had a rack")
     add("--overwrite", action="store_true", help="replace FILE if it exists")
-    add("--json", action="store_true", help="print JSON objects, one a line")
+    add("--json", action="store_true", help="print one JSON object per line")
     add(
         "--from",
         dest="source",
         type=Path,
         metavar="PATH",
-        help="instead of a cluster, read anything that yakt open reads, or with --brokers, an assignment in the JSON "
-        "of kafka-reassign-partitions.sh",
+        help="read the current assignment from files instead of a cluster: anything that yakt open reads or, with "
+        "--brokers, a JSON file in the format of kafka-reassign-partitions.sh",
     )
     add(
         "--brokers",
         type=parsed_by(_parse_brokers),
         metavar="ID[=RACK][,…]",
-        help="all brokers of the cluster, for an assignment in JSON",
+        help="all brokers of the cluster; required when --from is a JSON assignment",
     )
     add_cluster_arguments(parser)
     parser.set_defaults(run=run, usage_error=parser.error)
@@ -127,13 +132,13 @@ def _plan(arguments: argparse.Namespace, goals: Goals) -> None:
 
 def _words(text: str) -> list[str]:
     if not (words := [word for word in map(str.strip, text.split(",")) if word]):
-        raise ValueError("it needs one or more values, with commas between them")
+        raise ValueError("it needs one or more values, separated by commas")
     return words
 
 
 def _parse_id(word: str) -> int:
     if not (word.isascii() and word.isdigit() and len(word) <= 10 and int(word) <= _ID_MAX):
-        raise ValueError(f"{word[:40]!r} is not the id of a broker: write numbers with commas between them, as 14,15")
+        raise ValueError(f"{word[:40]!r} is not the id of a broker: write numbers separated by commas, such as 14,15")
     return int(word)
 
 
@@ -153,20 +158,20 @@ def _parse_brokers(text: str) -> list[Broker]:
 
 def _parse_replication(text: str) -> int:
     if not (text.isascii() and text.isdigit() and len(text) <= 5 and 1 <= int(text) <= _REPLICATION_MAX):
-        raise ValueError(f"{text[:40]!r} is no replication factor: give a number from 1 to {_REPLICATION_MAX}")
+        raise ValueError(f"{text[:40]!r} is not a replication factor: give a number from 1 to {_REPLICATION_MAX}")
     return int(text)
 
 
 def _usage_fault(arguments: argparse.Namespace, goals: Goals) -> str | None:
     source = arguments.source
     if goals.is_empty:
-        return "name a goal: --drain, --balance, --racks, --leaders, --demote or --replication"
+        return "specify a goal: --drain, --balance, --racks, --leaders, --demote or --replication"
     if goals.replication is not None and goals.topics is None:
         return "--replication needs --topics; --topics '*' changes all topics"
     if source is None:
         return "--brokers goes with --from CURRENT.json; a cluster knows its brokers" if arguments.brokers else None
     if arguments.bootstrap_server or arguments.server:
-        return "--from names the source already: leave out --bootstrap-server and --server"
+        return "--from already specifies the source: omit --bootstrap-server and --server"
     if arguments.brokers is None and source.suffix.lower() == ".json":
         return "an assignment in JSON does not say which brokers exist: add --brokers ID[=RACK],…"
     if source.exists() and arguments.file.exists() and source.samefile(arguments.file):
@@ -189,7 +194,7 @@ def _read_assignment(arguments: argparse.Namespace) -> Assignment:
 
 
 class _PlanningProgress:
-    """Shows at a terminal that a long planning is getting on. How many steps are needed is not known beforehand."""
+    """Shows progress at a terminal while planning takes long. The total number of steps is not known in advance."""
 
     def __init__(self) -> None:
         self._line = Progress()

@@ -1,11 +1,11 @@
 """Reads, creates, locks and replaces plan files. `plan_format` knows their text.
 
 A plan file is the only record of the throttles that an executor has to remove. So it is never changed in place: a new
-file is written beside it, made durable, and renamed over it.
+file is written in the same directory, made durable, and renamed over it.
 
-The lock is an flock on the plan file itself, which the kernel releases however its process ends. Because a rename
-gives the name to another inode, the holder locks each new file before it renames it, and whoever acquires a lock
-checks afterwards that the name still belongs to the inode that is locked.
+The lock is an flock on the plan file itself, which the kernel releases however its process ends. Because a rename gives
+the name to another inode, the holder locks each new file before it renames it, and whoever acquires a lock checks
+afterwards that the name still belongs to the inode that is locked.
 """
 
 import contextlib
@@ -112,7 +112,7 @@ def _explained(path: Path, verb: str) -> Iterator[None]:
 
 
 def _exists(path: Path) -> PlanFileError:
-    return PlanFileError(f"{path} exists already: choose another name, or add --overwrite")
+    return PlanFileError(f"{path} already exists: choose another name, or add --overwrite")
 
 
 def _read(path: Path, file: BinaryIO) -> bytes:
@@ -136,7 +136,9 @@ def _decode(path: Path, text: bytes) -> Document:
 
 
 def _records_throttles(text: bytes) -> bool:
-    """A damaged file that mentions throttles counts too, since a person could still read them."""
+    """Whether the file records throttles. A damaged file that mentions them counts too, since a person could still read
+    them.
+    """
     if b'"throttles"' not in text:
         return False
     try:

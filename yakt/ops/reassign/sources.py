@@ -164,7 +164,7 @@ def _ask_node(client: BlockingClient) -> Assignment:
     _, replicas_before = _brokers_of_node(client)
     rows = (cast(Mapping[str, Any], row.pairs) for row in all_rows(client, "PARTITION LIST", full=True))
     topics: dict[str, Topic] = {}
-    # If a topic is deleted and created again between two pages, its last id stands.
+    # If a topic is deleted and created again between two pages, its last id is used.
     for (name, topic_id), group in groupby(rows, lambda row: (row["topic"], row["topic_id"])):
         partitions, moving = {}, set()
         for row in group:
@@ -210,7 +210,9 @@ def _assignment_of_image(image: MetadataImage, cluster_id: str | None) -> Assign
 
 @contextmanager
 def without_collections() -> Iterator[None]:
-    """Nearly all objects that are made here stay, and the garbage collector would go through them again and again."""
+    """Disable garbage collection within the block. Nearly all objects created here are long-lived, and the collector
+    would scan them repeatedly.
+    """
     was_enabled = gc.isenabled()
     gc.disable()
     try:

@@ -1,7 +1,8 @@
-"""`yakt certs`: an authority and certificates for a trial or a small installation, made by the program `openssl`.
+"""`yakt certs`: creates a certificate authority (CA) and certificates for testing or a small installation, using
+`openssl`.
 
-A larger installation has an authority of its own, and tools such as cert-manager or step-ca; docs/security.md says what
-the certificate of a node must have.
+A larger installation has its own CA, and tools such as cert-manager or step-ca; docs/security.md says what the
+certificate of a node must have.
 """
 
 import argparse
@@ -27,7 +28,8 @@ _CLUSTER_ID = re.compile(r"[A-Za-z0-9_-]{1,22}")
 _USER = re.compile(r"[A-Za-z0-9][A-Za-z0-9._@-]{0,63}")
 _SERVER_FILE = re.compile(r"(node|broker)([0-9]+)")
 _NO_CLUSTER = "kafka.broker"
-"""No cluster can have this id, so a certificate that names it speaks for no node, not even for one on the same host."""
+"""No cluster can have this id, so a certificate that names it is not valid for any node, not even one on the same host.
+"""
 _AUTHORITY_EXTENSIONS = """\
 basicConstraints = critical, CA:TRUE
 keyUsage = critical, keyCertSign, cRLSign
@@ -44,34 +46,44 @@ authorityKeyIdentifier = keyid
 def add_arguments(parser: argparse.ArgumentParser) -> None:
     """Declare the arguments of `yakt certs`."""
     actions = parser.add_subparsers(dest="action", required=True, metavar="new | add | renew")
-    new = actions.add_parser("new", help="make an authority, and certificates that it signs")
-    add = actions.add_parser("add", help="make further certificates with the authority in that directory")
-    renew = actions.add_parser("renew", help="renew all certificates that the authority in that directory has signed")
+    new = actions.add_parser("new", help="create a certificate authority (CA) and certificates signed by it")
+    add = actions.add_parser("add", help="create more certificates with the CA in the directory")
+    renew = actions.add_parser(
+        "renew",
+        help="renew all certificates that the CA in the directory has signed; running nodes rotate them without a "
+        "restart",
+    )
     for action in (new, add, renew):
-        action.add_argument("directory", type=directory_path, metavar="DIR", help="where the certificates and keys are")
-        action.add_argument("--days", type=int, default=DAYS, help=f"how long they are valid (default: {DAYS})")
+        action.add_argument(
+            "directory", type=directory_path, metavar="DIR", help="the directory for the certificates and keys"
+        )
+        action.add_argument(
+            "--days", type=int, default=DAYS, help=f"how many days the certificates are valid (default: {DAYS})"
+        )
     for action in (new, add):
         action.add_argument(
             "nodes", nargs="*", metavar="ID=HOST[,HOST…]",
-            help="a node, and all names and addresses at which others reach it, such as 1=host1,10.0.0.1",
+            help="a node id with all host names and addresses at which the node is reached, such as 1=host1,10.0.0.1",
         )  # fmt: skip
-        action.add_argument("--user", action="append", default=[], metavar="NAME", help="somebody who uses the cluster")
+        action.add_argument(
+            "--user", action="append", default=[], metavar="NAME", help="a user who needs a client certificate (mTLS)"
+        )
         action.add_argument(
             "--broker", action="append", default=[], metavar="ID=HOST[,HOST…]",
-            help="a Kafka broker; no node takes its certificate for that of another node",
+            help="a Kafka broker; its certificate cannot be used to impersonate a node",
         )  # fmt: skip
         action.add_argument(
             "--cluster",
             metavar="ID",
-            help="the cluster's id; needed to tell apart nodes on the same host, and for an observer",
+            help="the cluster id; required to distinguish nodes on the same host, and for observers",
         )
 
 
 def run(arguments: argparse.Namespace) -> int:
-    """Make or renew the certificates, and say which. Raises ConfigError."""
+    """Create or renew the certificates, and list them. Raises ConfigError."""
     directory: Path = arguments.directory
     if not 1 <= arguments.days <= AUTHORITY_DAYS:
-        raise ConfigError([f"yakt certs: --days {arguments.days} is not from 1 to {AUTHORITY_DAYS}"])
+        raise ConfigError([f"yakt certs: --days {arguments.days} is not between 1 and {AUTHORITY_DAYS}"])
     if arguments.action == "renew":
         renewed = renew_certificates(directory, arguments.days)
         for name in _names_in(directory):
@@ -79,11 +91,11 @@ def run(arguments: argparse.Namespace) -> int:
                 print(f"{directory / name}.pem: valid for {arguments.days} days")
             else:
                 print(f"{directory / name}.key: not renewed, because {_why_not_renewed(directory, name)}")
-        print("Copy each to its machine; a running node takes it at once, without a restart.")
+        print("Copy each certificate to its machine; a running node reloads it at once, without a restart.")
         return 0
     nodes, brokers = _parse_servers("node", arguments.nodes), _parse_servers("broker", arguments.broker)
     if not nodes and not brokers and not arguments.user:
-        raise ConfigError(["yakt certs: no node is named; write for instance 1=host1 2=host2 3=host3"])
+        raise ConfigError(["yakt certs: no node was specified; for example, write 1=host1 2=host2 3=host3"])
     _check_names(arguments.user, arguments.cluster)
     if arguments.action == "new":
         make_authority(
@@ -96,17 +108,22 @@ def run(arguments: argparse.Namespace) -> int:
     for name in made:
         owner = " ".join(server.groups()) if (server := _SERVER_FILE.fullmatch(name)) else name
         print(f"{directory / name}.pem and .key: give them to {owner}, with {authority}")
-    print(f"{directory / AUTHORITY}.key makes further certificates: keep it where no node and no user can read it.")
+    print(
+        f"{directory / AUTHORITY}.key is the CA's key, which signs new certificates: keep it where no node and no "
+        "user can read it."
+    )
     if arguments.action == "add" and nodes and arguments.cluster is None:
         print("Without --cluster ID, a node joins a running cluster only by QUORUM ADD id=ID address=HOST:PORT.")
     hosts = [host for names in nodes.values() for host in set(names)]
     if arguments.cluster is None and len(set(hosts)) < len(hosts):
-        print("Some nodes have the same host, so their certificates speak for one another; --cluster ID prevents that.")
+        print(
+            "Some nodes share a host, so each could use its certificate to act as another; --cluster ID prevents that."
+        )
     return 0
 
 
 def make_authority(directory: Path, names: Sequence[str] = ()) -> None:
-    """A new authority in this directory. Raises ConfigError if there is one, or a file of one of these `names`."""
+    """Create a CA in this directory. Raises ConfigError if a CA, or a file for one of these `names`, already exists."""
     for name in (AUTHORITY, *names):
         _refuse_to_overwrite(directory, name)
     try:
@@ -133,7 +150,9 @@ def make_certificates(
     cluster_id: str | None = None,
     days: int = DAYS,
 ) -> list[str]:
-    """Certificates of nodes and brokers, given with their hosts, and of users; their names. Raises ConfigError."""
+    """Create certificates for nodes and brokers, given with their hosts, and for users. Returns their names. Raises
+    ConfigError.
+    """
     _authority(directory)
     _check_names(users, cluster_id)
     wanted: dict[str, str] = {}
@@ -153,23 +172,27 @@ def make_certificates(
 
 
 def _check_names(users: Sequence[str], cluster_id: str | None) -> None:
-    """Raise ConfigError for what cannot be a user or the id of a cluster."""
+    """Raise ConfigError if a user name or the cluster id is invalid."""
     if cluster_id is not None and not _CLUSTER_ID.fullmatch(cluster_id):
         raise ConfigError(
-            [f"yakt certs: --cluster {cluster_id} is no id: 1 to 22 characters of A-Z, a-z, 0-9, _ and -"]
+            [
+                f"yakt certs: --cluster {cluster_id} is not a cluster id: use 1 to 22 characters of A-Z, a-z, 0-9, _ "
+                "and -"
+            ]
         )
     for user in users:
         if user == AUTHORITY or _SERVER_FILE.fullmatch(user):
-            why = "the authority, nodes and brokers have such names; choose another"
+            why = "such names are reserved for the CA, nodes and brokers; choose another"
             raise ConfigError([f'yakt certs: "{user}" cannot be a user: {why}'])
         if not _USER.fullmatch(user):
             raise ConfigError([f'yakt certs: "{user}" cannot be a user: use letters, digits, ".", "_", "@" and "-"'])
 
 
 def renew_certificates(directory: Path, days: int = DAYS) -> list[str]:
-    """New certificates for the same keys and names, each put in its place at once; their names. Raises ConfigError.
+    """Issue new certificates for the same keys and names, replacing each file atomically. Returns their names. Raises
+    ConfigError.
 
-    Only those that the authority in this directory has signed are renewed.
+    Only certificates that the CA in this directory has signed are renewed.
     """
     authority = _authority(directory)
     names = [name for name in _names_in(directory) if _why_not_renewed(directory, name) is None]
@@ -205,19 +228,20 @@ def _names_in(directory: Path) -> list[str]:
 
 
 def _why_not_renewed(directory: Path, name: str) -> str | None:
-    """None if the authority has signed the certificate of this name, and the key of this name is its own."""
+    """Why a certificate cannot be renewed; None if this CA signed it and the key file matches it."""
     certificate, key = directory / f"{name}.pem", directory / f"{name}.key"
     own, signing = certificates_in(certificate)[:1], certificates_in(directory / f"{AUTHORITY}.pem")[:1]
     if not own:
         return f"there is no certificate in {certificate}"
     if own == signing:
-        return "it is the authority's"
-    with tempfile.NamedTemporaryFile("w", suffix=".pem") as authority:  # the file may have others, which do not sign
+        return "it is the CA's key"
+    # the file may contain other CAs, which do not sign here
+    with tempfile.NamedTemporaryFile("w", suffix=".pem") as authority:
         authority.write("".join(signing))
         authority.flush()
         trust = ("-trusted", authority.name, "-partial_chain", "-no_check_time")
         if _output("verify", *trust, certificate.absolute()) is None:
-            return f"another authority has signed {certificate}"
+            return f"another CA has signed {certificate}"
     public_key = _output("pkey", "-in", key, "-pubout")
     if public_key is None or public_key != _output("x509", "-in", certificate, "-noout", "-pubkey"):
         return f"it is not the key of {certificate}, or cannot be read"
@@ -225,7 +249,7 @@ def _why_not_renewed(directory: Path, name: str) -> str | None:
 
 
 def _output(*arguments: object) -> str | None:
-    """What openssl prints; None if it fails. Raises ConfigError if there is no openssl."""
+    """Run openssl and return its output; None if it fails. Raises ConfigError if there is no openssl."""
     done = _run_openssl(*arguments)
     return done.stdout if done.returncode == 0 else None
 
@@ -244,7 +268,7 @@ def _sign(directory: Path, name: str, extensions: str, days: int) -> None:
 
 
 def _request(common_name: str, extensions: str) -> str:
-    """The settings of `openssl req`, which then needs none of the system's."""
+    """A configuration for `openssl req`, so that it does not depend on the system's."""
     return (
         "[req]\nprompt = no\ndistinguished_name = subject\n"
         f"[subject]\ncommonName = {common_name}\n[extensions]\n{extensions}"
@@ -255,7 +279,7 @@ def _authority(directory: Path) -> tuple[str | Path, ...]:
     certificate, key = directory / f"{AUTHORITY}.pem", directory / f"{AUTHORITY}.key"
     for path in (certificate, key):
         if not path.is_file():
-            raise ConfigError([f"{path}: there is no such file; `yakt certs new {directory} …` makes an authority"])
+            raise ConfigError([f"{path}: there is no such file; `yakt certs new {directory} …` creates a CA"])
     return "-CA", certificate, "-CAkey", key
 
 
@@ -263,12 +287,12 @@ def _refuse_to_overwrite(directory: Path, name: str) -> None:
     for path in (directory / f"{name}.pem", directory / f"{name}.key"):
         if path.exists():
             raise ConfigError(
-                [f"{path}: exists already; `yakt certs renew` renews certificates, and `yakt certs add` makes others"]
+                [f"{path}: already exists; `yakt certs renew` renews certificates, and `yakt certs add` creates more"]
             )
 
 
 def _openssl(*arguments: object) -> None:
-    """Raises ConfigError if it fails."""
+    """Run openssl. Raises ConfigError if it fails."""
     done = _run_openssl(*arguments)
     if done.returncode != 0:
         lines = done.stderr.strip().splitlines() or ["no reason was given"]
@@ -314,6 +338,6 @@ def _parse_servers(kind: str, words: Sequence[str]) -> dict[int, list[str]]:
         except ValueError:
             raise ConfigError([f'yakt certs: "{word}" is not ID=HOST, such as 1=host1; leave out ports']) from None
         if int(node) in nodes:
-            raise ConfigError([f"yakt certs: {kind} {int(node)} is named twice; write its hosts with commas between"])
+            raise ConfigError([f"yakt certs: {kind} {int(node)} is named twice; write its hosts separated by commas"])
         nodes[int(node)] = hosts
     return nodes

@@ -1,4 +1,4 @@
-"""`yakt check-config FILE …`: reports the faults of configuration files, and whatever else `serve` would refuse."""
+"""`yakt check-config FILE …`: reports errors in configuration files, and whatever else `serve` would refuse."""
 
 import argparse
 import glob
@@ -23,15 +23,18 @@ FOUND_TROUBLE = 5
 def add_arguments(parser: argparse.ArgumentParser) -> None:
     """Declare the arguments of `yakt check-config`."""
     parser.add_argument(
-        "file", nargs="+", type=Path, help="the configuration of a node; several files must be of the same cluster"
+        "file",
+        nargs="+",
+        type=Path,
+        help="a node's configuration file; if several are given, they must belong to the same cluster",
     )
 
 
 def run(arguments: argparse.Namespace) -> int:
-    """Print a line for each correct file, and one for each fault. The exit status is 5 if there are faults.
+    """Print a line for each correct file, and one for each error. The exit status is 5 if there are errors.
 
-    What only this machine lacks, such as an address, is a fault if the node's data directory is here. Otherwise it is a
-    warning, because the file may be for another machine.
+    A problem specific to this machine, such as a missing address, is an error if the node's data directory is here.
+    Otherwise it is a warning, because the file may be for another machine.
     """
     configs: dict[Path, Config] = {}
     problems: list[str] = []
@@ -62,7 +65,9 @@ def run(arguments: argparse.Namespace) -> int:
 
 
 def _start_warnings(config: Config) -> Iterator[str]:
-    """Why nobody may get into a new cluster. A node that has a log knows better, and says it itself."""
+    """Warn if no client could log in to a new cluster. A node that already has a log checks this itself, against its
+    real users.
+    """
     if glob.glob("*.log", root_dir=config.node.data / LOG_DIRECTORY):
         return
     if (lockout := lockout_warning(config)) is not None:
@@ -86,7 +91,9 @@ def _ports(config: Config) -> str:
 
 
 def _refusals(path: Path, config: Config, configs: Mapping[Path, Config]) -> tuple[list[str], list[str]]:
-    """What `serve` would refuse on this machine: the faults, and what counts only if the file is for this machine."""
+    """What `serve` would refuse on this machine: definite errors, and problems that matter only if the file is for this
+    machine.
+    """
     data = config.node.data
     owner = dry_start.owner_of(data)
     has_own_data = owner == (config.cluster.id, config.node.id)
@@ -94,7 +101,7 @@ def _refusals(path: Path, config: Config, configs: Mapping[Path, Config]) -> tup
         owner == (other.cluster.id, other.node.id) and other.node.data == data and _machine(other) != _machine(config)
         for other in configs.values()
     ):
-        return [], []  # All machines use the same path, and this machine is that of another of the files.
+        return [], []  # All machines use the same path, and another of the files is the one for this machine.
     of_data = [f"{problem} @ $.node.data" for problem in dry_start.data_problems(config, path)]
     of_hosts = [
         f"{found} @ $.{name}.listen"
@@ -105,7 +112,7 @@ def _refusals(path: Path, config: Config, configs: Mapping[Path, Config]) -> tup
     only_of_hosts = [problem for problem in of_hosts if problem not in of_machine]
     if has_own_data:
         return of_data + of_machine, only_of_hosts
-    # Other nodes may hold the ports. That says nothing of a file that is checked with others, or for another machine.
+    # Other nodes may hold the ports. That is irrelevant for a file that is checked with others, or for another machine.
     warnings = of_machine + only_of_hosts if len(configs) == 1 and not of_hosts else of_hosts
     if not _is_missing(data):
         return of_data, warnings

@@ -25,7 +25,7 @@ from yakt.storage.dry_run_files import DryRunFiles
 from yakt.storage.store import open_store
 
 ATTEMPTS = 5
-"""How often the files of a running node are read before they count as changing too fast."""
+"""How many times the files of a running node are read before we report that they change too fast to check."""
 
 
 def owner_of(directory: Path) -> tuple[str, int] | None:
@@ -56,7 +56,7 @@ def data_problems(config: Config, file: Path) -> list[str]:
     """Why a node would refuse its data directory, or why that is not known.
 
     A running node changes its files while they are read, which can look like damage. Real damage is found in the same
-    place again, so a problem counts only if two attempts in a row find it. That the node runs is no problem: this check
+    place again, so a problem counts only if two attempts in a row find it. A running node is not an error: this check
     is most useful before a restart.
     """
     before = None
@@ -64,7 +64,7 @@ def data_problems(config: Config, file: Path) -> list[str]:
         refusal = _store_refusal(config, file)
         found = [] if refusal is None else [refusal]
         if refusal is None or owner_of(config.node.data) not in (None, (config.cluster.id, config.node.id)):
-            found += _log_problems(config)  # These would come next, once a wrong id is corrected.
+            found += _log_problems(config)  # These errors would appear next, once a wrong id is corrected.
         if not found or found == before:
             return found
         before = found
@@ -100,7 +100,7 @@ def _log_problems(config: Config) -> list[str]:
 def machine_problems(config: Config) -> Iterator[str]:
     """Why this machine could not serve the listeners, each with its place in the file.
 
-    The ports of a node that runs are taken by itself, so then only the hosts are tried.
+    The ports of a node that runs are in use by that node, so then only the hosts are tried.
     """
     if config.http is not None and (missing := missing_packages_problem()):
         yield missing
@@ -111,7 +111,9 @@ def machine_problems(config: Config) -> Iterator[str]:
 
 
 def _bind_error(address: Address) -> OSError | None:
-    """Why no address of the host can be bound, or one is taken. The probe never listens, so it keeps no node out."""
+    """Why no address of the host can be bound, or why one is in use. The probe never listens, so it cannot block a node
+    from starting.
+    """
     try:
         found = socket.getaddrinfo(address.host, address.port, type=socket.SOCK_STREAM)
     except OSError as exc:

@@ -1,4 +1,4 @@
-"""`yakt example-config`. With `--from-kafka`, it writes the file of a node in place of Kafka's controller."""
+"""`yakt example-config`. With `--from-kafka`, it converts the properties of a Kafka controller."""
 
 import argparse
 import json
@@ -24,14 +24,15 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
     places = example.add_arguments(parser)
     places.add_argument(
         "--from-kafka", type=Path, metavar="FILE",
-        help="a node in place of the Kafka controller with these properties; the directory may then be left out",
+        help="convert the properties file of a Kafka controller into the configuration of a node that replaces it; "
+            "the directory is then optional",
     )  # fmt: skip
     places.add_argument(
-        "--update", type=Path, metavar="FILE", help="let this configuration name more voters, with --voters"
+        "--update", type=Path, metavar="FILE", help="add the voters given with --voters to this configuration file"
     )
     parser.add_argument(
         "--voters", type=growing.parse_voters, metavar="ID@HOST:PORT,…",
-        help="the voters for --update, with their peer addresses, as HEALTH names them",
+        help="the voters to add with --update, with their peer addresses, as reported by HEALTH",
     )  # fmt: skip
 
 
@@ -41,12 +42,15 @@ def run(arguments: argparse.Namespace) -> int:
         others = (arguments.directory, arguments.id, arguments.host)
         if arguments.update is None or arguments.voters is None or others != (None, None, None):
             raise ConfigError(
-                ["--update and --voters go together, and alone: --update FILE --voters 2@n2.example:7101"]
+                [
+                    "--update and --voters must be used together, and without other arguments: --update FILE --voters "
+                    "2@n2.example:7101"
+                ]
             )
         return growing.update(arguments.update, arguments.voters)
     if arguments.from_kafka is None:
         if arguments.directory is None:
-            raise ConfigError(["name the directory for the files: yakt example-config DIRECTORY"])
+            raise ConfigError(["specify the directory for the files: yakt example-config DIRECTORY"])
         return example.run(arguments) if arguments.join is None else growing.join(arguments)
     if arguments.id is not None or arguments.host is not None:
         raise ConfigError(["--id and --host belong to --join; --from-kafka takes both from the properties"])
@@ -58,17 +62,17 @@ def run(arguments: argparse.Namespace) -> int:
     translation = Translation(properties, str(source))
     translation.translate(_read_directory(Path(translation.data), translation.node_id))
     file = (arguments.directory or Path()) / f"node{translation.node_id}.toml"
-    heading = "# A node in place of a controller of Kafka's. docs/configuration.md has all settings.\n"
+    heading = "# A node that replaces a Kafka controller. docs/configuration.md has all settings.\n"
     example.write_new(file, heading + "".join(_format_table(*table) for table in translation.tables.items()))
     carried = len(translation.taken - translation.left.keys())
     lines = [f"{file}: written; {carried} of the {len(properties)} properties carry over."]
     if translation.left:
         lines += [
-            "These do not, or not by themselves:",
+            "These do not carry over, or need manual steps:",
             *(f"  {key}: {what}" for key, what in translation.left.items()),
         ]
     if translation.steps:
-        lines += ["Before the move:", *(f"  {step}" for step in translation.steps)]
+        lines += ["Before the migration:", *(f"  {step}" for step in translation.steps)]
     try:
         load_config(file)
     except ConfigError as exc:
@@ -80,7 +84,9 @@ def run(arguments: argparse.Namespace) -> int:
 
 
 def _read_directory(data: Path, node_id: int) -> Stored:
-    """Nothing if the directory is not on this machine. It is only read, so the controller may be running."""
+    """Read the controller's directory; the result is empty if it is not on this machine. Nothing is written, so the
+    controller may be running.
+    """
     try:
         identity = fmt.parse_meta_properties((data / fmt.META_PROPERTIES).read_bytes())
         if identity.node_id != node_id:

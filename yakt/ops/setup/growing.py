@@ -1,7 +1,8 @@
-"""The files of a cluster that grows: `yakt example-config --join` and `--update`.
+"""Updates configuration files when voters are added: `yakt example-config --join` and `--update`.
 
-Nodes with empty disks found a cluster when all that their files name are there. Nothing but a node's file outlives its
-disk, so only the files can keep the first nodes from founding a second cluster beside the one that they have become.
+Nodes with empty disks bootstrap a new cluster as soon as all voters in their configuration are present. Only that file
+survives the loss of a disk. So every file must list the added voters, or the original nodes could bootstrap a second
+cluster alongside the enlarged one (split brain).
 """
 
 import argparse
@@ -23,7 +24,7 @@ _THIS_MACHINE = ("127.", "::1", "localhost")
 
 
 def parse_voters(text: str) -> dict[NodeId, Address]:
-    """The argument of --voters."""
+    """Parse the argument of --voters."""
     voters = {}
     for word in text.split(","):
         node, _, address = word.partition("@")
@@ -33,13 +34,13 @@ def parse_voters(text: str) -> dict[NodeId, Address]:
             voters[NodeId(int(node))] = Address.parse(address)
         except ValueError:
             raise argparse.ArgumentTypeError(
-                f'"{word}" is no voter: write its id and its peer address, as in 2@n2.example:7101'
+                f'"{word}" is not a voter: write its id and its peer address, as in 2@n2.example:7101'
             ) from None
     return voters
 
 
 def update(file: Path, voters: Mapping[NodeId, Address]) -> int:
-    """Let a file name these voters too. Raises ConfigError."""
+    """Add these voters to a configuration file. Raises ConfigError."""
     is_changed = _add(file, voters)
     print(
         f"{file}: {'names these voters now; its node needs no restart' if is_changed else 'names these voters already'}"
@@ -48,7 +49,7 @@ def update(file: Path, voters: Mapping[NodeId, Address]) -> int:
 
 
 def join(arguments: argparse.Namespace) -> int:
-    """Write the file of another node, and let all files of the cluster name all its nodes. Raises ConfigError."""
+    """Write the configuration of a new node, and list all voters in every file of the cluster. Raises ConfigError."""
     source: Path = arguments.join
     new, steps = example.write_joining(arguments)
     configs = dict(_files_of_cluster(source, new))
@@ -58,12 +59,15 @@ def join(arguments: argparse.Namespace) -> int:
     nodes[joining.node.id] = joining.peer.advertised
     named_by_all = set.intersection(*({voter.id for voter in config.cluster.voters} for config in configs.values()))
     lacking = {node: nodes[node] for node in sorted(nodes.keys() - named_by_all)}
-    why = "with empty disks, the voters that a shorter list names could start a second cluster"
+    why = "the voters in a shorter list could bootstrap a second cluster if they lost their disks"
     if lacking and all(address.port for address in lacking.values()):
         if any(map(_may_have_begun, configs.values())):
             steps = [*_add_to_all(configs, new, nodes, lacking, why), *steps]
         else:  # The first nodes would wait for the new ones, and those would be voters from the start.
-            steps += [f"Once the cluster runs, type this for each of its files, since {why}:", f"  {_command(lacking)}"]
+            steps += [
+                f"Once the cluster is running, run this for each of its configuration files, since {why}:",
+                f"  {_command(lacking)}",
+            ]
     print("\n".join([*_named_already(configs[source], source, joining), *steps]))
     return 0
 
@@ -92,7 +96,7 @@ def _add_to_all(
     lacking: Mapping[NodeId, Address],
     why: str,
 ) -> Iterator[str]:
-    """Change the files that are here. Yields what was done, and what is left for the operator."""
+    """Update the files that are on this machine. Yields what was done, and what is left for the operator."""
     yield f"`voters` must name {' and '.join(f'node {node}' for node in lacking)} too, since {why}."
     for file, config in configs.items():
         try:
@@ -104,7 +108,7 @@ def _add_to_all(
             yield f"  {exc.problems[0]}. Type: {_command(lacking, str(file))}"
     for node in sorted(nodes.keys() - {config.node.id for config in configs.values()}):
         yield f"  The file of node {node} is not here. On {nodes[node].host}, type: {_command(nodes)}"
-    yield "If the cluster has never run, it now starts only when all these nodes run."
+    yield "If the cluster has never run, it will now bootstrap only when all these nodes are running."
 
 
 def _files_of_cluster(source: Path, new: Path) -> Iterator[tuple[Path, Config]]:
@@ -137,7 +141,7 @@ def _may_have_begun(config: Config) -> bool:
 
 
 def _add(file: Path, voters: Mapping[NodeId, Address]) -> bool:
-    """Returns whether the file has changed. It keeps its owner and its mode."""
+    """Add the voters to the file, and return whether it changed. The file keeps its owner and its mode."""
     text = read_text(file)
     made = with_voters(text, str(file), voters)
     try:

@@ -1,6 +1,6 @@
 """Translates the properties of one of Kafka's controllers into the tables of a node's configuration. Pure.
 
-Every property is either taken, or gets a sentence that says what to do about it. No sentence repeats a secret.
+Every property is either converted, or gets a sentence that says what to do about it. No sentence repeats a secret.
 """
 
 import re
@@ -39,7 +39,7 @@ SWITCHES: Mapping[str, tuple[str, str]] = {
     "auto.leader.rebalance.enable": ("controller", "auto_leader_rebalance"),
     "delete.topic.enable": ("controller", "topic_deletion"),
 }
-"""By property: the table and the key of the setting that means the same."""
+"""Maps a Kafka property to the table and key of the equivalent setting."""
 
 _LIMITS = {
     "metadata.log.max.record.bytes.between.snapshots": (0, 4096),
@@ -47,28 +47,30 @@ _LIMITS = {
     "metadata.max.retention.bytes": (-1, 4096),
     "metadata.max.retention.ms": (-1, 100),
 }
-"""By property: up to which value Kafka takes it for no limit, and the least value of a node's setting."""
+"""For each property: the value up to which Kafka treats it as unlimited, and the minimum of the node's setting."""
 
 _ADVICE = {
-    r".*\.policy\.class\.name": "nodes run no policies, so what this one refuses is accepted: limit users with ACLs",
-    r"principal\.builder\.class": "a user is the name of its login, or what principal of [tls] makes of its "
-    "certificate: check that ACLs and super users have these names",
+    r".*\.policy\.class\.name": "nodes do not run policy plugins, so requests that this policy rejects will be "
+    "accepted: restrict users with ACLs",
+    r"principal\.builder\.class": "a principal is the login name, or is derived from the certificate by `principal` in "
+    "[tls]: check that ACLs and super users have these names",
     r"client\.quota\.callback\.class": "nodes enforce only the quotas of QUOTA SET",
-    r"delegation\.token\..*": "nodes issue and renew no delegation tokens: give their users passwords first",
+    r"delegation\.token\..*": "nodes do not issue or renew delegation tokens: give their users passwords first",
     r"(kafka\.)?metrics?\..*": "nodes have /metrics for Prometheus instead: add a table [http]",
-    r"config\.providers.*": "nodes read no providers: write the values themselves where a line here asks for them",
+    r"config\.providers.*": "nodes do not support config providers: write the actual values where a line of this "
+    "report asks for them",
     r"unclean\.leader\.election\.interval\.ms": "nodes do this every five minutes; PARTITION LEADER does it at once",
     r"controller\.quorum\.auto\.join\.enable": "a node becomes a voter by QUORUM ADD",
     r"max\.connection.*": "nodes have limits of their own; QUOTA SET connection_creation_rate limits an address",
     r"connections\.max\.reauth\.ms": "nothing to do: a login ends when its password changes",
-    r"ssl\.(cipher\.suites|enabled\.protocols|protocol)": "nodes take TLS 1.2 and 1.3, with the ciphers of OpenSSL",
+    r"ssl\.(cipher\.suites|enabled\.protocols|protocol)": "nodes support TLS 1.2 and 1.3, with the ciphers of OpenSSL",
     r".*callback\.handler\.class|sasl\.(kerberos|oauthbearer)\..*": "nodes know only the passwords of SCRAM SET: give "
     "each user one, and let it log in with SCRAM or PLAIN",
     r"(ssl|sasl)\..*": "nothing to do: the listener for brokers does not need it",
     r"(log\.|message\.max\.bytes|compression\.).*": "keep it in the brokers' files; a node reports Kafka's default, or "
     "that of CONFIG SET broker/, for a topic that has no value of its own",
 }
-"""What to do about a property that is not taken, by the first pattern that matches its name."""
+"""Advice for a property that is not converted. The first pattern that matches its name applies."""
 _FOR_LISTENER = re.compile(r"listener\.name\.[^.]*\.(?:(?:plain|scram-sha-\d+|gssapi|oauthbearer)\.)?")
 
 
@@ -81,7 +83,7 @@ class Stored:
 
 
 class Translation:
-    """Call `translate` once. It and the constructor raise ConfigError for properties that cannot move."""
+    """Call `translate` once. That method and the constructor raise ConfigError if a migration is impossible."""
 
     def __init__(self, properties: Mapping[str, str], source: str) -> None:
         self._source = source
@@ -89,7 +91,7 @@ class Translation:
         self.taken: set[str] = set()
         self.tables: dict[str, dict[str, Setting]] = {"cluster": {}, "node": {}}
         self.left: dict[str, str] = {}
-        """What to do, by each property that does not carry over, or not by itself."""
+        """Advice for each property that does not carry over, or needs manual steps."""
         self.steps: list[str] = []
         """What else has to be done or known before the move."""
         self._check_roles()
@@ -103,7 +105,7 @@ class Translation:
         self._listener = names[0]
         if len(names) > 1:
             self.left["controller.listener.names"] = (
-                f"a node has one listener for Kafka, {names[0]}: let all brokers and tools use that one first"
+                f"a node has one listener for Kafka, {names[0]}: switch all brokers and tools to that one first"
             )
 
     def translate(self, stored: Stored) -> None:
@@ -143,7 +145,9 @@ class Translation:
         if key in self._properties:
             self.taken.add(key)
         if "config.providers" in self._properties and re.search(r"\$\{[^}]*:[^}]*\}", value):
-            self.left[key] = "its value comes from a provider: write it into a copy of the file, and translate that"
+            self.left[key] = (
+                "its value comes from a config provider: write it into a copy of the file, and translate that"
+            )
             return ""
         return value
 
@@ -163,11 +167,11 @@ class Translation:
         if number <= off:
             return LONG_MAX
         if number < least:
-            self.left[key] = f"nothing to do: it became {least}, the least that a node takes"
+            self.left[key] = f"nothing to do: it was set to {least}, the minimum that a node accepts"
         return max(number, least)
 
     def _key_for_listener(self, key: str) -> str:
-        """The property that counts for the controller's listener."""
+        """The property that applies to the controller's listener."""
         own = f"listener.name.{self._listener.lower()}.{key}"
         return own if own in self._properties else key
 
@@ -175,7 +179,7 @@ class Translation:
         return self._take(self._key_for_listener(key))
 
     def _address(self, key: str, text: str) -> Address:
-        """Without a host, Kafka listens on all addresses."""
+        """Parse a listener's address. Without a host, Kafka listens on all interfaces."""
         try:
             return Address.parse(f"0.0.0.0{text}" if text.startswith(":") else text)
         except ValueError as exc:
@@ -194,12 +198,15 @@ class Translation:
         if "controller" not in roles:
             raise self._fault(f"process.roles is {','.join(roles)[:40]}, not controller: give the file of a controller")
         if "broker" in roles:
-            raise self._fault("this server is a broker too, and cannot move: use separate controllers first")
+            raise self._fault(
+                "this server is also a broker (combined mode), and cannot be migrated: move to dedicated controllers "
+                "first"
+            )
 
     # --- addresses
 
     def _voters(self, stored: Stored) -> dict[int, Address]:
-        """The log's voters count if it has any, as they do for Kafka."""
+        """The voters in the log take precedence over those in the properties, as in Kafka."""
         key, voters = "controller.quorum.voters", {}
         for entry in split_list(self._take(key)):
             node, _, address = entry.partition("@")
@@ -211,7 +218,9 @@ class Translation:
         return dict(sorted((stored.voters or voters).items()))
 
     def _place(self, stored: Stored) -> None:
-        """Nodes on one machine get ports one after the other, which each works out alike from the voters."""
+        """Choose the addresses. Nodes on one machine get consecutive ports, which each derives in the same way from the
+        voters.
+        """
         listen = self._endpoint("listeners")
         if listen is None:
             raise self._fault(f"listeners has no {self._listener}://HOST:PORT, which controller.listener.names names")
@@ -265,7 +274,7 @@ class Translation:
         asks = self._take_for_listener("ssl.client.auth").lower() if protocol == "SSL" else ""
         refuses_strangers = asks == "requested" and bool(authorizer) and not is_open and "User:ANONYMOUS" not in users
         is_required = protocol.startswith("SASL_") or asks == "required" or refuses_strangers
-        if not authorizer:  # Kafka then lets everybody who gets in do everything
+        if not authorizer:  # Kafka then allows every client that can connect to do everything
             for key in self._properties.keys() & {"super.users", "allow.everyone.if.no.acl.found"}:
                 self.left[key] = "nothing to do: it had no effect without authorizer.class.name"
             users, is_open = [], is_required
@@ -278,15 +287,15 @@ class Translation:
         self.tables["access"] = {"required": is_required, "super_users": users, "allow_without_acl": is_open}
         if authorizer and not is_required and "User:ANONYMOUS" not in users:
             self.steps.append(
-                "Clients of this listener need not say who they are, so a node checks only what brokers forward: let "
-                "only brokers reach it, or turn logins on."
+                "Clients of this listener are not authenticated, so a node checks only what brokers forward: let only "
+                "brokers reach it, or turn logins on."
             )
             if not users and not is_open:
-                self.steps.append("Name somebody in super_users of [access]: without one, no ACL is checked at all.")
+                self.steps.append("Add a user to super_users in [access]: without one, no ACL is checked at all.")
         if is_required and not protocol.endswith("SSL"):
             self.steps.append("Add a table [tls]: without it, whoever reaches the port of [peer] can act as a node.")
         if protocol == "SASL_SSL" and (key := self._key_for_listener("ssl.client.auth")) != "ssl.client.auth":
-            self.left[key] = "at a listener with SASL, nodes ask for a password and for no certificate"
+            self.left[key] = "on a SASL listener, nodes require a password and do not request a client certificate"
 
     def _tls(self) -> None:
         name = f"node{self.node_id}"
@@ -338,7 +347,9 @@ class Translation:
         mechanisms = split_list(self._take(key).upper() or "GSSAPI")
         self._take("sasl.mechanism.controller.protocol")
         if others := [one for one in mechanisms if one != "PLAIN" and not one.startswith("SCRAM-")]:
-            self.left[key] = f"nodes have no {' or '.join(others)}: let brokers and tools use SCRAM or PLAIN first"
+            self.left[key] = (
+                f"nodes do not support {' or '.join(others)}: switch brokers and tools to SCRAM or PLAIN first"
+            )
         prefix = f"listener.name.{self._listener.lower()}."
         for bits in (256, 512):
             self._take(f"{prefix}scram-sha-{bits}.sasl.jaas.config")

@@ -189,7 +189,7 @@ async def test_a_lag_that_does_not_shrink_for_a_minute_is_explained(kafka, path)
     kafka.plan(path, {("logs", 0): [2]})
     assert not (await apply_for(55, kafka, path)).of("waiting")
     [row] = (await apply_for(200, kafka, path)).of("waiting")
-    assert "the throttle may be below the topic's inflow" in row["reason"]
+    assert "the throttle may be below the topic's produce rate" in row["reason"]
 
 
 async def test_a_running_move_whose_target_dies_is_explained(kafka, path, nursery):

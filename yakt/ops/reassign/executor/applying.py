@@ -92,14 +92,16 @@ class Application:
         self._report.rows(
             [Row("warning", {"msg": one}) for one in refusals.check_targets(waiting, log_dirs, self._meter)]
         )
-        # A file of which nothing fits was probably given to the wrong cluster, and must not be tied to it.
+        # A plan in which no entry matches was probably given to the wrong cluster, and must not be tied to it.
         if plan != self._file.plan and any(isinstance(state, State) for _, state in states):
             self._file.amend(plan)
         await self._throttler.prepare(moving, [entry for entry in waiting if new_brokers(entry)], seen.metadata.brokers)
         return seen
 
     async def _known_brokers(self, waiting: Sequence[Entry], metadata: Metadata) -> set[int]:
-        """Before Kafka 4.0, a fenced broker is not listed, and can be recognised only by its replicas or our record."""
+        """The ids of all known brokers. Before Kafka 4.0, a fenced broker is not listed, and can be recognised only by
+        its replicas or our record.
+        """
         known = set(metadata.brokers)
         needed = {broker for entry in waiting for broker in new_brokers(entry)}
         if needed <= known:
@@ -205,12 +207,12 @@ class Application:
             if hidden:
                 message = (
                     f"broker {broker} is not empty: it stores topics that the cluster does not describe; unless they "
-                    "were just deleted, make another plan as a user who may describe all topics"
+                    "were just deleted, create another plan as a user who may describe all topics"
                 )
             elif counts[broker]:
                 message = (
                     f"broker {broker} is not empty: entries were skipped, the plan left topics out, or new partitions "
-                    "were placed there; set its cordoned.log.dirs to * to keep new ones away, and make another plan"
+                    "were placed there; set its cordoned.log.dirs to * to keep new ones away, and create another plan"
                 )
             self._report.rows([Row("drained", {"id": broker, "replicas": counts[broker], "msg": message})])
         return not any(counts[broker] for broker in drain)

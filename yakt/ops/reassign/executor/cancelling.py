@@ -15,8 +15,8 @@ from yakt.ops.reassign.executor.throttler import Throttler
 from yakt.ops.reassign.plan_file import LockedPlan
 
 _UNSAFE = (
-    "the move goes on, because none of its old replicas is in sync, and cancelling it would lose records: run cancel "
-    "again when one is, or when the move has finished"
+    "the move continues, because none of its old replicas is in sync, and cancelling it would lose records: run "
+    "cancel again when one is, or when the move has finished"
 )
 
 
@@ -59,7 +59,8 @@ async def cancel(admin: Admin, file: LockedPlan, report: Report) -> int:
     for what, failed in ("the move was not cancelled", todo.cancel), ("the order was not restored", todo.reorder):
         rows += [row_about("skipped", one, f"{what}: {refused.get(name_of(one), 'timed out')}") for one in failed]
     skipped = len(rows)
-    # A move that goes on would copy at full speed without its throttle, so then all of ours are left for the next run.
+    # A move that continues would copy at full speed without its throttle, so then all of ours are left for the next
+    # run.
     if not todo.unsafe and not todo.cancel:
         throttler = Throttler(admin, file, None)
         rows += await throttler.remove_all()

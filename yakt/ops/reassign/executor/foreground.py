@@ -24,10 +24,13 @@ Work = Callable[[Admin, LockedPlan, Report], Awaitable[int]]
 def add_common_arguments(parser: argparse.ArgumentParser) -> None:
     """Declare the file, the cluster and `--json`."""
     parser.add_argument(
-        "file", type=Path, metavar="FILE", help="a plan of yakt reassign plan or of kafka-reassign-partitions.sh"
+        "file",
+        type=Path,
+        metavar="FILE",
+        help="a plan file created by yakt reassign plan or by kafka-reassign-partitions.sh",
     )
     add_cluster_arguments(parser)
-    parser.add_argument("--json", action="store_true", help="print one JSON object for each line")
+    parser.add_argument("--json", action="store_true", help="print one JSON object per line")
 
 
 def run_in_foreground(
@@ -40,7 +43,7 @@ def run_in_foreground(
         outcome = trio.run(_connect_and_work, arguments, file, report, work)
     report.clear()
     if isinstance(outcome, signal.Signals):
-        complain(f"yakt: interrupted; moves that are running go on. {_advice(arguments, file)}")
+        complain(f"yakt: interrupted; running moves continue. {_advice(arguments, file)}")
         if outcome == signal.SIGINT:
             raise KeyboardInterrupt
         return 128 + outcome
@@ -83,7 +86,7 @@ async def _connect_and_work(
 
 
 def _advice(arguments: argparse.Namespace, file: LockedPlan) -> str:
-    """How to go on, as commands that can be pasted."""
+    """How to continue, as commands that can be pasted."""
     words = [str(file.path)]
     if arguments.bootstrap_server:
         words += ["--bootstrap-server", ",".join(map(str, arguments.bootstrap_server))]
@@ -92,9 +95,9 @@ def _advice(arguments: argparse.Namespace, file: LockedPlan) -> str:
             words += [f"--{option.replace('_', '-')}", str(value)]
     common = printable(shlex.join(words))
     lines = [
-        f"The throttles that {file.path} records stay until you go on."
+        f"The throttles that {file.path} records stay until you resume or cancel."
         if file.throttles
-        else "No throttle of ours is set."
+        else "This plan has no throttles set."
     ]
     if arguments.verb == "apply":
         options = f"--throttle {arguments.throttle.text} --per-broker {arguments.per_broker}"

@@ -13,7 +13,7 @@ show yet. So a removal is always sent, even if the throttle is not visible. Remo
 
 Writing the file once per move would take quadratic time. For a large plan, `reserve` therefore records the list entries
 of all moves at once. The price is paid only after a crash: if somebody else has added the very same list entry since
-the run began, it is taken for ours.
+the run began, it is mistaken for ours.
 """
 
 from collections import defaultdict
@@ -31,7 +31,9 @@ from yakt.ops.reassign.plan_format import ListRecord, RateRecord, Throttles
 RATE_KEYS = ("leader.replication.throttled.rate", "follower.replication.throttled.rate")
 LIST_KEYS = ("leader.replication.throttled.replicas", "follower.replication.throttled.replicas")
 PARTITIONS_MAX = 200
-"""The most partitions of one topic in one change, because a value in a request may have at most 32,767 bytes."""
+"""The maximum number of partitions of one topic in one change, because a value in a request may have at most 32,767
+bytes.
+"""
 
 Configs = Mapping[Resource, Mapping[str, Config] | Failure]
 Changes = dict[Resource, list[ConfigChange]]
@@ -62,7 +64,7 @@ class Ledger:
         self._adding: dict[str, list[PartitionName]] = {}
         self._removing: dict[str, list[int]] = {}
         self._invisible: set[Resource] = set()
-        """Resources of this round on which nothing of ours was to be seen."""
+        """The resources of this round on which none of our throttles was visible."""
         self.failures: dict[Resource, Failure] = {}
         """The last failure of each resource for which a change is still due."""
         self.replaced: set[int] = set()
@@ -106,7 +108,8 @@ class Ledger:
         return {*map(Resource.broker, brokers.intersection(self._rated, live)), *map(Resource.topic, topics)}
 
     def notice_erased(self, moves: Collection[Entry], configs: Configs) -> None:
-        """Make the throttles due again that these configs lack. Kafka's own tool erases those of everybody.
+        """Schedule throttles that are missing from these configs to be set again. kafka-reassign-partitions.sh removes
+        all throttles, not only its own.
 
         A lagging broker may only seem to lack one. Setting it a second time does no harm.
         """
@@ -200,8 +203,8 @@ class Ledger:
         ]
         if all(value not in ours or value == was for value, was in zip(values, earlier, strict=True)):
             self._invisible.add(Resource.broker(broker))
-            # The record is kept until the broker shows the old rates. Otherwise the next run could read our rate from
-            # a lagging broker, and take it for the one to restore.
+            # The record is kept until the broker shows the old rates. Otherwise the next run could read our rate from a
+            # lagging broker, and mistake it for the one to restore.
             if broker in self._restored or not changes:
                 if any(value not in (was, None) for value, was in zip(values, earlier, strict=True)):
                     self.replaced.add(broker)

@@ -12,7 +12,7 @@ from yakt.ops.reassign.model import Entry
 
 STALL_S = 60.0
 SPEED_S = 120.0
-"""The speed is the mean over this time."""
+"""The speed is averaged over this many seconds."""
 
 LogDirs = Mapping[int, list[LogDir] | Failure]
 
@@ -82,8 +82,8 @@ class Meter:
             return "no lag can be seen, but the move has not finished for a minute: see the logs of its new brokers"
         elif now - since >= STALL_S:
             return (
-                "its lag has not shrunk for a minute: the throttle may be below the topic's inflow; if so, run apply "
-                "again with a higher one"
+                "its lag has not shrunk for a minute: the throttle may be below the topic's produce rate; if so, run "
+                "apply again with a higher one"
             )
         return None
 

@@ -22,7 +22,7 @@ def check_cluster(plan: Plan, cluster_id: str | None) -> None:
     if plan.cluster_id is not None and plan.cluster_id != cluster_id:
         raise YaktError(
             f"the plan is for cluster {printable(plan.cluster_id[:100])}, but the brokers belong to cluster "
-            f"{printable(str(cluster_id))}: give the address of the right cluster, or make a new plan"
+            f"{printable(str(cluster_id))}: give the address of the right cluster, or create a new plan"
         )
 
 
@@ -45,7 +45,7 @@ def check_other_reassignments(seen: Observation, ours: Iterable[Entry]) -> None:
 
 
 def check_brokers(waiting: Iterable[Entry], known: Collection[int]) -> None:
-    """Refuse a broker that the cluster does not have, because an entry would wait for it for ever."""
+    """Refuse a broker that the cluster does not have, because an entry would wait for it forever."""
     for entry in waiting:
         for broker in new_brokers(entry):
             if broker not in known:
@@ -61,7 +61,7 @@ def shrinking(entries: Iterable[Entry]) -> list[Entry]:
 
 
 def check_min_isr(waiting: Iterable[Entry], configs: Configs) -> None:
-    """Refuse to leave a partition with fewer replicas than its topic wants in sync."""
+    """Refuse to leave a partition with fewer replicas than its topic's min.insync.replicas."""
     for entry in shrinking(waiting):
         found = configs[Resource.topic(entry.topic)]
         if isinstance(found, Failure):
@@ -101,14 +101,14 @@ def check_targets(waiting: Iterable[Entry], log_dirs: LogDirs, meter: Meter) -> 
         if directories and not free:
             raise YaktError(
                 f"broker {broker} is to get replicas, but all its log directories are cordoned: clear its "
-                "cordoned.log.dirs, or make a new plan"
+                "cordoned.log.dirs, or create a new plan"
             )
         if not free or None in free:
             unchecked.append(f"the disk space of broker {broker} could not be checked: it reports none")
         elif growth[broker] > (total := sum(filter(None, free))):
             raise YaktError(
-                f"broker {broker} lacks disk space: it would grow by {growth[broker]:,} bytes, and has {total:,} free; "
-                f"free some space, or make a new plan with --avoid {broker}"
+                f"broker {broker} lacks disk space: it would grow by {growth[broker]:,} bytes, and has {total:,} "
+                f"free; free some space, or create a new plan with --avoid {broker}"
             )
     return unchecked
 

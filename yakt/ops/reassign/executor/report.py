@@ -1,6 +1,6 @@
 """The output of `apply` and `cancel`: lines of the line protocol, JSON, or tables and a progress bar at a terminal.
 
-If the output is closed or its disk is full, the moves go on.
+If the output is closed or its disk is full, the moves continue.
 """
 
 import math
@@ -15,9 +15,9 @@ from yakt.metadata.answers import Answer, Pairs, Row
 from yakt.metadata.printable import printable
 
 PROGRESS_S, QUIET_PROGRESS_S = 1.0, 10.0
-"""The least time between two progress rows, if the counts have changed and if they have not."""
+"""The minimum time between two progress rows, if the counts have changed and if they have not."""
 SAME_REASON_MAX = 100
-"""How many entries are named that wait for the same reason. One dead broker may hold up thousands."""
+"""The maximum number of entries that are listed as waiting for the same reason. One dead broker may block thousands."""
 BAR_WIDTH = 20
 
 

@@ -29,7 +29,7 @@ from yakt.ops.reassign.model import Entry, Replicas
 
 WATCHED_MAX = 2000
 SETTLE_S = 15.0
-"""How long a broker's metadata may lag behind the controller before it is believed."""
+"""How long a broker's metadata may lag behind the controller before it is trusted."""
 ELECTION_S = 60.0
 """How long to wait, after the last move, for preferred leaders that are alive but cannot be elected."""
 
@@ -142,7 +142,7 @@ class Schedule:
         return step
 
     def refused(self, failures: Mapping[PartitionName, Failure]) -> None:
-        """Take note of moves that Kafka has not started. After a transient failure, the next round tries again."""
+        """Record moves that Kafka has not started. After a transient failure, the next round tries again."""
         for name, failure in failures.items():
             entry = self.running[name]
             if failure.is_transient or failure.code == ErrorCode.UNKNOWN_TOPIC_OR_PARTITION:

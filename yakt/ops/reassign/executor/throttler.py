@@ -93,11 +93,11 @@ class Throttler:
     def _remaining(self, live: Collection[int]) -> list[Row]:
         def reason(resource: Resource) -> str:
             failure = self.ledger.failures.get(resource, ErrorCode.REQUEST_TIMED_OUT.name)
-            return f"our throttle could not be removed: {failure}; run the same command again"
+            return f"this plan's throttle could not be removed: {failure}; run the same command again"
 
         dead = (
-            "our throttle rates remain, because the broker is not alive: run the same command again when it is back; "
-            "they cannot be removed once it is unregistered"
+            "this plan's throttle rates remain, because the broker is not alive: run the same command again when it "
+            "is back; they cannot be removed once it is unregistered"
         )
         brokers = [record.broker for record in self._file.throttles.rates]
         topics = dict.fromkeys(record.topic for record in self._file.throttles.lists)

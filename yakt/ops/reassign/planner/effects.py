@@ -11,7 +11,7 @@ from yakt.ops.reassign.planner.goals import Goals
 from yakt.ops.reassign.planner.planning import replica_counts
 
 _CROWDED = 1.25
-"""A broker with so many times the replicas of one in another rack is pointed out."""
+"""Warn if a broker ends up with this many times as many replicas as a broker in another rack."""
 
 
 class Effects:

@@ -52,7 +52,9 @@ def select_topics(topics: Sequence[Topic], patterns: Sequence[str] | None) -> li
 
 
 def _check_nothing_moves(topics: Sequence[Topic]) -> None:
-    """The replicas of a moving partition are the old and the new ones together, which no plan should preserve."""
+    """Refuse topics that are being reassigned. The replicas of a moving partition are the old and the new ones
+    together, which no plan should preserve.
+    """
     if moving := [topic for topic in topics if topic.moving]:
         raise PlanningError(
             f"partitions are being reassigned already ({sum(len(topic.moving) for topic in moving)}, such as "

@@ -18,7 +18,9 @@ from collections.abc import Iterable, Mapping
 from yakt.ops.reassign.planner.brokers import Brokers, Mask
 
 Exits = Mapping[int, Mask]
-"""By rack: the brokers to which a replica in that rack may move. The partition's own brokers are not yet taken out."""
+"""Maps a rack to the brokers to which a replica in that rack may move. The partition's own brokers are not yet
+excluded.
+"""
 
 
 class RackRule:
@@ -40,7 +42,7 @@ class RackRule:
 
     @property
     def sum_of_squares(self) -> int:
-        """Of the replica counts per rack, which is the same for all valid sets."""
+        """The sum of the squared replica counts per rack, which is the same for all valid sets."""
         in_last_round = self.size - self._least.total()
         return sum(least**2 for least in self._least.values()) + in_last_round * (2 * self._most - 1)
 

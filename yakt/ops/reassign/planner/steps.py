@@ -80,9 +80,9 @@ class StepGraph:
     def follow(self, way: Sequence[int], costs: Sequence[int]) -> bool:
         """Make one step between each two neighbours of a path or cycle, at these costs. Makes all steps, or none.
 
-        It fails if the graph has promised a step in vain, and then corrects the graph. It also fails if two steps fall
-        to the same item and together break its rack rule. `search.py` explains why that cannot happen with a way that
-        has just been found.
+        This method fails if the graph contains a step that is no longer possible, and then corrects the graph. It also
+        fails if two steps fall to the same item and together break its rack rule. `search.py` explains why that cannot
+        happen with a way that has just been found.
         """
         steps = []
         for (source, target), cost in zip(pairwise(way), costs, strict=True):
