@@ -1,29 +1,29 @@
 # docs/kubernetes.md in YAKt's repository explains how to use this chart.
 
-# Build it from tools/Containerfile, and push it to your registry.
+# Build the image from tools/Containerfile, and push it to your registry.
 image:
   repository: yakt
-  tag: latest # in quotes if it looks like a number; if it is empty, the chart's version
-  digest: "" # sha256:…, in place of the tag
+  tag: latest # Quote a tag that looks like a number. An empty tag means the chart's version.
+  digest: "" # sha256:…, used instead of the tag
   pullPolicy: IfNotPresent
   pullSecrets: [] # such as [{name: registry}]
 # global.imageRegistry replaces the registry of `repository`, and global.imagePullSecrets are added.
 
 # The objects are called RELEASE-yakt, or RELEASE-ALIAS under an alias. nameOverride replaces the second part, and
-# fullnameOverride all of it. Another name is another cluster, with empty volumes.
+# fullnameOverride the whole name. Changing the name creates a different cluster, with empty volumes.
 nameOverride: ""
 fullnameOverride: ""
 
-# How many nodes run. All nodes of the first start vote; after that, `yakt quorum ensure` changes who does.
+# The number of nodes. The nodes of the first installation are all voters; later, `yakt quorum ensure` adds and removes voters.
 replicas: 3
-# With replicas: 1, whether that node begins a new cluster whenever it finds its volume empty. Say true for a new cluster
-# of one node, and false for one that was larger.
+# With replicas: 1, whether the node bootstraps a new cluster whenever its volume is empty. Set it to true for a new
+# single-node cluster, and to false for a cluster that was larger before.
 beginAlone: null
-# 22 characters, as `kafka-storage.sh random-uuid` prints them. By default it is made from the namespace and the names
-# of the release and its objects. It cannot be changed later.
+# The cluster id: 22 characters, as `kafka-storage.sh random-uuid` prints them. By default it is derived from the namespace
+# and the names of the release and its objects. It cannot be changed later.
 clusterId: ""
-# The id of the first node, which is also the number of its pod. No broker may have the id of a node. It cannot be
-# changed later.
+# The id of the first node, which is also the number of its pod. Broker ids must differ from node ids. This value
+# cannot be changed later.
 firstId: 0
 clusterDomain: cluster.local
 
@@ -36,38 +36,39 @@ tls:
   secretName: ""
 
 logins:
-  # A Secret whose key `password` has the first password of `admin`. With one, every client must say who it is.
+  # A Secret whose key `password` holds the initial password of `admin`. If it is set, every client must authenticate.
   secretName: ""
   admin: admin
 
-# Tables and keys of a node's file (docs/configuration.md), except for [cluster] and [node]. A null leaves a key out.
+# The nodes' configuration file (docs/configuration.md), except for [cluster] and [node]. A null leaves a key out.
 settings:
   quorum:
-    # Kafka's defaults: a CPU limit, or a busy neighbour, can pause a pod for longer than YAKt's own allow.
+    # These are Kafka's defaults. A CPU limit or a noisy neighbour can pause a pod for longer than YAKt's defaults allow.
     election_timeout_ms: 1000
     fetch_timeout_ms: 2000
-    # The log names the voters, so that brokers need only the address of the Service. They must be of Kafka 3.9 or later.
+    # A dynamic quorum (KIP-853): brokers need only the address of the Service, but must run Kafka 3.9 or later.
     kraft_version: 1
 
 resources:
   requests: {cpu: 250m, memory: 256Mi}
   limits: {memory: 1Gi}
 
-# How long a node may take to read its snapshot and its log before it is started again.
+# How long a node may take to load its snapshot and replay its log before Kubernetes restarts it.
 startupSeconds: 1800
-# A further pause in an update, after a node votes again and has caught up. Some releases of Kubernetes ignore it, and an
-# update is safe without it.
+# An extra pause in a rolling update, after a node has rejoined the quorum and caught up. Some releases of Kubernetes ignore
+# this value, and an update is safe without it.
 minReadySeconds: 10
-# With true, the pods run no node, so that `yakt snapshot restore` and `yakt recover` can work on their volumes.
-# Delete the pods after each change of it.
+# If true, the pods do not start their nodes, so that `yakt snapshot restore` and `yakt recover` can work on their volumes.
+# Delete the pods after each change of this value.
 maintenance: false
 
-# If the nodes cannot be spread evenly over zones: ScheduleAnyway, or DoNotSchedule, which needs machines with zones.
+# What to do if the nodes cannot be spread evenly over zones: ScheduleAnyway, or DoNotSchedule, which needs zone labels on the machines.
 unevenZones: ScheduleAnyway
 nodeSelector: {}
 tolerations: []
 affinity: {}
 priorityClassName: ""
+commonLabels: {} # for all objects and pods, but not for selectors or volume claims
 podLabels: {}
 podAnnotations: {}
 # On OpenShift, set runAsUser, runAsGroup and fsGroup to null.
@@ -79,17 +80,55 @@ podSecurityContext:
   fsGroupChangePolicy: OnRootMismatch
   seccompProfile: {type: RuntimeDefault}
 
+# Additional environment variables of the nodes, each with `value` or `valueFrom`, such as [{name: TZ, value: Europe/Paris}].
+extraEnv: []
+
+# The ServiceAccount of the nodes and the backup job. YAKt does not use the Kubernetes API, so the account needs no role.
+serviceAccount:
+  create: false
+  name: "" # If empty: the name of the other objects with create: true, and otherwise the namespace's default account.
+  annotations: {} # only with create: true
+  automount: false # whether the pods get the account's API token
+
+# The Service for clients. These values do not affect the headless Service, through which the nodes find one another.
+service:
+  # ClusterIP, NodePort or LoadBalancer. Set tls.secretName and logins.secretName before you expose the nodes.
+  type: ClusterIP
+  annotations: {}
+  # For NodePort and LoadBalancer:
+  nodePorts: {line: "", http: "", kafka: ""} # Kubernetes chooses the ports that are left empty.
+  externalTrafficPolicy: "" # Cluster (Kubernetes' default), or Local, which preserves the clients' addresses
+  # For LoadBalancer:
+  loadBalancerSourceRanges: [] # such as [10.0.0.0/8]
+  loadBalancerClass: ""
+  loadBalancerIP: ""
+
+# The nodes can always reach one another and DNS, and the backup job can always reach the nodes.
+networkPolicy:
+  enabled: false
+  # If true, only the peer port is restricted. If false, the other ports admit only the three lists below, and pods in this
+  # namespace with the label NAME-client: "true", where NAME is the name of the StatefulSet.
+  allowExternal: true
+  # Each entry is a podSelector, a namespaceSelector, both, or an ipBlock, as under `from` in a NetworkPolicy.
+  brokers: [] # may use Kafka's protocol
+  clients: [] # may use the line protocol, HTTP and Kafka's protocol
+  monitoring: [] # may use HTTP, which serves the metrics and the probes, but also the HTTP API
+  extraIngress: [] # complete rules, with `from` and `ports`
+  # If false, the pods can connect only to the nodes, to DNS, and to what extraEgress allows.
+  allowExternalEgress: true
+  extraEgress: [] # complete rules, with `to` and `ports`
+
 # For the Prometheus Operator.
 monitoring:
   serviceMonitor: false
   alerts: false
-  labels: {} # by which your Prometheus selects these objects
+  labels: {} # the labels by which your Prometheus selects these objects
   # With logins: a Secret with `username` and `password` of a user with DESCRIBE on cluster/.
   secretName: ""
 
 backup:
   schedule: "" # such as "17 3 * * *"
-  claimName: "" # a PersistentVolumeClaim of your own, for the files
+  claimName: "" # an existing PersistentVolumeClaim for the backup files
   keep: 14
   # With logins: a Secret with `username` and `password` of a user with CLUSTER_ACTION on cluster/.
   secretName: ""

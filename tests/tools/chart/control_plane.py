@@ -61,6 +61,14 @@ def helm(
     return run(*environment, "helm", *words, chart, "--values", "-", text=text, status=status)
 
 
+def released_chart(commit: str, directory: Path) -> Path:
+    """Unpack the chart of an earlier commit into `directory`, or skip the test if the git history lacks that commit."""
+    if run("git", "-C", CHART, "archive", "--output", directory / "old.tar", commit, status=None).returncode:
+        pytest.skip(f"the history of the repository has no {commit}")
+    shutil.unpack_archive(directory / "old.tar", directory / "old", filter="data")
+    return directory / "old"
+
+
 def umbrella(directory: Path, *aliases: str, chart: Path = CHART) -> Path:
     """Make a chart that has this one under each alias."""
     shutil.copytree(chart, directory / "charts" / "yakt")
@@ -90,7 +98,7 @@ class ControlPlane:
         return response.status, json.loads(text) if text.startswith(b"{") else text
 
     def do(self, method: str, path: str, body: object = None) -> Any:
-        """The same for a request that must succeed."""
+        """The JSON of the response to a request that must succeed."""
         status, answer = self.ask(method, path, body)
         assert status < 300, answer
         return answer

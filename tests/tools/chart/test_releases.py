@@ -2,7 +2,6 @@
 
 import json
 import re
-import shutil
 from collections.abc import Iterator
 from pathlib import Path
 from typing import Any
@@ -10,8 +9,17 @@ from typing import Any
 import attrs
 import pytest
 
-from tests.tools.chart.control_plane import CHART, ControlPlane, helm, run, running_control_plane, umbrella, until
+from tests.tools.chart.control_plane import (
+    CHART,
+    ControlPlane,
+    helm,
+    released_chart,
+    running_control_plane,
+    umbrella,
+    until,
+)
 from tests.tools.chart.pods import Kubelet, Pod, running_kubelet
+from tests.tools.chart.values import COMPANY
 from yakt.ops.setup.certs import make_authority, make_certificates
 
 pytestmark = [pytest.mark.processes, pytest.mark.external, pytest.mark.slow]
@@ -110,21 +118,20 @@ def test_the_api_server_accepts_all_objects_at_the_restricted_level(plane: Contr
     accepted = apply({**SECURE, "monitoring": {"serviceMonitor": True, "alerts": True, "secretName": "monitor"}}, 0)
     print(accepted)
     assert accepted.count("created (server dry run)") == 8
+    assert apply({**SECURE, **COMPANY}, 0).count("created (server dry run)") == 9
+    assert apply({"networkPolicy": {"enabled": True}, "service": {"type": "NodePort"}}, 0).count("created") == 6
     assert 'would violate PodSecurity "restricted' in apply({"podSecurityContext": {"runAsNonRoot": False}}, 1)
 
 
 @pytest.mark.parametrize(("alias", "options"), [("", ()), ("", ("--reuse-values",)), ("east", ())])
-def test_an_upgrade_from_the_last_chart_keeps_names_volumes_and_the_id(
+def test_an_upgrade_from_chart_0_2_keeps_names_volumes_and_the_id(
     plane: ControlPlane, tmp_path: Path, alias: str, options: tuple[str, ...]
 ) -> None:
-    if run("git", "-C", CHART, "archive", "--output", tmp_path / "old.tar", "0b50071", status=None).returncode:
-        pytest.skip("the history of the repository has no 0b50071")
-    shutil.unpack_archive(tmp_path / "old.tar", tmp_path / "old", filter="data")
     namespace = f"upgraded-{alias}{len(options)}"
     plane.make_namespace(namespace)
     values: dict[str, Any] = {**SECURE, "firstId": 9000, "settings": {"log": {"retention_ms": 86_400_000}}}
-    charts = [tmp_path / "old", CHART]
-    if alias:  # The last chart ignored it. In the end the volumes grow, and a second cluster is added.
+    charts = [released_chart("0b50071", tmp_path), CHART]
+    if alias:  # Chart 0.2.0 ignored an alias. In the end the volumes grow, and a second cluster is added.
         values = {alias: values}
         charts = [umbrella(tmp_path / str(place), alias, chart=chart) for place, chart in enumerate(charts)]
         charts.append(umbrella(tmp_path / "both", alias, "west"))
@@ -151,6 +158,63 @@ def test_an_upgrade_from_the_last_chart_keeps_names_volumes_and_the_id(
         helm(plane.home, *words, values=values, chart=charts[2])
         assert before.items() <= state().items()
         assert [one["metadata"]["name"] for one in listed("statefulsets", "apis/apps")] == ["prod-west", "prod-yakt"]
+
+
+@pytest.mark.parametrize("server_side", ["true", "false"])
+def test_company_values_can_be_turned_on_and_off_after_an_upgrade_and_the_volumes_stay(
+    plane: ControlPlane, tmp_path: Path, server_side: str
+) -> None:
+    """Helm 3 patches objects on the client side; Helm 4 uses server-side apply by default."""
+    namespace = f"company-{server_side}"
+    plane.make_namespace(namespace)
+    api = f"/api/v1/namespaces/{namespace}"
+
+    def upgrade(values: dict[str, Any], *options: str, chart: Path = CHART) -> str:
+        words = "upgrade", "--install", "--disable-openapi-validation", f"--server-side={server_side}", *options
+        return helm(plane.home, *words, "--namespace", namespace, "yakt", values=values, chart=chart).stdout
+
+    def stateful_set() -> Any:
+        return plane.do("GET", f"/apis/apps/v1/namespaces/{namespace}/statefulsets/yakt")
+
+    def claims() -> dict[str, str]:
+        found = plane.do("GET", f"{api}/persistentvolumeclaims")["items"]
+        return {one["metadata"]["name"]: one["metadata"]["uid"] for one in found}
+
+    def identity() -> object:
+        services = {
+            one["metadata"]["uid"]: one["spec"]["clusterIP"] for one in plane.do("GET", f"{api}/services")["items"]
+        }
+        return claims(), stateful_set()["metadata"]["uid"], services, plane.do("GET", f"{api}/configmaps/yakt")["data"]
+
+    def replace_a_pod() -> Any:
+        """No kubelet makes the pods ready, so the controller replaces a pod only when it is deleted."""
+        until(lambda: (one := stateful_set())["status"]["observedGeneration"] == one["metadata"]["generation"], "seen")
+        plane.ask("DELETE", f"{api}/pods/yakt-2")
+        until(lambda: plane.ask("GET", f"{api}/pods/yakt-2")[0] == 200, "the pod is created again")
+        pod = plane.do("GET", f"{api}/pods/yakt-2")
+        assert {"name": "data", "persistentVolumeClaim": {"claimName": "data-yakt-2"}} in pod["spec"]["volumes"]
+        return pod
+
+    upgrade({}, chart=released_chart("02bb32f6", tmp_path))
+    until(lambda: len(claims()) == 3, "the volumes are claimed")
+    before, spec = identity(), stateful_set()["spec"]
+    upgrade({}, "--reuse-values")
+    assert (identity(), stateful_set()["spec"]) == (before, spec), "no pod is restarted"
+
+    notes = upgrade(COMPANY, "--reuse-values")
+    assert "WARNING: service.type=LoadBalancer exposes the nodes outside Kubernetes without authentication" in notes
+    pod = replace_a_pod()
+    assert (pod["metadata"]["labels"]["team"], pod["spec"]["serviceAccountName"]) == ("streaming", "yakt")
+    assert plane.do("GET", f"{api}/services/yakt")["spec"]["type"] == "LoadBalancer"
+    assert identity() == before
+
+    upgrade({**COMPANY, "commonLabels": {"team": "platform"}, "service": {"type": "NodePort"}})
+    assert identity() == before
+
+    upgrade({}, "--reset-values")
+    assert (identity(), stateful_set()["spec"]) == (before, spec), "the pods do not refer to the deleted account"
+    assert replace_a_pod()["spec"]["serviceAccountName"] == "default"
+    assert plane.do("GET", f"{api}/services/yakt")["spec"]["type"] == "ClusterIP"
 
 
 def add_secrets(kubelet: Kubelet, directory: Path) -> None:

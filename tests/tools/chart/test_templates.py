@@ -86,12 +86,12 @@ def test_probes_follow_a_listener_without_tls(tmp_path: Path) -> None:
         ({"clusterDomain": "cluster local"}, "clusterDomain"),
         ({"volume": {"size": "10GB"}}, "size"),
         ({"logins": {"secretName": "admin", "admin": "User:admin"}}, "admin"),
-        ({"fullnameOverride": "Quorum"}, "cannot name a Service"),
+        ({"fullnameOverride": "Quorum"}, "is not a valid name for a Service"),
         ({"podLabels": {"app.kubernetes.io/name": "x"}}, "by which the chart finds its pods"),
         ({"image": {"tag": 20261224}}, "write it in quotes"),
         ({"image": {"tag": 1.0}}, "write it in quotes"),
-        ({"image": {"repository": "yakt:0.3"}}, "is not the name of an image"),
-        ({"image": {"digest": "0123"}}, "is not the name of an image"),
+        ({"image": {"repository": "yakt:0.3"}}, "is not a valid image name"),
+        ({"image": {"digest": "0123"}}, "is not a valid image name"),
         ({"settings": {"logs": {"retention_ms": 1000}}}, "settings.logs is unknown: the tables are access, "),
         ({"settings": {"log": {"retention.ms": 1000}}}, "settings.log.retention.ms is unknown: that table has "),
         ({"settings": {"log": {"retention_ms": "7d"}}}, 'is "7d", but must be a whole number of at least 100 (ms)'),
@@ -172,7 +172,7 @@ def test_a_node_accepts_whatever_helm_accepts(tmp_path: Path, place: str) -> Non
                 config_of(done.stdout)
 
 
-def test_rules_for_principals_and_a_protocol_beside_tls(tmp_path: Path) -> None:
+def test_rules_for_principals_and_a_protocol_together_with_tls(tmp_path: Path) -> None:
     principal = r"RULE:^CN=(?!x)(?<name>.*?),OU=a\/b$/${name}$1/L, DEFAULT"
     values = {**SECURE, "settings": {"tls": {"principal": principal}, "kafka": {"tls": "false"}}}
     config = config_of(helm(tmp_path, "template", "yakt", values=values).stdout)

@@ -1,6 +1,6 @@
 {{/*
-What a cluster is called. Its volumes, its selector and its id follow from that, and none of them can change in a running
-cluster. So a cluster with the plain name, which is the only one that chart 0.2.0 knew, gets all of them as it did there.
+The name of a cluster determines its volume names, its selector and its cluster id, none of which can change while the cluster
+exists. Chart 0.2.0 supported only the plain name, so a cluster with that name must keep the values that it had in 0.2.0.
 */}}
 
 {{/* The name of the objects without an alias or an override. */}}
@@ -12,7 +12,7 @@ cluster. So a cluster with the plain name, which is the only one that chart 0.2.
 {{- .Values.nameOverride | default .Chart.Name | lower | replace "_" "-" -}}
 {{- end -}}
 
-{{/* The name of the objects. It leaves room for the suffixes of a CronJob's jobs. */}}
+{{/* The name of the objects. The length limit leaves room for the suffixes of a CronJob's jobs. */}}
 {{- define "yakt.name" -}}
 {{- if not (hasKey . "yaktName") -}}
   {{- $chart := include "yakt.chartName" . -}}
@@ -27,19 +27,19 @@ cluster. So a cluster with the plain name, which is the only one that chart 0.2.
     {{- end -}}
   {{- end -}}
   {{- if not (regexMatch "^[a-z]([-a-z0-9]{0,43}[a-z0-9])?$" $name) -}}
-    {{- fail (printf "%s cannot name a Service and its pods: set fullnameOverride to at most 45 small letters, digits and -, with a letter first" $name) -}}
+    {{- fail (printf "%s is not a valid name for a Service and its pods: set fullnameOverride to at most 45 lowercase letters, digits and -, starting with a letter" $name) -}}
   {{- end -}}
   {{- $_ := set . "yaktName" $name -}}
 {{- end -}}
 {{- .yaktName -}}
 {{- end -}}
 
-{{/* What tells this cluster from all others of a Kubernetes cluster. */}}
+{{/* A string that is unique to this YAKt cluster within the Kubernetes cluster. */}}
 {{- define "yakt.path" -}}
 {{ .Release.Namespace }}/{{ .Release.Name }}{{ if ne (include "yakt.name" .) (include "yakt.plainName" .) }}/{{ include "yakt.name" . }}{{ end }}
 {{- end -}}
 
-{{/* With the last character A, Kafka can read it as a Uuid. */}}
+{{/* The default id ends in A, so that Kafka can parse it as a Uuid. */}}
 {{- define "yakt.clusterId" -}}
 {{- .Values.clusterId | default (printf "%.21sA" (include "yakt.path" . | sha256sum)) -}}
 {{- end -}}
@@ -52,6 +52,7 @@ cluster. So a cluster with the plain name, which is the only one that chart 0.2.
 {{ include "yakt.name" . }}-nodes.{{ .Release.Namespace }}.svc.{{ .Values.clusterDomain }}
 {{- end -}}
 
+{{/* The labels that selectors use. Selectors are immutable; _labels.tpl adds the user's labels to everything else. */}}
 {{- define "yakt.labels" -}}
 app.kubernetes.io/name: {{ eq (include "yakt.name" .) (include "yakt.plainName" .) | ternary "yakt" (include "yakt.chartName" .) | quote }}
 app.kubernetes.io/instance: {{ .Release.Name | quote }}
@@ -62,7 +63,7 @@ app.kubernetes.io/instance: {{ .Release.Name | quote }}
 app.kubernetes.io/component: node
 {{- end -}}
 
-{{/* Refuses two copies of the chart in one release that have the same name or selector. They see one another only in .Release. */}}
+{{/* Refuses two copies of the chart in one release that have the same name or selector. .Release is the only state that the copies share. */}}
 {{- define "yakt.claimNames" -}}
 {{- range $mark := list (include "yakt.name" .) (include "yakt.labels" .) -}}
   {{- $key := printf "yakt %s" $mark -}}

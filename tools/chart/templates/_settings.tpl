@@ -1,9 +1,9 @@
 {{/*
-The file of a node. Helm refuses what a node would refuse, because an update would stop at a pod that cannot start.
-settings.json has the type and the limits of each key; it is made from the node's own declarations.
+The nodes' configuration file. Helm refuses every setting that a node would refuse, because otherwise a rolling update would stop
+at a pod that cannot start. settings.json has the type and the limits of each key, and is generated from the node's source code.
 */}}
 
-{{/* The tables of a node's file but [cluster]. They do not depend on `replicas`. */}}
+{{/* All tables of the configuration file except [cluster]. They do not depend on `replicas`. */}}
 {{- define "yakt.settings" -}}
 {{- include "yakt.makeTables" . -}}
 {{- range $table, $keys := .yaktTables }}
@@ -15,14 +15,14 @@ settings.json has the type and the limits of each key; it is made from the node'
 {{- end }}
 {{- end -}}
 
-{{/* "true" if a listener uses TLS. It takes the root and the name of the listener's table. */}}
+{{/* "true" if a listener uses TLS. Arguments: the root context, and the name of the listener's table. */}}
 {{- define "yakt.hasTls" -}}
 {{- include "yakt.makeTables" (first .) -}}
 {{- $tables := (first .).yaktTables -}}
 {{- if and $tables.tls (dig (last .) "tls" true $tables) }}true{{ end -}}
 {{- end -}}
 
-{{/* Leaves the tables in .yaktTables: those of the chart, and `settings` over them. */}}
+{{/* Stores the tables in .yaktTables: the chart's own settings, overridden by `settings`. */}}
 {{- define "yakt.makeTables" -}}
 {{- if not (hasKey . "yaktTables") -}}
   {{- $name := include "yakt.name" . -}}
@@ -51,7 +51,7 @@ settings.json has the type and the limits of each key; it is made from the node'
 {{- end -}}
 {{- end -}}
 
-{{/* It takes the root and the tables. A null or an empty text is left out. */}}
+{{/* Validates `settings` and adds them to the tables, except for nulls and empty strings. Arguments: the root context, and the tables. */}}
 {{- define "yakt.addSettings" -}}
 {{- $root := first . -}}
 {{- $tables := last . -}}
@@ -79,7 +79,7 @@ settings.json has the type and the limits of each key; it is made from the node'
 {{- end -}}
 {{- end -}}
 
-{{/* Each reader takes a setting, and gives it a `value` if a node accepts it. */}}
+{{/* Each yakt.read.TYPE template takes a setting, and sets its `value` only if a node would accept it. */}}
 
 {{- define "yakt.read.number" -}}
 {{- $digits := regexReplaceAll "^0+([0-9])" (replace "_" "" .text) "${1}" -}}
@@ -115,7 +115,7 @@ settings.json has the type and the limits of each key; it is made from the node'
 {{- end -}}
 {{- end -}}
 
-{{/* The pattern of each rule must compile. Go lacks the look-arounds and back references that a node has, so they are taken out. */}}
+{{/* The pattern of each rule must compile. Go lacks the lookarounds and backreferences that a node supports, so they are removed for this check. */}}
 {{- define "yakt.read.rules" -}}
 {{- include "yakt.read.text" . -}}
 {{- range regexFindAll `RULE:(\\.|[^\\/])*/(\\.|[^\\/])*/` .text -1 -}}
@@ -126,7 +126,7 @@ settings.json has the type and the limits of each key; it is made from the node'
 {{- end -}}
 {{- end -}}
 
-{{/* It must be an address in the first pod and in the last. Nobody can connect to an advertised wildcard. */}}
+{{/* The address must be valid in the first pod and in the last. An advertised address must not be a wildcard, to which nobody can connect. */}}
 {{- define "yakt.read.address" -}}
 {{- $_ := set . "value" .text -}}
 {{- $values := .root.Values -}}
@@ -148,7 +148,7 @@ settings.json has the type and the limits of each key; it is made from the node'
 {{- end -}}
 {{- end -}}
 
-{{/* What concerns several keys. */}}
+{{/* Checks that involve more than one key. */}}
 {{- define "yakt.checkTables" -}}
 {{- if and .tls (not (and .tls.certificate .tls.key .tls.authorities)) -}}
   {{- fail "settings.tls needs a certificate: set tls.secretName" -}}
@@ -176,6 +176,6 @@ settings.json has the type and the limits of each key; it is made from the node'
   {{- end -}}
 {{- end -}}
 {{- if ne (empty (.access).first_user) (empty (.access).first_password_file) -}}
-  {{- fail "settings.access.first_user and first_password_file need one another: set logins.secretName and logins.admin instead" -}}
+  {{- fail "settings.access.first_user and first_password_file must be set together: set logins.secretName and logins.admin instead" -}}
 {{- end -}}
 {{- end -}}

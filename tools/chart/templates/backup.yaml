@@ -5,11 +5,15 @@ kind: CronJob
 metadata:
   name: {{ include "yakt.name" . }}-backup
   namespace: {{ quote .Release.Namespace }}
-  labels: {{- include "yakt.labels" . | nindent 4 }}
+  labels: {{- include "yakt.objectLabels" . | nindent 4 }}
 spec:
   schedule: {{ quote .Values.backup.schedule }}
   concurrencyPolicy: Forbid
   jobTemplate:
+    {{- if .Values.commonLabels }}
+    metadata:
+      labels: {{- include "yakt.objectLabels" . | nindent 8 }}
+    {{- end }}
     spec:
       backoffLimit: 3
       activeDeadlineSeconds: 3600
@@ -58,7 +62,7 @@ spec:
               persistentVolumeClaim:
                 claimName: {{ required "backups need a volume: set backup.claimName" .Values.backup.claimName | quote }}
             {{- if $hasTls }}
-            - name: tls # without the key of the nodes
+            - name: tls # only the CA certificate, not the nodes' private key
               secret:
                 secretName: {{ quote .Values.tls.secretName }}
                 items: [{key: ca.crt, path: ca.crt}]

@@ -6,10 +6,11 @@
 {{- fail "replicas=1 needs a choice: beginAlone=true for a new cluster of one node, or beginAlone=false for a cluster that was larger" }}
 {{- end }}
 {{- /*
-Nodes with empty volumes begin a cluster only when all that this file names are there, and empty. A node whose file names
-nobody else would do so at once, although the data may be on the volumes of pods that were scaled away. So it is told of
-a second node, and waits for it. For the same reason, the file names most nodes of the largest size that the cluster has
-had. Only helm can look that up, and `helm template` does not.
+Nodes with empty volumes bootstrap a new cluster only when every voter in this file is running and empty. A node whose file
+lists no other voter would bootstrap at once, although the data may still be on the volumes of pods that were removed by
+scaling down. The file therefore lists at least two voters, so that the node waits for the second one. For the same reason, the
+file lists a majority of the largest size that the cluster has ever had. That size is looked up in the existing ConfigMap,
+which `helm install` and `helm upgrade` can do, but `helm template` cannot.
 */}}
 {{- $before := lookup "v1" "ConfigMap" .Release.Namespace (include "yakt.name" .) }}
 {{- $namedBefore := regexFindAll "{ id = " (dig "data" "node.toml" "" $before) -1 | len }}
@@ -20,9 +21,9 @@ kind: ConfigMap
 metadata:
   name: {{ include "yakt.name" . | quote }}
   namespace: {{ quote .Release.Namespace }}
-  labels: {{- include "yakt.labels" . | nindent 4 }}
+  labels: {{- include "yakt.objectLabels" . | nindent 4 }}
   annotations:
-    yakt/chart: {{ quote .Chart.Name }} # its alias, if it has one
+    yakt/chart: {{ quote .Chart.Name }} # the chart's alias, if it has one
     yakt/largest: {{ quote $largest }}
 data:
   node.toml: |

@@ -3,7 +3,7 @@ kind: PodDisruptionBudget
 metadata:
   name: {{ include "yakt.name" . | quote }}
   namespace: {{ quote .Release.Namespace }}
-  labels: {{- include "yakt.labels" . | nindent 4 }}
+  labels: {{- include "yakt.objectLabels" . | nindent 4 }}
 spec:
   maxUnavailable: 1
   selector:

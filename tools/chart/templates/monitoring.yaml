@@ -5,16 +5,14 @@ kind: ServiceMonitor
 metadata:
   name: {{ include "yakt.name" . | quote }}
   namespace: {{ quote .Release.Namespace }}
-  labels:
-    {{- include "yakt.labels" . | nindent 4 }}
-    {{- with include "yakt.pairs" .Values.monitoring.labels }}{{ trim . | nindent 4 }}{{ end }}
+  labels: {{- include "yakt.monitoringLabels" . | nindent 4 }}
 spec:
-  selector: # the Service that has all pods, also those that are not ready
+  selector: # the headless Service, which also lists the pods that are not ready
     matchLabels: {{- include "yakt.nodeLabels" . | nindent 6 }}
   endpoints:
     - port: http
       path: /metrics
-      relabelings: # The alerts expect a job for each cluster, whose name begins with "yakt".
+      relabelings: # The alerts expect one job per cluster, with a name that starts with "yakt".
         - {action: replace, targetLabel: job, replacement: "yakt/{{ include "yakt.path" . }}"}
         - {action: replace, targetLabel: instance, sourceLabels: [__meta_kubernetes_pod_name]}
       {{- if include "yakt.hasTls" (list . "http") }}
@@ -38,8 +36,6 @@ kind: PrometheusRule
 metadata:
   name: {{ include "yakt.name" . | quote }}
   namespace: {{ quote .Release.Namespace }}
-  labels:
-    {{- include "yakt.labels" . | nindent 4 }}
-    {{- with include "yakt.pairs" .Values.monitoring.labels }}{{ trim . | nindent 4 }}{{ end }}
+  labels: {{- include "yakt.monitoringLabels" . | nindent 4 }}
 spec: {{- .Files.Get "alerts.yml" | nindent 2 }}
 {{- end }}

@@ -5,7 +5,9 @@ kind: StatefulSet
 metadata:
   name: {{ include "yakt.name" . | quote }}
   namespace: {{ quote .Release.Namespace }}
-  labels: {{- include "yakt.nodeLabels" . | nindent 4 }}
+  labels:
+    {{- include "yakt.objectLabels" . | nindent 4 }}
+    app.kubernetes.io/component: node
 spec:
   replicas: {{ int .Values.replicas }}
   ordinals:
@@ -22,7 +24,7 @@ spec:
         {{- include "yakt.nodeLabels" . | nindent 8 }}
         {{- with include "yakt.podLabels" . }}{{ trim . | nindent 8 }}{{ end }}
       annotations:
-        # A changed setting restarts the nodes. A change of `replicas` does not, unless the node was alone.
+        # Changing a setting restarts the nodes. Changing `replicas` does not, except when a single-node cluster grows.
         checksum/settings: {{ list (include "yakt.settings" .) (include "yakt.clusterId" .) (empty .Values.beginAlone) | toJson | sha256sum | quote }}
         {{- with include "yakt.pairs" .Values.podAnnotations }}{{ trim . | nindent 8 }}{{ end }}
     spec:
@@ -50,12 +52,12 @@ spec:
             periodSeconds: 2
             timeoutSeconds: 2
             failureThreshold: {{ div .Values.startupSeconds 2 }}
-          livenessProbe: # It does not depend on other nodes: a restart would not bring them back.
+          livenessProbe: # /livez does not depend on other nodes, because a restart would not bring them back.
             httpGet: {path: /livez, port: http, scheme: {{ $scheme }}}
             periodSeconds: 10
             timeoutSeconds: 10
             failureThreshold: 12
-          readinessProbe: # Updates and evictions wait for it. /readyz would also be true of a node that has lost its vote.
+          readinessProbe: # Rolling updates and evictions wait for this probe. /readyz would also pass on a node that is no longer a voter.
             httpGet: {path: /voterz, port: http, scheme: {{ $scheme }}}
             periodSeconds: 3
             timeoutSeconds: 5
@@ -71,7 +73,7 @@ spec:
               valueFrom:
                 fieldRef:
                   fieldPath: metadata.labels['apps.kubernetes.io/pod-index']
-            # The others are for `kubectl exec POD -- yakt …`.
+            # The YAKT_ variables are the defaults for `kubectl exec POD -- yakt …`.
             - name: YAKT_SERVER
               value: {{ include "yakt.name" . }}-$(POD_INDEX).{{ include "yakt.domain" . }}:7201
             {{- if include "yakt.hasTls" (list . "line") }}
@@ -80,6 +82,7 @@ spec:
             {{- if .Values.logins.secretName }}
             - {name: YAKT_USER, value: {{ quote .Values.logins.admin }}}
             {{- end }}
+            {{- with include "yakt.extraEnv" . }}{{ trim . | nindent 12 }}{{ end }}
           volumeMounts:
             - {name: data, mountPath: /var/lib/yakt}
             - {name: tmp, mountPath: /tmp}
@@ -95,19 +98,19 @@ spec:
         - {name: config, configMap: {name: {{ include "yakt.name" . | quote }}}}
         {{- with .Values.tls.secretName }}
         - name: tls
-          secret: {secretName: {{ quote . }}, defaultMode: 288} # 0440: a node refuses a key that everybody can read
+          secret: {secretName: {{ quote . }}, defaultMode: 288} # 0440: a node refuses a world-readable private key
         {{- end }}
         {{- with .Values.logins.secretName }}
-        - name: logins # It is only needed at the first start.
+        - name: logins # The password is only needed at the first start.
           secret: {secretName: {{ quote . }}, defaultMode: 288, optional: true}
         {{- end }}
   volumeClaimTemplates:
     - apiVersion: v1
       kind: PersistentVolumeClaim
-      metadata:
+      metadata: # This template is immutable, so commonLabels must never be added to it.
         name: data
         annotations:
-          # Kubernetes refuses changes here. Another first id would replace all pods by ones with empty volumes.
+          # This annotation makes Kubernetes refuse a change of firstId, which would replace all pods by ones with empty volumes.
           yakt/first-id: {{ int .Values.firstId | quote }}
       spec:
         accessModes: [ReadWriteOnce]
