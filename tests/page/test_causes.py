@@ -45,17 +45,17 @@ def test_brokers_come_first_and_their_partitions_are_folded(node: Node, show: An
 
 def test_the_headline_leads_to_its_partition_and_its_cause(node: Node, show: Any) -> None:
     page = show(node)
-    expect(page.locator("#verdict h1")).to_have_text("1 partition without a leader: orders:1")
+    expect(page.locator("#verdict h1")).to_have_text("1 partition offline: orders:1")
     expect(page.locator("#verdict .more")).to_have_text(re.compile(r"^Broker 13 is fenced\. Clients"))
     page.locator("#verdict h1 a").click()
     expect(page.get_by_role("dialog", name="Partition orders:1")).to_be_visible()
 
 
-def test_figures_stand_apart_and_the_topics_add_up(node: Node, show: Any) -> None:
+def test_figures_are_the_totals_and_topics_count_each_partition_once(node: Node, show: Any) -> None:
     page = show(node)
     expect(page.locator(".figures div").first.locator("dd")).to_have_text(["3", "1 fenced, 1 lagging"])
-    expect(page.locator(".figures div").filter(has_text="Short of replicas").locator("dd")).to_have_text("5")
-    expect(page.locator("#topics .warn")).to_have_text(["3 short of replicas", "2 short of replicas"])
+    expect(page.locator(".figures div").filter(has_text="Under-replicated").locator("dd")).to_have_text("5")
+    expect(page.locator("#topics .warn")).to_have_text(["3 under-replicated", "1 under-replicated"])
     expect(page.get_by_role("button", name="Next")).to_have_count(0)
 
 
@@ -81,7 +81,7 @@ def test_on_a_phone_the_problems_are_on_the_first_screen(node: Node, show: Any) 
     expect(page.locator("#problems li").first).to_be_in_viewport(ratio=0.5)
     assert page.locator("#feed").bounding_box()["y"] < page.locator("#quorum").bounding_box()["y"]
     expect(page.get_by_role("slider")).to_be_hidden()
-    page.get_by_role("button", name="Time line").click()
+    page.get_by_role("button", name="Timeline").click()
     expect(page.get_by_role("slider")).to_be_visible()
     page.locator("#problems summary").first.click()
     assert page.evaluate("() => document.documentElement.scrollWidth - innerWidth") <= 0
@@ -89,6 +89,6 @@ def test_on_a_phone_the_problems_are_on_the_first_screen(node: Node, show: Any) 
 
 def test_the_note_on_the_past_covers_nothing_of_the_cluster(node: Node, show: Any) -> None:
     page = show(node, "/?at=2")
-    expect(page.locator("#past")).to_contain_text("You are looking at the past")
+    expect(page.locator("#past")).to_contain_text("You are viewing the past")
     note = page.locator("#past").bounding_box()
     assert note["y"] + note["height"] <= page.locator("#verdict").bounding_box()["y"]

@@ -32,6 +32,6 @@ def test_the_node_did_not_answer_a_page_with_a_password_in_its_url(browser: Any,
                 page.goto(f"http://admin:apple@127.0.0.1:{node.port}/")
             api.expect(page.locator("#quorum tbody tr")).to_contain_text("leader", timeout=60_000)
             page.get_by_role("button", name="Earlier").click()
-            api.expect(page.locator("#past")).to_contain_text("You are looking at the past", timeout=60_000)
+            api.expect(page.locator("#past")).to_contain_text("You are viewing the past", timeout=60_000)
             with page.expect_response(lambda response: "/openapi.json" in response.url and response.ok):
                 page.goto(f"http://admin:apple@127.0.0.1:{node.port}/docs")

@@ -38,13 +38,13 @@ def title(page: Any) -> Any:
     return page.locator("#verdict h1")
 
 
-def test_at_first_glance_who_leads_and_that_all_is_well(cluster: Nodes, show: Any) -> None:
+def test_at_first_glance_the_active_controller_and_the_health_are_shown(cluster: Nodes, show: Any) -> None:
     page = show(cluster[0])
     leader = cluster.leader().config.node.id
-    expect(title(page)).to_have_text("All is well")
-    expect(page.locator("#verdict .more")).to_contain_text(f"Node {leader}")
+    expect(title(page)).to_have_text("The cluster is healthy")
+    expect(page.locator("#verdict .more")).to_contain_text(f"Active controller: node {leader}")
     expect(page.locator("#quorum tbody tr").filter(has_text=f"Node {leader}")).to_contain_text("leader")
-    expect(page.locator("#problems")).to_contain_text("Nothing is wrong")
+    expect(page.locator("#problems")).to_contain_text("sees no problems")
     expect(page.locator("#topics tbody tr")).to_contain_text("orders")
 
 
@@ -59,7 +59,7 @@ def test_a_fenced_broker_is_one_line_with_its_time_and_a_coloured_tile(cluster: 
     page = show(cluster[0])
     fenced = page.locator("#feed > .body > ol > li").filter(has_text=re.compile("broker 14 .*fenced")).first
     expect(fenced.locator("time")).to_have_text(re.compile(r"\d\d:\d\d:\d\d"))
-    expect(fenced.locator("summary")).to_have_text("2 partitions changed with it")
+    expect(fenced.locator("summary")).to_have_text("2 partitions also changed")
     fenced.locator("summary").click()
     expect(fenced.locator("ul li")).to_have_count(2)
     expect(page.get_by_role("link", name="Broker 11, alive")).to_have_class("tile ok")
@@ -98,9 +98,9 @@ def test_events_of_one_operation_are_grouped_by_their_order(cluster: Nodes, show
 
 def test_a_fenced_broker_is_told_in_words_and_explained_on_click(cluster: Nodes, show: Any) -> None:
     page = show(cluster[0])
-    expect(title(page)).to_have_text("All is well")
+    expect(title(page)).to_have_text("The cluster is healthy")
     cluster.leader().lines("BROKER FENCE 12")
-    expect(title(page)).to_have_text("2 partitions short of replicas: orders:0, orders:1")
+    expect(title(page)).to_have_text("2 partitions under-replicated: orders:0, orders:1")
     expect(page.locator("#problems li").first).to_contain_text("Broker 12 is fenced")
     expect(page.locator("#feed li").filter(has_text=re.compile("broker 12 .*fenced")).first).to_be_visible()
     page.locator("#problems").get_by_role("link", name="Broker 12", exact=True).click()
@@ -116,7 +116,7 @@ def test_a_fenced_broker_is_told_in_words_and_explained_on_click(cluster: Nodes,
 
 
 def test_partitions_below_their_minimum_are_a_figure_and_the_headline(cluster: Nodes, show: Any) -> None:
-    page, figure = show(cluster[0]), re.compile("^Below minimum")
+    page, figure = show(cluster[0]), re.compile("^Under min ISR")
     expect(page.locator(".figures div").filter(has_text=figure).locator("dd")).to_have_text("0")
     said = cluster.leader().lines(
         "BROKER REGISTER 15 host=b15 port=9092 session=3600000 alive=true",
@@ -125,10 +125,10 @@ def test_partitions_below_their_minimum_are_a_figure_and_the_headline(cluster: N
         "BROKER FENCE 15",
     )
     assert [line["_"] for line in said] == ["ok"] * 4, said
-    expect(title(page)).to_have_text("1 partition below the minimum of replicas: strict:0")
+    expect(title(page)).to_have_text("1 partition under min ISR: strict:0")
     expect(page.locator(".figures div").filter(has_text=figure).locator("dd")).to_have_text("1")
-    expect(page.locator("#problems tbody tr").first).to_contain_text("below minimum; in sync: 11")
-    expect(page.locator("#topics tbody tr").filter(has_text="strict")).to_contain_text("1 below minimum")
+    expect(page.locator("#problems tbody tr").first).to_contain_text("under min ISR; in sync: 11")
+    expect(page.locator("#topics tbody tr").filter(has_text="strict")).to_contain_text("1 under min ISR")
     cluster.leader().lines("TOPIC DELETE strict", "BROKER UNREGISTER 15")
 
 
@@ -142,9 +142,9 @@ def test_a_reassignment_is_no_problem_and_a_deleted_partition_is_one(cluster: No
     assert [line["_"] for line in said] == ["ok"] * 4, said
     page = show(cluster[0])
     expect(title(page)).to_have_text("1 partition deleted")
-    expect(page.locator("#verdict")).to_contain_text("1 moving, 1 deleted")
+    expect(page.locator("#verdict")).to_contain_text("1 reassigning, 1 deleted")
     expect(page.locator("#topics tbody tr").filter(has_text="moving")).to_contain_text("1 deleted")
-    expect(page.locator("#topics tbody tr").filter(has_text="moving")).not_to_contain_text("short of replicas")
+    expect(page.locator("#topics tbody tr").filter(has_text="moving")).not_to_contain_text("under-replicated")
     expect(page.locator("#problems")).not_to_contain_text("Broker 16")
     cluster.leader().lines("TOPIC DELETE moving", "BROKER UNREGISTER 16")
 
@@ -159,9 +159,10 @@ def test_reassignments_are_shown_while_they_are_in_progress(cluster: Nodes, show
         *(f"PARTITION REASSIGN drained:{number} replicas=[12,17]" for number in range(21)),
     )
     assert {line["_"] for line in said} == {"ok"}, said
-    expect(page.locator("#moves caption")).to_have_text("21 partitions being moved, of which these are the first 20.")
+    expect(page.locator("#moves caption")).to_have_text("21 partitions being reassigned. The first 20 are shown.")
     cells = page.locator("#moves tbody tr").first.locator("th, td")
     expect(cells).to_have_text(["drained:0", "12, 11", "12, 17", "broker 17"])
+    expect(page.locator("#brokers tbody tr").filter(has_text="Broker 17")).to_contain_text("21 being added")
     assert page.evaluate("() => document.documentElement.scrollWidth - innerWidth") <= 0
     cluster.leader().lines(*(f"PARTITION CANCEL drained:{number}" for number in range(21)))
     expect(page.locator("#moves")).to_be_hidden()
@@ -181,14 +182,14 @@ def test_the_slider_shows_the_past_and_now_comes_back(cluster: Nodes, show: Any)
     expect(page.locator("#topics tbody tr").first).to_be_visible()
     number.fill("2")
     number.press("Enter")
-    expect(page.locator("#time-text")).to_contain_text("This is the past: the state below offset 2")
+    expect(page.locator("#time-text")).to_contain_text("Showing the past: the state before offset 2")
     expect(page.locator("#topics")).to_contain_text("There are no topics")
-    expect(page.locator("#verdict .more")).to_contain_text("below offset 2")
+    expect(page.locator("#verdict .more")).to_contain_text("before offset 2")
     page.get_by_role("button", name="Now").click()
     expect(page.locator("#topics tbody tr").first).to_contain_text("orders")
     page.locator("#at").focus()
     page.keyboard.press("Home")
-    expect(page.locator("#time-text")).to_contain_text("This is the past")
+    expect(page.locator("#time-text")).to_contain_text("Showing the past")
 
 
 def test_by_keyboard_alone(cluster: Nodes, show: Any) -> None:
@@ -283,29 +284,29 @@ def test_a_question_that_gets_no_answer_is_asked_again(cluster: Nodes, show: Any
     page.route("**/v1/lines", lose)
     with page.expect_event("requestfailed"):
         page.get_by_label("Search topics by name").fill("nosuch")
-    expect(page.locator("#topics")).to_contain_text("No topic's name contains “nosuch”")
+    expect(page.locator("#topics")).to_contain_text("No topic name contains “nosuch”")
 
 
 def test_another_leader_and_a_node_that_comes_back(cluster: Nodes, show: Any) -> None:
     old = cluster.leader()
     other = next(node for node in cluster.all if node is not old)
     page, lost = show(other), show(old)
-    expect(page.locator("#verdict .more")).to_contain_text(f"Node {old.config.node.id}")
+    expect(page.locator("#verdict .more")).to_contain_text(f"Active controller: node {old.config.node.id}")
     expect(title(lost)).not_to_contain_text("Loading")
     old.kill()
     expect(title(lost)).to_have_text("Connection lost")
     new = until(cluster.leader)
-    expect(page.locator("#verdict .more")).to_contain_text(f"Node {new.config.node.id}")
-    expect(page.locator("#problems")).to_contain_text(f"Node {old.config.node.id} is silent")
-    expect(page.locator("#problems")).to_contain_text("If one more voter stops, nothing can be written.")
+    expect(page.locator("#verdict .more")).to_contain_text(f"Active controller: node {new.config.node.id}")
+    expect(page.locator("#problems")).to_contain_text(f"Node {old.config.node.id} is not fetching")
+    expect(page.locator("#problems")).to_contain_text("If one more voter stops, the quorum is lost.")
     expect(page.locator("#problems")).to_contain_text(
-        f"if its disk is lost, with an empty directory, and then type QUORUM REPLACE id={old.config.node.id}"
+        f"start it with an empty data directory and then run QUORUM REPLACE id={old.config.node.id}"
     )
-    expect(lost.locator("#problems")).to_contain_text(f"Node {old.config.node.id} does not answer this page")
-    expect(lost.locator("#problems")).not_to_contain_text("Nothing is wrong")
+    expect(lost.locator("#problems")).to_contain_text(f"Node {old.config.node.id} is not responding")
+    expect(lost.locator("#problems")).not_to_contain_text("sees no problems")
     old.start()
     expect(title(lost)).not_to_have_text("Connection lost")
-    expect(page.locator("#problems")).not_to_contain_text("silent")
+    expect(page.locator("#problems")).not_to_contain_text("not fetching")
 
 
 def test_without_a_majority_the_page_names_the_missing_voters(cluster: Nodes, show: Any) -> None:
@@ -315,14 +316,14 @@ def test_without_a_majority_the_page_names_the_missing_voters(cluster: Nodes, sh
     expect(title(page)).not_to_contain_text("Loading")
     for node in others:
         node.kill()
-    expect(title(page)).to_have_text("No node leads")
+    expect(title(page)).to_have_text("No active controller")
     for node in others:
         missing = node.config.node.id
         expect(page.locator("#verdict .more")).to_contain_text(f"node {missing} (127.0.0.1:")
-        expect(page.locator("#quorum tbody tr").filter(has_text=f"Node {missing}")).to_contain_text("not known")
+        expect(page.locator("#quorum tbody tr").filter(has_text=f"Node {missing}")).to_contain_text("unknown")
     for node in others:
         node.start()
-    expect(title(page)).not_to_have_text("No node leads")
+    expect(title(page)).not_to_have_text("No active controller")
 
 
 def quoted(text: str) -> str:

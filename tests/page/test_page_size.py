@@ -69,7 +69,7 @@ def test_a_hundred_thousand_partitions(nodes: Nodes, browser: Any) -> None:
     expect(page.get_by_role("dialog").locator(".headline")).to_have_text("Safe to take rack r1 down")
     page.keyboard.press("Escape")
     page.get_by_role("button", name="Earlier").click()
-    expect(page.locator("#past")).to_contain_text("You are looking at the past")
+    expect(page.locator("#past")).to_contain_text("You are viewing the past")
     elements = page.evaluate("() => document.querySelectorAll('*').length")
     session = context.new_cdp_session(page)
     session.send("HeapProfiler.collectGarbage")  # what is garbage is the browser's affair, and when it is collected

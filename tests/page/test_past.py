@@ -40,17 +40,17 @@ def test_a_change_leads_to_its_moment_and_the_address_keeps_it(node: Node, show:
     expect(page.locator("#bars .of-brokers")).to_have_attribute("d", re.compile("^M"))
     page.locator("#feed li").filter(has_text="broker 12 was fenced").locator("a.when").click()
     for _ in range(2):
-        expect(page.locator("#verdict h1")).to_have_text("1 partition without a leader: single:0")
-        expect(page.locator("#past")).to_contain_text("You are looking at the past")
+        expect(page.locator("#verdict h1")).to_have_text("1 partition offline: single:0")
+        expect(page.locator("#past")).to_contain_text("You are viewing the past")
         expect(page.locator("#feed li").first).to_contain_text("broker 12 was fenced")
         page.reload()
     page.get_by_role("link", name="Back to now").click()
-    expect(page.locator("#verdict h1")).to_have_text("1 partition short of replicas: orders:0")
+    expect(page.locator("#verdict h1")).to_have_text("1 partition under-replicated: orders:0")
     expect(page.locator("#past")).to_be_hidden()
     page.get_by_role("button", name="Earlier").press("Enter")
-    expect(page.locator("#verdict h1")).to_have_text("1 partition without a leader: single:0")
+    expect(page.locator("#verdict h1")).to_have_text("1 partition offline: single:0")
     page.get_by_role("button", name="Later").press("Enter")
-    expect(page.locator("#verdict h1")).to_have_text("1 partition short of replicas: orders:0")
+    expect(page.locator("#verdict h1")).to_have_text("1 partition under-replicated: orders:0")
 
 
 def test_a_moment_that_cannot_be_shown_is_not_taken_for_the_past(node: Node, show: Any) -> None:
@@ -68,7 +68,7 @@ def test_the_history_of_a_broker_has_the_newest_change_first(node: Node, show: A
     expect(fenced).to_contain_text("“<i>new</i> disk”")
     fenced.locator("a.when").click()
     expect(dialog.locator(".facts")).to_contain_text("fenced")
-    expect(dialog.locator(".past-note")).to_contain_text("You are looking at the past")
+    expect(dialog.locator(".past-note")).to_contain_text("You are viewing the past")
 
 
 def test_what_the_loss_of_a_rack_or_a_broker_would_do(node: Node, show: Any) -> None:
@@ -82,7 +82,7 @@ def test_what_the_loss_of_a_rack_or_a_broker_would_do(node: Node, show: Any) -> 
     expect(dialog.locator("tbody tr")).to_contain_text(["not safe", "not safe"])
     dialog.get_by_role("link", name="Broker 12").click()
     dialog.get_by_role("button", name="What if it goes down?").click()
-    expect(dialog.locator(".explanation")).to_contain_text("1 partition would have no leader")
+    expect(dialog.locator(".explanation")).to_contain_text("1 partition would be offline")
 
 
 def test_a_directory_of_kafka_is_read_only_and_has_a_past(show: Any, tmp_path: Path) -> None:
@@ -119,13 +119,13 @@ def test_the_time_line_of_a_trimmed_log_by_mouse_and_by_time(show: Any, tmp_path
         page = show(node, "/?at=1")
         expect(page.locator("#time-text")).to_contain_text("That moment cannot be shown")
         page.get_by_role("link", name="Back to now").click()
-        expect(page.locator("#time-text")).to_contain_text("The log is kept from offset")
+        expect(page.locator("#time-text")).to_contain_text("The log is retained from offset")
         page.get_by_role("slider").click(position={"x": 2, "y": 30})
         expect(page.locator("#topics tbody th")).to_have_text(["early"])
-        page.get_by_label("Period of the time line").select_option(label="5 minutes")
+        page.get_by_label("Period of the timeline").select_option(label="5 minutes")
         page.get_by_label("Date and time to show").fill("2001-01-01T00:00:01")
         expect(page.locator("#time-text")).to_contain_text("the log no longer reaches back to 200")
         page.get_by_role("button", name="Now").click()
         expect(page.locator("#topics tbody th")).to_have_text(["early", "late"])
         page.locator("#topics").get_by_role("link", name="early").click()
-        expect(page.locator(".explanation")).to_contain_text("The log has nothing from before offset")
+        expect(page.locator(".explanation")).to_contain_text("are no longer retained")

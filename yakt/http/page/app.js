@@ -1,4 +1,4 @@
-// Draws each part of the page, and does what clicks and keys ask for.
+// Draws each part of the page, and handles clicks and keys.
 
 import { feedView } from "./changes.js";
 import { drawCharts, dropCharts } from "./charts.js";
@@ -11,6 +11,7 @@ import { followAddress } from "./moment.js";
 import { changed, onChange, state } from "./state.js";
 import { drawTimeline } from "./timeline.js";
 import { brokersView, movesView, pastView, problemsView, quorumView, servedView, topicsView, verdictView } from "./views.js";
+import { activeController } from "./words.js";
 
 const byId = (id) => document.getElementById(id);
 const body = (id) => byId(id).querySelector(".body");
@@ -57,7 +58,7 @@ function announce(title, status) {
   const kind = `${title.replace(/[\d,]+/g, "#")} ${state.past === null ? status?.leader : "past"}`;
   if (kind === announced) return;
   announced = kind;
-  const leads = state.past !== null || !status || status.leader === null || status.role === "reader" ? "" : ` Node ${status.leader} leads.`;
+  const leads = state.past !== null || !status || status.leader === null || status.role === "reader" ? "" : ` ${activeController(status)}`;
   byId("announcement").textContent = `${state.past === null ? "" : "In the past: "}${title}.${leads}`;
 }
 
@@ -86,7 +87,7 @@ filter("brokers-fenced", state.brokers, "fenced");
 byId("pause").addEventListener("click", () => {
   state.isFeedPaused = !state.isFeedPaused;
   byId("pause").setAttribute("aria-pressed", String(state.isFeedPaused));
-  byId("pause").textContent = state.isFeedPaused ? "Continue" : "Pause";
+  byId("pause").textContent = state.isFeedPaused ? "Resume" : "Pause";
   if (!state.isFeedPaused) showWaiting();
 });
 

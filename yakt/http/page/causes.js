@@ -1,13 +1,43 @@
-// Finds the brokers that explain the problems of partitions. Pure.
+// Sorts unhealthy partitions by severity, and finds the brokers that cause their problems. Pure.
 
 const nameOf = (row) => `${row.topic}:${row.partition}`;
 
-/** The partitions with problems that were loaded, the worst first. A large cluster can have more. */
+/** The unhealthy partitions that the page has loaded, worst first. A large cluster can have more. */
 export function troubled({ problems: { leaderless, below, under } }) {
   const found = new Map();
   for (const reply of [leaderless, below, under])
     for (const row of reply?.rows ?? []) if (!found.has(nameOf(row))) found.set(nameOf(row), { ...row, name: nameOf(row), isBelow: reply === below });
   return [...found.values()];
+}
+
+/** These partition rows, with `isBelow` set on those that are known to be under min ISR. */
+export function withMinIsr({ problems: { below } }, rows) {
+  const names = new Set(below?.rows.map(nameOf));
+  return rows.map((row) => ({ ...row, isBelow: names.has(nameOf(row)) }));
+}
+
+/**
+ * Counts each unhealthy partition once, under its worst condition: `offline`, `underMinIsr` or `underReplicated`.
+ * `counts` is the reply to SUMMARY, or a row of TOPIC LIST together with the name of its `topic`.
+ *
+ * The node's counts overlap: an offline partition is usually also under min ISR and under-replicated. The loaded lists show
+ * the overlap, but they are limited in length and omit topics that the user may not see. If a list is incomplete, `count` is a
+ * lower bound and `isExact` is false. `rows` are the partitions that can be named.
+ */
+export function byWorstCondition(state, counts, topic) {
+  const isWanted = (row) => topic === undefined || row.topic === topic;
+  const loaded = troubled(state).filter(isWanted);
+  const isComplete = (kind, total) => (state.problems[kind]?.rows.filter(isWanted).length ?? 0) === total;
+  const group = (harm, total, worse, hasAll) => {
+    const rows = loaded.filter((row) => harmOf(row) === harm).slice(0, total);
+    return { rows, count: Math.max(rows.length, total - worse), isExact: hasAll || worse === 0 };
+  };
+  const { leaderless, below_min_isr: below, under_replicated: under } = counts;
+  return {
+    offline: group(2, leaderless, 0, true),
+    underMinIsr: group(1, below, leaderless, isComplete("below", below)),
+    underReplicated: group(0, under, leaderless + below, isComplete("below", below) && isComplete("under", under)),
+  };
 }
 
 /** A replica that a reassignment is adding has not fallen behind: it is still being copied. */
@@ -16,7 +46,7 @@ const isBehind = (broker) => broker.out_of_sync > (broker.being_added ?? 0);
 export const isLagging = (broker) => broker.status === "ALIVE" && isBehind(broker);
 
 /**
- * `brokers` are those that are fenced, lag, or are not registered, the worst first, each with the `partitions` that it explains.
+ * `brokers` lists the fenced, lagging and unregistered brokers, worst first, each with the `partitions` that it explains.
  * `others` are the partitions that no broker explains.
  */
 export function causes(state) {

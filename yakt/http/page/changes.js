@@ -18,10 +18,10 @@ export function changeList(groups, { isCut, past, namesClients }) {
     const who = [head.who, namesClients && head.client].filter(Boolean).join(", ");
     return h("li", { key: `${head.kind} ${head.name} ${head.offset}`, class: past !== null && last >= past ? "later" : null },
       isNewDay && h("p", { class: "day" }, day(head.time)),
-      head.kind === "quorum" ? h("span", { class: "when" }, time) : momentLink(last + 1, time, { class: "when", title: `Show the cluster just after this: ${moment(head.time)}, offset ${number(last + 1)}` }),
+      head.kind === "quorum" ? h("span", { class: "when" }, time) : momentLink(last + 1, time, { class: "when", title: `Show the cluster just after this change: ${moment(head.time)}, offset ${number(last + 1)}` }),
       h("div", { class: head.kind, title: head.client }, sentence(head),
         who && h("small", {}, ` (${who})`),
-        changed.length > 0 && h("details", {}, h("summary", {}, `${least}${many(count, "partition")}${changed.length > listed ? ` and ${many(changed.length - listed, "config")}` : ""} changed with it`),
+        changed.length > 0 && h("details", {}, h("summary", {}, `${least}${many(count, "partition")}${changed.length > listed ? ` and ${many(changed.length - listed, "config")}` : ""} also changed`),
           h("ul", {}, changed.map((event) => h("li", { key: `${event.name} ${event.offset}` }, sentence(event)))),
           count > listed && h("p", {}, `and ${number(count - listed)} more`))));
   }));

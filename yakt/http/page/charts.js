@@ -12,13 +12,13 @@ export function drawCharts(state) {
   if (!points.time.length || !globalThis.uPlot) return;
   const last = (list) => list.findLast((value) => value !== null);
   draw("latency", [points.time, points.median, points.slowest], (value) => duration(value));
-  patch(document.getElementById("latency-text"), [h("span", { class: "key s1" }), `median ${duration(last(points.median))}`, h("span", { class: "key s2" }), `99 % ${duration(last(points.slowest))}`]);
+  patch(document.getElementById("latency-text"), [h("span", { class: "key s1" }), `median ${duration(last(points.median))}`, h("span", { class: "key s2" }), `p99 ${duration(last(points.slowest))}`]);
   const voters = [...points.lag.keys()].sort((a, b) => a - b);
-  draw("lag", [points.time, ...voters.map((id) => points.lag.get(id))], (value) => number(value));
+  draw("lag", [points.time, ...voters.map((id) => points.lag.get(id))], (value) => (Number.isInteger(value) ? number(value) : ""));
   patch(document.getElementById("lag-text"), voters.map((id, place) => [h("span", { class: `key s${(place % SERIES.length) + 1}` }), `node ${id}: ${number(points.lag.get(id).at(-1))}`]));
 }
 
-/** After the theme or the width changed. */
+/** Discard the charts, so that they are drawn again in the new theme. */
 export function dropCharts() {
   for (const { plot } of charts.values()) plot.destroy();
   charts.clear();

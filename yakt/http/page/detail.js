@@ -1,5 +1,6 @@
 // Describes the contents of the dialog: facts about one thing, and the answer to a question about it. Pure.
 
+import { withMinIsr } from "./causes.js";
 import { changeList } from "./changes.js";
 import { h } from "./dom.js";
 import { lossView, restartView } from "./forecast.js";
@@ -23,7 +24,7 @@ const FACTS = { topic: topicFacts, broker: brokerFacts, partition: partitionFact
 export function detailView(state, actions) {
   const { open, opened } = state;
   const { kind, name } = open;
-  const title = { topic: `Topic ${name}`, broker: `Broker ${name}`, partition: `Partition ${name}`, rack: `Rack ${name}`, restart: `A rolling restart, ${name} by ${name}`, write: "Would a write commit?" }[kind];
+  const title = { topic: `Topic ${name}`, broker: `Broker ${name}`, partition: `Partition ${name}`, rack: `Rack ${name}`, restart: `Rolling restart, ${name} by ${name}`, write: "Can metadata writes be committed?" }[kind];
   const refusal = Object.values(opened).find((reply) => reply && !reply.ok);
   const button = (question) => h("button", { type: "button", key: question, "aria-pressed": String(open.asked === question), onclick: () => actions.choose(question) }, kind === "restart" ? "Check again" : BUTTONS[question]);
   return [
@@ -33,13 +34,13 @@ export function detailView(state, actions) {
     FACTS[kind]?.(state),
     h("div", { class: "links", key: "asks" }, QUESTIONS[kind].map(button)),
     h("div", { class: `explanation ${open.asked}`, key: "explanation", role: "status", "aria-live": open.asked === "history" ? "off" : "polite", "aria-busy": String(open.isLoading) }, answerView(state, actions)),
-    ["topic", "broker"].includes(kind) && opened.partitions?.ok && partitionsView(open, opened.partitions, actions.turn),
+    ["topic", "broker"].includes(kind) && opened.partitions?.ok && partitionsView(state, opened.partitions, actions.turn),
   ];
 }
 
 function answerView(state, actions) {
   const { kind, name, asked, answer } = state.open;
-  if (!answer) return h("p", { class: "wait" }, asked === "loss" ? "Going through all partitions…" : "Loading…");
+  if (!answer) return h("p", { class: "wait" }, asked === "loss" ? "Checking all partitions…" : "Loading…");
   if (!answer.ok) return h("p", {}, answer.pairs.msg ?? answer.pairs.code);
   if (asked === "explain") return answer.rows.map((row) => h("p", { class: /^\s*(Type: |>)/.test(row.text) ? "type" : "" }, row.text));
   if (asked === "history") return historyView(state, actions.turnAnswer);
@@ -50,10 +51,10 @@ function historyView({ open, past, status }, turn) {
   const { answer, answerAfter, askedAt } = open;
   const { groups, isCut } = groupsOf(answer);
   const hasNewer = answerAfter.length > 0;
-  const lost = !isCut && status?.log_start > 0 ? ` The log has nothing from before offset ${number(status.log_start)}.` : "";
-  if (!groups.length) return h("p", {}, `The log has no changes of it${askedAt === null ? "" : " before this moment"}.${lost}`);
+  const lost = !isCut && status?.log_start > 0 ? ` Records before offset ${number(status.log_start)} are no longer retained.` : "";
+  if (!groups.length) return h("p", {}, `The log has no changes for this ${open.kind}${askedAt === null ? "" : " before this moment"}.${lost}`);
   return [
-    h("p", { class: "note", key: "note" }, `The newest first. Pick a time to see the state just after that change.${lost}`),
+    h("p", { class: "note", key: "note" }, `Newest first. Select a time to see the state just after that change.${lost}`),
     h("div", { class: "changes", key: "list" }, changeList(groups, { isCut, past, namesClients: true })),
     (isCut || hasNewer) && h("nav", { class: "pages", key: "pages", "aria-label": "Pages of the history" }, h("span", {}),
       h("button", { type: "button", disabled: !hasNewer, onclick: () => turn(null) }, "Newer"),
@@ -61,34 +62,35 @@ function historyView({ open, past, status }, turn) {
   ];
 }
 
-const partitionsView = (open, reply, turn) => [
-  h("h3", { key: "h" }, open.kind === "topic" ? "Partitions" : "Partitions with a replica here"),
-  reply.rows.length ? partitionTable(reply.rows, "partitions", `${many(reply.rows.length, "partition")} on this page`) : h("p", { class: "empty", key: "none" }, "None."),
-  pagerOf(reply, open.after, "partitions", turn),
+const partitionsView = (state, reply, turn) => [
+  h("h3", { key: "h" }, state.open.kind === "topic" ? "Partitions" : "Partitions with a replica on this broker"),
+  reply.rows.length ? partitionTable(withMinIsr(state, reply.rows), "partitions", `${many(reply.rows.length, "partition")} on this page`) : h("p", { class: "empty", key: "none" }, "None."),
+  pagerOf(reply, state.open.after, "partitions", turn),
 ];
 
 const facts = (pairs) => h("dl", { class: "facts", key: "facts" }, pairs.map(([name, value]) => [h("dt", {}, name), h("dd", {}, value)]));
 
-function topicFacts({ opened }) {
+function topicFacts(state) {
+  const { opened } = state;
   const row = opened.row?.rows?.[0];
   if (!row) return [];
   const configs = opened.configs?.rows ?? [];
-  return [facts([["Condition", topicCondition(row)], ["Partitions", number(row.partitions)], ["Replication", row.replication], ["Id", h("span", { class: "mono" }, row.id)], ["Configs", configs.length ? configs.map((one) => h("div", {}, h("span", { class: "mono" }, `${one.key} = ${one.value}`))) : "none of its own"]])];
+  return [facts([["Status", topicCondition(state, row)], ["Partitions", number(row.partitions)], ["Replication factor", row.replication], ["Id", h("span", { class: "mono" }, row.id)], ["Configs", configs.length ? configs.map((one) => h("div", {}, h("span", { class: "mono" }, `${one.key} = ${one.value}`))) : "no overrides"]])];
 }
 
 function brokerFacts({ opened }) {
   const row = opened.row?.rows?.[0];
   if (!row) return [];
   const [level, word] = brokerStatus(row);
-  return [facts([["State", sign(level, word)], ["Address", `${row.host}:${row.port} (${row.protocol})`], ["Rack", row.rack ? link("rack", row.rack) : "none"], ["Leads", row.leads === undefined ? "–" : many(row.leads, "partition")], ["Holds", row.replicas === undefined ? "–" : `${many(row.replicas, "replica")}, ${number(row.out_of_sync)} out of sync`], ["Broker epoch", number(row.epoch)], ["Incarnation", h("span", { class: "mono" }, row.uuid)]])];
+  return [facts([["State", sign(level, word)], ["Address", `${row.host}:${row.port} (${row.protocol})`], ["Rack", row.rack ? link("rack", row.rack) : "none"], ["Leader of", row.leads === undefined ? "–" : many(row.leads, "partition")], ["Replicas", row.replicas === undefined ? "–" : `${many(row.replicas, "replica")}, ${number(row.out_of_sync)} out of sync`], ["Broker epoch", number(row.epoch)], ["Incarnation id", h("span", { class: "mono" }, row.uuid)]])];
 }
 
-function partitionFacts({ open, opened }) {
-  const row = opened.partitions?.rows?.[0];
+function partitionFacts(state) {
+  const [row] = withMinIsr(state, state.opened.partitions?.rows ?? []);
   if (!row) return [];
   const { level, text } = condition(row);
   const ids = (list) => (list.length ? list.map((id, place) => [place ? ", " : "", link("broker", id, `broker ${id}`)]) : "none");
-  return [facts([["Condition", sign(level, text)], ["Topic", link("topic", row.topic)], ["Leader", row.leader === -1 ? "none" : link("broker", row.leader, `broker ${row.leader}`)], ["Replicas", ids(row.replicas)], ["In sync", ids(row.isr)], ...(row.elr ? [["Also lead without loss", ids(row.elr)]] : []), ["Leader epoch", number(row.leader_epoch)], ["Partition epoch", number(row.partition_epoch)]])];
+  return [facts([["Status", sign(level, text)], ["Topic", link("topic", row.topic)], ["Leader", row.leader === -1 ? "none" : link("broker", row.leader, `broker ${row.leader}`)], ["Replicas", ids(row.replicas)], ["In-sync replicas", ids(row.isr)], ...(row.elr ? [["Eligible leader replicas", ids(row.elr)]] : []), ["Leader epoch", number(row.leader_epoch)], ["Partition epoch", number(row.partition_epoch)]])];
 }
 
 function rackFacts({ open, tiles }) {

@@ -30,7 +30,7 @@ export function openStream() {
   // The log no longer has the next change. The browser connects again by itself, and goes on from here.
   opened.addEventListener("lost", (message) => {
     newest = Number(message.lastEventId);
-    add({ kind: "quorum", offset: newest, time: Date.now(), say: "some changes are missing here: the log no longer has them, or this is a new cluster", about: null });
+    add({ kind: "quorum", offset: newest, time: Date.now(), say: "some changes are missing here: the log no longer retains them, or this is a new cluster", about: null });
   });
   // A browser tries again by itself after a lost connection, but never after a response that is not a stream.
   opened.addEventListener("error", () => {

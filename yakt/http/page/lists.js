@@ -11,7 +11,7 @@ const MOVES = 20;
 export const TILES = 1000;
 
 let shownOffset = -1; // the offset of the state that the lists show
-let isWanted = true; // the page shall show something else
+let isWanted = true; // the page has to show something else
 let isBusy = false;
 
 /** For each list on the page: the line that requests it, and what to do with the reply. */
@@ -75,7 +75,7 @@ function fill(list, reply) {
   list.next = reply.pairs.next ?? null;
 }
 
-/** Load the lists again if something has changed, or if the page shall show something else. */
+/** Load the lists again if something has changed, or if the page has to show something else. */
 export async function refreshLists() {
   const isTravelling = state.pastWanted !== null && !state.pastError;
   if (state.past !== null || isTravelling || state.isLost || !state.summary || isBusy) return;
@@ -98,7 +98,7 @@ export async function refreshLists() {
   }
 }
 
-/** Load the lists at once, because the page shall show something else. */
+/** Load the lists at once, because the page has to show something else. */
 export function showLists() {
   isWanted = true;
   clearTimeout(timer);

@@ -74,7 +74,7 @@ async function readStatus() {
 
 function noticeLeader(before, now) {
   if (!before || before.leader === now.leader) return;
-  const say = now.leader === null ? "no node leads the quorum any more" : `node ${now.leader} leads the quorum, epoch ${now.epoch}`;
+  const say = now.leader === null ? "there is no active controller" : `node ${now.leader} became the active controller, epoch ${now.epoch}`;
   add({ kind: "quorum", offset: now.log_end, time: Date.now(), say, about: now.leader === null ? { kind: "write" } : null });
 }
 

@@ -1,6 +1,6 @@
 // Descriptions of elements that the page and its dialog both use. Pure.
 
-import { isLagging } from "./causes.js";
+import { byWorstCondition, isLagging } from "./causes.js";
 import { h, icon } from "./dom.js";
 import { PAGE } from "./lines.js";
 import { brokerStatus, condition, number } from "./words.js";
@@ -8,7 +8,7 @@ import { brokerStatus, condition, number } from "./words.js";
 /** A link to a part of this page's address that opens the dialog: `#topic/orders`. */
 export const link = (kind, name, text = name) => h("a", { href: `#${kind}/${encodeURIComponent(name)}`, class: "name" }, text);
 
-/** A link to the state below an offset, or to the present if that is null. */
+/** A link to the state before an offset, or to the present if that is null. */
 export const momentLink = (offset, text, more = {}) => h("a", { href: offset === null ? "/" : `/?at=${offset}`, "data-moment": true, ...more }, text);
 
 export const sign = (level, text) => h("span", { class: `state ${level}` }, icon(level), text);
@@ -23,7 +23,7 @@ export function table(key, caption, columns, rows) {
 }
 
 export const partitionTable = (rows, key, caption) =>
-  table(key, caption, ["Partition", ["Leader", "n"], ["Replicas", "less"], "Condition"], rows.map((row) => {
+  table(key, caption, ["Partition", ["Leader", "n"], ["Replicas", "less"], "Status"], rows.map((row) => {
     const { level, text } = condition(row);
     const name = `${row.topic}:${row.partition}`;
     return [name, [link("partition", name), row.leader === -1 ? "none" : row.leader, row.replicas.join(", "), sign(level, text)]];
@@ -35,17 +35,19 @@ export function pager(list, what, total, turn) {
   const first = list.after.length * PAGE;
   return h("nav", { class: "pages", key: "pages", "aria-label": `Pages of ${what}` },
     h("span", {}, list.rows.length ? `${number(first + 1)} to ${number(first + list.rows.length)}${total === null ? "" : ` of ${number(total)}`}` : ""),
-    h("button", { type: "button", disabled: !list.after.length, onclick: () => turn(null) }, "Back"),
+    h("button", { type: "button", disabled: !list.after.length, onclick: () => turn(null) }, "Previous"),
     h("button", { type: "button", disabled: list.next === null, onclick: () => turn(list.next) }, "Next"));
 }
 
 /** The pager of a reply. */
 export const pagerOf = ({ rows, pairs }, after, what, turn) => pager({ rows, after, next: pairs.next ?? null }, what, null, turn);
 
-/** Every count of a topic, so that the topics add up to the figures at the top. */
-export function topicCondition(row) {
-  const counts = [["bad", row.leaderless, "without a leader"], ["bad", row.below_min_isr, "below minimum"], ["warn", row.under_replicated, "short of replicas"], ["warn", row.deleted_partitions, "deleted"]].filter(([, count]) => count);
-  if (counts.length) return counts.map(([level, count, text]) => h("div", {}, sign(level, `${number(count)} ${text}`)));
+/** The status of a topic's partitions. Each partition is counted once, under its worst condition. */
+export function topicCondition(state, row) {
+  const { offline, underMinIsr, underReplicated } = byWorstCondition(state, row, row.name);
+  const deleted = { count: row.deleted_partitions, isExact: true };
+  const counts = [["bad", offline, "offline"], ["bad", underMinIsr, "under min ISR"], ["warn", underReplicated, "under-replicated"], ["warn", deleted, "deleted"]].filter(([, { count }]) => count);
+  if (counts.length) return counts.map(([level, { count, isExact }, text]) => h("div", {}, sign(level, `${isExact ? "" : "at least "}${number(count)} ${text}`)));
   return row.partitions ? sign("ok", "in sync") : sign("off", "no partitions");
 }
 

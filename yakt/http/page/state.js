@@ -1,4 +1,4 @@
-// All that the page knows, in one object, and the functions that are called when it changes.
+// Everything that the page knows, in one object, and the functions that are called when it changes.
 
 export const state = {
   status: null, // STATUS of the node that serves the page

@@ -1,4 +1,4 @@
-// The time line: a bar for the changes in each span of time, a slider over the bars, and other ways to pick a moment.
+// The timeline: a bar for the changes in each span of time, a slider over the bars, and other ways to pick a moment.
 
 import { h, patch } from "./dom.js";
 import { ask } from "./lines.js";
@@ -89,7 +89,7 @@ function fill(id, value) {
   if (document.activeElement !== byId(id) && !isTravelling()) byId(id).value = value;
 }
 
-/** Heights are logarithmic, so that one change can be seen beside ten thousand. */
+/** Heights are logarithmic, so that one change can be seen next to ten thousand. */
 function barsView(spans) {
   const most = Math.log(2 + Math.max(3, ...spans.map((span) => span.changes)));
   const bar = ({ changes }, place) => {
@@ -112,14 +112,14 @@ function caption(all) {
   const span = all[pointedAt + 1];
   if (pastError) return pastError;
   if (isTravelling()) return "Reading the log…";
-  if (pointedAt !== null && span) return `${moment(all[pointedAt].time)} to ${clock(span.time)}: ${span.changes ? many(span.changes, "change") : "no changes"}${span.brokers ? `, ${number(span.brokers)} of them of brokers` : ""}.`;
+  if (pointedAt !== null && span) return `${moment(all[pointedAt].time)} to ${clock(span.time)}: ${span.changes ? many(span.changes, "change") : "no changes"}${span.brokers ? `, ${number(span.brokers)} of them to brokers` : ""}.`;
   if (!hasLog(state))
     return snapshots.length > 1
       ? ["There is no log, only snapshots. Show the one at offset ", snapshots.map(({ offset }, place) => [place ? ", " : "", momentLink(offset, number(offset))]), "."]
-      : "The log has no records, so there is no past to show.";
-  if (past !== null) return `This is the past: the state below offset ${number(past)}, ${moment(summary.time)}.`;
-  if (line && !line.ok) return `There is no time line: ${line.pairs.msg}.`;
-  return `Each bar counts changes; amber ones include brokers. Pick a moment to see the cluster as it was.${status.log_start ? ` The log is kept from offset ${number(status.log_start)} on.` : ""}`;
+      : "The log has no records, so there is no history to show.";
+  if (past !== null) return `Showing the past: the state before offset ${number(past)}, ${moment(summary.time)}.`;
+  if (line && !line.ok) return `There is no timeline: ${line.pairs.msg}.`;
+  return `Each bar counts metadata changes; amber bars include broker changes. Select a moment to see the cluster as it was.${status.log_start ? ` The log is retained from offset ${number(status.log_start)}.` : ""}`;
 }
 
 // --- picking a moment

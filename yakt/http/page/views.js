@@ -1,63 +1,75 @@
 // Turns the state into descriptions of elements. Pure.
 
-import { causes, isLagging } from "./causes.js";
+import { byWorstCondition, causes, isLagging } from "./causes.js";
 import { h, icon } from "./dom.js";
 import { TILES } from "./lists.js";
 import { link, momentLink, pager, partitionTable, sign, table, tile, topicCondition } from "./parts.js";
-import { brokerStatus, duration, fault, isSilent, many, moment, number, present, replacement, sentence, silence, verdict } from "./words.js";
+import { brokerStatus, duration, fault, isSilent, many, moment, number, partitionCount, present, replacement, sentence, silence, verdict } from "./words.js";
 
-const BROKERS_MAX = 6; // that the problems describe; the others are only named
+const BROKERS_MAX = 6; // described under Problems; the others are only named
+const HEADLINE_NAMES_MAX = 4;
 const LINKS_MAX = 30;
 const ROWS_MAX = 12;
 
 /** Who serves the page, and for a node that only reads, where its records come from. */
 export function servedView({ status, isLost }) {
   if (!status.read_only) return isLost ? "Connection lost" : `Live from node ${status.node}, ${status.role}`;
-  const how = isLost ? "Connection lost. It read from " : status.role === "reader" ? "The files in " : "Following Kafka at ";
+  const how = isLost ? "Connection lost. The source was " : status.role === "reader" ? "Reading the files in " : "Following Kafka at ";
   return [h("strong", { class: "badge" }, "Read-only"), how, h("span", { class: "mono name" }, status.source)];
 }
 
-/** That this is the past, and the way back. */
+/** The notice that the page shows the past, with a link back to the present. */
 export function pastView(state) {
   const { past, pastError, summary } = state;
-  const text = past !== null ? ["You are looking at the past: ", h("strong", {}, moment(summary.time))] : pastError ? "That moment cannot be shown." : "Reading the past…";
+  const text = past !== null ? ["You are viewing the past: ", h("strong", {}, moment(summary.time))] : pastError ? "That moment cannot be shown." : "Loading that moment…";
   return [icon("wait"), h("span", {}, text), momentLink(null, `Back to ${present(state)}`)];
 }
 
 export function verdictView(state) {
-  const { level, title, more, about } = verdict(state);
-  const { summary } = state;
-  const aside = (count, word) => count > 0 && `${number(count)} ${word}`;
-  const figure = (name, value, kind, ...asides) => h("div", { key: name, class: kind }, h("dt", {}, name), h("dd", {}, number(value)), asides.length > 0 && h("dd", { class: "aside" }, asides.filter(Boolean).join(", ")));
-  const figures = summary && [
-    figure("Brokers", summary.brokers, null, aside(summary.fenced, "fenced"), aside(state.tiles?.filter(isLagging).length, "lagging")),
-    figure("Topics", summary.topics),
-    figure("Partitions", summary.partitions, null, aside(summary.reassigning, "moving"), aside(summary.deleted_partitions, "deleted")),
-    figure("Without a leader", summary.leaderless),
-    figure("Below minimum", summary.below_min_isr),
-    figure("Short of replicas", summary.under_replicated),
-    !state.status?.read_only && figure("Commits / s", state.past === null && state.commitsPerSecond !== null ? Math.round(state.commitsPerSecond) : null, "less"),
-    figure("Offset", summary.offset, "less"),
-  ];
+  const { level, title, more, lines } = verdict(state);
+  const heading = lines?.map((line) => h("span", { class: "finding" }, line.text, line.rows.length > 0 && h("span", { class: "which" }, ": ", partitionLinks(line, HEADLINE_NAMES_MAX)), " ")) ?? title;
   return {
     level,
     title,
     nodes: [
-      h("div", {}, h("h1", {}, icon(level, level), h("span", {}, title, about && partitionLinks(state, about))), h("p", { class: "more" }, about && firstCause(state), more)),
-      figures && h("dl", { class: "figures" }, figures),
+      h("div", {}, h("h1", {}, icon(level, level), h("span", {}, heading)), h("p", { class: "more" }, lines && firstCause(state), more)),
+      state.summary && h("dl", { class: "figures" }, figuresView(state)),
     ],
   };
 }
 
-/** The partitions that the headline counts: both of two, or the first of more. */
-function partitionLinks({ problems }, [kind, count]) {
-  const rows = problems[kind]?.rows.slice(0, count === 2 ? 2 : 1) ?? [];
-  return rows.length > 0 && h("span", { class: "which" }, rows.map((row, place) => [place ? ", " : ": ", link("partition", `${row.topic}:${row.partition}`)]), count > rows.length && ` and ${number(count - rows.length)} more`);
+/** The figures are those of SUMMARY and the metrics, so one partition can count in several. A bad one has a colour and an icon. */
+function figuresView(state) {
+  const { summary } = state;
+  const aside = (count, word, level) => count > 0 && h("span", { class: level }, `${number(count)} ${word}`);
+  const figure = (name, value, kind, ...asides) => h("div", { key: name, class: kind }, h("dt", {}, name), h("dd", {}, ["bad", "warn"].includes(kind) && icon(kind), number(value)),
+    asides.length > 0 && h("dd", { class: "aside" }, asides.filter(Boolean).map((one, place) => [place ? ", " : "", one])));
+  const alarm = (name, value, level, ...asides) => figure(name, value, value > 0 ? level : null, ...asides);
+  const { underMinIsr } = byWorstCondition(state, summary);
+  const overlap = summary.below_min_isr - underMinIsr.count;
+  return [
+    figure("Brokers", summary.brokers, null, aside(summary.fenced, "fenced", "warn"), aside(state.tiles?.filter(isLagging).length, "lagging", "warn")),
+    figure("Topics", summary.topics),
+    figure("Partitions", summary.partitions, null, aside(summary.reassigning, "reassigning"), aside(summary.deleted_partitions, "deleted", "warn")),
+    alarm("Offline", summary.leaderless, "bad"),
+    alarm("Under min ISR", summary.below_min_isr, "bad", ...(overlap > 0 ? [underMinIsr.isExact ? `including ${number(overlap)} offline` : "including offline"] : [])),
+    alarm("Under-replicated", summary.under_replicated, "warn"),
+    !state.status?.read_only && figure("Commits / s", state.past === null && state.commitsPerSecond !== null ? Math.round(state.commitsPerSecond) : null, "less"),
+    figure("Offset", summary.offset, "less"),
+  ];
 }
+
+/** Links to the partitions of a group: all of them if there are at most `most`, and otherwise the first ones. */
+function partitionLinks({ rows, count, isExact }, most) {
+  const named = rows.slice(0, count > most ? most - 1 : most);
+  return [named.map((row, place) => [place ? ", " : "", link("partition", row.name)]), count > named.length && ` and ${isExact ? `${number(count - named.length)} more` : "others"}`];
+}
+
+const tense = ({ past, status }) => (past === null && status.role !== "reader" ? "is" : "was");
 
 function firstCause(state) {
   const [first] = causes(state).brokers;
-  return first?.partitions.length > 0 && h("strong", {}, brokerIs(first, state.past === null && state.status.role !== "reader" ? "is" : "was"), ". ");
+  return first?.partitions.length > 0 && h("strong", {}, brokerIs(first, tense(state)), ". ");
 }
 
 // --- problems
@@ -69,40 +81,43 @@ export function problemsView(state) {
   const list = [];
   const say = (key, level, first, second, third) => list.push(h("li", { key }, icon(level, level), h("div", {}, h("p", {}, first), second && h("p", {}, second), third)));
   const why = h("a", { href: "#write" }, "Explain");
-  if (isNow && state.isLost) say("lost", "bad", `${status.read_only ? "YAKt" : `Node ${status.node}`} does not answer this page`, "What follows is the last known state.");
+  if (isNow && state.isLost) say("lost", "bad", `${status.read_only ? "YAKt" : `Node ${status.node}`} is not responding`, "This page shows the last known state.");
   else if (status.read_only) for (const reason of isNow ? (state.health?.reasons ?? []) : []) say(reason, "warn", sentence(reason));
-  else if (isNow && status.leader === null) say("leader", "bad", ["No node leads. ", why], "This page shows what this node has applied.");
-  else if (isNow && state.health && !state.health.ready) say("health", "bad", ["A write would not commit. ", why], state.health.reasons.join("; "));
+  else if (isNow && status.leader === null) say("leader", "bad", ["There is no active controller. ", why], "This page shows this node's copy of the metadata, which may be out of date.");
+  else if (isNow && state.health && !state.health.ready) say("health", "bad", ["Metadata writes cannot be committed. ", why], state.health.reasons.join("; "));
   else if (isNow && state.health?.reasons.length && !silence(state)) say("health", "warn", ["The quorum needs attention. ", why], state.health.reasons.join("; "));
   if (isNow && !state.isLost && quorum && quorum.pairs.leader !== null)
     for (const row of quorum.rows)
       if (isSilent(row))
-        say(`voter-${row.id}`, "warn", `Node ${row.id} is silent`, [row.last_fetch_ms === null ? "It has not fetched since this leader was elected. " : `It last fetched ${duration(row.last_fetch_ms)} ago. `, silence(state).replace(/^[^.]*\. /, ""), !status.read_only && [" ", replacement(row, quorum.rows), h("code", {}, `QUORUM REPLACE id=${row.id}`)]]);
+        say(`voter-${row.id}`, "warn", `Node ${row.id} is not fetching`, [row.last_fetch_ms === null ? "It has not fetched since the active controller was elected. " : `It last fetched ${duration(row.last_fetch_ms)} ago. `, silence(state).replace(/^[^.]*\. /, ""), !status.read_only && [" ", replacement(row, quorum.rows), h("code", {}, `QUORUM REPLACE id=${row.id}`)]]);
   const { brokers, others } = causes(state);
-  for (const row of brokers.slice(0, BROKERS_MAX)) say(`broker-${row.id}`, row.harm ? "bad" : "warn", brokerIs(row, "is"), holdings(row), foldedPartitions(row));
+  for (const row of brokers.slice(0, BROKERS_MAX)) say(`broker-${row.id}`, row.harm ? "bad" : "warn", brokerIs(row, tense(state)), holdings(row), foldedPartitions(row));
   const rest = brokers.slice(BROKERS_MAX);
   if (rest.length)
     say("brokers", "warn", `And ${many(rest.length, "more broker")}`, [rest.slice(0, LINKS_MAX).map((row, place) => [place ? ", " : "", link("broker", row.id), ` (${fault(row)})`]), rest.length > LINKS_MAX && ", … The tiles under “Brokers” show the others."]);
-  if (state.summary.deleted_partitions > 0)
-    say("deleted", "warn", `${many(state.summary.deleted_partitions, "partition")} deleted`, "Kafka's clients cannot write the records that belong there. “Topics” shows which topics lack one.");
+  const { offline, underMinIsr } = byWorstCondition(state, summary);
+  for (const [group, label, effect] of [[offline, "offline", "no reads or writes"], [underMinIsr, "under min ISR", "no writes with acks=all"]])
+    if (group.count > 0) say(label, "bad", `${partitionCount(group)} ${label}: ${effect}`, group.rows.length > 0 && partitionLinks(group, ROWS_MAX));
+  if (summary.deleted_partitions > 0)
+    say("deleted", "warn", `${many(summary.deleted_partitions, "partition")} deleted`, "Kafka clients cannot write to deleted partitions. The “Topics” section shows the affected topics.");
   if (!list.length && !others.length)
-    return h("p", { class: "empty" }, sign("ok", isNow ? "Nothing is wrong as far as this node can see." : "Nothing was wrong with the metadata."));
-  return [h("ul", { class: "problem-list", key: "list" }, list), others.length > 0 && partitionTable(others.slice(0, ROWS_MAX), "others", "Partitions with problems that no broker explains")];
+    return h("p", { class: "empty" }, sign("ok", isNow ? "This node sees no problems." : "The metadata showed no problems."));
+  return [h("ul", { class: "problem-list", key: "list" }, list), others.length > 0 && partitionTable(others.slice(0, ROWS_MAX), "others", "Partitions with problems that are not caused by a failed broker")];
 }
 
 const brokerIs = (row, is) => [link("broker", row.id, `Broker ${row.id}`), ` ${is} ${fault(row)}`];
 
 function holdings({ replicas, out_of_sync: behind, partitions }) {
-  if (replicas === undefined) return "Partitions have replicas there.";
+  if (replicas === undefined) return "Some partitions have replicas on this broker.";
   if (!replicas) return "It holds no replicas.";
   const isLast = partitions.some((row) => row.leader === -1);
-  return [behind > 0 && `${number(behind)} of its ${many(replicas, "replica")} ${behind === 1 ? "is" : "are"} out of sync. `, isLast ? "It holds replicas of partitions without a leader." : !behind && `It holds ${many(replicas, "replica")}.`];
+  return [behind > 0 && `${number(behind)} of its ${many(replicas, "replica")} ${behind === 1 ? "is" : "are"} out of sync. `, isLast ? "It holds replicas of offline partitions." : !behind && `It holds ${many(replicas, "replica")}.`];
 }
 
 function foldedPartitions({ id, partitions }) {
   const rows = partitions.slice(0, ROWS_MAX);
-  return rows.length > 0 && h("details", {}, h("summary", {}, "Its partitions with problems"),
-    partitionTable(rows, "partitions", ["The worst first. ", link("broker", id, `All partitions of broker ${id}`)]));
+  return rows.length > 0 && h("details", {}, h("summary", {}, "Affected partitions"),
+    partitionTable(rows, "partitions", ["Worst first. ", link("broker", id, `All partitions of broker ${id}`)]));
 }
 
 // --- reassignments
@@ -111,8 +126,8 @@ function foldedPartitions({ id, partitions }) {
 export function movesView({ moves, summary }) {
   if (!moves.length) return [];
   const total = Math.max(summary?.reassigning ?? 0, moves.length);
-  const caption = `${many(total, "partition")} being moved${total > moves.length ? `, of which these are the first ${moves.length}` : ""}.`;
-  return table("moves", caption, ["Partition", "From", "To", "Waits for"], moves.map((row) => {
+  const caption = `${many(total, "partition")} being reassigned.${total > moves.length ? ` The first ${moves.length} are shown.` : ""}`;
+  return table("moves", caption, ["Partition", "From", "To", "Waiting for"], moves.map((row) => {
     const name = `${row.topic}:${row.partition}`;
     const without = (ids) => row.replicas.filter((id) => !ids.includes(id));
     return [name, [link("partition", name), without(row.adding).join(", "), without(row.removing).join(", "), awaited(row, without(row.removing))]];
@@ -122,7 +137,7 @@ export function movesView({ moves, summary }) {
 function awaited({ leader, isr }, target) {
   if (leader === -1) return sign("bad", "a leader");
   const behind = target.filter((id) => !isr.includes(id));
-  if (!behind.length) return sign("move", "the next change of the ISR");
+  if (!behind.length) return sign("move", "the next ISR change");
   return sign("move", h("span", {}, behind.length === 1 ? "broker " : "brokers ", behind.map((id, place) => [place ? ", " : "", link("broker", id)])));
 }
 
@@ -140,15 +155,15 @@ export function quorumView(state) {
     h(
       "table",
       {},
-      h("caption", {}, `${known === null ? "As seen by this node, which knows no leader" : `As seen by the leader, node ${known}`}. Epoch ${number(quorum.pairs.epoch)}, committed below offset ${number(quorum.pairs.high_watermark)}.`),
-      h("thead", {}, h("tr", {}, h("th", { scope: "col" }, "Node"), h("th", { scope: "col" }, "Role"), h("th", { scope: "col", class: "n" }, "Behind"), h("th", { scope: "col", class: "n" }, "Last fetch"), h("th", { scope: "col", class: "n less" }, "Log end"), h("th", { scope: "col", class: "less" }, "Address"))),
+      h("caption", {}, `${known === null ? "As seen by this node, which knows of no active controller" : `Active controller: node ${known}`}, epoch ${number(quorum.pairs.epoch)}. High watermark: ${number(quorum.pairs.high_watermark)}.`),
+      h("thead", {}, h("tr", {}, h("th", { scope: "col" }, "Node"), h("th", { scope: "col" }, "Role"), h("th", { scope: "col", class: "n" }, "Lag"), h("th", { scope: "col", class: "n" }, "Last fetch"), h("th", { scope: "col", class: "n less" }, "Log end offset"), h("th", { scope: "col", class: "less" }, "Address"))),
       h("tbody", {}, rows.map((row) => {
         const silent = known !== null && isSilent(row);
         const isUnknown = known === null && row.role === null; // without a leader, a node knows only its own role
         const role = row.role ?? (row._ === "observer" ? "observer" : "voter");
         const level = role === "leader" ? "lead" : silent ? "warn" : isUnknown ? "off" : "ok";
-        return h("tr", { key: `${row._}-${row.id}` }, h("th", { scope: "row" }, `Node ${row.id}`, row.id === status?.node && " (this)"),
-          h("td", {}, h("span", { class: `state ${level === "lead" ? "move" : level}` }, icon(level), silent ? `${role}, silent` : isUnknown ? "not known" : role)),
+        return h("tr", { key: `${row._}-${row.id}` }, h("th", { scope: "row" }, `Node ${row.id}`, row.id === status?.node && " (this node)"),
+          h("td", {}, h("span", { class: `state ${level === "lead" ? "move" : level}` }, icon(level), silent ? `${role}, not fetching` : isUnknown ? "unknown" : role)),
           h("td", { class: "n" }, number(row.lag)), h("td", { class: "n" }, known === null || row.role === "leader" || row.last_fetch_ms === null ? "–" : duration(row.last_fetch_ms)),
           h("td", { class: "n less" }, number(row.end)), h("td", { class: "less mono" }, row.address ?? "–"));
       })),
@@ -158,22 +173,22 @@ export function quorumView(state) {
 
 // --- lists
 
-/** Whether what the page suggests to type could be carried out, and would show here. */
+/** Whether a command that the page suggests could be run, and its result would appear here. */
 const canWrite = ({ status, past }) => past === null && !status?.read_only;
 
 export function topicsView(state, turn) {
   const { topics, summary } = state;
   if (!topics.rows) return h("p", { class: "empty" }, "Loading…");
   if (!topics.rows.length && !topics.after.length) {
-    if (topics.search) return h("p", { class: "empty" }, `No topic's name contains “${topics.search}”.`);
+    if (topics.search) return h("p", { class: "empty" }, `No topic name contains “${topics.search}”.`);
     if (topics.problems) return h("p", { class: "empty" }, "No topic has a problem.");
-    return h("p", { class: "empty" }, "There are no topics.", canWrite(state) && [" To create one, type at the line port: ", h("code", {}, "TOPIC CREATE orders partitions=6")]);
+    return h("p", { class: "empty" }, "There are no topics.", canWrite(state) && [" To create one, send this to the line protocol port: ", h("code", {}, "TOPIC CREATE orders partitions=6")]);
   }
   return [
     h("div", { class: "scroll", key: "table" }, h("table", {},
-      h("caption", { class: "visually-hidden" }, "Topics by name, with the condition of their partitions"),
-      h("thead", {}, h("tr", {}, h("th", { scope: "col" }, "Topic"), h("th", { scope: "col", class: "n" }, "Partitions"), h("th", { scope: "col", class: "n less" }, "Replication"), h("th", { scope: "col" }, "Condition"))),
-      h("tbody", {}, topics.rows.map((row) => h("tr", { key: row.name }, h("th", { scope: "row" }, link("topic", row.name)), h("td", { class: "n" }, number(row.partitions)), h("td", { class: "n less" }, row.replication), h("td", {}, topicCondition(row))))))),
+      h("caption", { class: "visually-hidden" }, "Topics by name, with the status of their partitions"),
+      h("thead", {}, h("tr", {}, h("th", { scope: "col" }, "Topic"), h("th", { scope: "col", class: "n" }, "Partitions"), h("th", { scope: "col", class: "n less" }, "Replication"), h("th", { scope: "col" }, "Status"))),
+      h("tbody", {}, topics.rows.map((row) => h("tr", { key: row.name }, h("th", { scope: "row" }, link("topic", row.name)), h("td", { class: "n" }, number(row.partitions)), h("td", { class: "n less" }, row.replication), h("td", {}, topicCondition(state, row))))))),
     pager(topics, "topics", topics.search || topics.problems ? null : summary.topics, turn),
   ];
 }
@@ -182,22 +197,28 @@ export function brokersView(state, turn) {
   const { brokers, summary } = state;
   if (!brokers.rows) return h("p", { class: "empty" }, "Loading…");
   if (!brokers.rows.length && !brokers.after.length) {
-    if (brokers.search) return h("p", { class: "empty" }, `No broker's id, host or rack contains “${brokers.search}”.`);
+    if (brokers.search) return h("p", { class: "empty" }, `No broker id, host or rack contains “${brokers.search}”.`);
     if (brokers.fenced) return h("p", { class: "empty" }, "No broker is fenced.");
-    return h("p", { class: "empty" }, "No broker has registered.", canWrite(state) && [" To register one by hand, type at the line port: ", h("code", {}, "BROKER REGISTER 11 host=b1 port=9092 session=600000"), " then ", h("code", {}, "BROKER HEARTBEAT 11")]);
+    return h("p", { class: "empty" }, "No broker has registered.", canWrite(state) && [" To register one by hand, send this to the line protocol port: ", h("code", {}, "BROKER REGISTER 11 host=b1 port=9092 session=600000"), " then ", h("code", {}, "BROKER HEARTBEAT 11")]);
   }
   return [
-    h("p", { class: "ask", key: "restart" }, "Pick a broker or a rack to see what its loss would do, or check a rolling restart ", link("restart", "broker", "broker by broker"), state.tiles?.some((row) => row.rack) && [" or ", link("restart", "rack", "rack by rack")], "."),
+    h("p", { class: "ask", key: "restart" }, "Select a broker or a rack to see what would happen if it failed, or check a rolling restart ", link("restart", "broker", "broker by broker"), state.tiles?.some((row) => row.rack) && [" or ", link("restart", "rack", "rack by rack")], "."),
     tilesView(state),
     h("div", { class: "scroll", key: "table" }, h("table", {},
       h("caption", { class: "visually-hidden" }, "Brokers by id"),
-      h("thead", {}, h("tr", {}, h("th", { scope: "col" }, "Broker"), h("th", { scope: "col" }, "State"), h("th", { scope: "col", class: "n" }, "Leads"), h("th", { scope: "col", class: "n" }, "Replicas"), h("th", { scope: "col", class: "n less" }, "Out of sync"), h("th", { scope: "col", class: "less" }, "Rack"), h("th", { scope: "col", class: "less" }, "Address"))),
+      h("thead", {}, h("tr", {}, h("th", { scope: "col" }, "Broker"), h("th", { scope: "col" }, "State"), h("th", { scope: "col", class: "n" }, "Leaders"), h("th", { scope: "col", class: "n" }, "Replicas"), h("th", { scope: "col", class: "n less" }, "Out of sync"), h("th", { scope: "col", class: "less" }, "Rack"), h("th", { scope: "col", class: "less" }, "Address"))),
       h("tbody", {}, brokers.rows.map((row) => {
         const [level, word] = brokerStatus(row);
-        return h("tr", { key: row.id }, h("th", { scope: "row" }, link("broker", row.id, `Broker ${row.id}`)), h("td", {}, sign(level, row.cordoned ? `${word}, cordoned` : word)), h("td", { class: "n" }, number(row.leads)), h("td", { class: "n" }, number(row.replicas)), h("td", { class: "n less" }, number(row.out_of_sync)), h("td", { class: "less name" }, row.rack ?? "–"), h("td", { class: "less mono name" }, row.host ? `${row.host}:${row.port}` : "–"));
+        return h("tr", { key: row.id }, h("th", { scope: "row" }, link("broker", row.id, `Broker ${row.id}`)), h("td", {}, sign(level, row.cordoned ? `${word}, cordoned` : word)), h("td", { class: "n" }, number(row.leads)), h("td", { class: "n" }, number(row.replicas)), h("td", { class: "n less" }, outOfSync(row)), h("td", { class: "less name" }, row.rack ?? "–"), h("td", { class: "less mono name" }, row.host ? `${row.host}:${row.port}` : "–"));
       })))),
     pager(brokers, "brokers", brokers.search || brokers.fenced ? null : summary.brokers, turn),
   ];
+}
+
+/** Replicas that a reassignment is still copying are out of sync too, but are not a problem. */
+function outOfSync({ out_of_sync: count, being_added: added = 0 }) {
+  if (count > added) return sign("warn", number(count));
+  return added > 0 ? sign("move", `${number(added)} being added`) : number(count);
 }
 
 /** A tile for each broker, by rack. */
