@@ -110,12 +110,8 @@ async def test_background_work_rests_most_of_the_time(clock) -> None:
     assert trio.current_time() - began == pytest.approx(1 + budget.BACKGROUND.rest, rel=0.05)
 
 
-async def test_a_kind_that_is_late_does_not_rest(clock) -> None:
-    began = trio.current_time()
-    async with trio.open_nursery() as nursery:
-        for _ in range(2000):
-            nursery.start_soon(work, clock, budget.FETCHES, 0.001, [])
-    assert trio.current_time() - began < 2 + 2 * budget.LATE_S
+def test_only_work_that_nobody_waits_for_rests() -> None:
+    assert [kind for kind in budget.KINDS if kind.rest] == [budget.BACKGROUND]
 
 
 async def test_what_waits_is_told_and_those_who_gave_up_do_not_count(clock) -> None:

@@ -1,24 +1,59 @@
-"""The one budget for all that a node does for its clients: who may use the event loop, and for how long.
+"""A cooperative scheduler for all that a node does for its clients, with a time slice for each kind of work.
 
-Trio runs every task that is ready before it looks at a socket again. That is a *pass*. If thousands of clients each
-have a millisecond of work, a pass takes seconds, the fetches of the voters wait as long, and the quorum takes its busy
-leader for dead. So work for clients is done in pieces, and asks before each piece:
+The problem. Trio runs every task that is ready before it looks at a socket again; we call that a *pass* of the event
+loop. If thousands of clients each have a millisecond of work, a pass takes seconds. The fetches of the other voters
+wait as long, and they elect a new leader although this one is only busy.
+
+The rule. Work for clients is done in small *pieces*, and a task asks for permission before each piece:
 
     await budget.wait(budget.BULK)
 
-Each kind of work has a slice of every pass. A piece counts towards it until its task waits or asks again. While the
-slice lasts, `wait` returns at once. Afterwards tasks stand in the line of their kind, first in, first out, for a later
-pass. So a pass takes no longer than all slices and one piece of each, and no crowd delays another kind of work:
-heartbeats never stand behind lists. Votes, the fetches of voters, syncs and replay do not ask.
+Each kind of work (a `Work`) has its own *slice* of every pass, such as 3 ms for BULK. A piece is charged to the slice
+from the moment `wait` returns until its task waits for anything or asks again. While the slice lasts, `wait` returns at
+once. After that, tasks wait in the queue of their kind, first in, first out, for a later pass. So a pass takes no
+longer than the sum of all slices plus one piece of each kind, and a crowd of one kind cannot starve another kind:
+heartbeats never wait behind topic lists. Votes, the fetches of voters, syncs and replay do not ask, and run in every
+pass.
 
-A line wakes a few more tasks than are likely to fit, and Trio promises no order in which it runs them. If the
-newest used up the slice, the oldest could be passed over again and again. So a task that runs before older ones leaves
-them the time that they are expected to need. A task that does not fit returns to its own place in line. If the estimate
-was too low and even the first in line did not fit, that task has its turn in the next slice, even if it is used up.
+Ask *after* each wait for a socket or an event. Tasks that ask before the wait are all woken together by the event, and
+then run without a limit.
 
-Ask *after* each wait for a socket or an event. Tasks that ask before it are all woken together, and escape the budget.
+A slice limits a pass, not a rate. If nothing else is ready, the next pass starts immediately, so an idle node gives all
+of its time to whatever is waiting. Five mechanisms refine the rule, each against one failure:
 
-The budget belongs to the running event loop. Its clock is Trio's, so that a test can set it.
+1. **Rest** (`Work.rest`). Background work, such as writing a snapshot, is always ready, so it would use the whole core,
+   and every write would meet one of its slices in each of its passes. After a slice it therefore rests for four times
+   as long as it has worked. Work that somebody waits for never rests, because a client would then wait for a node that
+   is idle.
+
+2. **Growth** (`Work.grows`). A broker abandons a fetch after 2 s, reconnects and asks again, which adds to the overload
+   that delayed it. So once the oldest task of such a kind has waited for LATE_S, the slice of the kind is doubled, and
+   it grows further with the delay, up to LATE_SLICES_MAX times its size.
+
+3. **Scaling** (`_Budget.scale`). Slices are measured on the clock. If a container's CPU limit stops the process between
+   two pieces, or work that does not ask takes long, passes become long in spite of the slices. A write needs about
+   eight passes and a voter's fetch two, so long passes cause timeouts and elections. After a pass that took longer than
+   PASS_S, all slices shrink in proportion. They recover gradually, or at once when the node has been idle.
+
+4. **Adaptive waking** (`_WaitQueue.woken`). Trio must know before a pass which tasks run in it. Waking a whole queue of
+   thousands, only for most to find the slice used up, would itself take longer than the slice. So a queue wakes a few
+   more tasks than have fitted recently, and one that does not fit returns to its old position. Trio runs the woken
+   tasks in no particular order, so newer tasks could use up the slice again and again. To prevent that, a task that
+   runs before older ones leaves them the time that they are expected to need. If the estimate was too low and even the
+   oldest task did not fit, that task runs in the next slice whether or not there is time left.
+
+5. **Started work goes first** (`is_begun`). A request has several pieces: it is read, its response is encoded, and a
+   large response is written in parts. If each piece went to the back of the queue, all requests would finish late
+   together, and hold their memory meanwhile. Later pieces therefore go before the requests that have not started.
+
+This module only divides the time of a pass. Four other schedulers decide what is done in that time:
+
+- `yakt.node.replica.own_work_debt` makes large commands wait until the leader has caught up with fencing brokers.
+- `WriteQueue.put_last` in `yakt.node.replica.write_queue` lets the kinds of commands take turns.
+- `yakt.node.observers.catch_up_slots` limits how many brokers download the log at the same time.
+- `HELD_HEARTBEAT_S` in `yakt.kafka.dispatch` slows down the heartbeats of brokers that are catching up.
+
+Each event loop has one budget, which is created on first use. It reads Trio's clock, so tests can use a virtual one.
 """
 
 import math
@@ -32,55 +67,63 @@ from trio.lowlevel import Abort, RaiseCancelT, Task
 
 
 class Work:
-    """A kind of work. After a slice it rests for `rest` times as long as it has worked, so that a write, which needs
-    several passes, does not meet such a slice in each of them. For `grows`, see LATE_S."""
+    """A kind of work, with a slice of `slice_s` seconds in each pass. `name` is shown in metrics.
+
+    After a slice, the kind rests for `rest` times as long as it has worked. The slice of a kind that `grows` becomes
+    larger while its tasks are late. The module's docstring explains both.
+    """
 
     def __init__(self, name: str, *, slice_s: float, rest: float = 0.0, grows: bool = False) -> None:
         self.name, self.slice_s, self.rest, self.grows = name, slice_s, rest, grows
 
 
 OWN_WORK = Work("own work", slice_s=0.010)
-"""The leader fences brokers and elects leaders of partitions. It shares its slice with no client."""
+"""The leader fences brokers and elects partition leaders. No client's request uses this slice."""
 HEARTBEATS = Work("heartbeats", slice_s=0.020)
+"""The heartbeats of brokers are read and answered."""
 REQUESTS = Work("requests", slice_s=0.010)
 """Small requests are read and answered."""
 BROKER_REQUESTS = Work("broker requests", slice_s=0.010)
-"""Brokers register, or change their ISRs. When they start, hundreds do that together."""
+"""Brokers register, or change their ISRs. When a cluster starts, hundreds do that together."""
 COMMANDS = Work("commands", slice_s=0.020)
 """The leader decides the commands in its queue."""
 FETCH_REQUESTS = Work("fetch requests", slice_s=0.006, grows=True)
-"""They are read, before it is known how far behind their brokers are. Hundreds come together."""
-FETCHES = Work("fetches", slice_s=0.006, rest=1.5, grows=True)
-"""Brokers that have caught up get new records."""
+"""Fetch requests are decoded. Only afterwards is it known whether a broker has caught up."""
+FAN_OUT = Work("fan-out", slice_s=0.010, grows=True)
+"""One loop sends new records to all brokers that have caught up and repeat their Fetch (`yakt.kafka.fan_out`)."""
+FETCHES = Work("fetches", slice_s=0.006, grows=True)
+"""Other fetches near the end of the log are answered, each in its own task, and so are fetches that got no slot."""
 CATCHING_UP = Work("downloads", slice_s=0.010)
-"""Brokers that are behind get a large piece of the log, or of a snapshot."""
+"""Brokers that are far behind get a large piece of the log, or of a snapshot."""
 CONNECTIONS = Work("connections", slice_s=0.010)
-"""Clients are accepted, shake hands for TLS, log in, and have their first small request answered."""
+"""Clients are accepted, do their TLS handshake, log in, and have their first small request answered."""
 BULK = Work("bulk", slice_s=0.003)
-"""Large requests and replies, lists, questions about the past, WHATIF."""
+"""Large requests and replies, lists, questions about the past, and WHATIF."""
 WATCHES = Work("watches", slice_s=0.003)
-"""Changes become events. Watches that are behind always have work, so no request may stand in their queue."""
+"""Changes become events. A watch that is behind always has work, so requests must not share its queue."""
 BACKGROUND = Work("background", slice_s=0.002, rest=4.0)
-"""What nobody waits for: snapshots, the index of the past, freeing memory."""
+"""Work that nobody waits for: snapshots, the index of the past, and freeing memory."""
 KINDS = (
-    OWN_WORK, HEARTBEATS, REQUESTS, BROKER_REQUESTS, COMMANDS, FETCH_REQUESTS, FETCHES, CATCHING_UP, CONNECTIONS, BULK,
-    WATCHES, BACKGROUND,
+    OWN_WORK, HEARTBEATS, REQUESTS, BROKER_REQUESTS, COMMANDS, FETCH_REQUESTS, FAN_OUT, FETCHES, CATCHING_UP,
+    CONNECTIONS, BULK, WATCHES, BACKGROUND,
 )  # fmt: skip
 
-LATE_S, LATE_SLICES_MAX = 0.25, 6
-"""Once its first task has waited for so long, a kind does not rest. If it `grows`, it gets two slices in a pass for
-each such time, up to a limit: brokers that wait for 2 s give up, and come back with even more work."""
-PASS_S, SCALE_MIN = 0.1, 0.25
-"""After a longer pass, all slices shrink in proportion, down to this share. A write needs about eight passes, and a
-voter's fetch two. Passes get so long if the process is stopped in between, as by a container's limit."""
+LATE_S = 0.25
+"""A kind of work is late once its oldest task has waited for this many seconds."""
+LATE_SLICES_MAX = 6
+"""The most slices that a late kind gets in one pass, if it `grows`. It gets two for each LATE_S of waiting."""
+PASS_S = 0.1
+"""After a pass that took longer than this, all slices shrink in proportion."""
+SCALE_MIN = 0.25
+"""The smallest fraction to which slices shrink."""
 WOKEN_MIN, WOKEN_MAX = 4, 256
-"""How many tasks of a line are woken for a pass. Between these bounds, it is a quarter more than have fitted lately."""
+"""The bounds of how many tasks a queue wakes for one pass."""
 _FRONT = 1 << 62
-"""Subtracted from the number of a ticket that goes before all ordinary ones."""
+"""Subtracted from the position of a ticket that goes before all ordinary ones."""
 
 
 class Backlog(NamedTuple):
-    """How many of a kind wait, and for how long the first of them has waited."""
+    """How many tasks of one kind of work are waiting, and for how many seconds the oldest has waited."""
 
     work: str
     waiting: int
@@ -88,8 +131,11 @@ class Backlog(NamedTuple):
 
 
 async def wait(work: Work, *, is_begun: bool = False) -> float:
-    """Wait until a piece of this work may be done; returns how many seconds that took. It may be cancelled, but lets
-    other tasks run only if it has to wait. Work that `is_begun` goes before that which is not."""
+    """Wait until a piece of this work may be done, and return how many seconds that took.
+
+    The call can always be cancelled, but it lets other tasks run only if it has to wait. A piece that continues earlier
+    work (`is_begun`) goes before those that start new work.
+    """
     queue, task = _queue_of(work), trio.lowlevel.current_task()
     if (is_begun or not queue.count or queue.last_task is task) and queue.has_time():
         queue.last_task = task
@@ -101,17 +147,20 @@ async def wait(work: Work, *, is_begun: bool = False) -> float:
 
 
 def has_time(work: Work) -> bool:
-    """Whether a further piece fits into this pass. For code that cannot wait, and comes back in the next pass."""
+    """Whether another piece fits into this pass. If so, the time from now on is charged to `work`.
+
+    This is for code that cannot await, and that tries again in the next pass. It does not respect the queue.
+    """
     return _queue_of(work).has_time()
 
 
 def is_anybody_waiting() -> bool:
-    """Whether there is more work than time, apart from that in the background."""
+    """Whether any task is waiting for a slice, apart from background work."""
     return any(_queue_of(work).count for work in KINDS if work is not BACKGROUND)
 
 
 def backlogs() -> list[Backlog]:
-    """What waits now, for each kind of work."""
+    """The backlog of each kind of work at this moment."""
     now, found = trio.current_time(), []
     for work in KINDS:
         queue = _queue_of(work)
@@ -121,45 +170,57 @@ def backlogs() -> list[Backlog]:
 
 
 class Ticket:
-    """A task's place in a queue. A task that waits for an event and then for its turn can `wait` for both at once, if
-    whoever sees the event calls `enqueue`: thousands are then not woken only to stand in line."""
+    """The position of the current task in the queue of a kind of work.
+
+    `wait` is enough for most code. A ticket is for a task that waits for an event and then for its turn: the task calls
+    `Ticket.wait`, and whoever sees the event calls `enqueue`. Thousands of tasks are then not woken by the event only
+    to wait again.
+    """
 
     __slots__ = ("_queue", "is_first", "order", "since", "task", "woken_with")
 
     def __init__(self, work: Work) -> None:
         self._queue = _queue_of(work)
         self.since = math.inf
-        """When it was put in line."""
+        """When the task started to wait for its turn; infinite until the ticket is enqueued."""
         self.task: Task | None = trio.lowlevel.current_task()
         """None once the task has been cancelled."""
         self.order = 0
         """The ticket's position in the queue. The ticket with the lowest one runs first."""
         self.woken_with: list[int] = []
-        """The places of the tickets that were last woken with this one and have not run yet, sorted. They share it."""
+        """The sorted positions of the tickets that were woken for the same pass and have not run yet. All of these
+        tickets share one list, and each removes itself when it runs."""
         self.is_first = False
-        """Whether this ticket was the first in line when it was last woken."""
+        """Whether this ticket was the oldest in its queue when it was last woken."""
 
-    def enqueue(self, *, at_front: bool = False) -> None:
-        """Put the task in line, once. `at_front`, it stands behind only those that were put there before it."""
+    def enqueue(self, *, at_front: bool = False, since: float | None = None) -> None:
+        """Add the ticket to its queue; call this only once.
+
+        With `at_front`, the ticket goes before all that were added without it. `since` is for a task that serves many
+        clients: it is the time since which they have waited, and decides whether the work is late.
+        """
         if self.task is not None:
-            self.since = trio.current_time()
+            self.since = trio.current_time() if since is None else since
             self._queue.count += 1
             self.order = next(self._queue.numbers) - (_FRONT if at_front else 0)
             self._queue.add(self)
 
     async def wait(self) -> float:
-        """Wait until the task has been put in line and has its turn; returns the seconds that it has stood in line."""
+        """Wait until the ticket has been enqueued and has its turn. Returns the seconds that it spent in the queue."""
         queue, was_passed_over = self._queue, False
         while True:
             await trio.lowlevel.wait_task_rescheduled(self._leave)
+            # Leave time for the older tickets that were woken too but have not run yet; see "Adaptive waking".
             older = bisect_left(self.woken_with, self.order)
             del self.woken_with[older]
             if queue.has_time(-math.inf if was_passed_over else older * queue.turn_s):
                 queue.count -= 1
                 queue.turns += 1
+                # Each task that fits adds 0.25 and each that does not takes 1, so a quarter more are woken than fit.
                 queue.last_task, queue.woken = self.task, min(queue.woken + 0.25, WOKEN_MAX)
                 return queue.asked_at - self.since
             queue.woken = max(queue.woken - 1, WOKEN_MIN)
+            # The oldest ticket was passed over if newer ones had their turns in this slice.
             was_passed_over = self.is_first and queue.turns > 0
             queue.add(self)
 
@@ -170,38 +231,43 @@ class Ticket:
 
 
 class _WaitQueue:
-    """The slice of one kind of work, and the tasks that wait for the next."""
+    """The slice of one kind of work, and the tasks that wait for a later slice."""
 
     def __init__(self, work: Work, budget: "_Budget") -> None:
         self.tickets: list[tuple[int, Ticket]] = []
         """A heap, by `Ticket.order`."""
         self.numbers = count()
         self.turns = 0
-        """How many tasks from the line have had their turn in the last slice."""
+        """How many tasks from the queue have had their turn in the current or last slice."""
         self.turn_s = 0.0
-        """How long such a turn has lately taken, on average."""
+        """A moving average of how many seconds such a turn takes."""
         self.count = 0
-        """Tasks that wait, with those that are woken and have not run yet."""
+        """How many tasks are waiting, including those that have been woken and have not run yet."""
         self.woken: float = WOKEN_MAX
+        """How many tasks to wake for the next slice."""
         self.last_task: Task | None = None
-        """The task that has its turn. It need not stand in line again while the slice lasts."""
+        """The task that was last allowed to work. It can continue without queueing while the slice lasts."""
         self.asked_at = 0.0
+        """The time of the last call of `has_time`, which is when the current piece started."""
         self._work = work
         self._budget = budget
         self._pass = -1
-        """The pass of the last slice, which is `_slice_s` long."""
+        """The number of the pass in which the last slice started. `_worked_s` of its `_slice_s` seconds are used."""
         self._slice_s = self._worked_s = 0.0
-        self._rests_until = self._late_at = -math.inf
+        self.rests_until = -math.inf
+        """When the next slice may start. For a kind that does not rest, that is never in the future."""
+        self._late_at = -math.inf
+        """When the oldest waiting task becomes late."""
 
     def has_time(self, reserved_s: float = 0.0) -> bool:
-        """Whether more than `reserved_s` is left of the slice. If so, a piece begins."""
+        """Whether more than `reserved_s` is left of the slice. If so, a piece starts, and is timed."""
         budget = self._budget
         now = budget.now()
         if budget.working is not None:
             budget.working.end_piece(now)
         self.asked_at = now
-        if self._pass != budget.passes:
-            if now < self.next_slice_at:
+        if self._pass != budget.passes:  # The first question in a pass starts a new slice, unless the kind is resting.
+            if now < self.rests_until:
                 return False
             if self.turns:
                 self.turn_s, self.turns = (self.turn_s + self._worked_s / self.turns) / 2, 0
@@ -214,22 +280,20 @@ class _WaitQueue:
         return True
 
     def end_piece(self, now: float) -> None:
+        """Charge the piece that has been running to the slice."""
         self._worked_s += now - self.asked_at
-        self._rests_until = now + self._worked_s * self._work.rest
+        self.rests_until = now + self._worked_s * self._work.rest
         self._budget.working = None
 
-    @property
-    def next_slice_at(self) -> float:
-        return min(self._rests_until, self._late_at) if self.count else self._rests_until
-
     def add(self, ticket: Ticket) -> None:
+        """Put a ticket at its position, and make sure that `_Budget.run` will wake it."""
         if not self.tickets:
             self._late_at = ticket.since + LATE_S
             self._budget.alarm.cancel()
         heappush(self.tickets, (ticket.order, ticket))
 
     def wake_some(self) -> None:
-        """Wake about as many tasks as fit into the next slice. Those that do not fit return to their places."""
+        """Wake about as many tasks as fit into the next slice. Cancelled tickets are dropped on the way."""
         woken: list[int] = []
         first_since = math.inf
         while self.tickets and len(woken) < self.woken:
@@ -243,20 +307,21 @@ class _WaitQueue:
 
 
 class _Budget(trio.abc.Instrument):
-    """Counts the passes of one event loop, wakes tasks for each, and sees when they wait again."""
+    """The queues of one event loop. As a Trio instrument, it is told when a pass starts and when a task waits again."""
 
     def __init__(self) -> None:
         self.now = trio.lowlevel.current_clock().current_time
         """`trio.current_time` looks for the clock at each call."""
         self.passes = 0
         self.scale = 1.0
-        """The share of its slice that each kind has in this pass."""
+        """The fraction of its slice that each kind has in this pass."""
         self._began_at = math.inf
-        """When this pass began, if it has followed the last one without a pause."""
+        """When this pass started; infinite if the event loop was idle before it."""
         self.queues = {work: _WaitQueue(work, self) for work in KINDS}
         self.working: _WaitQueue | None = None
-        """The kind of which a piece is being done."""
+        """The queue to which the running piece is charged."""
         self.alarm = trio.CancelScope()
+        """Cancelled to wake `run` when a queue is no longer empty."""
 
     def after_task_step(self, task: Task) -> None:
         if self.working is not None:
@@ -264,21 +329,24 @@ class _Budget(trio.abc.Instrument):
 
     def before_io_wait(self, timeout: float) -> None:
         self.passes += 1
-        if timeout:
+        if timeout:  # No task is ready, so the node is not overloaded.
             self.scale, self._began_at = 1.0, math.inf
         else:
+            # The scale at which the last pass would have taken PASS_S. A short pass counts as 0.8 of PASS_S, so that
+            # the scale grows by at most a quarter in each pass.
             now = self.now()
-            fitting = self.scale * PASS_S / max(now - self._began_at, PASS_S * 0.8)  # It grows by a quarter at most.
+            fitting = self.scale * PASS_S / max(now - self._began_at, PASS_S * 0.8)
             self.scale, self._began_at = min(max(fitting, SCALE_MIN), 1.0), now
 
     async def run(self) -> None:
+        """Wake some tasks of each queue in every pass, and sleep while all queues are empty or resting."""
         while True:
             now, until = trio.current_time(), math.inf
             for queue in self.queues.values():
-                if queue.tickets and queue.next_slice_at <= now:
+                if queue.tickets and queue.rests_until <= now:
                     queue.wake_some()
                 if queue.tickets:
-                    until = min(until, queue.next_slice_at)
+                    until = min(until, queue.rests_until)
             if until <= now:
                 await trio.lowlevel.checkpoint()
             else:
@@ -293,8 +361,8 @@ def _queue_of(work: Work) -> _WaitQueue:
     try:
         return _budget.get().queues[work]
     except LookupError:
-        made = _Budget()
-        _budget.set(made)
-        trio.lowlevel.add_instrument(made)
-        trio.lowlevel.spawn_system_task(made.run, name="budget")
-        return made.queues[work]
+        created = _Budget()
+        _budget.set(created)
+        trio.lowlevel.add_instrument(created)
+        trio.lowlevel.spawn_system_task(created.run, name="budget")
+        return created.queues[work]

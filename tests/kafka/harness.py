@@ -23,6 +23,7 @@ from yakt.kafka import codec
 from yakt.kafka.apis import ENVELOPE, Api
 from yakt.kafka.authorization import Authorizer
 from yakt.kafka.dispatch import DispatcherSettings
+from yakt.kafka.fan_out import FanOut
 from yakt.kafka.listener import Connections, KafkaLimits, serve_client
 from yakt.kafka.messages import connections
 from yakt.kafka.request_context import Caller, FindAddress, RequestContext
@@ -157,6 +158,7 @@ class KafkaServer:
     nursery: trio.Nursery
     limits: KafkaLimits = attrs.Factory(KafkaLimits)
     connections: Connections | None = None
+    fan_out: FanOut | None = None
     cluster_id: str = CLUSTER_ID
     authorizer: Authorizer | None = None
     find_address: FindAddress = find_address
@@ -189,6 +191,10 @@ class KafkaServer:
         )
         connections = self.connections = self.connections or Connections(self.limits)
 
+        if is_direct and self.fan_out is None:
+            self.fan_out = FanOut(self.service)
+            self.nursery.start_soon(self.fan_out.run)
+
         async def serve() -> None:
             with trio.CancelScope() as scope:
                 await serve_client(
@@ -199,6 +205,7 @@ class KafkaServer:
                     "127.0.0.1:5",
                     scope=scope,
                     traffic=Traffic(),
+                    fan_out=self.fan_out if type(theirs) is DirectStream else None,
                     principal=principal,
                 )
 

@@ -3,7 +3,6 @@
 import pytest
 import trio
 import trio.testing
-from msgspec.structs import replace
 
 from tests.kafka.probes import is_alive, is_closed
 from tests.node.cluster import CLUSTER_ID, parse
@@ -45,15 +44,15 @@ def test_whatever_is_recognized_is_what_the_decoder_reads(version) -> None:
     expected = RepeatedFetch(first, *decoded(first))
     frame = codec.encode_request(apis.FETCH, version, 8, "raft-client-11", fetching(version, 1 << 40))
     data = b"".join(encode_frame((frame,)))
-    assert expected.read(data)[1].fetch_offset == 1 << 40
-    assert expected.read(data[:-1]) is expected.read(data + data) is None
+    assert expected.read(data, None)[1].fetch_offset == 1 << 40
+    assert expected.read(data[:-1], None) is expected.read(data + data, None) is None
     free = 0
     for place in range(len(data)):
         changed = data[:place] + bytes([data[place] ^ 0x81]) + data[place + 1 :]
-        if found := expected.read(changed):
+        if found := expected.read(changed, None):
             header, request = decoded(changed[4:])
             assert found[0] == codec.response_pieces(header, b"")[0]
-            assert found[1] == replace(request, high_watermark=found[1].high_watermark)
+            assert found[1] == request
             free += 1
     assert free == (20 if version >= 18 else 12)
 

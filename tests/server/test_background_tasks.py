@@ -27,6 +27,7 @@ from yakt.errors import StorageError
 from yakt.http import listener as http
 from yakt.kafka import listener as kafka
 from yakt.kafka.client import ClientSettings
+from yakt.kafka.fan_out import FanOut
 from yakt.lab.dev.configs import dev_configs, format_config
 from yakt.line.port import listener as line
 from yakt.line.port.handshakes import Handshakes
@@ -62,6 +63,8 @@ SUPERVISED = {
     "fetch timeouts": [(Observers, "_release_in_time")],
     "shared responses": [(Observers, "_drop_unused")],
     "fetches at a leader change": [(Observers, "_release_at_leader_change")],
+    "fan-out of commits": [(FanOut, "_serve_commits")],
+    "fan-out of requests": [(FanOut, "_serve_requests")],
     "peer links": [(links, "keep_dialling"), (links.Links, "run")],
     "peer connection": [(links, "serve_accepted"), (dialling, "_dial_once")],  # One connection is given up.
     "line listener": [(line._Listener, "run")],
@@ -76,6 +79,7 @@ SUPERVISED = {
 OTHERS = {
     # The driver's own tasks. An error in them is a storage or replay error.
     "node/assembly.py": {"timer.run", "_end_after_failure", "observers.run"},  # The last only starts supervised tasks.
+    "kafka/listener.py": {"fan_out.run"},  # So does this one.
     "server/node.py": {"environment.flusher.run", "handle_signals"},  # Signals have a test below.
     "ops/follow/node.py": {"link.flusher.run", "handle_signals"},
     # These only wait for an event.

@@ -3,7 +3,7 @@ frames or sockets.
 """
 
 import time
-from collections.abc import Awaitable, Callable
+from collections.abc import Callable
 from typing import Any
 
 import attrs
@@ -312,7 +312,7 @@ class Dispatcher:
 
     def expect_repetition(self, frame: bytes) -> RepeatedFetch | None:
         """What the client will send next, if `frame`, which was answered last, is the Fetch of a broker that has caught
-        up. Then `wait_for_records`, read the request, and try `answer_repetition`."""
+        up. The next requests can then be tried with `admit_repetition` and `answer_repetition`."""
         if self._last_fetch is None:
             return None
         (header, request), self._last_fetch = self._last_fetch, None
@@ -320,17 +320,20 @@ class Dispatcher:
             RepeatedFetch(frame, header, request) if frame.startswith(_FETCH_KEY + header.version.to_bytes(2)) else None
         )
 
-    def wait_for_records(self) -> Awaitable[None]:
-        """See `Observer.wait_for_records`."""
-        return self._open_observer().wait_for_records()
+    def admit_repetition(self, expected: RepeatedFetch, data: bytes) -> tuple[bytes, FetchRequest] | None:
+        """The header of the response, and the request. None if `data` is anything else, or must go to `answer`."""
+        found = expected.read(data, self._last_high_watermark)
+        assert self._observer is not None
+        return found if found is not None and self._observer.admit(found[1]) else None
 
-    def answer_repetition(self, expected: RepeatedFetch, data: bytes) -> tuple[bytes, bytes] | None:
-        """The header and body of the response. None if `data` is anything else, or needs `answer` after all."""
-        found = expected.read(data)
-        if found is None or self._denial(expected.header) is not None:
+    def answer_repetition(self, expected: RepeatedFetch, request: FetchRequest) -> bytes | None:
+        """The body of the response to an admitted request. None if the request must go to `answer` after all, because
+        the client has lost its login or its permission meanwhile, or this node its leadership."""
+        if (self.login is not None and self.login.failure is not None) or self._denial(expected.header) is not None:
             return None
-        shared = self._open_observer().fetch_new(found[1])
-        return None if shared is None else (found[0], self._encode_fetch(expected.header, shared))
+        assert self._observer is not None
+        shared = self._observer.respond(request)
+        return self._encode_fetch(expected.header, shared) if shared.message.error is Error.NONE else None
 
     def _encode_fetch(self, header: Header, shared: SharedResult[FetchResponse]) -> bytes:
         response = shared.message

@@ -15,9 +15,10 @@ from yakt.kafka import api_versions, apis, codec
 from yakt.kafka.connection_rates import ConnectionRates
 from yakt.kafka.dispatch import Dispatcher, DispatcherSettings
 from yakt.kafka.error_codes import ErrorCode
+from yakt.kafka.fan_out import FanOut, HandedBack, Member
 from yakt.kafka.plan import error_response, refusal
 from yakt.kafka.repeated_fetch import RepeatedFetch
-from yakt.kafka.sockets import DirectStream
+from yakt.kafka.sockets import RECEIVE_SIZE, DirectStream
 from yakt.logger import logger
 from yakt.metadata.acls import host_of
 from yakt.net.accepting import EagerListener, is_still_there
@@ -29,11 +30,11 @@ from yakt.node.interface import ControllerService, Traffic
 from yakt.tasks import ContainFailure
 from yakt.wire.frame import FrameDecoder, encode_frame
 
-RECEIVE_SIZE = 64 * 1024
 FAREWELL_S = 1.0
 """How long a client that could not log in has to read why, and to disconnect."""
 BULK_SIZE = 16 * 1024
 """A larger request counts as bulk in the budget, whatever its API."""
+_ANSWERED_FETCH = (apis.FETCH.name, "OK")
 _WORK = {
     apis.BROKER_HEARTBEAT.key: budget.HEARTBEATS,
     apis.BROKER_REGISTRATION.key: budget.BROKER_REQUESTS,
@@ -82,7 +83,7 @@ async def serve(
     With `tls`, they need TLS, and a certificate says who they are unless they log in with SASL.
     """
     connections = Connections(limits, traffic.limits_reached)
-    rates = ConnectionRates()
+    rates, fan_out = ConnectionRates(), FanOut(service)
 
     async def serve_stream(stream: trio.SocketStream) -> None:
         address = _address_of(stream)
@@ -123,13 +124,16 @@ async def serve(
                     address,
                     scope=scope,
                     traffic=traffic,
+                    fan_out=fan_out,
                     principal=principal,
                 )
         finally:
             connections.remove(scope)
             traffic.connections -= 1
 
-    await trio.serve_listeners(serve_stream, [EagerListener(one) for one in listeners])
+    async with trio.open_nursery() as nursery:
+        nursery.start_soon(fan_out.run)
+        await trio.serve_listeners(serve_stream, [EagerListener(one) for one in listeners])
 
 
 def _address_of(stream: trio.SocketStream) -> str:
@@ -219,18 +223,20 @@ async def serve_client(
     *,
     scope: trio.CancelScope,
     traffic: Traffic,
+    fan_out: FanOut | None = None,
     principal: str = "",
 ) -> None:
     """Answer one client until it disconnects, times out, or sends something that is not a valid request.
 
-    `principal` is the one that the client's certificate names.
+    `principal` is the one that the client's certificate names. `fan_out` serves the client while it is a broker that
+    has caught up, and needs a `DirectStream`.
     """
     dispatcher = Dispatcher(service, settings, address, partial(connections.warn, address), principal)
     if isinstance(stream, DirectStream):
         dispatcher.has_given_up = stream.has_hung_up
     connection = _Connection(stream, dispatcher, connections, address, scope, traffic)
     try:
-        await connection.run()
+        await connection.run(fan_out)
     except (trio.BrokenResourceError, trio.TooSlowError):
         pass
     except (CodecError, RemoteProtocolError, RefusedError) as exc:
@@ -264,22 +270,25 @@ class _Connection:
         self._connections = connections
         self._address = address
         self._scope = scope
+        self._idle_scope = scope if self._login is None else None
+        """The scope whose deadline ends the connection when it is idle. A connection with a login has a scope for each
+        wait instead (`_receiving`), because the end of the login must cancel that wait."""
         self._traffic = traffic
         self._limits = connections.limits
         self._frames = FrameDecoder(self._limits.frame_size)
         self._is_new = True
 
-    async def run(self) -> None:
+    async def run(self, fan_out: FanOut | None) -> None:
         """Returns when the client has gone, or sends too slowly. Raises TooSlowError if it does not read,
         and CodecError, RemoteProtocolError or RefusedError for bad requests."""
         limits, frames = self._limits, self._frames
         deadline = trio.current_time() + self._apply_login()
-        self._postpone_idle_end()
+        self._postpone_idle_end(trio.current_time())
         if self._login is not None:
             self._login.interrupt = lambda: self._receiving.cancel()
         data = await self._receive(deadline)
         while data:
-            self._postpone_idle_end()
+            self._postpone_idle_end(trio.current_time())
             had_begun = frames.pending > 0
             requests = self._decode(data)
             for request in requests:
@@ -304,8 +313,8 @@ class _Connection:
                 # A new request has begun. More bytes of the same request do not extend the deadline.
                 deadline = trio.current_time() + limits.stall_timeout
             expected = self._dispatcher.expect_repetition(requests[-1]) if requests and not frames.pending else None
-            if expected is not None and type(self._stream) is DirectStream:
-                data = await self._answer_repetitions(self._stream, expected)
+            if expected is not None and fan_out is not None:
+                data = await self._lend_socket(fan_out, expected)
             else:
                 data = await self._receive(deadline)
 
@@ -324,39 +333,40 @@ class _Connection:
         if self._login is not None and self._login.failure is not None:
             raise RefusedError("UNAUTHENTICATED", self._login.failure)
 
-    async def _answer_repetitions(self, stream: DirectStream, expected: RepeatedFetch) -> bytes:
-        """Send new records to a broker for as long as it just asks for the next ones. Returns what it sends then."""
-        dispatcher = self._dispatcher
+    async def _lend_socket(self, fan_out: FanOut, expected: RepeatedFetch) -> bytes:
+        """Let the fan-out serve a broker for as long as it only asks for the next records. Returns the first bytes that
+        were not answered there; none if the client has gone, or has been idle for too long."""
+        assert isinstance(self._stream, DirectStream)
         while True:
-            await dispatcher.wait_for_records()
             self._check_login()
-            data = stream.receive_nowait(RECEIVE_SIZE)
-            if data is None:
-                data = await self._receive(trio.current_time() + self._limits.idle_timeout)
-                await budget.wait(budget.FETCHES)
-                self._check_login()
-            response = dispatcher.answer_repetition(expected, data)
-            if response is None:
-                return data
-            self._traffic.requests[apis.FETCH.name, "OK"] += 1
-            self._connections.touch(self._scope)
-            self._postpone_idle_end()
-            await self._send(encode_frame(response))
+            handed_back = HandedBack()
+            with trio.CancelScope() as self._receiving:
+                self._idle_scope = self._scope if self._login is None else self._receiving
+                self._postpone_idle_end(trio.current_time())
+                handed_back = await fan_out.serve(Member(self._stream, self._dispatcher, expected, self._note_fetch))
+            self._check_login()
+            if handed_back.error is not None:
+                raise handed_back.error
+            if not handed_back.response:
+                return handed_back.received
+            await self._send_rest(handed_back.response, handed_back.sent)
+
+    def _note_fetch(self, now: float) -> None:
+        """Account for a Fetch that the fan-out has answered."""
+        self._traffic.requests[_ANSWERED_FETCH] += 1
+        self._connections.touch(self._scope)
+        self._postpone_idle_end(now)
 
     def _work_of(self, request: bytes) -> budget.Work:
         """A first request is part of connecting, so a crowd of new clients does not delay those that are there."""
         small = budget.CONNECTIONS if self._is_new else budget.REQUESTS
         return budget.BULK if len(request) > BULK_SIZE else _WORK.get(int.from_bytes(request[:2]), small)
 
-    def _postpone_idle_end(self) -> None:
-        """Let the connection's own scope end it when it has been idle for too long, to within a thousandth.
-
-        A connection with a login has a scope for each read instead, which the end of the login cancels.
-        """
-        timeout = self._limits.idle_timeout
-        deadline = trio.current_time() + timeout
-        if self._login is None and abs(deadline - self._scope.deadline) > timeout / 1000:
-            self._scope.deadline = deadline
+    def _postpone_idle_end(self, now: float) -> None:
+        """Move the deadline at which an idle connection ends, unless it is right to within a thousandth."""
+        timeout, scope = self._limits.idle_timeout, self._idle_scope
+        if scope is not None and abs(now + timeout - scope.deadline) > timeout / 1000:
+            scope.deadline = now + timeout
 
     async def _wait_for_turn(self, work: budget.Work) -> bool:
         """False if the client has given up meanwhile."""
@@ -369,6 +379,10 @@ class _Connection:
     async def _send(self, pieces: Sequence[bytes]) -> None:
         """Raises TooSlowError if the client does not read."""
         sent = self._stream.send_nowait(pieces) if type(self._stream) is DirectStream else 0
+        await self._send_rest(pieces, sent)
+
+    async def _send_rest(self, pieces: Sequence[bytes], sent: int) -> None:
+        """Send what follows the first `sent` bytes of a frame. Raises TooSlowError if the client does not read."""
         size = sum(map(len, pieces))
         if sent < size:
             end = pieces[-1] if size - sent <= len(pieces[-1]) else b"".join(pieces)  # A large body is not copied.

@@ -8,7 +8,9 @@ import struct
 
 from msgspec.structs import replace
 
+from yakt.ids import Offset
 from yakt.kafka.codec import Header
+from yakt.kafka.fetch import UNKNOWN_HIGH_WATERMARK
 from yakt.raft.messages import FetchRequest
 from yakt.wire.frame import LENGTH_SIZE, encode_frame
 
@@ -26,20 +28,22 @@ class RepeatedFetch:
         offset_at = header.body_at + _OFFSET_AT + (4 if header.version < 15 else 0)
         rest = frame[offset_at + 8 :]
         before, tag, _ = rest.partition(_HIGH_WATERMARK_TAG + (request.high_watermark or 0).to_bytes(8, signed=True))
-        kept, skipped = (len(before) + 2, 8) if tag and header.version >= 18 else (len(rest), 0)
+        kept, varying = (len(before) + 2, 8) if tag and header.version >= 18 else (len(rest), 0)
         self._layout = struct.Struct(
-            f">{LENGTH_SIZE + 4}s4s{offset_at - 8}sq{kept}s{skipped}x{len(rest) - kept - skipped}s"
+            f">{LENGTH_SIZE + 4}s4s{offset_at - 8}sq{kept}s{varying}s{len(rest) - kept - varying}s"
         )
-        start, _, middle, offset, *end = self._layout.unpack(b"".join(encode_frame((frame,))))
+        start, _, middle, offset, before, _, after = self._layout.unpack(b"".join(encode_frame((frame,))))
         # A count may take more bytes than it needs. Then the offset is elsewhere, and nothing is recognized.
-        self._same = (start, middle, *end) if offset == request.fetch_offset else None
+        self._same = (start, middle, before, after) if offset == request.fetch_offset else None
 
-    def read(self, data: bytes) -> tuple[bytes, FetchRequest] | None:
-        """The header of the response, and the request, if `data` is one such frame with its length. The request has the
-        high watermark of the first, so only answer it with new records."""
+    def read(self, data: bytes, last_high_watermark: Offset | None) -> tuple[bytes, FetchRequest] | None:
+        """The header of the response and the request, if `data` is exactly one such frame with its length. For
+        `last_high_watermark`, see `read_fetch`."""
         if len(data) != self._layout.size:
             return None
-        start, correlation, middle, offset, before, after = self._layout.unpack(data)
+        start, correlation, middle, offset, before, tagged, after = self._layout.unpack(data)
         if (start, middle, before, after) != self._same:
             return None
-        return correlation + b"\0", replace(self._request, fetch_offset=offset)
+        known = int.from_bytes(tagged, signed=True) if tagged else UNKNOWN_HIGH_WATERMARK
+        high_watermark = last_high_watermark if known == UNKNOWN_HIGH_WATERMARK else known
+        return correlation + b"\0", replace(self._request, fetch_offset=offset, high_watermark=high_watermark)

@@ -12,6 +12,7 @@ from yakt import budget
 from yakt.net.accepting import has_hung_up
 from yakt.net.tls_socket import TlsSocket, TlsStream
 
+RECEIVE_SIZE = 64 * 1024
 COPIED_MAX = 16 * 1024
 """A larger piece is sent as it is. Thousands of brokers get the same one, and a copy for each doubles its cost."""
 

@@ -19,6 +19,9 @@ from yakt.raft.statistics import LogProgress, Statistics
 
 T = TypeVar("T")
 
+FETCH_WAIT_MAX_MS = 500
+"""The longest time for which an observer's fetch is parked. Kafka's brokers ask for the same."""
+
 
 class Traffic:
     """The counters of one listener, for /metrics. The listener updates them itself."""
@@ -184,12 +187,19 @@ class SharedResult(Generic[T]):
         self.encodings: dict[Hashable, bytes] = {}
 
 
+def has_news(request: FetchRequest, high_watermark: int | None) -> bool:
+    """Whether a leader with this high watermark has records for the observer, or a commit that it does not know of."""
+    committed, known = high_watermark or 0, request.high_watermark
+    return committed > request.fetch_offset or (known is not None and committed > known)
+
+
 class Observer(Protocol):
     """An observer that follows the log without being a peer. It sends one request at a time."""
 
     @property
     def is_following(self) -> bool:
-        """Whether its last fetch showed a replica that has caught up, and waits for records."""
+        """Whether its last fetch came from a replica that has caught up and lets the leader wait FETCH_WAIT_MAX_MS.
+        The adapter may then park its next fetches itself, with `admit` and `respond` instead of `fetch`."""
         ...
 
     async def fetch(self, request: FetchRequest) -> SharedResult[FetchResponse]:
@@ -197,13 +207,12 @@ class Observer(Protocol):
         request allows."""
         ...
 
-    async def wait_for_records(self) -> None:
-        """Wait until an observer that `is_following` has its turn to get new records, but not long if there are none.
-        Its request need not be read before then."""
+    def admit(self, request: FetchRequest) -> bool:
+        """Note the observer's position. Returns False if the request must be refused or redirected, as `fetch` does."""
         ...
 
-    def fetch_new(self, request: FetchRequest) -> SharedResult[FetchResponse] | None:
-        """The response of `fetch`, if that has new records. Otherwise None, and the request is for `fetch`."""
+    def respond(self, request: FetchRequest) -> SharedResult[FetchResponse]:
+        """The response to an admitted request at this moment, without waiting for records."""
         ...
 
     async def fetch_snapshot(self, request: FetchSnapshotRequest) -> SharedResult[FetchSnapshotResponse]:
@@ -240,6 +249,15 @@ class ControllerService(MetadataService, Protocol):
 
     def open_observer(self) -> Observer:
         """A new observer. Raises RefusedError (OVERLOADED) if there are too many."""
+        ...
+
+    @property
+    def leader_high_watermark(self) -> Offset | None:
+        """The end of the records that observers may get. None unless this node leads and has committed a record."""
+        ...
+
+    async def wait_for_commit(self) -> None:
+        """Wait until more records are committed, or the leader changes."""
         ...
 
     async def wait_leader_change(self) -> None:

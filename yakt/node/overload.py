@@ -33,6 +33,8 @@ def describe_overload(backlogs: Iterable[budget.Backlog]) -> list[Reason]:
             continue
         if work == budget.OWN_WORK.name:
             what = f"the leader's own work has been due for {duration(seconds)}, so a dead broker may still lead"
+        elif work == budget.FAN_OUT.name:  # One task stands for all of these brokers.
+            what = f"brokers that have caught up have waited for new records for {duration(seconds)}"
         else:
             what = f"{waiting} {_WAITING[work]}, the first for {duration(seconds)}"
         found.append(Reason(ReasonCode.OVERLOADED, f"this node is overloaded: {what}"))

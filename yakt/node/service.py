@@ -6,6 +6,7 @@ from contextlib import suppress
 import trio
 
 from yakt.errors import RefusedError
+from yakt.ids import Offset
 from yakt.image.access import AccessRules, Viewer
 from yakt.metadata import queries
 from yakt.metadata.answers import Answer, Result
@@ -115,6 +116,15 @@ class NodeService(ReadService):
     def open_observer(self) -> LogObserver:
         """See `ControllerService.open_observer`."""
         return self.observers.open()
+
+    @property
+    def leader_high_watermark(self) -> Offset | None:
+        """See `ControllerService.leader_high_watermark`."""
+        return self.driver.core.leader_high_watermark
+
+    async def wait_for_commit(self) -> None:
+        """See `ControllerService.wait_for_commit`."""
+        await self.observers.wait_for_commit()
 
     async def wait_leader_change(self) -> None:
         """See `ControllerService.wait_leader_change`."""

@@ -62,6 +62,10 @@ class FrameDecoder:
         return size
 
 
+frame_length = _LENGTH.pack
+"""The bytes that come before a frame of the given size."""
+
+
 def encode_frame(pieces: Iterable[bytes]) -> Sequence[bytes]:
     """Put the length before the pieces of a frame, which are not copied."""
     kept = list(pieces)

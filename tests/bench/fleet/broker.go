@@ -200,7 +200,7 @@ func (brokers fleet) await(what string, patience time.Duration, holds func(*brok
 		if holds(brokers[done]) {
 			done++
 		} else if time.Now().After(deadline) {
-			fail("not all of %d brokers %s after %v (%d failed requests)", len(brokers), what, patience, brokers[0].quorum.failures.count())
+			fail("not all of %d brokers %s after %v (failed requests: %v)", len(brokers), what, patience, &brokers[0].quorum.failures)
 		} else {
 			time.Sleep(10 * time.Millisecond)
 		}

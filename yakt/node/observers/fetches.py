@@ -1,17 +1,19 @@
-"""Observers that fetch the log through an adapter, such as Kafka's brokers. There may be thousands of them.
+"""Answers the fetches of observers that come through an adapter, such as Kafka's brokers. There may be thousands.
 
-Theory of operation. They get committed records only, so one response tells them both the records and their commit, and
-all observers at the same offset can get the same response. Their fetches wait here, and not in the core:
+Theory of operation. These observers get committed records only. So one response tells an observer both the records and
+that they are committed, and all observers at the same offset can get the same response (`shared_responses`). Their
+fetches wait here, and not in the Raft core:
 
-    parked ---- a commit, a new leader, or the end of its time ----> the budget for fetches ----> answered
-    far behind ---- a place (`catch_up_slots`) --------------------> the budget for downloads --> answered
+    caught up ---- parked until a commit, a new leader or its timeout ----> budget.FETCHES -------> answered
+    far behind --- waits for a slot (`catch_up_slots`) -------------------> budget.CATCHING_UP ---> answered
 
-So observers that catch up do not hold up those that have. One that is far behind, and has not had its turn in time,
-gets an empty response before it would give up, and asks again. An observer has one request at a time, and sends the
-next when it has read the response: one that is slow just gets fewer and larger responses.
+The two ways have separate time slices, so observers that download the log do not delay those that have caught up. An
+observer that is far behind and has not had its turn within BEHIND_WAIT_S gets an empty response before its request
+would time out, and asks again. Each observer has one request at a time, and sends the next when it has read the
+response, so a slow observer simply gets fewer and larger responses.
 
-What a broker that has caught up will ask next is known. So it is parked before its request is read, and its task runs
-once for each response, not twice.
+A broker that has caught up takes the first way only once. After that, the Kafka listener parks its fetches in
+`yakt.kafka.fan_out`, which needs no task for each broker, and calls `admit` and `respond` here.
 """
 
 from collections.abc import Coroutine
@@ -23,29 +25,26 @@ from msgspec.structs import replace
 from yakt import budget
 from yakt.errors import RefusedError
 from yakt.ids import NEVER
-from yakt.node.interface import SharedResult
+from yakt.node.interface import FETCH_WAIT_MAX_MS, SharedResult, has_news
 from yakt.node.leadership import Leadership
 from yakt.node.observers.catch_up_slots import SLOTS, WAIT_MAX_S, CatchUpSlots
 from yakt.node.observers.shared_responses import SharedResponses
 from yakt.node.replica.driver import Driver
-from yakt.raft.messages import FetchRequest, FetchResponse, FetchSnapshotRequest, FetchSnapshotResponse
+from yakt.raft.messages import Error, FetchRequest, FetchResponse, FetchSnapshotRequest, FetchSnapshotResponse
 from yakt.tasks import start_supervised
 
 BEHIND_RECORDS = 10_000
-"""A new observer that lacks more committed records than this is catching up. It must be more than a busy leader commits
-between two of its fetches, or it would keep its place for as long as the load lasts."""
-WAIT_MAX_MS = 500
-"""The longest that a fetch is parked. Kafka's brokers ask for the same."""
-UNREAD_S = 0.05
-"""The longest that an observer's next request stays unread while there are no new records."""
+"""A new observer that lacks more committed records than this is catching up. The number must exceed what a busy leader
+commits between two fetches, or the observer would keep its slot for as long as the load lasts."""
 BEHIND_WAIT_S = 1.0
 """The longest that a fetch waits for its turn to catch up. Kafka's brokers give up after 2 s."""
 CROWD_SIZE_MAX = 256 * 1024
-"""Bytes in a response to an observer without a place, unless one batch is larger, if many may get one at a time."""
+"""The size limit of a response to an observer without a slot, while there are many observers. A response always has at
+least one batch, even if that is larger."""
 LATE_PIECE_SIZE = 4096
 """Bytes of a snapshot for a broker that has not had its turn within BEHIND_WAIT_S. The broker asks for the rest."""
 SEARCH_PAUSE_S = 0.02
-"""Between two searches for parked fetches whose time is over, so that one search finds many."""
+"""The pause between two searches for parked fetches that have timed out, so that one search finds many."""
 KEPT_S = 5.0
 """Shared responses are dropped when nobody has fetched for this long."""
 
@@ -56,13 +55,14 @@ class Observers:
     def __init__(self, driver: Driver) -> None:
         self._driver = driver
         self.count = 0
-        """How many are open."""
+        """How many observers are connected."""
         self.parked: list[tuple[float, budget.Ticket]] = []
-        """Each with the time until which it is parked."""
+        """The tickets of the parked fetches, each with its deadline."""
         self.slots = CatchUpSlots()
         self.current = SharedResponses(driver.answer_observer)
         self.behind = SharedResponses(driver.answer_observer)
         self._parked_until = trio.CancelScope()
+        self._waiting_for_commit = trio.lowlevel.ParkingLot()
 
     def open(self) -> "LogObserver":
         """A new observer. Raises RefusedError (OVERLOADED) if there are too many."""
@@ -88,37 +88,30 @@ class Observers:
 
     async def fetch(self, observer: "LogObserver", request: FetchRequest) -> SharedResult[FetchResponse]:
         """See `Observer.fetch`."""
-        core, observer.sent_until = self._driver.core, None
-        if not self._admit(request):
+        core, observer.is_following = self._driver.core, False
+        if not self.admit(request):
             return await self._redirect(observer, request)
         committed = core.leader_high_watermark or 0
-        if not observer.was_current:  # Otherwise it serves clients, and needs no place when a burst leaves it behind.
+        if not observer.was_current:  # A broker that serves clients needs no slot when a burst leaves it behind.
             if committed - request.fetch_offset > BEHIND_RECORDS:
                 return await self._catch_up(observer, request)
             observer.was_current = True
             self.slots.leave(observer)
-        known = request.fetch_offset if request.high_watermark is None else request.high_watermark
-        if committed > request.fetch_offset or committed > known or request.max_wait_ms == 0:
+        if has_news(request, committed) or request.max_wait_ms == 0:
             await budget.wait(budget.FETCHES)
         else:
-            await self._park(min(request.max_wait_ms, WAIT_MAX_MS) / 1000).wait()
-        return self._respond(observer, request)
+            await self._park(min(request.max_wait_ms, FETCH_WAIT_MAX_MS) / 1000).wait()
+        shared = self.respond(request)
+        is_patient_replica = request.replica is not None and request.max_wait_ms >= FETCH_WAIT_MAX_MS
+        observer.is_following = is_patient_replica and shared.message.error is Error.NONE
+        return shared
 
-    async def wait_for_records(self, observer: "LogObserver") -> None:
-        """See `Observer.wait_for_records`."""
-        if self._driver.high_watermark > (observer.sent_until or 0):
-            ticket = budget.Ticket(budget.FETCHES)
-            ticket.enqueue()  # even if there is time left: the observer needs a moment to send its request
-        else:
-            ticket = self._park(UNREAD_S)
-        await ticket.wait()
+    async def wait_for_commit(self) -> None:
+        """Wait for the next call of `release_all`."""
+        await self._waiting_for_commit.park()
 
-    def fetch_new(self, observer: "LogObserver", request: FetchRequest) -> SharedResult[FetchResponse] | None:
-        """See `Observer.fetch_new`."""
-        has_news = (self._driver.core.leader_high_watermark or 0) > request.fetch_offset
-        return self._respond(observer, request) if has_news and self._admit(request) else None
-
-    def _admit(self, request: FetchRequest) -> bool:
+    def admit(self, request: FetchRequest) -> bool:
+        """See `Observer.admit`."""
         driver = self._driver
         now = driver.environment.now()
         if driver.loader.active is not None:
@@ -132,16 +125,14 @@ class Observers:
             self._parked_until.deadline = deadline
         return ticket
 
-    def _respond(self, observer: "LogObserver", request: FetchRequest) -> SharedResult[FetchResponse]:
+    def respond(self, request: FetchRequest) -> SharedResult[FetchResponse]:
+        """See `Observer.respond`."""
         size_max = CROWD_SIZE_MAX if self.count > SLOTS else request.max_bytes
-        shared = self.current.get(request, self._driver.core, size_max)
-        records = shared.message.records
-        is_following = records and request.replica is not None and request.max_wait_ms
-        observer.sent_until = records[-1].end_offset if is_following else None
-        return shared
+        return self.current.get(request, self._driver.core, size_max)
 
     async def _catch_up(self, observer: "LogObserver", request: FetchRequest) -> SharedResult[FetchResponse]:
-        """Tools, which have no node id, need no place. They would take an empty response for the end of the log."""
+        """Answer an observer that is far behind. Tools, which have no node id, need no slot and get no empty response,
+        because they would mistake that for the end of the log."""
         core = self._driver.core
         with trio.move_on_after(NEVER if request.replica is None else BEHIND_WAIT_S):
             if request.replica is not None:
@@ -169,7 +160,7 @@ class Observers:
         return left_s > 0 and session.length_s - left_s < WAIT_MAX_S
 
     async def _redirect(self, observer: "LogObserver", request: FetchRequest) -> SharedResult[FetchResponse]:
-        """Name the leader, the point where the logs diverge, or a snapshot. The last of these needs a place."""
+        """Answer with the leader, the point where the logs diverge, or a snapshot to download, which needs a slot."""
         await trio.lowlevel.checkpoint()
         await budget.wait(budget.FETCH_REQUESTS, is_begun=True)
         response = cast(FetchResponse, self._driver.answer_observer(request))
@@ -178,9 +169,8 @@ class Observers:
             with trio.move_on_after(BEHIND_WAIT_S) as waiting:
                 await self._wait_for_slot(observer, request.replica.id)
             await budget.wait(budget.FETCHES, is_begun=True)
-            response = cast(
-                FetchResponse, self._driver.answer_observer(request)
-            )  # The leader or the snapshot may be another by now.
+            # The leader or the snapshot may have changed during the wait.
+            response = cast(FetchResponse, self._driver.answer_observer(request))
             if waiting.cancelled_caught and response.snapshot_id is not None:
                 # No high watermark: the observer would take it to cover records of its own that nobody has compared.
                 response = replace(response, snapshot_id=None, high_watermark=None)
@@ -200,6 +190,8 @@ class Observers:
 
     def release_all(self) -> None:
         """Let all parked fetches be answered, because records were committed or the leader has changed."""
+        if self._waiting_for_commit:
+            self._waiting_for_commit.unpark_all()
         parked, self.parked = self.parked, []
         for _, ticket in parked:
             ticket.enqueue()
@@ -228,24 +220,14 @@ class LogObserver:
 
     def __init__(self, observers: Observers) -> None:
         self.was_current = False
-        """Whether it has been close to the end of the log."""
-        self.sent_until: int | None = None
-        """The end of the records in its last response, while it `is_following`."""
-        self._observers = observers
-
-    @property
-    def is_following(self) -> bool:
+        """Whether the observer has ever been close to the end of the log."""
+        self.is_following = False
         """See `Observer.is_following`."""
-        return self.sent_until is not None
+        self.admit, self.respond = observers.admit, observers.respond
+        self._observers = observers
 
     def fetch(self, request: FetchRequest) -> Coroutine[Any, Any, SharedResult[FetchResponse]]:
         return self._observers.fetch(self, request)
-
-    def wait_for_records(self) -> Coroutine[Any, Any, None]:
-        return self._observers.wait_for_records(self)
-
-    def fetch_new(self, request: FetchRequest) -> SharedResult[FetchResponse] | None:
-        return self._observers.fetch_new(self, request)
 
     def fetch_snapshot(self, request: FetchSnapshotRequest) -> Coroutine[Any, Any, SharedResult[FetchSnapshotResponse]]:
         return self._observers.fetch_snapshot(self, request)
