@@ -77,7 +77,7 @@ def test_a_node_that_only_reads_is_not_called_node_minus_one(
 ) -> None:
     with ScriptedNode(node_with(stored), node=-1) as node:
         assert cli.main(["snapshot", "save", str(tmp_path / "monday"), "--server", node.address]) == 0
-    assert ", from a node that only reads: " in capsys.readouterr().out
+    assert ", from a read-only node: " in capsys.readouterr().out
 
 
 def test_a_backup_says_what_its_name_does_not(

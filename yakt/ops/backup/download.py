@@ -50,7 +50,7 @@ class Downloaded(NamedTuple):
 
 def node_name(node: int) -> str:
     """A node's name in messages, such as `node 1`. `yakt open` and `yakt follow` have no node id, and report -1."""
-    return "a node that only reads" if node == -1 else f"node {node}"
+    return "a read-only node" if node == -1 else f"node {node}"
 
 
 class IncompleteError(YaktError):

@@ -83,12 +83,13 @@ def warning_of_lost_records(latest: Backup) -> str:
         )
     return (
         f"warning: Kafka's brokers can lose acknowledged records through this restore. {latest.path} ends at {end}, "
-        "and does not know where their records are now:\n- A replica that has fallen out of sync since then can "
-        "become leader, and the others delete what it lacks.\n- A partition that was moved since then comes back "
-        "empty on its old brokers.\n- The brokers delete topics and partitions that were created since then.\n--newer "
-        "PATH prevents this, where PATH is the data directory of the broker whose log ends last. Nothing is lost "
-        "before the nodes start: until then you can empty their directories, and restore again.\nWithout it, also "
-        "restart each broker that was started since the backup: until then it stays fenced."
+        "and does not know where their records are now:\n"
+        "- A replica that has fallen out of sync since then can become leader, and the others delete what it lacks.\n"
+        "- A partition that was moved since then comes back empty on its old brokers.\n"
+        "- The brokers delete topics and partitions that were created since then.\n"
+        "--newer PATH prevents this, where PATH is the data directory of the broker whose log ends last. Nothing is "
+        "lost before the nodes start: until then you can empty their directories, and restore again.\n"
+        "Without it, also restart each broker that was started since the backup: until then it stays fenced."
     )
 
 

@@ -92,8 +92,8 @@ class Jump:
     """Computes new counters for a source whose last record was written at `source_ms`: from the clock at `now_ms`, or
     else by a fixed jump.
 
-    `again` is the number of restores and recoveries that the cluster has had since, where one that itself used `again`
-    = K counts as K + 1. The jump goes above them all, if they were made within a year of the source.
+    `again` is the number of restores and recoveries that the cluster has had since. One that itself used
+    `again=K` counts as K + 1. The jump goes above them all, if they were made within a year of the source.
     """
 
     source_ms: int
