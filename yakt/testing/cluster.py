@@ -1,4 +1,4 @@
-"""`KafkaCluster`: starts `yakt.testing.process` as a child process, and gives it orders."""
+"""`KafkaCluster`: starts `yakt.testing.process` as a child process, and sends it requests."""
 
 import json
 import os
@@ -30,7 +30,7 @@ _T = TypeVar("_T")
 
 
 class KafkaClusterError(YaktError):
-    """The cluster does not run: it was not started, has failed, or is closed."""
+    """The cluster is not running: it was not started, could not start, has failed, or is closed."""
 
 
 @dataclass(frozen=True)
@@ -47,12 +47,12 @@ class PartitionState:
 class KafkaCluster:
     """Simulated Kafka brokers with the ids 11, 12, …, on a quorum of 1, 3 or 5 nodes with the ids 1, 2, ….
 
-    Use it in a `with` statement, or call `open` and `close`. It runs in child processes on free ports of 127.0.0.1, and
-    ends with this process at the latest. Any thread may call its methods.
+    Use the cluster in a `with` statement, or call `open` and `close`. It runs in child processes, by default on free
+    ports of 127.0.0.1, and stops when this process exits, at the latest. Any thread may call its methods.
 
-    An order returns when clients can see its effect. If that takes more than `timeout` seconds, it raises TimeoutError
-    with the end of the logs. An argument that makes no sense raises ValueError. Records may take `memory` bytes, which
-    can also be a text such as "64MiB"; beyond that the oldest are deleted.
+    Methods such as `kill` return when clients can see their effect. If that takes more than `timeout` seconds, they
+    raise TimeoutError with the end of the logs. An invalid argument raises ValueError. Records may use `memory` bytes,
+    which can also be a string such as "64MiB"; beyond that the oldest are deleted.
 
     `config` has broker settings, by Kafka's names. `topics` are created at the start: a list of names, or a dict with
     the number of partitions of each. `security_protocol` is one of Kafka's four, or a list with one listener for each.
@@ -121,7 +121,7 @@ class KafkaCluster:
         Raises KafkaClusterError, for example if a port is in use, and TimeoutError. Nothing is left running then.
         """
         if self._directory is not None:
-            raise KafkaClusterError("this cluster is open already")
+            raise KafkaClusterError("this cluster is already open")
         self._directory = Path(tempfile.mkdtemp(prefix="yakt-testing-"))
         try:
             started = self._start(self._directory)
@@ -146,7 +146,7 @@ class KafkaCluster:
             self._ask("the creation of the initial topics", "settle")
 
     def _start(self, directory: Path) -> Any:
-        """Start the child process; what it reports when all brokers serve."""
+        """Start the child process, and return the addresses that it reports when all brokers are ready."""
         (directory / "cluster.json").write_text(json.dumps(self._wanted), encoding="ascii")
         reading, writing = os.pipe()
         with open(reading, "rb") as report, selectors.DefaultSelector() as selector:
@@ -167,7 +167,7 @@ class KafkaCluster:
             return self._decode(report.readline())
 
     def close(self) -> None:
-        """End all processes of the cluster, and remove its files."""
+        """Stop all processes of the cluster, and remove its files."""
         if self._client is not None:
             self._client.close()
         if self._process is not None:
@@ -190,7 +190,7 @@ class KafkaCluster:
 
     @property
     def advertised_servers(self) -> str:
-        """As `bootstrap_servers`, for clients in containers or on other machines. It needs `advertise`."""
+        """Like `bootstrap_servers`, but for clients in containers or on other machines. Requires `advertise`."""
         return ",".join(self._listener(None, is_external=True).values())
 
     def client_config(
@@ -226,7 +226,7 @@ class KafkaCluster:
 
     @property
     def broker_ids(self) -> tuple[int, ...]:
-        """The ids of all brokers, whether or not they run."""
+        """The ids of all brokers, including those that are down."""
         return tuple(self._listener(None))
 
     def address(self, broker_id: int, *, security_protocol: str | None = None) -> str:
@@ -287,7 +287,7 @@ class KafkaCluster:
     def partition(
         self, topic: str, partition: int = 0, *, until: Callable[[PartitionState], object] | None = None
     ) -> PartitionState:
-        """The state of a partition; with `until`, the first one for which this function is true."""
+        """The state of a partition. With `until`, wait for a state for which that function returns true."""
         what, epoch, deadline = f"the wait for {topic}:{partition}", -1, time.monotonic() + self.timeout
         while True:
             leader, leader_epoch, replicas, isr, epoch = self._ask(
@@ -298,48 +298,50 @@ class KafkaCluster:
                 return state
             what = f"the wait for a change of {topic}:{partition}, which is {state},"
 
-    # --- orders; all but `lag` and `fail` also take the id of a node, and a list stands for its ids
+    # --- failure injection; these methods take ids or lists of ids, and all but `lag` and `fail` also take node ids
 
     def kill(self, *ids: int | Iterable[int], wait: bool = True) -> None:
         """Crash brokers: their ports and connections close, and their logs are kept.
 
-        Their sessions are ended at once, so that other replicas lead when this returns. With `wait=False` the sessions
-        run out as in Kafka, which takes nine seconds, and metadata names the dead brokers until then.
+        The brokers are fenced immediately, so that new leaders are elected when this returns. With `wait=False` their
+        sessions expire as in Kafka, which takes nine seconds, and metadata lists the dead brokers until then.
         """
         self._order("kill", ids, wait)
 
     def stop(self, *ids: int | Iterable[int]) -> None:
-        """Shut brokers down in order: they hand over the partitions that they lead, and then close their ports."""
+        """Stop brokers with a controlled shutdown: leadership moves to other replicas, and then the ports close."""
         self._order("stop", ids)
 
     def start(self, *ids: int | Iterable[int]) -> None:
-        """Start brokers again, or end their pause or lag. They are in the ISRs when this returns, but lead nothing that
-        another replica leads."""
+        """Restart brokers, or end their pause or lag.
+
+        The brokers are back in the ISRs when this returns. No preferred leader election takes place.
+        """
         self._order("start", ids)
 
     def pause(self, *ids: int | Iterable[int]) -> None:
-        """Suspend brokers with their connections open. They are fenced when their sessions run out."""
+        """Suspend brokers with their connections open. The controller fences them when their sessions expire."""
         self._order("pause", ids)
 
     def resume(self, *ids: int | Iterable[int]) -> None:
-        """End the pause of brokers."""
+        """Resume paused brokers."""
         self._order("resume", ids)
 
     def lag(self, *ids: int | Iterable[int]) -> None:
-        """Let brokers answer, but copy nothing until `start`. They leave the ISRs of partitions that others lead."""
+        """Stop replication to these brokers until `start`. They still respond, but leave the ISRs as followers."""
         self._order("lag", ids)
 
     def fail(self, *ids: int | Iterable[int], api: str, error: str, count: int = 1) -> None:
-        """Let the next `count` requests of an API fail at these brokers together, by default at all of them.
+        """Fail the next `count` requests of an API, counted across these brokers (by default, all brokers).
 
-        `api` and `error` are Kafka's names, such as "Produce" and "NOT_ENOUGH_REPLICAS"; the requests have no effect.
-        With the error "disconnect" they are carried out, and the connection closes instead of an answer. A `count` of 0
-        ends earlier orders for the API.
+        `api` and `error` are Kafka's names, such as "Produce" and "NOT_ENOUGH_REPLICAS"; the failed requests have no
+        effect. With the error "disconnect" they take effect, but the connection closes before the response. A `count`
+        of 0 cancels earlier calls for the API.
         """
-        self._ask("the order to fail", "fail", _flat(ids) if ids else self.broker_ids, api, error, count)
+        self._ask("fail()", "fail", _flat(ids) if ids else self.broker_ids, api, error, count)
 
     def logs(self, lines: int = LOG_LINES) -> str:
-        """The last lines in the log of the brokers, which names what they have refused, and in those of the nodes."""
+        """The last lines of the nodes' logs and of the brokers' log, which names the requests that they refused."""
         shown = []
         for path in sorted(self._directory.glob("*.log")) if self._directory else ():
             last = path.read_text(encoding="utf-8", errors="replace").splitlines()[-lines:]
@@ -350,11 +352,11 @@ class KafkaCluster:
 
     def _order(self, action: str, given: Iterable[int | Iterable[int]], wait: bool = True) -> None:
         if not (ids := _flat(given)):
-            raise ValueError(f"{action}() needs the id of a broker, for instance {action}(11)")
+            raise ValueError(f"{action}() needs the id of a broker, for example {action}(11)")
         self._ask(f"{action} {' '.join(map(str, ids))}", "order", action, ids, wait)
 
     def _ask(self, what: str, *request: object, deadline: float | None = None) -> Any:
-        """Each request has a connection to itself, so threads and interrupted calls cannot mix up the answers."""
+        """Send a request on a new connection, so that threads and interrupted calls cannot mix up the responses."""
         self._check_open()
         timeout = self.timeout if deadline is None else max(deadline - time.monotonic(), 0.001)
         try:

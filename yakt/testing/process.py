@@ -1,9 +1,9 @@
 """The child process of a `KafkaCluster`: `python -m yakt.testing.process DIRECTORY PARENT PIPE`.
 
-It runs the brokers that `cluster.json` in the directory describes, and the nodes as its own children. When all serve,
-it writes their addresses and a port for orders to the pipe; on standard output, `sitecustomize` could get in between.
-An order is a connection to that port with one line of JSON each way. The process ends on SIGTERM or when its parent
-has, and then removes the directory.
+This process runs the brokers that `cluster.json` in the directory describes, and starts the nodes as its own children.
+When all are ready, it writes their addresses and a control port to the pipe. It avoids standard output, because
+`sitecustomize` may print there. Each request of the parent is a connection to the control port, with one line of JSON
+in each direction. The process exits on SIGTERM or when its parent has exited, and then removes the directory.
 """
 
 import contextlib
@@ -38,7 +38,7 @@ from yakt.metadata.scram import SCRAM_MECHANISMS
 from yakt.terminal import open_ending_signals
 
 PARENT_S = 0.2
-"""How often to look whether the parent still runs. A pipe would not tell: processes that it forks keep it open."""
+"""How often to check that the parent is alive. A pipe would not work, because the parent's forks keep it open."""
 REQUEST_SIZE_MAX = 65_536
 USERS_S = 60.0
 
@@ -112,7 +112,7 @@ class _Orders:
                     raise OrderError(f"broker {session.id} has not started: {session.reason}")
 
     async def _partition(self, name: str, number: int, known_epoch: int) -> tuple[object, ...]:
-        """The state of a partition, as soon as it has another epoch than the known one."""
+        """Wait until a partition's epoch differs from the known one, and return the partition's state."""
         brokers = self.brokers
 
         def find() -> PartitionRow:
@@ -173,7 +173,7 @@ async def _run(directory: Path, wanted: Any, access: Access, pipe: int) -> None:
             _tell(pipe, result=started)
             await trio.serve_listeners(_Orders(nodes, brokers).serve, [listener])
         finally:
-            nodes.kill_all()  # their data is of no use any more
+            nodes.kill_all()  # their data is about to be deleted, so they need no graceful shutdown
 
 
 async def _run_until_ended(parent: int, work: Callable[[], Awaitable[None]]) -> None:

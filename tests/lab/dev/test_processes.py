@@ -274,7 +274,7 @@ def test_commands_from_a_pipe(tmp_path: Path) -> None:
         "node 2 is down; `start 2` starts it",
         "pause needs the id of one process, for instance: pause 2",
         "  frob\nOK\n",
-        "kill N      end node or broker N at once",
+        "kill N      kill node or broker N immediately",
     ):
         assert line in said
 

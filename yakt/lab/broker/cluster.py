@@ -1,4 +1,4 @@
-"""The simulated brokers of one cluster, in one process: their sessions, their ports, and the orders that they obey."""
+"""The simulated brokers of one cluster, in one process: their sessions, their ports, and injected failures."""
 
 import contextlib
 import random
@@ -47,7 +47,7 @@ NAME = "simulated-brokers"
 RACKS = 3
 HEARTBEAT_MS = 2000
 SILENCE_S = 3.5
-"""A node that does not answer heartbeats for this long is left for another one."""
+"""Seconds without a response to heartbeats after which the brokers try another node."""
 RETRY_S = 0.1
 FRAME_SIZE = 100 * 1024 * 1024
 """Kafka's socket.request.max.bytes."""
@@ -69,17 +69,17 @@ class Layout:
 
 @attrs.define(eq=False)
 class Broker:
-    """One broker. `woken` tells its task that its session has changed."""
+    """One broker. The event `woken` tells the broker's task that its session has changed."""
 
     session: Session
     ports: Sequence[Port]
     woken: trio.Event = attrs.Factory(trio.Event)
     has_started: bool = False
-    """Whether the image has shown it unfenced since its last start. From then on it serves, as a real one does."""
+    """Whether the broker was unfenced since its last start. Like a real one, it then serves even if fenced again."""
 
 
 class SimulatedBrokers:
-    """Made by `open_brokers`. The methods that wait have no timeout of their own."""
+    """All simulated brokers, as `open_brokers` creates them. Callers must set timeouts for the methods that wait."""
 
     def __init__(
         self, nodes: Sequence[Config], layout: Layout, report: Callable[[str], None], nursery: trio.Nursery
@@ -156,9 +156,9 @@ class SimulatedBrokers:
             self.brokers[broker_id] = Broker(session, own)
 
     async def start(self, *, is_new: bool) -> None:
-        """Start all brokers, once the nodes serve, and wait until they serve too or have failed.
+        """Start all brokers, and wait until each is ready or has failed. The nodes must be running.
 
-        A new cluster gets the features that a new one of Kafka has, as far as simulated brokers know them.
+        A new cluster gets the same feature levels as a new Kafka cluster, as far as simulated brokers support them.
         """
         for task in (self._heartbeats.run, self._keep_isrs, self._keep_deadlines, return_free_memory):
             self._nursery.start_soon(task)
@@ -171,7 +171,9 @@ class SimulatedBrokers:
                 await trio.sleep(RETRY_S)
         await self.controller.catch_up()
         for broker_id, broker in self.brokers.items():
-            if (row := self.image.brokers.get(broker_id)) is not None:  # of an earlier run with the same data
+            if (
+                row := self.image.brokers.get(broker_id)
+            ) is not None:  # registered by an earlier run with the same data
                 broker.session.previous_epoch = row.epoch
             self._nursery.start_soon(self._keep_session, broker)
         order = Order("start", tuple(self.brokers))
@@ -187,7 +189,7 @@ class SimulatedBrokers:
     # --- orders
 
     def obey(self, order: Order | FailOrder) -> None:
-        """Carry out an order, or begin to. Raises OrderError, and then does nothing."""
+        """Start to apply a command such as `kill`. Raises OrderError, in which case nothing has changed."""
         for broker_id in order.ids:
             if broker_id not in self.brokers:
                 ids = self.settings.ids
@@ -207,7 +209,7 @@ class SimulatedBrokers:
         self._take_sessions(brokers)
 
     async def wait_visible(self, order: Order) -> None:
-        """Wait until clients can see all effects of an order. After `kill`, this ends the sessions early."""
+        """Wait until clients can see all effects of a command. Dead brokers are fenced before their sessions expire."""
         sessions = [self.brokers[broker_id].session for broker_id in order.ids]
         if order.action == "pause":
             return
@@ -229,7 +231,7 @@ class SimulatedBrokers:
         await self.wait_settled()
 
     async def wait_settled(self) -> None:
-        """Wait until clients see all that the controller has decided, and no leader wants another ISR."""
+        """Wait until clients see all of the controller's decisions, and no leader has an ISR change pending."""
         await self.controller.catch_up()
         await self.wait_until(lambda: not self._replicas.isr_changes)
 
@@ -245,7 +247,7 @@ class SimulatedBrokers:
     # --- sessions
 
     def _fence(self, broker_id: int) -> None:
-        """End a session. This shares the connection of the heartbeats, so that none of them can overtake it."""
+        """Fence a broker. The request uses the heartbeats' connection, so that no earlier heartbeat can undo it."""
         self._heartbeats.send(SwarmRequest(f"BROKER FENCE {broker_id}", BrokerStep(broker_id, -1)))
 
     async def _keep_session(self, broker: Broker) -> None:
@@ -277,11 +279,11 @@ class SimulatedBrokers:
                 self._take_sessions([broker])
 
     def _take_sessions(self, brokers: Sequence[Broker]) -> None:
-        """Let ports, replicas and groups follow the sessions of these brokers."""
+        """Update ports, replicas and groups after the sessions of these brokers have changed."""
         self._update({key for broker in brokers for key in self._take_session(broker)})
 
     def _take_session(self, broker: Broker) -> list[PartitionKey]:
-        """Returns the partitions that may be affected."""
+        """Update one broker's ports and state from its session. Returns the partitions that may be affected."""
         session, states = broker.session, self._replicas.brokers
         if session.phase is not BrokerPhase.DOWN and not broker.ports[0].is_open:
             self._begin_start(broker)
@@ -308,7 +310,7 @@ class SimulatedBrokers:
         return list(self.image.partitions.keys_of(session.id))
 
     def _begin_start(self, broker: Broker) -> None:
-        """Open the ports, and end the session from before a crash, which a real broker would wait out."""
+        """Open the ports, and fence the broker's previous session. A real broker would wait for that to expire."""
         session = broker.session
         for port in broker.ports:
             try:
@@ -324,7 +326,7 @@ class SimulatedBrokers:
     # --- metadata
 
     def _take_changes(self, changes: Sequence[Change] | None) -> None:
-        """Let everything follow the image. None stands for changes that are not known one by one."""
+        """Update brokers, partitions and groups from metadata changes. None means that a snapshot was loaded."""
         image = self.image
         if self.layout.config.access_rules is None and image.acl_table.items:
             self._shared.report_once(NOT_ENFORCED)
@@ -383,7 +385,7 @@ class SimulatedBrokers:
 async def open_brokers(
     nodes: Sequence[Config], layout: Layout, report: Callable[[str], None]
 ) -> AsyncIterator[SimulatedBrokers]:
-    """Brokers for nodes that have Kafka listeners; `start` starts them. Raises ConfigError if a port is in use."""
+    """Create brokers for nodes that have Kafka listeners; `start` starts them. Raises ConfigError for a used port."""
     _allow_many_files()
     async with trio.open_nursery() as nursery:
         brokers = SimulatedBrokers(nodes, layout, report, nursery)
@@ -397,7 +399,7 @@ async def open_brokers(
 
 
 def _allow_many_files() -> None:
-    """Raise the limit of open files as far as is allowed: a thousand ports alone would use up the usual one."""
+    """Raise the open-file limit to its maximum, because a thousand listeners alone would exhaust the default."""
     _, hard = resource.getrlimit(resource.RLIMIT_NOFILE)
     with contextlib.suppress(ValueError, OSError):
         resource.setrlimit(resource.RLIMIT_NOFILE, (hard, hard))

@@ -18,7 +18,7 @@ TOPIC_DEFAULTS = {
     "message.max.bytes": "max.message.bytes",
     "unclean.leader.election.enable": "unclean.leader.election.enable",
 }
-"""Settings that are the default of a topic's config."""
+"""Broker settings that provide the default of a topic config, with the name of that config."""
 _BOUNDED = ("group.consumer.{}session.timeout.ms", "group.consumer.{}heartbeat.interval.ms")
 """Settings that have a `min.` and a `max.` form."""
 
@@ -136,7 +136,7 @@ def _check_setting(name: str, value: str) -> None:
 
 
 class BrokerConfig:
-    """The settings of all brokers of a cluster. Raises ValueError for one that is wrong, or would do nothing."""
+    """The settings of all brokers of a cluster. Raises ValueError for one that is invalid or would have no effect."""
 
     def __init__(self, given: Mapping[str, object], brokers: int, *protocols: str) -> None:
         """`protocols` are those of the brokers' listeners; the default is PLAINTEXT."""

@@ -35,7 +35,7 @@ FETCH_S = 2.5
 """A node that does not answer a Fetch in this time may be paused, so the next one is asked."""
 RETRY_S = 0.05
 REQUESTS_MAX = 32
-"""Requests to the controller at one time. Each has a connection to itself."""
+"""The most concurrent requests to the controller. Each has its own connection."""
 
 _SETTINGS = ClientSettings(client_id=CLIENT_ID, sendable=tuple(apis.APIS.values()), silence_s=inf)
 _LOST = (KafkaError, trio.TooSlowError, RemoteProtocolError)
@@ -43,7 +43,7 @@ _PRINCIPAL = codec_of(schema_of(connections.Principal))
 
 
 class Controller:
-    """Whichever node leads. Requests are repeated until one does, so callers set the timeouts."""
+    """A client of the active controller. Requests are retried until there is one, so callers must set timeouts."""
 
     def __init__(
         self,
@@ -56,10 +56,10 @@ class Controller:
         self._settings = attrs.evolve(_SETTINGS, tls=tls, user=user)
         self._principal = principal if user is None else f"User:{user.name}"
         self.image = MetadataImage()
-        """All that is committed. A snapshot replaces it, so do not keep it over an `await`."""
+        """The committed metadata. Loading a snapshot replaces the object, so do not keep it across an `await`."""
         self._nodes = cycle(nodes)
         self._leader = next(self._nodes)
-        """The leader as far as is known, else the node to try."""
+        """The address of the active controller if it is known, otherwise that of the next node to try."""
         self._epoch = 0
         self._high_watermark = -1
         self._uncommitted: list[RecordBatch] = []
@@ -71,7 +71,7 @@ class Controller:
     # --- requests
 
     async def ask(self, api: Api, body: Any) -> Any:
-        """The active controller's response, for an API whose responses have an error code as a whole."""
+        """Return the active controller's response, for an API whose responses have a top-level error code."""
         async with self._limiter:
             while True:
                 connection = self._idle.pop() if self._idle else None
@@ -94,13 +94,13 @@ class Controller:
                 await trio.sleep(RETRY_S)
 
     async def forward(self, frame: bytes, principal: str = "", host: str = "") -> bytes:
-        """The response to a client's request, once `image` has its effect. Raises CodecError if it is malformed."""
+        """Forward a client's request, and return the response once `image` has its effect. Raises CodecError."""
         response = await self._envelop(frame, principal, host)
         await self.catch_up()
         return response
 
     async def administer(self, api: Api, body: Any) -> Any:
-        """As `forward`, for a request of the brokers themselves."""
+        """Like `forward`, but for a request that the brokers make on their own behalf."""
         response = await self.forward(codec.encode_request(api, api.max_version, 0, CLIENT_ID, body))
         return codec.decode_response(api, api.max_version, response)[1]
 
@@ -114,7 +114,7 @@ class Controller:
             await self._advanced.wait()
 
     async def _envelop(self, frame: bytes, principal: str = "", host: str = "") -> bytes:
-        """Without a principal and a host, the request is one of the brokers themselves."""
+        """Send a request in an Envelope. Without a principal and a host, it is sent on the brokers' own behalf."""
         kind, _, name = (principal or self._principal).partition(":")
         who = connections.Principal(kind, name)
         envelope = connections.EnvelopeRequest(
@@ -144,7 +144,7 @@ class Controller:
             self._close_idle()
 
     def _turn_to(self, address: Address) -> None:
-        """Send all requests to this node, also those that wait for another one, which may be paused."""
+        """Switch to this node, and resend the requests that still wait for the previous one, which may be paused."""
         if address != self._leader:
             self._leader = address
             self._close_idle()
@@ -193,7 +193,7 @@ class Controller:
         del self._uncommitted[: len(committed)]
         image = self.image
         changes = [change for batch in committed for change in replay(image, batch)]
-        # Brokers have no use for the image's past.
+        # Brokers never query the history of the image, so do not let it accumulate.
         image.recent_changes.begin_at(image.end_offset)
         image.forget_removals(image.end_offset)
         return changes

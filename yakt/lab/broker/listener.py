@@ -1,4 +1,4 @@
-"""A port of one broker, with a task for each connection, which answers a request before it reads the next."""
+"""One listener of one broker. Each connection has a task, which answers a request before it reads the next."""
 
 import errno
 import socket
@@ -30,9 +30,10 @@ _OUT_OF_RESOURCES = (errno.EMFILE, errno.ENFILE, errno.ENOBUFS, errno.ENOMEM)
 
 
 class Port:
-    """It stays bound while its broker is down, so that clients are refused and the kernel gives it to nobody else.
+    """A listening port.
 
-    The constructor raises OSError if the port is in use; port 0 stands for any that is free.
+    The port stays bound while its broker is down, so that connections are refused and the kernel does not assign it to
+    another socket. The constructor raises OSError if the port is in use; port 0 stands for any free port.
     """
 
     def __init__(
@@ -52,7 +53,7 @@ class Port:
         self._connections = connections
         self._answer = answer
         self._scope: trio.CancelScope | None = None
-        """Of all its tasks, while it is open."""
+        """The cancel scope of all the port's tasks, while the port is open."""
         self._streams: set[trio.SocketStream | TlsStream] = set()
         self._running = trio.Event()
 
@@ -67,7 +68,7 @@ class Port:
         nursery.start_soon(self._accept, self._socket, self._scope)
 
     def set_running(self, is_running: bool) -> None:
-        """While a broker does not run, it takes no request and sends no response."""
+        """While a broker is paused or starting, it processes no request and sends no response."""
         if is_running:
             self._running.set()
         elif self._running.is_set():
@@ -79,7 +80,7 @@ class Port:
         self._socket = _bound_socket(self.address)
 
     def close(self) -> None:
-        """As `shut`, and give the port up."""
+        """Close all connections, and release the port."""
         if self._scope is not None:
             self._scope.cancel()
             self._scope = None
@@ -125,8 +126,8 @@ class Port:
                     connections.warn(client, "Kafka client disconnected", reason=f"TLS has failed: {exc.__context__}")
             except (CodecError, RemoteProtocolError) as exc:
                 connections.warn(client, "Kafka client disconnected", reason=str(exc))
-            except Exception as exc:  # a fault of this program, which must not concern other clients
-                self._shared.report_once("a broker has failed to answer a request, which is a fault of YAKt")
+            except Exception as exc:  # a bug in the simulation must not affect other clients
+                self._shared.report_once("a broker has failed to answer a request, which is a bug in YAKt")
                 connections.warn(client, "Kafka client disconnected", reason="".join(traceback.format_exception(exc)))
             finally:
                 _close(stream)
@@ -135,7 +136,7 @@ class Port:
                 connections.free_memory(scope)
 
     async def _greet(self, stream: trio.SocketStream | TlsStream, address: Address) -> ConnectedClient:
-        """Do the TLS handshake if there is one, and return who is at the other end."""
+        """Do the TLS handshake if the listener uses TLS, and return the state of the new connection."""
         client = ConnectedClient(address.host, self._listener)
         if self._listener.has_sasl:
             client.login = SaslLogin(BrokerPasswords(self._shared.controller), str(address))

@@ -18,7 +18,7 @@ class BrokerListener(NamedTuple):
 
     protocol: str
     is_external: bool = False
-    """Whether it listens on all interfaces and advertises the host that the user gave, instead of 127.0.0.1."""
+    """Whether the listener binds all interfaces and advertises the user's host, instead of 127.0.0.1."""
 
     @property
     def has_sasl(self) -> bool:

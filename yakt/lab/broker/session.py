@@ -1,4 +1,4 @@
-"""The session of a broker that serves clients: that of a swarm's broker, with an address and a pause. Pure."""
+"""The session of a broker that serves clients. Extends a swarm's broker with an address and pausing. Pure."""
 
 import attrs
 
@@ -10,39 +10,39 @@ from yakt.net.address import Address
 
 @attrs.define(eq=False, kw_only=True)
 class Session(SimulatedBroker):
-    """`previous_epoch` is the epoch that it has shut down in, in order; None after a crash."""
+    """`previous_epoch` is the broker epoch of the last clean shutdown (KIP-966), or None after a crash."""
 
     address: Address
     previous_epoch: int | None = None
 
     @property
     def state(self) -> str:
-        """One word for `status`."""
+        """The broker's state in one word, as `status` shows it."""
         word = "paused" if self.is_silent else super().state
         return {"running": "serving", "registering": "starting"}.get(word, word)
 
     @property
     def is_starting(self) -> bool:
-        """Whether it was told to start or resume, and has neither been unfenced nor failed since."""
+        """Whether the broker was told to start or resume, and has neither been unfenced nor failed since."""
         if self.phase in (BrokerPhase.DOWN, BrokerPhase.STOPPING):
             return self.recovers_at < NEVER
         return self.is_fenced
 
     def start(self, now: Instant) -> None:
-        """Start it, or end its pause and its lag. One that is stopping does that first."""
+        """Start the broker, or end its pause and its lag. A broker that is shutting down finishes that first."""
         if self.phase is BrokerPhase.STOPPING:
             self.recovers_at = now
         else:
             super().start(now)
 
     def stop(self, now: Instant) -> None:
-        """Begin a controlled shutdown. One that lags does not catch up meanwhile."""
+        """Start a controlled shutdown. A lagging broker does not catch up during it."""
         is_lagging = self.is_lagging
         super().stop(now)
         self.is_lagging = is_lagging
 
     def complete(self, now: Instant, result: Result | None) -> None:
-        """Take the result of the last request, and note an orderly end."""
+        """Process the result of the last request, and record the epoch of a clean shutdown."""
         phase, epoch = self.phase, self.epoch
         super().complete(now, result)
         if (phase, self.phase) == (BrokerPhase.STOPPING, BrokerPhase.DOWN):
@@ -55,5 +55,5 @@ class Session(SimulatedBroker):
         return f"host={self.address.host} port={self.address.port}{previous}"
 
     def _heartbeat(self, seen_offset: int) -> str:
-        """Without an offset: all brokers share one image, so none has to wait until the others have read the log."""
+        """The heartbeat has no offset: all brokers share one image, so none waits for others to read the log."""
         return f"HEARTBEAT {self.id} epoch={self.epoch}"

@@ -30,7 +30,7 @@ from yakt.metadata.rows import PartitionKey
 EPOCH_MAX = 2**15 - 2
 """A producer that would reach the next epoch gets a new id. That epoch is kept for the marker that fences it."""
 MEMORY = 64 * 1024 * 1024
-"""The bytes that transactional ids may take. Beyond that the oldest without a transaction expire."""
+"""The memory for transactional ids, in bytes. Beyond that, the oldest ids without an open transaction expire."""
 ID_OVERHEAD = 1000
 
 
@@ -47,7 +47,7 @@ class TransactionState(Enum):
 
 _PREPARED = {True: TransactionState.PREPARE_COMMIT, False: TransactionState.PREPARE_ABORT}
 _COMPLETE = {True: TransactionState.COMPLETE_COMMIT, False: TransactionState.COMPLETE_ABORT}
-"""By whether the transaction commits."""
+"""The keys say whether the transaction commits."""
 
 
 @attrs.define(eq=False)
@@ -59,7 +59,7 @@ class Transaction:
     producer_id: int
     epoch: int = -1
     bumped_from: tuple[int, int] | None = None
-    """The id and epoch with which the producer has asked for the present ones. It may repeat that request."""
+    """The id and epoch that the producer sent in its last InitProducerId, so that a retry gets the same response."""
     timeout_ms: int = 0
     state: TransactionState = TransactionState.EMPTY
     started_ms: int = -1
@@ -69,7 +69,7 @@ class Transaction:
     must_abort: bool = False
     """Whether the transaction of such a producer has timed out, and the producer has not aborted it since."""
     partitions: dict[PartitionKey, tuple[ProducedBatch, int] | None] = attrs.Factory(dict)
-    """Those that need a marker, each with the one that was appended and the leader epoch of that moment."""
+    """The partitions that still need a marker. Once it is appended, the value is the marker and the leader epoch."""
 
     @property
     def is_ending(self) -> bool:
@@ -77,10 +77,10 @@ class Transaction:
 
 
 class Transactions:
-    """A method that raises RequestError has changed nothing, unless it says so. `now` is in seconds.
+    """The state of all transactional ids. `now` is in seconds.
 
-    `on_marker` is told of each marker that has become final. `wall_ms` returns the time of day. Transactions that have
-    timed out are looked for every `check_s` seconds.
+    A method that raises RequestError has changed nothing, unless it says so. `on_marker` is called for each marker that
+    is committed. `wall_ms` returns the time of day. Timeouts are checked every `check_s` seconds.
     """
 
     def __init__(
@@ -105,7 +105,7 @@ class Transactions:
         return home if home is not None and home.is_served else None
 
     def find(self, broker_id: int, transactional_id: str) -> Transaction | None:
-        """Raises RequestError if this broker is not the coordinator."""
+        """The transactional id, if it exists. Raises RequestError if this broker is not its coordinator."""
         if not transactional_id:
             raise RequestError(ErrorCode.INVALID_REQUEST)
         home = self.home(hash_of(transactional_id))
@@ -193,7 +193,7 @@ class Transactions:
     # --- time and markers
 
     def advance(self, now: float) -> None:
-        """Abort the transactions whose time is over, and write the markers that can be written."""
+        """Abort the transactions that have timed out, and write the markers whose partitions are available."""
         self.deadline = inf
         for found in list(self._unfinished):
             home = self.home(found.hash)
@@ -213,7 +213,7 @@ class Transactions:
                     del self._unfinished[found]
 
     def _mark(self, found: Transaction, key: PartitionKey, marker: Marker) -> bool:
-        """Bring a marker into a partition, as a write with acks=all; whether that is done."""
+        """Write a marker to a partition, as a producer with acks=all would. Returns whether it is committed."""
         partition, written = self._partitions.get(key), found.partitions[key]
         if partition is None:
             return True
@@ -238,7 +238,7 @@ class Transactions:
             self._fence(found)
 
     def _fence(self, found: Transaction) -> None:
-        """Abort with a higher epoch. Each partition refuses the producer from the moment that it has the marker."""
+        """Abort with a higher epoch. Each partition refuses the old producer as soon as it has the marker."""
         found.state, found.epoch, found.bumped_from = TransactionState.PREPARE_ABORT, found.epoch + 1, None
 
     def _of_producer(self, transactional_id: str, producer: tuple[int, int]) -> Transaction:

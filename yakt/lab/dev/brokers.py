@@ -1,4 +1,4 @@
-"""Stock Kafka brokers as processes: their directories and properties, and how to tell that one serves.
+"""Unmodified Kafka brokers as processes: their directories and properties, and how to detect that one is ready.
 
 A broker gets the addresses of the controllers and does not know that they are not Kafka's own.
 """
@@ -33,29 +33,29 @@ class BrokerProcess(Process):
     directory: Path
     release: Release
     replication: int = 1
-    """Of Kafka's internal topics, and of topics created without a replication factor."""
+    """The replication factor of Kafka's internal topics, and the default for other topics."""
     log_dirs: int = 1
     heap: str = HEAP
     more: Mapping[str, str] = attrs.field(factory=dict)
 
     @property
     def address(self) -> str:
-        """For clients, `host:port`."""
+        """The address for clients, as `host:port`."""
         return f"{self.host}:{self.port}"
 
     @property
     def data(self) -> tuple[Path, ...]:
-        """Its log directories."""
+        """The broker's log directories."""
         first = self.directory / f"broker{self.id}"
         return (first, *(first.with_name(f"{first.name}-{number}") for number in range(2, self.log_dirs + 1)))
 
     @property
     def properties_path(self) -> Path:
-        """Its configuration."""
+        """The broker's configuration file."""
         return self.directory / f"broker{self.id}.properties"
 
     def command(self) -> Sequence[str]:
-        """Java with the files that `prepare` writes."""
+        """Write the broker's files, and return the Java command that runs it."""
         self.prepare()
         return self.release.command("kafka.Kafka", str(self.properties_path), heap=self.heap, level="INFO")
 
@@ -64,7 +64,7 @@ class BrokerProcess(Process):
         return _STARTED in line
 
     def prepare(self) -> None:
-        """Write its properties, and meta.properties in each log directory: a broker needs no other formatting."""
+        """Write the broker's properties, and meta.properties in each log directory. No other formatting is needed."""
         for directory in self.data:
             directory.mkdir(mode=0o700, parents=True, exist_ok=True)
             identity = directory / "meta.properties"
@@ -122,5 +122,5 @@ def describe_clients(at: str) -> str:
 
 
 def _shown(path: Path) -> str:
-    """A path as somebody types it here."""
+    """The path relative to the working directory if it is inside it, otherwise absolute."""
     return os.path.relpath(path) if path.is_relative_to(Path.cwd()) else str(path)

@@ -1,4 +1,4 @@
-"""The settings with which a client reaches a cluster, in the spelling of its library."""
+"""The settings with which a client connects to a test cluster, under the names that its library uses."""
 
 from collections.abc import Mapping
 from pathlib import Path
@@ -10,7 +10,7 @@ LIBRARIES = ("confluent-kafka", "kafka-python", "aiokafka", "java")
 def client_config(
     library: str, servers: str, protocol: str, certs: Path, user: str, password: str, mechanism: str
 ) -> dict[str, Any]:
-    """`certs` has the authority, and for the protocol SSL the certificate of the user. Raises ValueError."""
+    """The directory `certs` has the CA certificate and, for the protocol SSL, the user's. Raises ValueError."""
     ca, certificate, key = (str(certs / name) for name in ("ca.pem", f"{user}.pem", f"{user}.key"))
     has_tls, has_certificate = protocol.endswith("SSL"), protocol == "SSL"
     login: Mapping[str, Any]
@@ -35,7 +35,7 @@ def client_config(
             base = {"bootstrap_servers": servers, "security_protocol": protocol}
             login = {"sasl_mechanism": mechanism, "sasl_plain_username": user, "sasl_plain_password": password}
             if has_tls:
-                import ssl  # it takes long to import
+                import ssl  # this import is slow
 
                 tls = {"ssl_context": (context := ssl.create_default_context(cafile=ca))}
                 if has_certificate:

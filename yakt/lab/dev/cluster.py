@@ -1,4 +1,4 @@
-"""The processes of one cluster: its nodes, and the Kafka brokers that live on it. Knows no line protocol."""
+"""The processes of one cluster: its nodes and its real Kafka brokers. This module does not use the line protocol."""
 
 import re
 from collections.abc import AsyncIterator, Callable, Mapping, Sequence
@@ -43,7 +43,7 @@ class NodeProcess(Process):
     config: Config
     config_path: Path
     line_address: Address
-    """Of the line protocol. Port 0 of the configuration is replaced by the actual port once the node serves."""
+    """The address of the line protocol. A configured port 0 is replaced by the actual port once the node is ready."""
     _command: Callable[[Path], list[str]]
 
     def command(self) -> Sequence[str]:
@@ -51,7 +51,7 @@ class NodeProcess(Process):
         return self._command(self.config_path)
 
     def is_serving_line(self, line: str) -> bool:
-        """The line that a node writes when it serves names its addresses."""
+        """Detect the line that a node writes when it is ready, and take the node's address from it."""
         if not line.startswith(f"yakt node {self.id} serving: "):
             return False
         if bound := re.search(r" line (\S+)", line):
@@ -61,7 +61,7 @@ class NodeProcess(Process):
 
 @attrs.define(eq=False)
 class Cluster:
-    """The nodes of one cluster and its Kafka brokers, by id; no broker has the id of a node. Made by `open_cluster`."""
+    """The nodes and Kafka brokers of one cluster, by id, as `open_cluster` creates them. Their ids never overlap."""
 
     nodes: Mapping[NodeId, NodeProcess]
     report: Report
@@ -114,7 +114,7 @@ class Cluster:
         return self.node(process_id)
 
     def start(self, process_id: int) -> None:
-        """Start it, or resume it if it is paused. Raises ProcessError if it runs."""
+        """Start a node or broker, or resume it if it is paused. Raises ProcessError if it is already running."""
         self.process(process_id).start(self._nursery)
 
     async def kill(self, process_id: int) -> None:
@@ -122,15 +122,15 @@ class Cluster:
         await self.process(process_id).kill()
 
     def terminate(self, process_id: int) -> None:
-        """Send SIGTERM; a broker first hands over its partitions. Raises ProcessError if it does not run."""
+        """Send SIGTERM; a broker does a controlled shutdown. Raises ProcessError if the process is not running."""
         self.process(process_id).terminate()
 
     def pause(self, process_id: int) -> None:
-        """Suspend it (SIGSTOP); its connections stay open. Raises ProcessError if it does not run."""
+        """Suspend a process (SIGSTOP); its connections stay open. Raises ProcessError if it is not running."""
         self.process(process_id).pause()
 
     def resume(self, process_id: int) -> None:
-        """Continue it (SIGCONT). Raises ProcessError if it is not paused."""
+        """Resume a process (SIGCONT). Raises ProcessError if it is not paused."""
         self.process(process_id).resume()
 
     async def wait_serving(self, *process_ids: int) -> None:
@@ -140,12 +140,12 @@ class Cluster:
         await processes.wait_serving(waited, limit_s)
 
     async def stop(self) -> None:
-        """Stop all in order: first the brokers, which need the nodes for that. Must not be cancelled."""
+        """Stop the brokers, whose controlled shutdown needs the nodes, and then the nodes. Must not be cancelled."""
         await processes.stop(self.brokers.values(), BROKER_STOP_S, self.report)
         await processes.stop(self.nodes.values(), STOP_S, self.report)
 
     def kill_all(self) -> None:
-        """Send SIGKILL to all that still run."""
+        """Send SIGKILL to all processes that are still running."""
         processes.kill_all([*self.brokers.values(), *self.nodes.values()])
 
 
@@ -157,7 +157,7 @@ async def open_cluster(
     *,
     command: Callable[[Path], list[str]] = serve_command,
 ) -> AsyncIterator[Cluster]:
-    """A cluster of these nodes; `start` starts them. What still runs at the end is stopped in order.
+    """Create a cluster of these nodes; `start` starts them. Running processes are stopped gracefully on exit.
 
     Their configuration and log files are in `directory`. Raises ConfigError if it cannot be written to.
     """
@@ -167,7 +167,7 @@ async def open_cluster(
         try:
             path.write_text(format_config(config), encoding="utf-8")
         except OSError as exc:
-            raise ConfigError([f"yakt dev: {path} cannot be written: {exc.strerror}; name another place"]) from None
+            raise ConfigError([f"yakt dev: {path} cannot be written: {exc.strerror}; use another --data"]) from None
         nodes[config.node.id] = NodeProcess(
             id=config.node.id,
             log_path=path.with_suffix(".log"),

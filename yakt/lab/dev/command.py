@@ -43,7 +43,7 @@ from yakt.server.http_packages import install_command
 from yakt.terminal import Keyboard, open_ending_signals
 
 OPEN_PREFIXES = ("allow.everyone.", "delegation.", "listener.", "rlmm.", "rsm.", "sasl.", "ssl.", "super.users")
-"""Of settings of real brokers that are secret, or that their plugins define."""
+"""Prefixes of real brokers' settings that are secret or defined by plugins, and whose names are not checked."""
 
 
 def add_arguments(parser: argparse.ArgumentParser) -> None:
@@ -60,7 +60,7 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
         type=int,
         metavar="PORT",
         help="node N listens on PORT + N for peers, PORT + 100 + N for the line protocol, PORT + 200 + N for HTTP and "
-        f"PORT + 300 + N for Kafka (default: {BASE_PORT}; 0: ports that are free)",
+        f"PORT + 300 + N for Kafka (default: {BASE_PORT}; 0: any free ports)",
     )
     parser.add_argument(
         "--brokers",
@@ -68,19 +68,20 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
         choices=range(1, 10),
         default=0,
         metavar="N",
-        help="also run N stock Kafka brokers, 1 to 9, with the ids 11, 12, …, on PORT + 400 + id; needs Java",
+        help="also run N real Kafka brokers, 1 to 9, with the ids 11, 12, …, on PORT + 400 + id; needs Java",
     )
     parser.add_argument(
         "--simulated",
         type=int,
         metavar="N",
         help=f"also run N simulated Kafka brokers, 1 to {BROKERS_MAX}, with the ids and ports of --brokers; they "
-        "need no Java, keep records in memory, and fail on order",
+        "need no Java, keep records in memory, and fail when you tell them to",
     )
     parser.add_argument(
         "--simulated-memory",
         metavar="SIZE",
-        help=f"the memory for their records, beyond which the oldest are deleted (default: {MEMORY >> 20}MiB)",
+        help="the memory for the records of simulated brokers, beyond which the oldest are deleted "
+        f"(default: {MEMORY >> 20}MiB)",
     )
     parser.add_argument(
         "--broker-config",
@@ -120,13 +121,13 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
     parser.add_argument(
         "--kafka-version",
         metavar="X.Y.Z[,…]",
-        help="the release of the brokers, or several in turn (default: that in $KAFKA_HOME, else "
+        help="the Kafka release of the brokers, or several to use in turn (default: the one in $KAFKA_HOME, else "
         f"{DEFAULT}, which Maven downloads once; tested are {', '.join(TRIED)})",
     )
     parser.add_argument(
         "--secure",
         action="store_true",
-        help="use TLS everywhere, and serve known users only; certificates and passwords are made for it",
+        help="turn on TLS, authentication and ACLs, with generated certificates and passwords",
     )
     parser.add_argument(
         "--tour", action="store_true", help="play and explain a failover, then exit; status 1 if something went wrong"
@@ -189,7 +190,7 @@ def run(arguments: argparse.Namespace) -> int:
 
 
 def _check_simulated(arguments: argparse.Namespace) -> int:
-    """The bytes that the records of simulated brokers may take. Raises ConfigError."""
+    """Check the options of simulated brokers, and return the memory for their records in bytes. Raises ConfigError."""
     if arguments.simulated is None:
         for flag, value in (("simulated-memory", arguments.simulated_memory), ("advertise", arguments.advertise)):
             if value is not None:
@@ -315,7 +316,7 @@ async def run_dev(
     certificate: Path | None = None,
     topics: Mapping[str, int | None] | None = None,
 ) -> int:
-    """Run these nodes and brokers (id, port, release) until told to stop; the exit status.
+    """Run these nodes and real brokers (id, port, release) until told to stop. Returns the exit status.
 
     Nodes that are `secured` have their certificates and passwords in `certs`. `settings` are for the real brokers,
     and so is `certificate`, which their TLS listeners use unless the cluster is secured.
@@ -357,7 +358,7 @@ async def _open_simulated(configs: Sequence[Config], layout: Layout | None) -> A
 
 
 async def _stop_on_signal(signals: AsyncIterator[int], stop: trio.Event, cluster: Cluster) -> None:
-    """Stop in order after the first signal, and at once after the second."""
+    """Stop gracefully after the first signal, and immediately after the second."""
     async for _ in signals:
         if stop.is_set():
             cluster.kill_all()

@@ -8,13 +8,13 @@ from yakt.errors import YaktError
 from yakt.line.registry import find_similar
 
 HELP = """\
-kill N      end node or broker N at once (SIGKILL), as in a crash
-stop N      shut it down in order (SIGTERM); a broker first hands over the partitions that it leads
+kill N      kill node or broker N immediately (SIGKILL), as in a crash
+stop N      shut it down gracefully (SIGTERM); a broker does a controlled shutdown
 start N     start it again, or resume it if it is paused
-pause N     suspend it with its connections open (SIGSTOP); resume N continues it
-leader N    transfer the leadership to node N
-status      show the status of each node, and which brokers run
-help        show this
+pause N     suspend it with its connections open (SIGSTOP); resume N resumes it
+leader N    make node N the active controller
+status      show the status of each node and broker
+help        show this help
 quit        stop everything, as Ctrl-C does
 Any other line is sent to the cluster as a command of the line protocol, for instance
 
@@ -26,7 +26,7 @@ Any other line is sent to the cluster as a command of the line protocol, for ins
 
 @attrs.frozen
 class ProcessCommand:
-    """Act on one node; all verbs but `leader` also on one broker."""
+    """A command for one node. All verbs except `leader` also apply to a broker."""
 
     verb: Literal["kill", "stop", "start", "pause", "resume", "leader"]
     id: int
@@ -56,7 +56,7 @@ class CommandError(YaktError):
 
 
 def parse_command(text: str) -> Command:
-    """One line as it was typed; None for a blank one. Raises CommandError."""
+    """Parse one typed line. Returns None for a blank line. Raises CommandError."""
     words = text.split()
     match [word.lower() for word in words]:
         case []:

@@ -28,7 +28,7 @@ from yakt.net.address import Address
 from yakt.server.http_packages import install_command
 
 CONF = Path(__file__).resolve().parents[3] / "conf"
-"""In a checkout, next to the package; an installed yakt has no such directory and uses the defaults."""
+"""The sample configurations in a checkout. An installed yakt has no such directory, and uses the defaults."""
 BASE_PORT = 7100
 """Node n listens on base + n for peers, base + 100 + n for the line protocol, + 200 for HTTP and + 300 for Kafka;
 broker n on base + 400 + n."""
@@ -52,10 +52,10 @@ _NUMBERED = frozenset({"cluster", "node", "peer", "line", "http", "kafka"})
 """The tables of a configuration that differ from node to node."""
 _OFFSETS = {"peer": 0, "line": 100, "http": 200, "kafka": 300}
 _FREE_PORTS = range(10_000, 32_000, _SPAN)
-"""Below 32768, where the kernel begins to choose ports for outgoing connections, which could take one of ours."""
+"""Ranges below 32768, where the ephemeral ports start; an outgoing connection could take one of those."""
 _RESERVED_MAX = 4
 _reserved: list[int] = []
-"""The first ports of the ranges that this process has reserved, in the order in which they were last given out."""
+"""The first port of each range that this process has reserved, with the most recently used one last."""
 
 
 def dev_configs(directory: Path, *, nodes: int, base_port: int | None, avoid: range = range(0)) -> tuple[Config, ...]:
@@ -83,10 +83,10 @@ def dev_configs(directory: Path, *, nodes: int, base_port: int | None, avoid: ra
 def for_brokers(
     configs: Sequence[Config], brokers: int, settings: Mapping[str, str] | None = None
 ) -> tuple[tuple[Config, ...], dict[int, int]]:
-    """The same nodes with Kafka listeners, for this number of brokers; and the ports of the brokers by id.
+    """Return these nodes with Kafka listeners, and the default ports of this number of brokers by id.
 
-    Topics then have three replicas by default, or one for each broker if there are fewer. The nodes take those of the
-    brokers' `settings` that a controller of Kafka's would have too. Their values must be valid.
+    The default replication factor becomes 3, or the number of brokers if that is lower. The nodes also get those of the
+    brokers' `settings` that a Kafka controller would use. The values must be valid.
     """
     changes: dict[str, Any] = {"default_replication": min(3, brokers)}
     for name, value in (settings or {}).items():
@@ -160,7 +160,7 @@ def _format_table(name: str, table: Any, *, has_tls: bool) -> str:
         del items["topic_deletion"]
     if items.get("leader_rebalance_interval_ms") == ControllerConfig().leader_rebalance_interval_ms:
         del items["leader_rebalance_interval_ms"]
-    if not has_tls:  # it is left out where no node has it, as in the configurations of earlier releases
+    if not has_tls:  # omit the key without TLS, so that earlier releases can read the file
         items.pop("tls", None)
     return "".join([f"[{name}]\n", *(f"{key} = {_format_value(value)}\n" for key, value in items.items())])
 
@@ -220,7 +220,7 @@ def _numbered(conf: Sequence[Config], nodes: int, base_port: int) -> list[Config
 
 
 def _free_configs(conf: Sequence[Config], nodes: int, avoid: range) -> list[Config]:
-    """Nodes with a range of free ports that no other process has reserved, and not the one given out last."""
+    """Nodes in a range of free ports that no other process has reserved. The most recently used range is tried last."""
     others = [base_port for base_port in random.sample(_FREE_PORTS, len(_FREE_PORTS)) if base_port not in _reserved]
     for base_port in [*_reserved, *others] if len(_reserved) >= _RESERVED_MAX else [*others, *_reserved]:
         if base_port < avoid.stop and avoid.start < base_port + _SPAN:
@@ -232,7 +232,7 @@ def _free_configs(conf: Sequence[Config], nodes: int, avoid: range) -> list[Conf
 
 
 def _reserve(base_port: int) -> bool:
-    """Reserve the range of ports that begins there until this process ends; whether that worked.
+    """Reserve the range that starts at this port until this process exits. Returns whether that succeeded.
 
     The ports of the nodes look free before the nodes start and while one is down. So this process binds the first port
     of the range, on which no node listens.

@@ -19,7 +19,7 @@ WATCH_S = 1.0
 
 
 def main() -> None:
-    """Arrange for the signal, then become the program."""
+    """Arrange to be killed when the parent exits, and then exec the program."""
     if sys.platform == "linux":
         if ctypes.CDLL(None, use_errno=True).prctl(PR_SET_PDEATHSIG, int(signal.SIGKILL), 0, 0, 0) != 0:
             sys.exit(f"prctl: {os.strerror(ctypes.get_errno())}")

@@ -1,4 +1,4 @@
-"""The live feed: every change in the cluster in plain words, and who leads. Follows the nodes as they come and go."""
+"""The live feed: prints each metadata change and each new active controller, while nodes stop and start."""
 
 from collections.abc import Awaitable, Callable, Iterable
 from contextlib import aclosing
@@ -18,14 +18,14 @@ from yakt.lab.dev.processes import Report
 from yakt.metadata.printable import printable
 
 POLL_S = 0.1
-"""A node's role is only in its STATUS, so it is asked for this often."""
+"""How often to poll STATUS, which is the only source of a node's role."""
 ANSWER_S = 1.0
 RETRY_S = 0.1
 
 
 @attrs.define(eq=False)
 class Feed:
-    """What `yakt dev` shows by itself. `run` until cancelled."""
+    """The events that `yakt dev` prints without being asked. `run` prints them until it is cancelled."""
 
     cluster: Cluster
     report: Report
@@ -47,7 +47,7 @@ class Feed:
         self._next_offset = offset
 
     def best_node(self) -> NodeProcess | None:
-        """The node to ask: the leader if it answers, else any node that does, else one that runs."""
+        """The node to ask: the active controller if it answers, else any node that does, else a running one."""
         leader = self.leadership.leader
         if leader is not None:
             return self.cluster.nodes[leader]
@@ -76,7 +76,7 @@ class Feed:
             return
 
     def hear(self, node_id: NodeId, status: Reply) -> None:
-        """Take in a node's STATUS."""
+        """Process a node's STATUS."""
         for other in self.cluster.nodes.values():
             if other.state != "serving":  # the task that follows it may not have run since it ended
                 self._lose(other.id)
@@ -96,7 +96,7 @@ class Feed:
     # --- changes
 
     async def _follow_changes(self) -> None:
-        """Report each change once, whichever node tells it."""
+        """Report each change exactly once, even if the watch has to move to another node."""
         while True:
             node = self.best_node()
             if node is not None:
@@ -121,7 +121,7 @@ class Feed:
 
 
 async def _while_serving(node: NodeProcess, work: Callable[[NodeProcess], Awaitable[None]]) -> None:
-    """Run `work` until it returns or the node no longer serves: a suspended one would never close its connections."""
+    """Run `work` until it returns or the node stops serving. A paused node would never close its connections."""
 
     async def cancel_when_over() -> None:
         await node.wait_while("serving")

@@ -1,4 +1,4 @@
-"""Reports who leads, and since when nobody does, from the STATUS of the nodes. Pure."""
+"""Reports changes of the active controller, and quorum loss, from the STATUS of the nodes. Pure."""
 
 from collections.abc import Iterator
 from math import inf
@@ -14,7 +14,7 @@ NEW_CLUSTER_S = 3.0
 
 @attrs.frozen
 class NodeStatus:
-    """What a node says of itself: its role, the leader that it knows, and the epoch of that."""
+    """A node's role, the leader that it knows, and that leader's epoch."""
 
     role: str
     leader: NodeId | None
@@ -23,7 +23,7 @@ class NodeStatus:
 
 @attrs.define
 class LeadershipReports:
-    """The newest leader known of a cluster with these nodes. `heard` and `lost` return what is new, in lines."""
+    """Tracks the latest known leader of these nodes. `heard` and `lost` yield the lines to print."""
 
     nodes: tuple[NodeId, ...]
     leader: NodeId | None = None
@@ -33,7 +33,7 @@ class LeadershipReports:
     _leaderless_since: Instant | None = None
     _has_majority: bool = False
     _new_since: Instant | None = None
-    """Since when the nodes that answer have known of no election; infinity once that is reported."""
+    """The time since which the answering nodes have seen no election at all, or infinity once that is reported."""
 
     def heard(self, node: NodeId, status: NodeStatus, now: Instant) -> Iterator[str]:
         """A node sent its status."""

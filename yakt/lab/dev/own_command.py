@@ -1,4 +1,4 @@
-"""How this process starts `yakt` as a child process."""
+"""Builds the command line that starts `yakt` as a child process."""
 
 import sys
 from pathlib import Path

@@ -1,8 +1,8 @@
-"""Programs as child processes: start, kill, suspend and stop them, keep their logs, and notice when they end.
+"""Programs as child processes: start, kill, suspend and stop them, keep their logs, and notice when they exit.
 
-Each runs in a session of its own, so that Ctrl-C at the terminal reaches only `yakt dev`, which then stops them in
-order. `die_with_parent` ends them when `yakt dev` itself is killed. What a program writes comes through a pipe and goes
-to its log file; a process counts as serving when it has written the line that says so.
+Each process runs in its own session, so that Ctrl-C at the terminal reaches only `yakt dev`, which then stops them
+gracefully. `die_with_parent` kills them if `yakt dev` itself is killed. A program's output comes through a pipe and
+goes to its log file. A process counts as serving once it has written the line that says so.
 """
 
 import contextlib
@@ -32,7 +32,7 @@ _STACK_FRAME = "\tat "
 
 State: TypeAlias = Literal["down", "starting", "serving", "paused", "dying"]
 Report: TypeAlias = Callable[[str], None]
-"""Prints a line for the person who watches."""
+"""Prints a line for the user."""
 
 
 class ProcessError(YaktError):
@@ -57,7 +57,7 @@ class Process(ABC):
 
     @abstractmethod
     def command(self) -> Sequence[str]:
-        """What to run; its first word is the path of a program."""
+        """The command line, whose first word is the path of a program."""
 
     @abstractmethod
     def is_serving_line(self, line: str) -> bool:
@@ -65,11 +65,11 @@ class Process(ABC):
 
     @property
     def name(self) -> str:
-        """For people: `node 2`."""
+        """The name in messages, such as `node 2`."""
         return f"{self.noun} {self.id}"
 
     def start(self, nursery: trio.Nursery) -> None:
-        """Start it, with a task in `nursery` that keeps its log; or resume it. Raises ProcessError if it runs."""
+        """Start or resume the process, with a task in `nursery` that keeps its log. Raises ProcessError if it runs."""
         if self.state == "paused":
             self.resume()
             return
@@ -99,11 +99,11 @@ class Process(ABC):
         await self.wait_until("down")
 
     def terminate(self) -> None:
-        """Send SIGTERM. The end takes a while: `wait_until("down")`. Raises ProcessError if it does not run."""
+        """Send SIGTERM; use `wait_until("down")` to wait for the exit. Raises ProcessError if the process is down."""
         self._end(signal.SIGTERM)
 
     def pause(self) -> None:
-        """Suspend it (SIGSTOP); its connections stay open. Raises ProcessError if it does not run."""
+        """Suspend the process (SIGSTOP); its connections stay open. Raises ProcessError if it is down or paused."""
         self._check_runs()
         if self.state == "paused":
             raise ProcessError(f"{self.name} is already paused")
@@ -112,7 +112,7 @@ class Process(ABC):
         self.report(f"{self.name} is paused (SIGSTOP)")
 
     def resume(self) -> None:
-        """Continue it (SIGCONT). Raises ProcessError if it is not paused."""
+        """Resume the process (SIGCONT). Raises ProcessError if it is not paused."""
         if self.state != "paused":
             raise ProcessError(f"{self.name} is not paused")
         self.signal(signal.SIGCONT)
@@ -139,23 +139,23 @@ class Process(ABC):
         self._state_changed = trio.Event()
 
     async def wait_until(self, *states: State) -> None:
-        """Wait until it is in one of these states."""
+        """Wait until the process is in one of these states."""
         while self.state not in states:
             await self._state_changed.wait()
 
     async def wait_while(self, state: State) -> None:
-        """Wait until it is in another state."""
+        """Wait until the process has left this state."""
         while self.state == state:
             await self._state_changed.wait()
 
     async def wait_ended(self) -> None:
-        """Wait until its process has ended and its exit status is known."""
+        """Wait until the process has exited and its exit status is known."""
         process = self.process
         while process is not None and process.poll() is None:  # noqa: ASYNC110 (only Linux can wait for it: pidfd)
             await trio.sleep(_POLL_S)
 
     def last_log_lines(self) -> list[str]:
-        """The last lines of its log, indented."""
+        """The last lines of the process's log, indented."""
         return [f"    {printable(line.expandtabs())}" for line in self.last_lines] or ["    (it wrote nothing)"]
 
     def _check_runs(self) -> None:
@@ -188,7 +188,7 @@ class Process(ABC):
         self.report(f"the log of {self.name} is not kept: {self.log_path}: {exc.strerror}")
 
     async def _keep_log(self, stream: trio.abc.ReceiveStream, write: Callable[[bytes], object] | None) -> None:
-        """Write its output to its log, and keep the last lines, until it closes the pipe."""
+        """Copy the process's output to its log, and remember the last lines, until the process closes the pipe."""
         rest = b""
         async for chunk in stream:
             data = bytes(chunk)
@@ -217,7 +217,7 @@ def _pipe_to_children() -> int:
 
 
 async def wait_serving(processes: Sequence[Process], limit_s: float) -> None:
-    """Wait until all of these serve. Raises ProcessError if one does not in time, or ends."""
+    """Wait until all these processes serve. Raises ProcessError if one exits or takes too long."""
     with trio.move_on_after(limit_s) as limit:
         for process in processes:
             await process.wait_until("serving", "dying", "down")
@@ -251,7 +251,7 @@ async def stop(processes: Iterable[Process], limit_s: float, report: Report) -> 
 
 
 def kill_all(processes: Iterable[Process]) -> None:
-    """Send SIGKILL to all that still run."""
+    """Send SIGKILL to those of these processes that are still running."""
     for process in processes:
         process._end_is_expected = True
         process.signal(signal.SIGKILL)

@@ -19,7 +19,7 @@ import attrs
 from yakt.errors import ConfigError
 
 TRIED = ("3.9.1", "4.1.1", "4.3.1", "4.4.0")
-"""The releases that the tests run. Others from 3.9 on may work too; earlier ones do not know metadata.version 21."""
+"""The tested releases. Others from 3.9 on may work too; earlier ones do not support metadata.version 21."""
 DEFAULT = TRIED[-1]
 FETCH_S = 600.0
 _FILES = Path(__file__).with_name("kafka")
@@ -123,7 +123,7 @@ def find_release(version: str | None, say: Callable[[str], None]) -> Release:
 
 
 def cached_release(version: str, say: Callable[[str], None]) -> Release:
-    """Any release, also one whose brokers cannot run on YAKt, from the cache. Raises as `find_release` does."""
+    """Return any release from the cache, even one whose brokers cannot run on YAKt. Raises ConfigError."""
     java = _find_java(version)
     jars = cache_directory() / version
     complete = jars / ".complete"
@@ -224,7 +224,7 @@ def _fetch(version: str, jars: Path, say: Callable[[str], None]) -> None:
 
 
 def _with_progress(lines: Iterable[str], say: Callable[[str], None]) -> Iterator[str]:
-    """Maven's lines as they come; `say` tells the progress now and then. Raises ConfigError after FETCH_S."""
+    """Yield Maven's output, and report progress through `say` periodically. Raises ConfigError after FETCH_S."""
     fetched = 0
     began = said_at = time.monotonic()
     for line in lines:

@@ -51,7 +51,7 @@ TOUR_S = 60.0
 
 @attrs.define(eq=False)
 class DevRun:
-    """What one run shares. `say` prints text as it is, `report` a line with the time of day before it."""
+    """The state of one run. `say` prints text unchanged, and `report` prints a line with a timestamp."""
 
     cluster: Cluster
     say: Report
@@ -59,7 +59,7 @@ class DevRun:
     stop: trio.Event
     listeners: ClientListeners
     certs: Path | None = None
-    """Of a cluster with `--secure`."""
+    """The directory of certificates and passwords, if the cluster runs with `--secure`."""
     is_new: bool = False
     """Whether the cluster had no data before."""
     topics: Mapping[str, int | None] = attrs.Factory(dict)
@@ -71,11 +71,11 @@ class DevRun:
         self.feed = Feed(self.cluster, self.report)
 
     async def run_live(self, keyboard: Keyboard) -> int:
-        """Show the feed and do what is typed until told to stop; the exit status."""
+        """Show the feed and execute typed commands until told to stop. Returns the exit status."""
         return await self._until_stopped(lambda: self._live(keyboard))
 
     async def run_tour(self) -> int:
-        """Play the tour, without feed and keyboard; the exit status."""
+        """Play the tour, without the feed and the keyboard. Returns the exit status."""
         return await self._until_stopped(self._tour)
 
     async def _until_stopped(self, work: Callable[[], Awaitable[int]]) -> int:
@@ -150,9 +150,10 @@ class DevRun:
             self.say(f"{self.listeners.describe(addresses[0])}\n  Kafka's tools are in {tools}")
 
     async def _turn_on_features(self) -> None:
-        """Turn on all that the brokers support, as `kafka-storage.sh format` does for a new cluster of one release.
+        """Enable all features that the brokers support, as `kafka-storage.sh format` does for a new cluster.
 
-        A cluster that was kept stays as it was, since brokers of earlier releases could not join any more.
+        An existing cluster keeps its feature levels, because otherwise brokers of earlier releases could no longer
+        join.
         """
         try:
             async with open_client(self._servers, timeout=REPLY_S) as client:
@@ -164,7 +165,7 @@ class DevRun:
             self.report(f"not all features that the brokers support are turned on: {exc}")
 
     async def _report_starts(self, broker: BrokerProcess) -> None:
-        """Report each start of a broker, and when it serves: a JVM takes its time."""
+        """Report when a broker starts and when it is ready, because a JVM takes a while to start."""
         while True:
             await broker.wait_until("starting")
             began = trio.current_time()
@@ -203,7 +204,7 @@ class DevRun:
         return "\n".join(lines)
 
     async def _obey_keyboard(self, keyboard: Keyboard) -> None:
-        """Do what is typed. The end of input stops everything at a terminal only: a CI job has no input at all."""
+        """Execute typed commands. End of input stops the cluster only at a terminal, because a CI job has no input."""
         while (text := await keyboard.read_line()) is not None:
             try:
                 await self._obey(text)
@@ -250,7 +251,7 @@ class DevRun:
                 await self._ask_cluster(line)
 
     async def _ask_cluster(self, line: str) -> None:
-        """Send a line to the best node, and print its reply as it is."""
+        """Send a line to the active controller or another running node, and print the reply unchanged."""
         node = self.feed.best_node()
         if node is None:
             raise ProcessError("no node runs; start one with, for instance: start 1")

@@ -1,4 +1,4 @@
-"""The simulated brokers of `yakt dev --simulated`: what is said about them, and what can be typed at them."""
+"""The simulated brokers of `yakt dev --simulated`: the messages about them, and the commands that control them."""
 
 import random
 from collections import Counter
@@ -16,13 +16,13 @@ from yakt.lab.sessions.orders import OrderError, named
 
 START_S = 120.0
 LISTED_MAX = 9
-"""Of more brokers, only those that do not simply serve get a line of their own."""
+"""With more brokers than this, only those that are not serving normally get their own line."""
 UNUSUAL_MAX = 20
 
 
 @attrs.frozen
 class SimulatedRun:
-    """`say` prints text as it is, `report` a line with the time of day before it."""
+    """`say` prints text unchanged, and `report` prints a line with a timestamp."""
 
     brokers: SimulatedBrokers
     say: Report
@@ -86,7 +86,7 @@ class SimulatedRun:
         return "\n".join(lines)
 
     def obey(self, text: str) -> bool:
-        """Carry out a typed line if it is an order for brokers; whether it is one. Raises ProcessError."""
+        """Execute a typed line if it is a command for brokers, and return whether it was. Raises ProcessError."""
         try:
             order = read_order(text, self.brokers.settings, random.random)
             if order is None:

@@ -17,9 +17,9 @@ from yakt.line.replies import ReplyLine
 ANSWER_S = 12.0
 RETENTION = "864000000"
 TIMEOUT = "timeout=10000"
-"""How long a node may wait for a leader, in ms, before it answers."""
+"""How long a node may wait for a leader before it answers, in milliseconds."""
 RETRY_S = 0.1
-"""Before a command is repeated whose answer says `retry=true`."""
+"""The pause before retrying a command whose answer says `retry=true`."""
 CREATE = "TOPIC CREATE orders partitions=3 request=tour-1"
 
 
@@ -29,7 +29,7 @@ class TourError(YaktError):
 
 @attrs.frozen
 class _Reply:
-    """`lines` as they were sent, to be shown; `rows` and `end` are what they say."""
+    """A reply: `lines` is its text, for display, and `rows` and `end` are its parsed lines."""
 
     lines: Sequence[str]
     rows: Sequence[ReplyLine]
@@ -37,13 +37,13 @@ class _Reply:
 
 
 async def play(cluster: Cluster, say: Report) -> None:
-    """Play it on a cluster that serves and is still empty."""
+    """Play the tour on a cluster that is running and still empty."""
     guide = _Guide(cluster, say)
     first = next(iter(cluster.nodes.values()))
 
     guide.explain(
-        f"{len(cluster.nodes)} nodes run, and one of them is the leader. Any node accepts any command: followers",
-        "forward writes to the leader. First a Kafka broker registers, and its first heartbeat unfences it.",
+        f"{len(cluster.nodes)} nodes are running. Their leader is the active controller. Any node accepts any command:",
+        "followers forward writes to the leader. First a Kafka broker registers, and its first heartbeat unfences it.",
     )
     await guide.ask(first, f"BROKER REGISTER 11 host=localhost port=9092 session=3600000 request=tour-0 {TIMEOUT}")
     await guide.ask(first, "BROKER HEARTBEAT 11")
@@ -108,7 +108,7 @@ class _Guide:
         self.say("\n" + "\n".join(lines))
 
     def check(self, holds: bool, otherwise: str) -> None:
-        """Raise TourError unless it holds."""
+        """Raise TourError with this message unless the condition holds."""
         if not holds:
             raise TourError(otherwise)
 

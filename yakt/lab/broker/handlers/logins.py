@@ -12,7 +12,7 @@ NO_LOGIN = (
 
 
 def sasl_handshake(request: wire.SaslHandshakeRequest, call: Call) -> wire.SaslHandshakeResponse:
-    """After version 0, the client sends its tokens without a request around them."""
+    """Choose the SASL mechanism. After a handshake of version 0, the client sends raw tokens instead of requests."""
     login, mechanisms = call.client.login, call.shared.config.names("sasl.enabled.mechanisms")
     if login is None:
         call.shared.report_once(f"a client was refused: {NO_LOGIN}")
@@ -29,7 +29,7 @@ def sasl_handshake(request: wire.SaslHandshakeRequest, call: Call) -> wire.SaslH
 
 
 async def sasl_authenticate(request: wire.SaslAuthenticateRequest, call: Call) -> wire.SaslAuthenticateResponse:
-    """Takes one token."""
+    """Process one token of the SASL exchange."""
     if call.client.login is None:
         return illegal_authenticate(f"YAKt: {NO_LOGIN}.")
     if call.failure is not None:

@@ -22,9 +22,9 @@ from yakt.lab.broker.transactions import TransactionState
 from yakt.metadata.topic_names import check_name
 
 FENCED_SINCE, INIT_FENCED_SINCE = 2, 4
-"""The first version that knows PRODUCER_FENCED: of InitProducerId, 4; of the other requests here, 2."""
+"""The first version with PRODUCER_FENCED: 4 for InitProducerId, and 2 for the other requests in this module."""
 MANY_TRANSACTIONS_SINCE = 4
-"""A version of AddPartitionsToTxn."""
+"""The first version of AddPartitionsToTxn that can contain several transactions."""
 MARKER_MS = 30_000
 STATES = {state.value for state in TransactionState} | {"Dead", "PrepareEpochFence"}
 
@@ -133,7 +133,7 @@ async def add_offsets_to_txn(request: wire.AddOffsetsToTxnRequest, call: Call) -
 
 
 def end_txn(request: wire.EndTxnRequest, call: Call) -> wire.EndTxnResponse:
-    """Answered as soon as the outcome is decided. In every version the producer keeps its epoch."""
+    """EndTxn is answered as soon as the outcome is decided. The producer keeps its epoch in every version."""
     name, producer = request.transactional_id, (request.producer_id, request.producer_epoch)
     try:
         call.transaction(name)
@@ -145,7 +145,7 @@ def end_txn(request: wire.EndTxnRequest, call: Call) -> wire.EndTxnResponse:
 
 
 async def write_txn_markers(request: wire.WriteTxnMarkersRequest, call: Call) -> wire.WriteTxnMarkersResponse:
-    """With this, administrators abort a transaction that hangs (KIP-664). Coordinators here have no need of it."""
+    """Administrators use this API to abort a hanging transaction (KIP-664). Simulated coordinators do not use it."""
 
     async def write(asked: wire.WritableTxnMarker, name: str, number: int) -> ErrorCode:
         marker = Marker(asked.transaction_result, asked.coordinator_epoch)
@@ -171,7 +171,7 @@ async def write_txn_markers(request: wire.WriteTxnMarkersRequest, call: Call) ->
 
 
 def describe_producers(request: wire.DescribeProducersRequest, call: Call) -> wire.DescribeProducersResponse:
-    """The producers that this broker's replica knows, whether or not it leads."""
+    """Describe the producers that this broker's replica knows, whether it is the leader or a follower."""
 
     def describe(name: str, number: int) -> wire.PartitionProducers:
         try:
@@ -201,7 +201,7 @@ def describe_producers(request: wire.DescribeProducersRequest, call: Call) -> wi
 
 
 def describe_transactions(request: wire.DescribeTransactionsRequest, call: Call) -> wire.DescribeTransactionsResponse:
-    """Of a transaction that is ending, it shows the partitions that still wait for their marker."""
+    """For a transaction that is ending, the response lists the partitions that still wait for their marker."""
 
     def describe(name: str) -> wire.DescribedTransaction:
         try:
