@@ -3,6 +3,7 @@
 import json
 import re
 import shlex
+import shutil
 import subprocess
 import urllib.error
 import urllib.request
@@ -31,6 +32,8 @@ VERSIONS = "subjects/orders-value/versions"
 @pytest.fixture
 def command():
     """The manual's command line, with the Java and the jar of this machine."""
+    if shutil.which("curl") is None:
+        pytest.skip("curl is not installed")
     try:
         java, jar = registry.find_java(), registry.find_registry()
     except ConfigError as exc:
@@ -43,7 +46,12 @@ class Registry:
     """A client of the API that is compatible with Confluent's Schema Registry."""
 
     def __init__(self, url):
-        self._url = f"{url}/apis/ccompat/v7"
+        self._origin, self._url = url, f"{url}/apis/ccompat/v7"
+
+    def run_the_manuals_check(self):
+        [line] = re.findall(r"^ +curl .*$", PAGE.read_text().replace("\\\n", ""), re.MULTILINE)
+        words = [*shlex.split(line.replace("http://127.0.0.1:8081", self._origin)), "--noproxy", "*"]
+        return json.loads(subprocess.run(words, capture_output=True, check=True, timeout=WAIT_S).stdout)
 
     def ask(self, method, path, body=None):
         """The HTTP status and the decoded response."""
@@ -105,7 +113,7 @@ def test_schemas_are_registered_evolve_and_survive_a_restart_and_a_dead_leader(c
         with running(command, cluster.bootstrap_servers, tmp_path / "elsewhere" / "second.log") as second:
             assert second.schemas() == before
             assert (second.register(INCOMPATIBLE)[0], second.register(LATEST)[0]) == (409, 200)
-            assert len(dict(second.schemas())) == 3
+            assert len({*dict(second.schemas()), second.run_the_manuals_check()["id"]}) == 4
         assert "refused" not in cluster.logs(1000)
 
 

@@ -18,7 +18,7 @@ from yakt.testing import KafkaCluster
 pytestmark = [pytest.mark.processes, pytest.mark.slow]
 
 VERSION = "4.3.1"
-TIMEOUT_MS = 4000
+TIMEOUT_MS = 3000
 
 
 @pytest.fixture(scope="module")
@@ -42,6 +42,7 @@ def test_a_recent_java_producer_can_only_abort_and_then_continues(wire):
     assert producer.send(b"late") == producer.add() == producer.add_offsets() == E.TRANSACTION_ABORTABLE
     assert (producer.end(commits=True), producer.add()) == (E.INVALID_TXN_STATE, E.TRANSACTION_ABORTABLE)
     assert (producer.end(commits=False), producer.add()) == (0, 0)
+    assert producer.described().producer_epoch == producer.epoch
     assert patiently(producer.successor().init) == 0
     assert producer.end(commits=False) == E.PRODUCER_FENCED
 
@@ -74,24 +75,24 @@ def test_java_aborts_a_transaction_that_has_timed_out_and_begins_another(kafka_t
             print(*answers)
             return [answer.startswith("ok") for answer in answers]
 
-        def commit_in_time(value):
-            """On a slow machine this transaction may time out as well."""
-            if not all(do("begin p", f"send p t {value}")):
-                assert do("abort p") == [True]
-                return False
-            return do("commit p") == [True]
+        def begin_with(value):
+            """On a slow machine the transaction may time out before its first record arrives."""
+            has_begun = all(do("begin p", f"send p t {value}"))
+            assert has_begun or do("abort p") == [True]
+            return has_begun
 
         limit = threading.Timer(3 * WAIT_S, java.kill)
         limit.start()
         try:
             assert do(f"init p p {TIMEOUT_MS}") == [True]
             for late_lines in ([], ["send p t late"], ["send p u late"]):
-                do("begin p", "send p t lost")
+                eventually(lambda: begin_with("lost"))
                 Producer(wire, wire, "p").wait("CompleteAbort")
                 assert do(*late_lines, "abort p") == [False] * len(late_lines) + [True]
-                eventually(lambda: commit_in_time("kept"))
-            eventually(lambda: wire.stable_values("t"), lambda values: values == [b"kept"] * 3)
-            assert wire.stable_values("u") == []
+            eventually(lambda: begin_with("kept"))
+            [is_committed] = do("commit p")  # this too may be late, but then the record must not be visible
+            Producer(wire, wire, "p").wait("CompleteCommit" if is_committed else "CompleteAbort")
+            assert (wire.stable_values("t"), wire.stable_values("u")) == ([b"kept"] * is_committed, [])
         finally:
             limit.cancel()
             java.kill()
