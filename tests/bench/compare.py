@@ -1,10 +1,11 @@
-"""YAKt beside etcd and ZooKeeper: three nodes each on this disk, one load at a time, in alternating rounds.
+"""Compares YAKt with etcd and ZooKeeper: three nodes each on this disk, one load at a time, in alternating rounds.
 
     .venv/bin/python tests/bench/compare.py [--rounds 3] [--seconds 3] [--in-flight 1,16,128,1000] [--json FILE]
 
-Only ratios of one run mean anything; where others use the machine too, which is measured and said, the CPU that the
-servers took for an operation means more than the rate. One Go program loads all three. What is not installed is left
-out, and said so: etcd (Debian etcd-server), ZooKeeper (Debian zookeeper, with Java), Go. Not part of the product.
+Only ratios within one run are meaningful. The report says if other processes used the machine; in that case, the
+servers' CPU time per operation is more reliable than the throughput. One Go program generates the load for all three.
+Measurements are skipped, with a notice, if they need something that is not installed: etcd (Debian etcd-server),
+ZooKeeper (Debian zookeeper, with Java), or Go. Not part of the product.
 """
 
 import argparse
@@ -41,11 +42,11 @@ ZK_JARS = (
     *("jackson-annotations", "audience-annotations"),
 )
 DISTURBED = 0.15
-"""Of a core: a run in which other processes took more is reported."""
+"""A run is reported as disturbed if other processes used more than this share of a core."""
 DEPTHS = {16: 8, 128: 16, 1000: 100}
 """Lines in flight on each connection, where they are pipelined."""
 Run = Callable[[int], dict[str, Any]]
-"""Operations in flight -> what was measured."""
+"""Runs a load with the given number of operations in flight, and returns the measurements."""
 
 
 def main() -> int:
@@ -139,7 +140,7 @@ class Loads:
 
 
 def report(measured: dict[str, dict[int, list[dict[str, Any]]]], in_flight: list[int], disk: list[float]) -> None:
-    """Medians, and YAKt's ratio to each other within each round."""
+    """Report the medians, and the ratio of YAKt to each other system within each round."""
     print(f"fdatasync of 256 bytes, p50 a round: {', '.join(f'{each:.3f}' for each in disk)} ms")
     print(f"{'op/s (p50 / p99 ms)':22}" + "".join(f"{count:>26}" for count in in_flight))
     for name, cells in measured.items():
@@ -188,12 +189,12 @@ def report(measured: dict[str, dict[int, list[dict[str, Any]]]], in_flight: list
 
 
 def cpu_us(run: dict[str, Any]) -> float:
-    """What the servers took for an operation."""
+    """The servers' CPU time per operation, in microseconds."""
     return float(run["servers_cpu"]) / float(run["per_second"]) * 1e6 if run["per_second"] else 0.0
 
 
 def build_load(scratch: Path) -> Path | None:
-    """The Go program, built; None without Go, or without the modules it needs."""
+    """Build the Go load generator and return its path; None if Go or a required module is missing."""
     if shutil.which("go") is None:
         return None
     target = scratch / "load"
@@ -210,7 +211,7 @@ def load_of(
     *,
     pipelined: bool = False,
 ) -> Run:
-    """One kind of load at whoever leads at that moment. YAKt: a connection for each line in flight, or pipelined."""
+    """One kind of load on the current leader. For YAKt, each line in flight has a connection, or is pipelined."""
 
     def run(in_flight: int) -> dict[str, Any]:
         depth = DEPTHS.get(in_flight, 1) if pipelined else 1
@@ -237,7 +238,7 @@ def free_ports(count: int) -> list[int]:
 
 @contextmanager
 def running(commands: list[list[str]], directory: Path) -> Iterator[list["subprocess.Popen[bytes]"]]:
-    """Processes, ended at the end; their words in files."""
+    """Run the commands, with their output in files, and stop the processes on exit."""
     processes = []
     try:
         for number, command in enumerate(commands):

@@ -1,4 +1,4 @@
-"""The course of a lone commit, from client to client: three real nodes note when certain functions are called.
+"""The timeline of a single commit, from request to reply: three real nodes record when certain functions are called.
 
     .venv/bin/python -m tests.bench.course
 
@@ -35,7 +35,7 @@ from yakt.wire.frame import FrameDecoder
 
 COMMITS = 3000
 Piece = tuple[str, type, str]
-"""What happens until this method is called."""
+"""One stage of a commit: its description, and the class and method whose call ends the stage."""
 PROPOSAL: Sequence[Piece] = (
     ("the leader wakes, and reads the line", RequestReader, "feed"),
     ("parses and submits it", ActiveController, "submit"),
@@ -58,7 +58,7 @@ ANSWER: Sequence[Piece] = (
 
 
 def serve(config: Path) -> None:
-    """Run a node, and afterwards write the times of the calls beside its configuration."""
+    """Run a node, and afterwards write the times of the calls next to its configuration file."""
     calls: dict[str, list[float]] = defaultdict(list)
 
     def note_calls(cls: type, name: str) -> None:
@@ -77,7 +77,7 @@ def serve(config: Path) -> None:
 
 
 def follow(course: list[float], pieces: Sequence[Piece], calls: Mapping[str, list[float]]) -> list[float]:
-    """The course so far, and after it the next call for each piece; infinity where there was none."""
+    """Extend the timeline with the time of the next call that ends each stage; infinity if there was no such call."""
     for _, cls, name in pieces:
         times = calls[f"{cls.__name__}.{name}"]
         place = bisect_left(times, course[-1])

@@ -1,8 +1,8 @@
-"""The first answer of `yakt open` beside that of kafka-metadata-shell, about one partition of the same snapshot.
+"""Compares how soon `yakt open` and kafka-metadata-shell answer a query about one partition of the same snapshot.
 
     .venv/bin/python -m tests.bench.first_answer [--partitions 200000] [--rounds 3]
 
-It needs Java, and downloads Kafka once. Not part of the product.
+The benchmark needs Java, and downloads Kafka once. Not part of the product.
 """
 
 import argparse
@@ -34,7 +34,7 @@ PAUSE_S = 0.05
 
 
 class Run(NamedTuple):
-    """What one process took until it had answered."""
+    """The resources that one process used until it answered."""
 
     seconds: float
     cpu_seconds: float
@@ -67,7 +67,7 @@ def write_snapshot(path: Path, topics: int) -> None:
 
 
 def measure(command: Sequence[str], question: str) -> Run:
-    """Start a shell, and type the question until it is answered: Kafka's takes commands before it has read the file."""
+    """Start a shell, and repeat the query until it succeeds: Kafka's shell accepts commands while it is loading."""
     began, pipe = time.monotonic(), subprocess.PIPE
     with subprocess.Popen(command, stdin=pipe, stdout=pipe, stderr=subprocess.DEVNULL, bufsize=0) as process:
         assert process.stdin is not None

@@ -20,7 +20,7 @@ from yakt.lab.bench.workloads import ConfigSet
 from yakt.lab.dev.configs import dev_configs
 
 LONE_SHARE = 20
-"""With one write in flight, a round has so many times fewer writes."""
+"""With one write in flight, the number of writes in a round is divided by this."""
 
 
 @contextmanager

@@ -1,8 +1,8 @@
 """What questions about the past cost: python -m tests.bench.past [--beside RELEASE] [CLUSTER ...]
 
-A cluster's log and snapshots are written directly. Processes of their own then load them as a node does, and ask each
-question once: one after a start without an index, which it then builds, and the next after a restart. They also run on
-the sources of an earlier release, so they import only what those have too.
+A cluster's log and snapshots are written directly. Two processes then load them as a node does, and run each query
+once. The first starts without an index and builds it; the second measures a restart. These processes also run on the
+sources of an earlier release, so they import only what that release has too.
 """
 
 import argparse
@@ -33,7 +33,7 @@ from yakt.wire.batch import seal, seal_control
 from yakt.wire.snapshot import SnapshotEncoder
 
 CLUSTERS = {"20000": 20_000, "200000": 200_000, "week": 100, "1000000": 1_000_000}
-"""The number of partitions of each."""
+"""The number of partitions of each cluster, by name."""
 BROKERS = 12
 TOPIC_PARTITIONS = 100
 BATCH_RECORDS = 10_000
@@ -74,7 +74,7 @@ def _restart(count: int, broker: int) -> Iterator[r.Record]:
 
 
 def build(directory: Path, name: str) -> None:
-    """The topics, a snapshot, and then a restart of half of the brokers, or a week of NoOps with hourly snapshots."""
+    """Write topics and a snapshot, then a restart of half of the brokers, or a week of NoOps with hourly snapshots."""
     store = _open(directory)
     store.save_election(1, None, None)
     opening = (LeaderChange(1, (1,), (1,)),)
@@ -119,7 +119,7 @@ def _peak_mib() -> int:
 
 
 def _module(*names: str) -> Any:
-    """The first of these that the release has."""
+    """Import the first of these modules that the release has."""
     for name in names[:-1]:
         with suppress(ModuleNotFoundError):
             return import_module(name)

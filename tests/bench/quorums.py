@@ -22,7 +22,7 @@ NODES = (1, 2, 3)
 KAFKA = "4.3.1"
 USER = "fleet"
 LINGER_MS = 2
-"""Kafka's default of 25 ms would hold a lone writer to 33 writes a second."""
+"""Kafka's default of 25 ms would limit a single writer to 33 writes a second."""
 
 
 class LoadError(Exception):
@@ -41,9 +41,9 @@ class Quorum:
     processes: Sequence["subprocess.Popen[bytes]"]
     certificates: Path | None
     directory: Path
-    """Has their logs."""
+    """The directory with the controllers' logs."""
     options: Mapping[str, object]
-    """What else the load must know of them."""
+    """Further options that the load generator needs for these controllers."""
 
     def load(self, program: Path, **options: object) -> dict[str, dict[str, float]]:
         """Run the Go program; returns its figures by the name of each measurement. Raises LoadError."""
@@ -70,7 +70,7 @@ class Quorum:
 
 
 def new_certificates(directory: Path) -> Path:
-    """Make an authority and the certificates of the nodes in a new directory."""
+    """Create a CA and the certificates of the nodes in a new directory."""
     make_authority(directory)
     make_certificates(directory, dict.fromkeys(NODES, ("127.0.0.1",)), (USER,), cluster_id=CLUSTER_ID)
     return directory
@@ -92,7 +92,7 @@ def _started(
 def yakt_quorum(
     sources: Path, directory: Path, certificates: Path | None, *, for_crowds: bool = False
 ) -> Iterator[Quorum]:
-    """Nodes with the default settings. For crowds they also serve HTTP, and with certificates only known users."""
+    """Nodes with the default settings. `for_crowds` adds HTTP and, with certificates, requires authentication."""
     ports = free_ports(12)
     kafka_ports, peer_ports, line_ports, http_ports = ports[:3], ports[3:6], ports[6:9], ports[9:]
     options = {

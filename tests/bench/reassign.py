@@ -26,11 +26,11 @@ CASES = {
     "replication": (striped, "--replication 4 --topics *"),
 }
 WITH_KAFKA = ("drain", "fill", "skewed", "racks")
-"""Kafka's tool cannot change the replication factor, nor only the leaders."""
+"""Kafka's tool can neither change the replication factor nor change only the leaders."""
 
 
 def write_case(name, partitions, brokers, path):
-    """Write the assignment, and return the words of --brokers."""
+    """Write the assignment, and return the arguments for --brokers."""
     assignment = CASES[name][0](brokers, partitions, random.Random(1))
     rows = [
         {"topic": topic.name, "partition": number, "replicas": replicas}

@@ -1,9 +1,9 @@
-"""Restarts of YAKt beside etcd's: three nodes each are filled with values of 256 bytes, killed, and started again.
+"""Compares restarts of YAKt and etcd: three nodes each are filled with 256-byte values, killed, and started again.
 
     .venv/bin/python -m tests.bench.restart [--counts 100000,1000000] [--rounds 3]
 
-A follower has restarted when it answers a linearizable read, and all three have when a write is committed. It needs
-etcd (Debian etcd-server). Not part of the product.
+A follower has restarted when it answers a linearizable read, and all three have when a write is committed. The
+benchmark needs etcd (Debian etcd-server). Not part of the product.
 """
 
 import argparse
@@ -32,7 +32,7 @@ PATIENCE_S = 120
 
 
 class Servers(NamedTuple):
-    """Three filled servers, by their places 0 to 2. `read` and `write` say whether they succeeded, or raise OSError."""
+    """Three filled servers, numbered 0 to 2. `read` and `write` say whether they succeeded, or raise OSError."""
 
     processes: Callable[[], Sequence["subprocess.Popen[bytes]"]]
     leader: Callable[[], int]
@@ -87,7 +87,7 @@ def filled_etcd(scratch: Path, count: int) -> Iterator[Servers]:
 
 
 def wait_until_idle(servers: Servers) -> None:
-    """Let them finish their snapshots."""
+    """Wait until the servers have finished writing their snapshots."""
     before_s = -1.0
     while (used_s := sum(cpu_seconds_of(process.pid) for process in servers.processes())) - before_s > 0.2:
         before_s = used_s

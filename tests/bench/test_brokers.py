@@ -1,4 +1,4 @@
-"""The benchmark with brokers runs, and tells what it has measured. No figure is judged."""
+"""The benchmark with brokers runs, and reports its measurements. The tests do not check the values."""
 
 import json
 import shutil

@@ -1,4 +1,4 @@
-"""What the comparison says of what it measured: ratios within rounds, CPU an operation, and which runs do not count."""
+"""The report of the comparison: ratios within rounds, CPU time per operation, and which runs were disturbed."""
 
 from typing import Any
 

@@ -312,7 +312,7 @@ async def test_tls_at_a_plain_kafka_port_is_logged_as_such(server: KafkaServer) 
     with capture_logs() as logs:
         await client.stream.send_all(b"\x16\x03\x01\x02\x00\x01")
         assert await is_closed(client)
-    assert [log["reason"].partition(",")[0] for log in logs] == ["the client begins TLS"]
+    assert [log["reason"].partition(",")[0] for log in logs] == ["the client uses TLS"]
 
 
 @pytest.mark.parametrize("said", [b"HELLO 1\n", b"GET / HTTP/1.1\r\n\r\n"])

@@ -150,13 +150,13 @@ async def test_only_so_many_brokers_catch_up_at_a_time_and_the_others_keep_their
     assert [bool(one.records) for one in answers] == [True, False, False] * 3 + [True]
     assert all(one.error_code == 0 and one.high_watermark > 1500 for one in answers)
     [health] = await server.service.submit_all([parse("HEALTH")])
-    assert "2 brokers wait for a place to catch up with the log, the first for 3" in str(health.pairs["reasons"])
+    assert "2 brokers are waiting for a slot to catch up with the log, the oldest for 3" in str(health.pairs["reasons"])
     await fetch_into([], first, 1, server.node.driver.high_watermark - 1)
     answers.clear()
     await fetch_into(answers, third, 3, 0)
     await fetch_into(answers, second, 2, 0)
     await fetch_into(answers, first, 1, 0)
-    assert [bool(one.records) for one in answers] == [False, True, True], "one that was current needs no place"
+    assert [bool(one.records) for one in answers] == [False, True, True], "one that was current needs no slot"
     await trio.sleep(catch_up_slots.UNUSED_S + 0.1)
     await fetch_into(answers, third, 3, 0)
     assert answers[-1].records, "the second has stopped fetching"

@@ -145,10 +145,10 @@ async def test_a_fault_in_fencing_ended_the_leader(client: Client, monkeypatch: 
         await trio.sleep(5)
         health = await client.text("HEALTH")
         assert "failed to decide what follows because the session of broker 1 ended" in health
-        assert "own work has been due for 4" in health
+        assert "fencing brokers, has been overdue for 4" in health
         assert health.endswith(' codes=["overloaded","decision_failed"]\n')
         assert (await client.text("CONFIG SET client-metrics/a metrics=1")).startswith("OK")
         assert "leader=-1" not in await client.text("TOPIC SHOW t")
     await trio.sleep(1.5)
     assert "fenced=true" in await client.text("BROKER SHOW 1")
-    assert "has been due" not in await client.text("HEALTH")
+    assert "has been overdue" not in await client.text("HEALTH")

@@ -24,9 +24,9 @@ def replica_of(replica_id: int, directory_id: Uuid) -> ReplicaKey | None:
 def read_fetch(request: wire.FetchRequest, last_high_watermark: Offset | None) -> raft.FetchRequest | None:
     """The request for `yakt.raft`, or None if it is for anything but the metadata partition.
 
-    `last_high_watermark` is the one in the last response on this connection. It stands in for the one that a request
-    below version 18 does not have: without it, a Fetch that arrives just after a commit would be parked until the
-    next one, and the broker would learn of the commit up to half a second late.
+    `last_high_watermark` is the high watermark of the last response on this connection. It replaces the field that
+    requests below version 18 lack. Without it, a Fetch that arrives just after a commit would be parked until the next
+    commit, and the broker would learn of the commit up to half a second late.
     """
     if len(request.topics) != 1 or request.topics[0].topic_id != METADATA_TOPIC_ID:
         return None

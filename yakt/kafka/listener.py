@@ -31,7 +31,7 @@ from yakt.tasks import ContainFailure
 from yakt.wire.frame import FrameDecoder, encode_frame
 
 FAREWELL_S = 1.0
-"""How long a client that could not log in has to read why, and to disconnect."""
+"""Seconds for which a connection stays open after a failed login, so that the client can read the error."""
 BULK_SIZE = 16 * 1024
 """A larger request counts as bulk in the budget, whatever its API."""
 _ANSWERED_FETCH = (apis.FETCH.name, "OK")
@@ -46,28 +46,28 @@ _WORK = {
     apis.SASL_AUTHENTICATE.key: budget.CONNECTIONS,
     **{api.key: budget.BULK for api in apis.APIS.values() if api.name.startswith(("Describe", "List"))},
 }
-"""By the key of an API, the kind of work that its requests are, unless they are small requests like any other."""
+"""The kind of work that each API's requests count as in the budget, by API key. Other APIs count as small requests."""
 
 
 @attrs.frozen(kw_only=True)
 class KafkaLimits:
-    """What all clients, and each of them, may use. Sizes are in bytes, times in seconds."""
+    """The resource limits of the listener, in total and for each client. Sizes are in bytes, times in seconds."""
 
     connections: int = 6000
     frame_size: int = 4 * 1024 * 1024
-    """Of a request. One that creates a thousand topics with configs takes a tenth of it."""
+    """The maximum size of a request. A request that creates a thousand topics with configs takes a tenth of this."""
     login_frame_size: int = 512 * 1024
-    """The same before a client has logged in with SASL. Kafka calls this `sasl.server.max.receive.size`."""
+    """The maximum size of a request before SASL authentication. Kafka calls this `sasl.server.max.receive.size`."""
     idle_timeout: float = 600.0
     """After this time without a request, a connection is closed. Kafka calls this `connections.max.idle.ms`."""
     stall_timeout: float = 30.0
-    """For a request to arrive completely once it has begun, for the client to read a response, and between the requests
-    with which it logs in."""
+    """The time allowed for the rest of a request to arrive, for the client to read a response, and between the requests
+    of a login."""
     replaceable_after: float = 10.0
-    """A connection without a request for this long is closed if there are too many and a new client arrives. Brokers
-    open theirs again when they need them."""
+    """A connection that has been idle for this long is closed if the connection limit is reached and a new client
+    arrives. Brokers reconnect when they need to."""
     memory: int = 256 * 1024 * 1024
-    """Of all connections together: requests that are not answered yet, and responses that are not read yet."""
+    """The memory limit for all connections together: their unanswered requests and their unread responses."""
 
 
 async def serve(
@@ -80,7 +80,7 @@ async def serve(
 ) -> None:
     """Serve the clients of these listeners until cancelled, and count them in `traffic`.
 
-    With `tls`, they need TLS, and a certificate says who they are unless they log in with SASL.
+    With `tls`, clients must use TLS, and their certificate determines their principal unless they log in with SASL.
     """
     connections = Connections(limits, traffic.limits_reached)
     rates, fan_out = ConnectionRates(), FanOut(service)
@@ -99,7 +99,9 @@ async def serve(
                 connections.touch(scope)
                 held_s = rates.count(service.image, host_of(address), Instant(trio.current_time()))
                 if held_s:
-                    connections.warn(address, "Kafka client rejected: its address has used up connection_creation_rate")
+                    connections.warn(
+                        address, "Kafka client rejected: its address has exceeded connection_creation_rate"
+                    )
                     await trio.sleep(held_s)
                     await trio.aclose_forcefully(stream)
                     return
@@ -156,7 +158,7 @@ class Connections:
     """Bytes that all connections use together."""
     _log_limiter: LogLimiter = attrs.Factory(LogLimiter)
     _last_request_at: dict[trio.CancelScope, float] = attrs.Factory(dict)
-    """The connection without a request for the longest time comes first."""
+    """When each connection last sent a request. The connection that has been idle longest comes first."""
     _memory_of: dict[trio.CancelScope, tuple[int, str]] = attrs.Factory(dict)
     """The bytes that a connection uses, and the address of its client."""
 
@@ -243,7 +245,7 @@ async def serve_client(
         if isinstance(exc, RefusedError) and "limit" in exc.details:
             connections.limits_reached[str(exc.details["limit"])] += 1
         connections.warn(address, "Kafka client disconnected", reason=str(exc))
-    except Exception as exc:  # a fault of this program, which must not concern other clients
+    except Exception as exc:  # a bug in YAKt, which must not affect other clients
         connections.warn(address, "Kafka client disconnected", reason="the node failed to serve it", exc_info=exc)
     finally:
         connections.free_memory(scope)
@@ -279,8 +281,8 @@ class _Connection:
         self._is_new = True
 
     async def run(self, fan_out: FanOut | None) -> None:
-        """Returns when the client has gone, or sends too slowly. Raises TooSlowError if it does not read,
-        and CodecError, RemoteProtocolError or RefusedError for bad requests."""
+        """Serve the connection until the client disconnects or sends too slowly. Raises TooSlowError if the client does
+        not read its responses, and CodecError, RemoteProtocolError or RefusedError for bad requests."""
         limits, frames = self._limits, self._frames
         deadline = trio.current_time() + self._apply_login()
         self._postpone_idle_end(trio.current_time())
@@ -299,18 +301,19 @@ class _Connection:
                     return
                 await self._send(encode_frame(await self._answer(request, work)))
                 if self._login is not None and self._login.failure is not None:
-                    # kafka-python drops a response that comes with the end.
+                    # Wait before closing: kafka-python drops a response that arrives together with the end of the
+                    # stream.
                     with trio.move_on_after(FAREWELL_S), suppress(trio.BrokenResourceError):
                         await self._stream.receive_some(RECEIVE_SIZE)
                     raise RefusedError("UNAUTHENTICATED", self._login.failure)
             self._use_memory(frames.pending)
-            if not requests:  # Only a piece of one has come. It stands in line when it is whole.
+            if not requests:  # Only part of a request has arrived. It is queued once it is complete.
                 await budget.wait(budget.BULK, is_begun=True)
             idle_timeout = self._apply_login()
             if not frames.pending:
                 deadline = trio.current_time() + idle_timeout
             elif requests or not had_begun:
-                # A new request has begun. More bytes of the same request do not extend the deadline.
+                # A new request has started. More bytes of the same request do not extend the deadline.
                 deadline = trio.current_time() + limits.stall_timeout
             expected = self._dispatcher.expect_repetition(requests[-1]) if requests and not frames.pending else None
             if expected is not None and fan_out is not None:
@@ -319,7 +322,7 @@ class _Connection:
                 data = await self._receive(deadline)
 
     async def _receive(self, deadline: float) -> bytes:
-        """The next bytes; none if the client has gone, or has sent nothing in time."""
+        """The next bytes from the client; empty if it has disconnected, or has sent nothing by the deadline."""
         data: bytes | bytearray = b""
         if self._login is None and not self._frames.pending:
             data = await self._stream.receive_some(RECEIVE_SIZE)  # a cancel scope would add a tenth to a Fetch
@@ -335,7 +338,7 @@ class _Connection:
 
     async def _lend_socket(self, fan_out: FanOut, expected: RepeatedFetch) -> bytes:
         """Let the fan-out serve a broker for as long as it only asks for the next records. Returns the first bytes that
-        were not answered there; none if the client has gone, or has been idle for too long."""
+        the fan-out did not answer; empty if the client has disconnected, or has been idle for too long."""
         assert isinstance(self._stream, DirectStream)
         while True:
             self._check_login()
@@ -358,19 +361,21 @@ class _Connection:
         self._postpone_idle_end(now)
 
     def _work_of(self, request: bytes) -> budget.Work:
-        """A first request is part of connecting, so a crowd of new clients does not delay those that are there."""
+        """The kind of work that a request counts as in the budget. A connection's first small request counts as part of
+        connecting, so that many new clients do not delay the clients that are already connected."""
         small = budget.CONNECTIONS if self._is_new else budget.REQUESTS
         return budget.BULK if len(request) > BULK_SIZE else _WORK.get(int.from_bytes(request[:2]), small)
 
     def _postpone_idle_end(self, now: float) -> None:
-        """Move the deadline at which an idle connection ends, unless it is right to within a thousandth."""
+        """Extend the idle deadline, unless it would move by less than a thousandth of the timeout."""
         timeout, scope = self._limits.idle_timeout, self._idle_scope
         if scope is not None and abs(now + timeout - scope.deadline) > timeout / 1000:
             scope.deadline = now + timeout
 
     async def _wait_for_turn(self, work: budget.Work) -> bool:
-        """False if the client has given up meanwhile."""
-        is_begun, self._is_new = self._is_new and work is budget.CONNECTIONS, False  # It has just stood in this line.
+        """Wait until the budget has time for this work. Returns False if the client has disconnected meanwhile."""
+        # A new connection has just waited in the queue for CONNECTIONS, and does not go to the back of it again.
+        is_begun, self._is_new = self._is_new and work is budget.CONNECTIONS, False
         if type(self._stream) is DirectStream and not is_begun:
             return await is_still_there(work, self._stream.fileno())
         await budget.wait(work, is_begun=is_begun)
@@ -392,7 +397,7 @@ class _Connection:
             self._use_memory(self._frames.pending)
 
     def _apply_login(self) -> float:
-        """Allow larger requests once the client may send them. Returns how long it may be idle."""
+        """Set the request size limit, which is lower before a login. Returns the idle timeout in seconds."""
         limits = self._limits
         if self._login is None or self._login.principal:
             self._frames.size_max = limits.frame_size
@@ -408,7 +413,7 @@ class _Connection:
                 why = "the client sends text; commands are accepted at the address in [line], HTTP at that in [http]"
                 raise RemoteProtocolError(why) from None
             if data.startswith(b"\x16\x03"):  # the header of a TLS handshake record
-                why = "the client begins TLS, which this listener lacks; make its protocol agree with that in [kafka]"
+                why = "the client uses TLS, but this listener does not; use the security protocol that [kafka] sets"
                 raise RemoteProtocolError(why) from None
             self._connections.limits_reached["kafka_request_bytes"] += 1
             raise
@@ -433,12 +438,12 @@ class _Connection:
         self._traffic.requests[header.api.name, "OK"] += 1  # errors are inside the responses, and not counted
         try:
             response = await self._dispatcher.answer(header, body)
-            if type(response) is not bytes:  # A shared response was made in its turn.
+            if type(response) is not bytes:  # A shared response was already encoded within the budget.
                 await budget.wait(work, is_begun=True)
             return codec.response_pieces(header, response)
         except RefusedError:
             raise
-        except Exception as exc:  # a fault of this program, which must not concern other clients
+        except Exception as exc:  # a bug in YAKt, which must not affect other clients
             event = "Kafka request could not be answered"
             self._connections.warn(self._address, event, api=header.api.name, exc_info=exc)
             message = "The controller failed to answer this request; its log has the details."

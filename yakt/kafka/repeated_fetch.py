@@ -1,6 +1,6 @@
-"""Recognizes the next Fetch of a broker by its last one, so that it need not be decoded.
+"""Recognizes a broker's next Fetch by comparing it with the previous one, so that it need not be decoded.
 
-A broker that has caught up sends the same bytes again and again, but for the correlation id, the offset and, from
+A broker that has caught up sends the same bytes again and again, except for the correlation id, the offset and, from
 version 18 on, its high watermark.
 """
 
@@ -20,7 +20,8 @@ _HIGH_WATERMARK_TAG = b"\x01\x08"
 
 
 class RepeatedFetch:
-    """`frame` is a request without its length, and `header` and `request` are what it was decoded to."""
+    """The pattern of one broker's Fetch. `frame` is a request without its length prefix, and `header` and `request`
+    are its decoded form."""
 
     def __init__(self, frame: bytes, header: Header, request: FetchRequest) -> None:
         self.header = header
@@ -33,7 +34,7 @@ class RepeatedFetch:
             f">{LENGTH_SIZE + 4}s4s{offset_at - 8}sq{kept}s{varying}s{len(rest) - kept - varying}s"
         )
         start, _, middle, offset, before, _, after = self._layout.unpack(b"".join(encode_frame((frame,))))
-        # A count may take more bytes than it needs. Then the offset is elsewhere, and nothing is recognized.
+        # A client may encode a varint with more bytes than needed. Then the offset is elsewhere, and nothing matches.
         self._same = (start, middle, before, after) if offset == request.fetch_offset else None
 
     def read(self, data: bytes, last_high_watermark: Offset | None) -> tuple[bytes, FetchRequest] | None:

@@ -1,6 +1,6 @@
 """Sockets for thousands of connections that exchange small messages, with fewer passes of the event loop than Trio's.
 
-A response is sent without waiting where the kernel takes it at once, and a request is not read before it has come.
+A response is sent without a checkpoint if the kernel accepts it at once, and a socket is only read once it is readable.
 """
 
 import socket
@@ -14,7 +14,7 @@ from yakt.net.tls_socket import TlsSocket, TlsStream
 
 RECEIVE_SIZE = 64 * 1024
 COPIED_MAX = 16 * 1024
-"""A larger piece is sent as it is. Thousands of brokers get the same one, and a copy for each doubles its cost."""
+"""A larger buffer is sent without copying. Thousands of brokers get the same one, and copying doubles the cost."""
 
 
 class DirectStream(trio.abc.Stream):
@@ -58,8 +58,11 @@ class DirectStream(trio.abc.Stream):
         await trio.lowlevel.wait_writable(self._socket.fileno())
 
     def receive_nowait(self, max_bytes: int) -> bytes | None:
-        """None if nothing has come. With TLS, `max_bytes` must be at least the size of a record: nothing would report
-        the rest of one. Raises BrokenResourceError."""
+        """The bytes that have arrived, or None if there are none. Raises BrokenResourceError.
+
+        With TLS, `max_bytes` must be at least the size of a TLS record, because the socket does not become readable
+        for the rest of a record that is already decrypted.
+        """
         try:
             return self._socket.recv(max_bytes)
         except BlockingIOError:

@@ -30,7 +30,7 @@ LOG_READ_BYTES = 64 * 1024
 
 
 def answer_at_once(view: LogView, request: Request, viewer: Viewer) -> Result | None:
-    """The answer to a command that needs no waiting; None for every other."""
+    """The answer to a command that needs no waiting; None for any other command."""
     try:
         match request.command:
             case queries.ShowStatus():
@@ -90,8 +90,8 @@ async def answer(view: LogView, request: Request, viewer: Viewer) -> Result:
 
 
 async def show_health(view: LogView, *, as_voter: bool) -> Answer:
-    """HEALTH. A view is ready if it answers reads, whatever the leader says of the voters. Files are not if they
-    lack records, which will never come."""
+    """Answer HEALTH. A view is ready if it answers reads, whatever the leader reports about the voters. A view of files
+    is not ready if the files lack records, because those records will never arrive."""
     reasons = []
     try:
         await view.confirm(Options(timeout_ms=int(HEALTH_S * 1000)))
@@ -101,7 +101,7 @@ async def show_health(view: LogView, *, as_voter: bool) -> Answer:
     reports = None if reasons else await view.voter_reports()
     tolerates, problems = tolerance(reports) if reports else (None, [])
     if as_voter:
-        reasons.append(Reason(ReasonCode.READ_ONLY, "this node only reads, and never votes"))
+        reasons.append(Reason(ReasonCode.READ_ONLY, "this node is read-only and is not a voter"))
     problems += [*view.findings(), *view.strain()]
     is_ready = not reasons and (view.is_live or all(finding.harm != "incomplete" for finding in view.findings()))
     return Answer(health_pairs(reasons + problems, ready=is_ready, tolerates=tolerates, read_only=True))
@@ -158,7 +158,7 @@ async def read_log(view: LogView, start: int, limit: int) -> Answer:
             pairs["next"] = following
     elif at < end:
         _check_kept(view, start)  # it may have been trimmed while other tasks ran
-        pairs["next"] = at  # there is a gap, of which the next page tells
+        pairs["next"] = at  # the log has a gap here, which the request for the next page reports
     return Answer(pairs=pairs, rows=rows)
 
 
@@ -167,7 +167,7 @@ def _check_kept(view: LogView, offset: int) -> None:
     if offset < oldest:
         raise RefusedError(
             "OFFSET_COMPACTED",
-            f"the log is kept from offset {oldest} on",
+            f"the log is only retained from offset {oldest} onwards",
             details={"oldest": oldest},
             hint=f"LOG from={oldest}",
         )
@@ -182,7 +182,7 @@ async def create_snapshot(view: LogView, command: queries.CreateSnapshot, option
         await view.confirm(options)
     missing = [finding.text for finding in view.findings() if finding.harm == "incomplete"]
     if missing and not command.partial and not view.present.image.skipped:  # `view.snapshots` refuses those in any case
-        message = "the files lack records, so a snapshot would have only a part of the metadata"
+        message = "records are missing from the files, so a snapshot would contain only part of the metadata"
         raise RefusedError("CONFLICT", message, details={"missing": missing[0]}, hint="SNAPSHOT CREATE partial=true")
     if not command.wait:
         return Answer(pairs=view.snapshots.request().pairs)

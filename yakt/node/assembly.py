@@ -1,5 +1,5 @@
-"""Puts the parts of a node together. The server, the in-process benchmark and the tests all build their nodes here;
-each brings an environment and a disk of its own. The driver's callbacks are assigned here and nowhere else.
+"""Assembles a node from its parts. The server, the in-process benchmark and the tests all build their nodes here, each
+with its own environment and disk. The driver's callbacks are assigned here and nowhere else.
 """
 
 from collections.abc import Awaitable, Callable, Sequence
@@ -53,11 +53,10 @@ def build_driver(
     peer_address: str = "",
     lenient: bool = False,
 ) -> Driver:
-    """A driver that begins with what was found on the disk; it is not started.
+    """Create a driver from the state that was recovered from the disk. The caller starts it.
 
-    `voters` are those of the configuration, and `random` returns numbers in [0, 1). `endpoints` are where Kafka's
-    brokers reach this node, and `peer_address` is where the other nodes do. That of `yakt follow` is `lenient`: see
-    `MetadataImage`.
+    `voters` are the configured voters, and `random` returns numbers in [0, 1). `endpoints` are where Kafka's brokers
+    reach this node, and `peer_address` is where the other nodes do. `yakt follow` sets `lenient`: see `MetadataImage`.
 
     Raises StorageError if the newest snapshot cannot be loaded, or if this release does not support the log.
     """
@@ -90,7 +89,7 @@ def build_driver(
         not_ready = core.statistics(now).kraft_version_waits_for
         if not_ready:
             logger.warning(
-                "kraft.version stays as it is until these voters run with a [kafka] listener", voters=not_ready
+                "kraft.version is not upgraded until these voters run with a [kafka] listener", voters=not_ready
             )
         return ActiveController(
             image,
@@ -131,12 +130,12 @@ def build_service(
     in_thread: Callable[[Callable[[], None]], Awaitable[None]] = trio.to_thread.run_sync,
     access: AccessRules | None = None,
 ) -> NodeService:
-    """The service of a driver, whose timer runs in `nursery`. The snapshots' and the history's own tasks are not
-    started.
+    """Create the service for a driver, and run the driver's timer in `nursery`. The caller starts the background tasks
+    of the snapshots and the history.
 
-    `link_trouble` says why there is no connection to a node, and `disk_bytes` the size of the file system and what is
-    free. For `certificate_troubles` and `expect_peer`, see `LocalNode`. `in_thread` runs what waits for the disk.
-    Without `access`, everybody may do everything.
+    `link_trouble` returns why there is no connection to a node, and `disk_bytes` returns the total and free bytes of
+    the file system. For `certificate_troubles` and `expect_peer`, see `LocalNode`. `in_thread` runs calls that block on
+    the disk. Without `access`, every request is authorized.
     """
     node = LocalNode(
         name=f"node {settings.node_id}",

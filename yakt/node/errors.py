@@ -1,13 +1,14 @@
-"""The refusals that only a node gives: no leader, no answer in time, an unknown outcome, or a fault in answering."""
+"""The errors that only a node returns: no leader, a timeout, an unknown outcome, or an internal error."""
 
 from yakt.errors import RefusedError
 from yakt.logger import logger
 
 
 def failed_to_answer(fault: Exception, request: object) -> RefusedError:
-    """The answer to a request whose answer could not be made. Logs the traceback.
+    """The error for a request whose handling raised an unexpected exception. Logs the traceback.
 
-    Such a fault concerns one client. A fault in deciding, replaying or storing ends the node: see `Driver.fail`.
+    Such an exception affects only one client. A failure that makes the log or the image unreliable stops the node
+    instead: see `Driver.fail`.
     """
     logger.error("a request could not be answered", request=type(request).__name__, exc_info=fault)
     message = f"this node failed to answer ({type(fault).__name__}: {fault}); its log has the details"
@@ -15,25 +16,25 @@ def failed_to_answer(fault: Exception, request: object) -> RefusedError:
 
 
 def timed_out(maybe: bool, message: str) -> RefusedError:
-    """The answer when `timeout=` is over; `maybe`: it may have been applied all the same."""
+    """The error for a request whose `timeout=` has expired. `maybe` means that it may still have been applied."""
     hint = "if it had a request=, repeat it with the same id; otherwise check first whether it was applied"
     return RefusedError("TIMEOUT", message, retry=True, maybe=maybe, hint=hint if maybe else "STATUS")
 
 
 def read_only(source: str) -> RefusedError:
-    """The answer of a node that only reads to a command that would change something."""
+    """The error with which a read-only node answers a command that would change something."""
     message = f"this node only reads from {source}, and changes nothing"
     return RefusedError("READ_ONLY", message, hint="send changes to the cluster itself")
 
 
 def no_leader() -> RefusedError:
-    """The answer when `timeout=` is over and nobody leads."""
+    """The error for a request whose `timeout=` has expired while no leader is known."""
     return RefusedError("NO_LEADER", "no leader is known to this node", retry=True, hint="EXPLAIN write")
 
 
 def changed_before_confirmed() -> RefusedError:
-    """The answer to a command with a request id for which the old leader wrote nothing. It may have been applied by an
-    earlier attempt with the same id: only the next leader can tell."""
+    """The error for a command with a request id for which the old leader wrote nothing. An earlier attempt with the
+    same id may have applied the command, and only the next leader can tell."""
     return timed_out(maybe=True, message="the leader changed before this was confirmed")
 
 

@@ -49,7 +49,8 @@ async def explain(view: LogView, subject: Subject, at: Moment | None, viewer: Vi
 
 
 async def _isr_history_of_present(view: LogView, subject: Subject, deadline: float) -> IsrHistory | None:
-    """A history that fits the image at the moment when this returns. The partition can change while the log is read."""
+    """Read an ISR history that matches the image at the moment when this function returns. If the partition changes
+    while the log is read, the history is read again."""
     with trio.move_on_at(deadline), suppress(RefusedError):
         while (found := _offline_row(view.present.image, subject)) is not None:
             isr_history = await read_isr_history(view.history, *found, view.present.end_offset)

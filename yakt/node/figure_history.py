@@ -1,4 +1,4 @@
-"""What a leader committed in each of the last seconds, so that the page can draw its charts at once."""
+"""Per-second statistics of the leader's recent commits, so that the live page can draw its charts at once."""
 
 from collections import deque
 from collections.abc import Sequence
@@ -13,7 +13,7 @@ SECONDS_KEPT = 300
 
 
 class Second(msgspec.Struct, frozen=True, gc=False):
-    """One second of a leader: the time of its end, its commits by how long they took, and the voters' lags."""
+    """The leader's statistics for one second: when it ended, its commits by latency bucket, and each voter's lag."""
 
     time_ms: int
     commit_counts: Sequence[int]

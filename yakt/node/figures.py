@@ -13,7 +13,7 @@ from yakt.node.log_view import LogView
 
 @attrs.frozen
 class NodeFigures:
-    """Each property has the present value."""
+    """The metrics of one node. Each property returns the current value."""
 
     _view: LogView
     _flusher: Flusher | None
@@ -27,7 +27,7 @@ class NodeFigures:
 
     @property
     def commit_seconds(self) -> Histogram:
-        """The time from a proposal to its commit, for those that this node made as the leader."""
+        """The time from proposal to commit, for the batches that this node proposed as the leader."""
         return self._view.commit_seconds
 
     @property

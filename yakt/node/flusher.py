@@ -1,8 +1,8 @@
 """Runs the log's flushes: on the event loop while the disk is fast, otherwise in a worker thread.
 
 A fast disk syncs in about 150 µs. A worker thread would double that, as two threads have to be woken, and take much
-longer while the event loop is busy. But a slow disk would stop the event loop. So the last syncs decide: one slow sync
-now and then is ignored, several make the next one go to a thread.
+longer while the event loop is busy. But a slow disk would block the event loop. So the choice depends on the recent
+syncs: an occasional slow sync is ignored, but after several the next sync runs in a thread.
 
 While there is nothing to flush, a probe is synced once a second, always in the thread. So a disk that hangs is noticed
 before a write depends on it.
@@ -19,18 +19,18 @@ from yakt.node.histogram import Histogram
 from yakt.node.replica.environment import Flush
 
 SLOW_S = 0.004
-"""A sync that takes so long is a slow one."""
+"""A sync that takes at least this many seconds counts as slow."""
 REMEMBERED = 16
-"""How many of the last syncs decide."""
+"""The number of recent syncs that determine where the next sync runs."""
 SLOW_MAX = 3
-"""How many of them may be slow before the next sync goes to a thread."""
+"""If more of the recent syncs than this were slow, the next sync runs in a thread."""
 STALL_S = 0.05
-"""After a sync that takes so long, all of the remembered ones count as slow."""
+"""After a sync that takes at least this many seconds, all recent syncs count as slow."""
 PROBE_S = 1.0
 
 
 class Flusher:
-    """Runs one flush at a time. `on_done` is called after each that ran in a thread."""
+    """Runs one flush at a time. `on_done` is called after each flush that ran in a thread."""
 
     def __init__(
         self,
@@ -45,7 +45,7 @@ class Flusher:
         """Whether a flush has run since `run` last looked."""
         self._inline = inline
         self._recent: deque[bool] = deque([True] * REMEMBERED, maxlen=REMEMBERED)
-        """Whether each of the last syncs was slow. They count as slow until a node has seen fast ones."""
+        """Whether each of the recent syncs was slow. At startup all count as slow, until fast syncs replace them."""
         self._slow = REMEMBERED
         self._next: Flush | None = None
         """The flush that waits for the worker thread, or is running there."""
@@ -55,7 +55,8 @@ class Flusher:
         """How long each sync took."""
 
     def start(self, flush: Flush) -> bool:
-        """Run a flush, or leave it to `run`. True: it is done; False: `on_done` will be called. Raises StorageError."""
+        """Run a flush now, or hand it to `run`. Returns True if the flush is done, and False if `on_done` will be
+        called later. Raises StorageError."""
         if self._stopping or (self._inline and self._slow <= SLOW_MAX):
             self._timed(flush)
             return True
@@ -65,8 +66,8 @@ class Flusher:
         return False
 
     async def run(self) -> None:
-        """Run the flushes that `start` left, in a thread, until cancelled. One that is still waiting then is run before
-        this returns, and `start` leaves none afterwards."""
+        """Run the flushes that `start` hands over in a worker thread, until cancelled. On cancellation, a waiting flush
+        is run before this method exits, and `start` runs all later flushes itself."""
         try:
             while True:
                 self._has_synced = False
@@ -82,7 +83,7 @@ class Flusher:
                     self._finish()
         except trio.Cancelled:
             self._stopping = True
-            if self._next is not None:  # no thread has begun it
+            if self._next is not None:  # no thread has started it
                 self._timed(self._next)
                 self._finish()
             raise
@@ -110,7 +111,7 @@ class Flusher:
 async def _run_in_thread(sync: Callable[[], None]) -> None:
     """Run a sync in a worker thread, or on the event loop if the process may not start another thread.
 
-    A sync that has begun is never repeated: a second one may report success although the data was lost.
+    A sync that has started is never repeated: a second one may report success although the data was lost.
     """
     has_begun = False
 

@@ -1,4 +1,4 @@
-"""WHATIF at one node: works out forecasts in pieces, on a pinned image, and keeps the last ones for further pages."""
+"""WHATIF at one node: computes forecasts in pieces, on a pinned image, and caches the latest for further pages."""
 
 from collections.abc import Awaitable, Callable, Hashable
 
@@ -19,26 +19,26 @@ from yakt.queries.what_if import Circumstances, Forecast, Question
 
 CONFIRM_MS = 1000
 KEPT_MAX = 4
-"""How many forecasts are kept. One with 100,000 harmed partitions takes some 10 MB."""
+"""How many forecasts are cached. A forecast with 100,000 affected partitions takes about 10 MB."""
 
 
 @attrs.define(eq=False)
 class Forecasts:
-    """One is worked out at a time. They are kept by the hash of the image, which a NoOp leaves as it is.
+    """Computes one forecast at a time, and caches forecasts by the hash of the image, which a NoOp does not change.
 
-    `voter_reports` asks the leader which voters count.
+    `voter_reports` asks the leader which voters can be relied on.
     """
 
     _view: LogView
     _voter_reports: Callable[[], Awaitable[Reports | None]]
     _turn: trio.Lock = attrs.field(init=False, factory=trio.Lock)
     _kept: dict[Hashable, Forecast] = attrs.field(init=False, factory=dict)
-    """By the question without its page, and all else that they depend on; the oldest first."""
+    """The cached forecasts, oldest first. The key is the question without its paging, and all other inputs."""
 
     async def answer(self, question: Question, options: Options, viewer: Viewer) -> Answer:
         """One page of the answer. Raises RefusedError."""
         view = self._view
-        if options.timeout_ms == DEFAULT_OPTIONS.timeout_ms + WHAT_IF_MS:  # that time is not for waiting for a leader
+        if options.timeout_ms == DEFAULT_OPTIONS.timeout_ms + WHAT_IF_MS:  # the extra time is only for computing
             options = msgspec.structs.replace(options, timeout_ms=DEFAULT_OPTIONS.timeout_ms)
         await view.confirm(options)
         is_confirmed = (options.read == "fresh" and options.min_offset is None) or await self._is_confirmed()
@@ -64,7 +64,7 @@ class Forecasts:
         return what_if.answer(forecast, question, known, viewer)
 
     async def _is_confirmed(self) -> bool:
-        """Even with `read=local`, only a state that is up to date may be called safe."""
+        """Whether a leader confirms this node's state. Even with `read=local`, only a current state is called safe."""
         try:
             await self._view.confirm(Options(timeout_ms=CONFIRM_MS))
         except RefusedError:
@@ -82,7 +82,8 @@ class Forecasts:
                 return self._kept[key], quorum, skipped
             forecast = Forecast(image, question)
             topics, state = list(image.topics.sorted_keys()), image.pin()
-        # The leader's own configs in the log count for its elections. No file does, so that all nodes agree.
+        # Configs that the log has for the leader's node id apply to its elections. Configuration files are ignored, so
+        # that all nodes give the same forecast.
         settings = attrs.evolve(
             self._view.settings, node_id=-1 if leader is None else leader, unclean_leader_election=False
         )

@@ -28,12 +28,12 @@ class Traffic:
 
     def __init__(self) -> None:
         self.connections = 0
-        """How many are open now."""
+        """How many connections are open now."""
         self.requests: Counter[tuple[object, str]] = Counter()
         """Answered requests, by command (its type, or a name) and outcome ("OK", or the code of the refusal)."""
         self.done: dict[object, int] = {}
-        """Requests with the outcome OK that are not in `requests`, by command. Counting here makes no tuple, which is
-        faster."""
+        """Successful requests that are not counted in `requests`, by command. Counting here is faster, because it
+        creates no tuple."""
         self.limits_reached: Counter[str] = Counter()
         """How often a client was refused or disconnected, by the name of the setting in `[limits]`."""
 
@@ -69,7 +69,7 @@ class Watcher(Protocol):
 
     @property
     def next_offset(self) -> int:
-        """Everything below was delivered, or left out by the filters: a watch with this `since` misses nothing."""
+        """All events below this offset were delivered or filtered out. A new watch with this `since` misses nothing."""
         ...
 
     async def aclose(self) -> None:
@@ -81,7 +81,7 @@ class MetadataService(Protocol):
     """What every adapter uses: requests go in, results come out."""
 
     def submit_nowait(self, submission: Submission) -> None:
-        """Take a submission. It is answered at once or later. Never raises because of what a client sent."""
+        """Accept a submission, which is answered at once or later. Never raises because of what a client sent."""
         ...
 
     def end_turn(self) -> None:
@@ -98,27 +98,28 @@ class MetadataService(Protocol):
         ...
 
     async def authenticate(self, user: str, password: str, address: str) -> str:
-        """The principal of a user who has this password, for a client at this address. A wrong password takes longer.
+        """Check the password of a client at `address`, and return the user's principal. A wrong password is refused
+        only after a delay.
 
         Raises RefusedError: UNAUTHENTICATED, or OVERLOADED if too many passwords are being checked.
         """
         ...
 
     def login_of(self, user: str) -> bytes:
-        """The `Origin.login` for a client whose password was right just now."""
+        """The `Origin.login` for a client whose password has just been verified."""
         ...
 
     def open_login(self, user: str, end: Callable[[], None]) -> Callable[[], None]:
-        """Note that a client has logged in as this user, whose password was right just now.
+        """Note that a client has logged in as this user, with a password that has just been verified.
 
-        `end` is called once if the password changes or the user is deleted; it must not wait or raise. Call what is
-        returned when the client has gone, or is somebody else.
+        `end` is called once if the password changes or the user is deleted; it must not wait or raise. Call the
+        returned function when the client disconnects or logs in as another user.
         """
         ...
 
     @property
     def requires_login(self) -> bool:
-        """Whether this node serves known users only: `required` in `[access]`."""
+        """Whether this node serves only authenticated users: `required` in `[access]`."""
         ...
 
     async def read_barrier(self) -> None:
@@ -128,7 +129,7 @@ class MetadataService(Protocol):
 
     @property
     def applied_end_offset(self) -> Offset:
-        """Everything below is in the image."""
+        """All records below this offset have been applied to the image."""
         ...
 
     async def submit_all(
@@ -136,7 +137,8 @@ class MetadataService(Protocol):
     ) -> Sequence[Result]:
         """Submit requests and wait for their results, one for each.
 
-        Writes that have waited long for the leader's time may be refused undecided, if their client `has_given_up`.
+        A write that has waited long in the leader's queue is refused without being decided if `has_given_up` reports
+        that its client has disconnected.
         """
         ...
 
@@ -146,12 +148,12 @@ class MetadataService(Protocol):
         ...
 
     def backlogs(self) -> Sequence[Backlog]:
-        """What waits at this node, for each kind of work."""
+        """The work that is queued at this node, for each kind of work."""
         ...
 
     @property
     def failed_decisions(self) -> int:
-        """How many decisions of this node have failed because of a fault in this program."""
+        """How many decisions of this node have failed because of a bug in YAKt."""
         ...
 
     @property
@@ -161,26 +163,29 @@ class MetadataService(Protocol):
 
     @property
     def image(self) -> MetadataImage:
-        """The metadata as committed and applied at this node. It changes in place: pin it to use it across an await.
+        """The metadata as committed and applied at this node. The image changes in place: pin it to use it across an
+        await.
 
-        It is not filtered. Kafka's handlers read it after `authorize`; lines and HTTP requests ask queries instead.
+        The image is not filtered by ACLs. Kafka's handlers read it after `authorize`; the line protocol and HTTP use
+        queries instead.
         """
         ...
 
     def progress(self) -> LogProgress:
-        """How far the log has come."""
+        """The current epoch, log end offset and high watermark."""
         ...
 
 
 class ScramChallenge(msgspec.Struct, frozen=True, gc=False):
-    """What a client has to make its proof from: the credential of the user, and a nonce for this login alone."""
+    """The inputs of a client's SCRAM proof: the user's credential, and a nonce that is unique to this login."""
 
     credential: UserScramCredentialRecord
     nonce: str
 
 
 class SharedResult(Generic[T]):
-    """A response that many observers may get. The adapter keeps its bytes in `encodings`, under keys of its own."""
+    """A response that many observers may get. The adapter caches its encoded bytes in `encodings`, under its own
+    keys."""
 
     def __init__(self, message: T) -> None:
         self.message = message
@@ -225,25 +230,25 @@ class Observer(Protocol):
 
 
 class ControllerService(MetadataService, Protocol):
-    """What an adapter uses whose clients take this node for one of Kafka's controllers."""
+    """The service for an adapter whose clients treat this node as a Kafka controller."""
 
     async def submit_uncommitted(self, requests: Sequence[Request]) -> Sequence[Result]:
-        """Submit writes to this node as the leader, and wait only until their records are in its log. They are lost if
-        the leader fails before a majority has them."""
+        """Submit writes to this node as the leader, and wait only until their records are in its log. The writes may be
+        lost if the leader fails before a majority has replicated them."""
         ...
 
     async def scram_challenge(self, user: str, mechanism: int) -> ScramChallenge:
-        """What a login with SCRAM begins with. An unknown user has a credential that fits no password.
+        """The challenge that starts a SCRAM login. An unknown user gets a credential that matches no password.
 
         Raises RefusedError (NO_LEADER) while this node cannot know all users.
         """
         ...
 
     async def judge_proof(self, credential: UserScramCredentialRecord, address: str, *, is_right: bool) -> None:
-        """Decide about a client at this address by its proof, as `authenticate` does by a password. The user must still
-        have the credential of the challenge.
+        """Accept or refuse a client at `address` by its SCRAM proof, as `authenticate` does by a password. The user's
+        credential must not have changed since the challenge.
 
-        Raises RefusedError: UNAUTHENTICATED, after a delay, or OVERLOADED, for a right proof too.
+        Raises RefusedError: UNAUTHENTICATED, after a delay, or OVERLOADED, even if the proof is correct.
         """
         ...
 
@@ -261,7 +266,7 @@ class ControllerService(MetadataService, Protocol):
         ...
 
     async def wait_leader_change(self) -> None:
-        """Wait until another node leads, or none."""
+        """Wait until the leader changes or is lost."""
         ...
 
     @property
@@ -270,7 +275,7 @@ class ControllerService(MetadataService, Protocol):
         ...
 
     def note_refused_broker(self, broker_id: int, address: str, refusal: RefusedError) -> None:
-        """A broker was refused before the controller could see its registration. This logs it, and tells EXPLAIN."""
+        """Log that a broker was refused before the controller saw its registration, and remember that for EXPLAIN."""
         ...
 
     def statistics(self) -> Statistics:

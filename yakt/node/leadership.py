@@ -13,7 +13,7 @@ from yakt.node.replica.driver import Driver
 from yakt.node.replica.request_groups import WriteGroup
 
 RETRY_S = 0.02
-"""How long to wait before a node that should lead and does not yet is asked again."""
+"""Seconds before a command is sent again to a presumed leader that has answered that it is not the leader."""
 
 
 @attrs.define(eq=False)
@@ -30,15 +30,15 @@ class _Forwarded:
 
 
 class Leadership:
-    """There is one for each driver."""
+    """Tracks the leader for one driver, and forwards commands to that leader."""
 
     def __init__(self, driver: Driver) -> None:
         self._driver = driver
         self._forwarded: dict[int, _Forwarded] = {}
-        """By correlation id."""
+        """The commands that wait for the leader's answer, by correlation id."""
         self._changed = trio.Event()
         self.admit: Callable[[Request], RefusedError | None] | None = None
-        """Asked when a command given to `write` is decided: see `Submissions.admit`."""
+        """Authorizes a command given to `write` at the moment when it is decided: see `Submissions.admit`."""
 
     @property
     def is_ours(self) -> bool:
@@ -56,7 +56,7 @@ class Leadership:
         self._changed = trio.Event()
 
     async def wait_change(self) -> None:
-        """Wait until another node leads, or none."""
+        """Wait until the leader changes or is lost."""
         await self._changed.wait()
 
     async def wait_for_another(self) -> NodeId:
@@ -131,7 +131,8 @@ class Leadership:
         return forwarded is not None
 
     def link_lost(self, peer: NodeId) -> None:
-        """The link to a node was lost. Commands that were sent to it are sent again, as all of them may be repeated."""
+        """Handle the loss of the link to a node. Commands that were forwarded to it are retried, which is safe for all
+        commands that are sent from here."""
         for forwarded in self._forwarded.values():
             if forwarded.leader == peer:
                 forwarded.take(NotLeaderError(None))

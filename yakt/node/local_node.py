@@ -25,7 +25,8 @@ from yakt.queries.explain import is_simulated
 from yakt.queries.isr_history import IsrHistory
 
 _SEARCH_S = 3.0
-"""An empty node that has found no leader after this time takes the word of its file that it is a voter."""
+"""An empty node that has found no leader after this many seconds reports itself as a voter, if its configuration says
+that it is one."""
 
 
 @attrs.define(eq=False, kw_only=True)
@@ -40,9 +41,9 @@ class LocalNode(ReplicaView):
     certificate_troubles: Callable[[], list[Reason]] = list
     """Returns, for HEALTH, why others cannot connect: certificates and advertised addresses."""
     expect_peer: Callable[[NodeId, str], None] = lambda _node, _address: None
-    """Lets in the node with this id for a while, if its certificate is for the host of this address."""
+    """Temporarily admits the node with this id as a peer, if its certificate is valid for the host of this address."""
     slots: CatchUpSlots = attrs.Factory(CatchUpSlots)
-    """Of the observers that catch up."""
+    """The catch-up slots of the observers that are far behind."""
 
     @property
     def failed_decisions(self) -> int:
@@ -62,9 +63,10 @@ class LocalNode(ReplicaView):
         return describe_overload(self.backlogs()) + self.driver.faults.troubles()
 
     def _may_be_joining(self) -> bool:
-        """Whether this node is empty, and may yet learn from a leader that it is no voter.
+        """Whether this node's log is empty, and a leader may still tell it that it is not a voter.
 
-        The file of a new node names the node itself. Scripts wait for `voter=true` to see that it has been added.
+        The configuration of a new node lists the node itself as a voter. Scripts wait for `voter=true` to see that it
+        has been added, so STATUS must not report that too early.
         """
         core = self.driver.core
         is_starting = trio.current_time() - self.started_at < _SEARCH_S
@@ -88,8 +90,9 @@ class LocalNode(ReplicaView):
         }
 
     def knows_min_isr(self) -> bool:
-        """A node's setting of 1 is the default, which example files have too, so it tells nothing about the brokers'
-        files. Brokers that were created with BROKER REGISTER have no such files."""
+        """Whether the brokers' min.insync.replicas is known. A node's setting of 1 is the default, which example files
+        have too, so it says nothing about the brokers' configuration files. Brokers that were created with BROKER
+        REGISTER have no such files."""
         brokers = self.present.image.brokers.rows()
         return self.settings.min_insync_replicas > 1 or all(is_simulated(one, self.settings) for one in brokers)
 
@@ -114,4 +117,4 @@ class LocalNode(ReplicaView):
         self.driver.submit_writes(group)
 
     def fit_hints(self, requests: Sequence[Request], results: Sequence[Result]) -> None:
-        """Every command is taken here."""
+        """Leave the hints unchanged, because a node of the quorum accepts every command."""

@@ -1,4 +1,4 @@
-"""A log and the state that it has led to: all that reads are answered from.
+"""A log and the metadata that results from replaying it. All reads are answered from such a view.
 
 `yakt open` has a view of files, `yakt follow` one of Kafka's quorum, and a voter one of its own replica (`LocalNode`).
 A view by itself is no part of the quorum that writes the log, and takes no writes: `LocalNode` adds that.
@@ -44,12 +44,13 @@ from yakt.raft.statistics import LogProgress
 READER_ID = NodeId(-1)
 """The id of `yakt open` and `yakt follow`."""
 _READS_INSTEAD = {"UNKNOWN_BROKER": "BROKER LIST", "FORBIDDEN": None}
-"""The codes of the refusals of reads whose hint is a write, and what to hint at without writes."""
+"""Replacement hints for a read-only node, by error code, for the errors whose usual hint suggests a write."""
 
 
 @attrs.define(eq=False, kw_only=True)
 class LogView(ABC):
-    """`name` says where the log comes from, and `role` is that of STATUS. `version` is the release of YAKt."""
+    """The base class of all views. `name` says where the log comes from, `role` is the role that STATUS reports, and
+    `version` is the release of YAKt."""
 
     name: str
     role: str
@@ -60,7 +61,7 @@ class LogView(ABC):
     history: History
     snapshots: SnapshotsOnRequest
     commit_seconds: Histogram = attrs.Factory(Histogram)
-    """The time from a proposal to its commit, for those that this node made as the leader."""
+    """The time from proposal to commit, for the batches that this node proposed as the leader."""
     is_min_isr_given: bool = False
     """Whether the user has said what min.insync.replicas is in the brokers' files, and `settings` have that value."""
     started_at: float = attrs.Factory(trio.current_time)
@@ -74,7 +75,7 @@ class LogView(ABC):
 
     @abstractmethod
     def submit_reads(self, group: ReadGroup, options: Options) -> None:
-        """Have a group served once queries with these options may be answered from the image."""
+        """Queue a group of queries, which is served once the image is as current as `options` require."""
 
     @abstractmethod
     def end_turn(self) -> None:
@@ -101,7 +102,8 @@ class LogView(ABC):
         return self.is_min_isr_given
 
     def may_join(self, group: ReadGroup) -> bool:
-        """Whether further reads may share the confirmation that a group waits for: it was not asked for yet."""
+        """Whether more reads may share this group's confirmation. They may until the confirmation has been
+        requested."""
         return False
 
     def now(self) -> Instant:
@@ -109,7 +111,7 @@ class LogView(ABC):
         return Instant(trio.current_time())
 
     def check_failure(self) -> None:
-        """Raise what has gone wrong in deciding, replaying or storing, if the node must end."""
+        """Raise the failure that must stop this node, if one has occurred in deciding, replaying or storing."""
         return
 
     # --- what is known of the log and its quorum
@@ -131,15 +133,15 @@ class LogView(ABC):
 
     @property
     def failed_decisions(self) -> int:
-        """How many decisions of this node have failed because of a fault in this program."""
+        """How many decisions of this node have failed because of a bug in YAKt."""
         return 0
 
     def backlogs(self) -> list[budget.Backlog]:
-        """What waits at this node, for each kind of work."""
+        """The work that is queued at this node, for each kind of work."""
         return budget.backlogs()
 
     def strain(self) -> list[Reason]:
-        """Reasons for HEALTH on what this node does not get done."""
+        """HEALTH's reasons about work that this node is too slow for, or has failed to do."""
         return describe_overload(self.backlogs())
 
     def seconds_since_fetch(self) -> float | None:
@@ -152,16 +154,16 @@ class LogView(ABC):
 
     @property
     def is_live(self) -> bool:
-        """Whether the log is that of a cluster that runs now."""
+        """Whether the log belongs to a running cluster."""
         return False
 
     async def voter_reports(self) -> Reports | None:
-        """What the leader of a quorum that this node is no part of says of its voters; None if it cannot be asked."""
+        """The leader's reports on its voters, for a node outside the quorum; None if the leader cannot be asked."""
         return None
 
     @abstractmethod
     def progress(self) -> LogProgress:
-        """How far the log has come."""
+        """The current epoch, log end offset and high watermark."""
 
     def next_record(self, offset: int) -> int:
         """The first offset from this one on whose record can be read."""
@@ -207,7 +209,7 @@ class LogView(ABC):
         )
 
     def asks_leader_about(self, subject: Entity | TopicPartition) -> bool:
-        """Whether another node can explain this better than this one."""
+        """Whether the leader knows more about this subject, so that EXPLAIN should be forwarded to it."""
         return False
 
     def explain(
@@ -240,15 +242,15 @@ class LogView(ABC):
 
     @property
     def active(self) -> ActiveController | None:
-        """The active controller, while this node is it."""
+        """The active controller if this node is the active controller; otherwise None."""
         return None
 
     def submit_writes(self, group: WriteGroup) -> None:
-        """Have commands decided."""
+        """Submit commands to be decided. A read-only view refuses all of them."""
         group.finish([read_only(self.name)] * len(group.requests))
 
     def fit_hints(self, requests: Sequence[Request], results: Sequence[Result]) -> None:
-        """Let the results suggest no command that would be refused here."""
+        """Replace or remove hints in the results that suggest a command which this read-only node would refuse."""
         for request, result in zip(requests, results, strict=True):
             if isinstance(result, RefusedError):
                 result.hint = _READS_INSTEAD.get(result.code, result.hint)

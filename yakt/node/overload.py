@@ -1,4 +1,4 @@
-"""Says in words what waits at a node that has more work than time, for HEALTH."""
+"""HEALTH's descriptions of the work that is queued at an overloaded node."""
 
 from collections.abc import Iterable
 
@@ -7,21 +7,22 @@ from yakt.metadata.reasons import Reason, ReasonCode
 from yakt.queries.explain import duration
 
 OVERLOADED_S = 1.0
-"""HEALTH names work that has waited for so long."""
+"""HEALTH reports work that has been queued for at least this many seconds."""
 SLOTS = "places"
-"""The work of observers that wait for a place to catch up, beside the kinds of `yakt.budget`."""
+"""The name of the backlog of observers that wait for a catch-up slot. The other names come from `yakt.budget`. The
+value is a metric label, so it must not change."""
 _WAITING = {
-    budget.HEARTBEATS.name: "heartbeats wait to be read",
-    budget.REQUESTS.name: "requests wait to be read",
-    budget.BROKER_REQUESTS.name: "registrations and changes of replicas wait to be read",
-    budget.COMMANDS.name: "commands wait to be decided",
-    budget.FETCH_REQUESTS.name: "fetches of brokers wait to be read",
-    budget.FETCHES.name: "brokers wait for new records",
-    budget.CATCHING_UP.name: "brokers wait for a piece of the log",
-    budget.CONNECTIONS.name: "clients wait to connect or to log in",
-    budget.BULK.name: "lists and other large requests wait",
-    budget.WATCHES.name: "watches wait for their events",
-    SLOTS: "brokers wait for a place to catch up with the log",
+    budget.HEARTBEATS.name: "heartbeats are waiting to be read",
+    budget.REQUESTS.name: "requests are waiting to be read",
+    budget.BROKER_REQUESTS.name: "broker registrations and replica changes are waiting to be read",
+    budget.COMMANDS.name: "commands are waiting to be processed",
+    budget.FETCH_REQUESTS.name: "fetch requests are waiting to be read",
+    budget.FETCHES.name: "brokers are waiting for new records",
+    budget.CATCHING_UP.name: "brokers are waiting to download the log or a snapshot",
+    budget.CONNECTIONS.name: "clients are waiting to connect or to log in",
+    budget.BULK.name: "lists and other large requests are waiting",
+    budget.WATCHES.name: "watches are waiting for their events",
+    SLOTS: "brokers are waiting for a slot to catch up with the log",
 }
 
 
@@ -32,10 +33,13 @@ def describe_overload(backlogs: Iterable[budget.Backlog]) -> list[Reason]:
         if seconds < OVERLOADED_S or work == budget.BACKGROUND.name:
             continue
         if work == budget.OWN_WORK.name:
-            what = f"the leader's own work has been due for {duration(seconds)}, so a dead broker may still lead"
+            what = (
+                f"the leader's background work, such as fencing brokers, has been overdue for {duration(seconds)}, "
+                "so a dead broker may still be a partition leader"
+            )
         elif work == budget.FAN_OUT.name:  # One task stands for all of these brokers.
             what = f"brokers that have caught up have waited for new records for {duration(seconds)}"
         else:
-            what = f"{waiting} {_WAITING[work]}, the first for {duration(seconds)}"
+            what = f"{waiting} {_WAITING[work]}, the oldest for {duration(seconds)}"
         found.append(Reason(ReasonCode.OVERLOADED, f"this node is overloaded: {what}"))
     return found

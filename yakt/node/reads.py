@@ -1,6 +1,6 @@
 """The service of a `LogView`: queries, the past, watches and permissions, and the requests that need a task.
 
-It knows no text, socket or frame: adapters bring `Request` values and take `Result` values away.
+This module knows nothing of text, sockets or frames: adapters pass in `Request` values and get `Result` values.
 """
 
 from collections.abc import Callable, Mapping, Sequence
@@ -39,7 +39,7 @@ SLOW_MAX = 1000
 
 
 class ReadService:
-    """Implements `yakt.node.interface.MetadataService`. Without `access`, everybody may do everything.
+    """Implements `yakt.node.interface.MetadataService`. Without `access`, every request is authorized.
 
     Whoever applies records to the view's image calls `note_applied`.
     """
@@ -84,8 +84,8 @@ class ReadService:
         return submission.results
 
     async def _share_turn(self) -> None:
-        """The first task that submits in a pass of the event loop ends the turn for all of them, in the next pass. So
-        their writes share a batch and a sync, and their reads a confirmation."""
+        """End the turn once for all tasks that submit in the same pass of the event loop. The first of them does so in
+        the next pass, so that their writes share a batch and a sync, and their reads share a confirmation."""
         if not self._is_turn_ending:
             self._is_turn_ending = True
             await trio.lowlevel.cancel_shielded_checkpoint()
@@ -155,9 +155,11 @@ class ReadService:
     # --- requests that need a task ---------------------------------------------------------------------------------
 
     def _start_slow(self, requests: Sequence[Request], deliver: Callable[[Sequence[Result]], None]) -> None:
-        """Answer in a task of its own: one request, or queries about the same offset in the past."""
+        """Start a task that answers one request, or several queries about the same offset in the past."""
         if self._slow_count >= SLOW_MAX:
-            refusal = RefusedError("OVERLOADED", "too many long requests wait at this node", retry=True)
+            refusal = RefusedError(
+                "OVERLOADED", "too many long-running requests are in progress at this node", retry=True
+            )
             deliver([refusal] * len(requests))
             return
         self._slow_count += 1

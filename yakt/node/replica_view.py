@@ -12,7 +12,7 @@ from yakt.raft.statistics import Statistics
 
 @attrs.define(eq=False, kw_only=True)
 class ReplicaView(LogView):
-    """The leader confirms its reads."""
+    """A view whose reads are confirmed by the leader."""
 
     driver: Driver
 

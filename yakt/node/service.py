@@ -1,4 +1,4 @@
-"""The service of a node of the quorum. To the reads it adds the commands about the quorum, and Kafka's brokers."""
+"""The service of a node of the quorum: `ReadService`, plus the quorum commands and the calls for Kafka's brokers."""
 
 from collections.abc import Sequence
 from contextlib import suppress
@@ -79,10 +79,10 @@ class NodeService(ReadService):
         return await super()._answer_admin(request, viewer)
 
     async def _ask_leader_to_explain(self, request: Request, broker: Entity) -> Answer | None:
-        """None if this node must explain the broker itself: EXPLAIN also has to work while the leader does not."""
+        """The leader's explanation, or None if this node must answer: EXPLAIN must also work without a leader."""
         with trio.move_on_after(min(admin.HEALTH_S, request.options.timeout_ms / 2000)), suppress(RefusedError):
             result = await self.node.leadership.ask(request)
-            # A leader of release 0.3.0 takes every EXPLAIN that is forwarded to it for EXPLAIN write.
+            # A leader of release 0.3.0 treats every forwarded EXPLAIN as EXPLAIN write.
             if isinstance(result, Answer) and str(result.rows[0].pairs["text"]).startswith(f"Broker {broker.name} "):
                 return result
         return None

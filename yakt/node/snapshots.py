@@ -1,5 +1,5 @@
-"""The snapshots of a node: written in slices from a pinned image when the log has grown enough or enough time has
-passed.
+"""The snapshots of a node. A snapshot is written in pieces from a pinned image, when the log has grown enough or enough
+time has passed.
 
 Afterwards the log is trimmed to its retention limits.
 """
@@ -32,12 +32,12 @@ from yakt.wire.snapshot import SnapshotEncoder
 CHECK_S = 1.0
 """How often a node checks whether a snapshot is due, and saves the log's recovery point."""
 PROMISED_MAX = 4
-"""Each snapshot that is still to be written keeps the rows that have changed since it was requested."""
+"""How many requested snapshots may wait to be written. Each keeps the old rows that have changed since its request."""
 CLEAN_S = 60.0
 """How often the log is trimmed, apart from after each snapshot."""
 PART_SIZE = 3 << 16
-"""How many bytes of a snapshot one reply has: 256 KiB in Base64, so that no other client waits long. It is a multiple
-of 3, so that parts can be put together before they are decoded."""
+"""How many bytes of a snapshot one reply has: 256 KiB in Base64, so that no other client waits long. The size is a
+multiple of 3, so that parts can be concatenated before they are decoded."""
 GROWTH = 2
 """The next snapshot is due when the log has grown by this many times the last one's size, and by `snapshot_bytes`."""
 
@@ -69,7 +69,7 @@ class SnapshotsOnRequest:
     """Writes snapshots of the present state, one at a time. `in_thread` runs what waits for the disk."""
 
     can_grow = False
-    """Whether the log may get another record, so that it is of use to wait for one."""
+    """Whether more records may be appended to the log, so that retrying a refused snapshot can succeed."""
 
     def __init__(self, store: ServiceStore, present: Present, in_thread: InThread = trio.to_thread.run_sync) -> None:
         self.store = store
@@ -95,7 +95,7 @@ class SnapshotsOnRequest:
         if size is None and snapshot_id not in self._promised:
             if len(self._promised) >= PROMISED_MAX:
                 raise RefusedError(
-                    "OVERLOADED", f"{PROMISED_MAX} snapshots wait to be written at this node already", retry=True
+                    "OVERLOADED", f"{PROMISED_MAX} snapshots are already queued at this node", retry=True
                 )
             self._promised[snapshot_id] = self._present.image.pin()
             self._wanted.set()
@@ -137,18 +137,19 @@ class SnapshotsOnRequest:
         """The id of a snapshot of what is applied now. Raises RefusedError while there can be none."""
         image = self._present.image
         if image.end_offset < self.store.start_offset:
-            raise RefusedError("CONFLICT", "this node is loading a snapshot of the leader", retry=True)
+            raise RefusedError("CONFLICT", "this node is loading a snapshot from the leader", retry=True)
         if image.end_offset == 0:
             raise RefusedError(
                 "CONFLICT", "nothing is committed yet, so there is nothing to write", retry=self.can_grow
             )
         if image.transaction is not None:
-            # The snapshot would lack the records of the transaction so far, and its end would fit nothing.
+            # A snapshot would lack the transaction's records so far, and the record that ends the transaction could not
+            # be replayed on top of it.
             message = "the log ends inside a transaction of Kafka's controllers"
             advice = "" if self.can_grow else ": open a later copy, or a .checkpoint file of this one"
             raise RefusedError("CONFLICT", message + advice, retry=self.can_grow)
         if image.skipped:
-            message = "records were skipped, which a snapshot would lack: use a newer release of YAKt"
+            message = "a snapshot would be incomplete, because records were skipped: use a newer release of YAKt"
             raise RefusedError("CONFLICT", message, details={"skipped": image.skipped}, hint="HEALTH")
         return OffsetAndEpoch(Epoch(image.epoch), Offset(image.end_offset))
 
@@ -173,7 +174,7 @@ class SnapshotsOnRequest:
         return self._counts[snapshot_id]
 
     def _mark_of(self, epoch: Epoch) -> int:
-        """See `yakt.batch.SnapshotHeader`. Only a replica knows it."""
+        """The mark of an epoch (see `yakt.batch.SnapshotHeader`). Only a replica knows it; other views write 0."""
         return 0
 
     async def _write(self, snapshot_id: OffsetAndEpoch, pinned: PinnedImage) -> None:
@@ -201,7 +202,7 @@ class SnapshotsOnRequest:
 
 
 class Snapshots(SnapshotsOnRequest):
-    """Those of a driver's log, which are also written when they are due.
+    """The snapshots of a replicated log, which are written periodically as well as on request.
 
     `chance` returns numbers in [0, 1), so that nodes with the same log do not all write theirs at the same time.
     """
@@ -258,23 +259,23 @@ class Snapshots(SnapshotsOnRequest):
             return False
         if end_offset < self.driver.loader.image.reported_from:
             return False  # The node has just started. A snapshot would slow down its replay, and be old at once.
-        # Without this a node with a large image would write snapshots most of the time.
+        # Scale the threshold with the last snapshot, or a node with a large image would write snapshots all the time.
         least = max(self.settings.snapshot_bytes, GROWTH * newest.size if newest is not None else 0)
         if self.store.bytes_since_snapshot >= least * self._stagger:
             return True
         return (self.driver.environment.now() - self._last_at) * 1000 >= self.settings.snapshot_interval_ms
 
     def _next_id(self) -> OffsetAndEpoch:
-        """A snapshot that somebody asks for, as every backup does, must not end the node either."""
+        """Also refuse if the disk is too full, so that a snapshot for a backup cannot stop the node."""
         snapshot_id = super()._next_id()
         if snapshot_id not in dict(self.store.snapshots) and not self._has_room():
-            message = "the disk of this node has no room for another snapshot: make room, or ask another node"
+            message = "the disk of this node has no room for another snapshot: free some space, or use another node"
             raise RefusedError("CONFLICT", message, hint="HEALTH")
         return snapshot_id
 
     def _has_room(self) -> bool:
-        """Whether another snapshot as large as the last one fits on the disk. One that does not would end the node,
-        although the log alone could go on for a long time."""
+        """Whether another snapshot as large as the last one fits on the disk. Running out of space while writing it
+        would stop the node, although the log alone might still fit for a long time."""
         newest, (total, free) = self.store.newest_snapshot, self.disk_bytes() or (0, 0)
         needed = FREE_BYTES_MIN + (0 if newest is None else newest.size)
         was_postponed, self._is_postponed = self._is_postponed, bool(total) and free < needed
@@ -296,7 +297,7 @@ class Snapshots(SnapshotsOnRequest):
         self.driver.end_turn()
 
     def trim(self) -> None:
-        """Delete segments and snapshots past the retention limits, and tell the core where the log begins now."""
+        """Delete segments and snapshots past the retention limits, and tell the core the new log start offset."""
         if self.driver.loader.image.skipped:
             return  # a newer release can make sense of the records
         oldest = self.store.clean(self.driver.environment.wall_ms())
@@ -327,8 +328,8 @@ def parse_snapshot_id(name: str) -> OffsetAndEpoch:
 def read_part(store: ServiceStore, snapshot_id: OffsetAndEpoch, start: int) -> Answer:
     """SNAPSHOT READ: up to PART_SIZE bytes of the file of a snapshot. Raises RefusedError.
 
-    As a node downloads a snapshot from another one, so can a client: a snapshot that is deleted meanwhile stays
-    readable until nobody has read it for a minute.
+    A client downloads a snapshot in the same way as another node does. A snapshot that is deleted during a download
+    stays readable until nobody has read it for a minute.
     """
     name = snapshot_name(snapshot_id)
     try:
@@ -343,7 +344,7 @@ def read_part(store: ServiceStore, snapshot_id: OffsetAndEpoch, start: int) -> A
     except LookupError:
         raise RefusedError(
             "SNAPSHOT_NOT_FOUND",
-            f"this node has no snapshot {name}, or no longer",
+            f"this node has no snapshot {name}; it may have been deleted",
             kafka=98,
             details={"id": name},
             hint="SNAPSHOT CREATE",
@@ -368,7 +369,7 @@ def snapshot_row(snapshot_id: OffsetAndEpoch, size: int | None, records: int | N
 
 
 async def verify_snapshot(store: ServiceStore, snapshot_id: OffsetAndEpoch, old_images: OldImages) -> tuple[int, int]:
-    """Read a whole snapshot, check it, and make its image. Returns the number of records and the image's hash.
+    """Read a whole snapshot, check it, and build its image. Returns the number of records and the image's hash.
 
     Raises RefusedError (CORRUPT_SNAPSHOT) that names the fault.
     """

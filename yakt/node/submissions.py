@@ -1,8 +1,9 @@
-"""The ways of a submission through a node: who is admitted, in which groups, and what the sender sees of the results.
+"""Routes submissions through a node: authorizes the requests, groups them, and filters the results by ACLs.
 
-A submission that is one group of writes goes straight to the driver. One that is one group of plain reads joins the
-other reads of its turn. Any other goes group by group (`_Progress`). On each way, `Submissions.admit` says whether a
-request may be carried out, at the moment when it is: a login or a permission may have ended while the request waited.
+A submission that is one group of writes goes straight to the driver. A submission that is one group of plain reads
+joins the other reads of its turn. Any other submission is processed group by group (`_Progress`). On each path,
+`Submissions.admit` authorizes a request at the moment when it is carried out, because a login or a permission may have
+been revoked while the request waited.
 """
 
 from collections.abc import Callable, Sequence
@@ -38,11 +39,11 @@ from yakt.queries.answer import answer
 
 Deliver: TypeAlias = Callable[[Sequence[Result]], None]
 LIST_ROWS_MIN = 100
-"""A query that may have so many rows counts as bulk in the budget."""
+"""A query that may return at least this many rows counts as bulk work in the budget."""
 
 
 class Submissions:
-    """Without `access`, everybody may do everything. `start_slow` answers requests in a task of their own."""
+    """Without `access`, every request is authorized. `start_slow` answers requests in a task of their own."""
 
     def __init__(
         self, view: LogView, access: AccessRules | None, start_slow: Callable[[Sequence[Request], Deliver], None]
@@ -52,7 +53,7 @@ class Submissions:
         self.start_slow = start_slow
         self._present = view.present
         self._turn_reads: tuple[_TurnReads, ReadGroup] | None = None
-        """The last group of reads that submissions of one turn have in common."""
+        """The most recent group of reads, which further submissions of the same turn may join."""
 
     def admit(self, request: Request) -> RefusedError | None:
         """Why a request must not be carried out now; None if it may be."""
@@ -101,7 +102,8 @@ class Submissions:
         self.view.submit_writes(WriteGroup(requests, deadline, deliver, on_decided, check, has_given_up))
 
     def _join_reads(self, submission: Submission) -> bool:
-        """Let queries wait with the others of this turn. False: they need more than a confirmation, or less."""
+        """Add the queries to this turn's shared group of reads. Returns False if they cannot join it, because they need
+        no confirmation, or need a task of their own."""
         first = submission.requests[0]
         options = first.options
         if options.read != "fresh" or options.min_offset is not None or needs_task(first, self.oldest_in_memory):
@@ -143,7 +145,7 @@ class Submissions:
         _deliver(submission, self.shown(submission.requests, results))
 
     def shown(self, requests: Sequence[Request], results: Sequence[Result]) -> Sequence[Result]:
-        """The parts of these results that the senders of the requests may see, by the ACLs of now."""
+        """The parts of these results that the senders of the requests may see, according to the current ACLs."""
         self.view.fit_hints(requests, results)
         if self.access is None:
             return results
@@ -160,8 +162,8 @@ class Submissions:
 
     @staticmethod
     def must_wait(requests: Sequence[Request]) -> bool:
-        """Whether confirmed queries begin with a long list for which this pass has no time. Hundreds of them can be
-        confirmed at once, as after an election."""
+        """Whether confirmed queries must wait because the first is a long list and the bulk time slice is used up.
+        Hundreds of such lists can be confirmed at once, for example after an election."""
         first = requests[0]
         is_list = first.expected_rows >= LIST_ROWS_MIN and type(first.command) is not FetchChanges
         return is_list and not budget.has_time(budget.BULK)
@@ -184,11 +186,11 @@ class Submissions:
         return results
 
     def viewer(self, origin: Origin) -> Viewer:
-        """What the sender of a request may see. The present ACLs count, also for a state of the past."""
+        """What the sender of a request may see. The current ACLs apply, even to a query about the past."""
         return UNRESTRICTED if self.access is None else self.access.sender(lambda: self._present.image, origin)
 
     def deadline_of(self, options: Options) -> Instant:
-        """When the time of a group that starts now is over."""
+        """The deadline of a group that starts now."""
         return Instant(self.view.now() + options.timeout_ms / 1000)
 
     @property
@@ -198,7 +200,7 @@ class Submissions:
 
 
 def _deliver(submission: Submission, results: Sequence[Result]) -> None:
-    """Answer a submission; if the adapter fails over the results, with a refusal for each request."""
+    """Answer a submission. If the adapter raises an exception on the results, answer each request with an error."""
     try:
         submission.answer(results)
     except Exception as exc:
@@ -213,8 +215,8 @@ def _deliver(submission: Submission, results: Sequence[Result]) -> None:
 class _TurnReads:
     """Submissions that came in one turn, have only reads, and wait for the same confirmation.
 
-    There are no more of them than clients, as each has one submission at a time. It does not know its `ReadGroup`:
-    a busy node seldom collects reference cycles.
+    The list is bounded by the number of clients, as each has one submission at a time. This object has no reference to
+    its `ReadGroup`, because that would form a cycle, and a busy node seldom runs the garbage collector.
     """
 
     owner: Submissions
@@ -222,7 +224,7 @@ class _TurnReads:
     submissions: list[Submission]
 
     def serve(self, group: ReadGroup) -> None:
-        """Answer all from the image as it is now."""
+        """Answer all submissions from the current image."""
         group.state = RequestGroupState.ANSWERED
         owner = self.owner
         image = owner.view.present.image
@@ -233,7 +235,7 @@ class _TurnReads:
                 owner.deliver(submission, owner.answers(image, submission.requests))
 
     def _take_submissions(self) -> list[Submission]:
-        """All of them. None is kept in memory once it is answered."""
+        """Remove and return all submissions, so that they do not stay in memory after they are answered."""
         submissions, self.submissions = self.submissions, []
         return submissions
 
@@ -257,11 +259,11 @@ class _Progress:
     """Whether this node has all ACLs that were acknowledged before the next request was refused for the first time."""
     _kind: Way = "admin"
     _end: int = 0
-    """The kind of the group that the next request belongs to, if it comes before this place."""
+    """The kind and the exclusive end index of the current group. A new group starts when `results` reaches that end."""
 
     def go_on(self) -> None:
-        """Start groups as long as each is answered at once. This is a loop because a thousand nested calls are too
-        many."""
+        """Start one group after another for as long as each is answered at once. This is a loop because a thousand
+        nested calls would exceed Python's recursion limit."""
         if self._is_starting:
             return
         self._is_starting = True
@@ -307,7 +309,8 @@ class _Progress:
             owner.start_slow(requests, self.take)
 
     def _refuse(self, request: Request) -> None:
-        """Refuse a request by the ACLs that this node has, once it is sure to have all that were acknowledged."""
+        """Refuse a request that is not authorized. For an authenticated client, first wait until this node has applied
+        all acknowledged ACLs, and check the request again."""
         refusal = self.owner.admit(request)
         assert refusal is not None
         if self._is_current or not request.origin.principal or request.options.read == "local":

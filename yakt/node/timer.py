@@ -5,8 +5,9 @@ import trio
 from yakt.node.replica.driver import Driver
 
 POSTPONE_S = 0.02
-"""A deadline that has moved by more is followed. After each commit there is one for the high watermark, which the next
-write makes needless, and to wake up for nothing costs a twentieth of that write."""
+"""The timer is moved to a later deadline only if the difference is more than this many seconds. Each commit sets a
+deadline for announcing the high watermark, which the next write makes unnecessary, and waking up for nothing would add
+a twentieth to the cost of that write."""
 
 
 class Timer:

@@ -1,9 +1,9 @@
 """Watches: every change of the metadata, in the order of commits, each exactly once, for any number of watchers.
 
-A watcher is no more than an offset. Whenever new records are applied, it reads on from there in the image's list of
-recent changes. Where the list does not reach back far enough, it reads the kept log, which is replayed in slices on
-a scratch image. Nothing is queued for a watcher, so a slow one needs no memory; one that falls behind the kept log is
-told so, and its watch ends.
+A watcher is only an offset. Whenever new records are applied, the watcher continues from that offset in the image's
+list of recent changes. If the list does not reach back far enough, the watcher reads the retained log, which is
+replayed in pieces on a scratch image. Nothing is queued for a watcher, so a slow one needs no memory. A watcher that
+falls behind the retained log gets an error, and its watch ends.
 """
 
 import fnmatch
@@ -31,12 +31,12 @@ MaySee: TypeAlias = Callable[[str, Pairs], bool]
 
 
 class WatchHub:
-    """Makes the watchers of one node, and wakes them."""
+    """Creates the watchers of one node, and wakes them when records are applied."""
 
     def __init__(self, history: History) -> None:
         self._history = history
         self._applied: trio.Event | None = None
-        """None while nobody waits."""
+        """The event that the watchers wait for; None while no watcher waits."""
 
     def wake(self) -> None:
         """New records were applied."""

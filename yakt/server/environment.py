@@ -19,7 +19,7 @@ from yakt.server.forwarded import request_of
 
 
 def _event_loop_clock() -> Callable[[], Instant]:
-    """The function behind `trio.current_time`, which looks for it at each call."""
+    """The clock's own function. Calling it is faster than `trio.current_time`, which looks up the clock every time."""
     return cast(Callable[[], Instant], trio.lowlevel.current_clock().current_time)
 
 
@@ -27,11 +27,11 @@ def _event_loop_clock() -> Callable[[], Instant]:
 class ServerEnvironment:
     """Implements `yakt.node.replica.environment.Environment`.
 
-    The driver is made with its environment, and the links and the flusher need the driver, so they are set later.
+    The driver needs its environment, and the links and the flusher need the driver, so those two are set later.
     """
 
     peer_addresses: dict[NodeId, str]
-    """From the configuration, or else from the data directory."""
+    """The peer address of each voter, from the configuration or else from the data directory."""
     links: Links = attrs.field(init=False, repr=False)
     flusher: Flusher = attrs.field(init=False, repr=False)
     voters: VoterSet = attrs.field(init=False, repr=False)

@@ -37,7 +37,7 @@ from yakt.storage.store import Store
 def new_uuid() -> Uuid:
     """A random UUID that is valid as a directory or topic id.
 
-    Kafka never uses one whose base64url form begins with "-", because its tools would take that for an option.
+    Kafka never uses one whose base64url form starts with "-", because its tools would mistake that for an option.
     """
     while True:
         raw = Uuid(uuid.uuid4().bytes)
@@ -47,7 +47,7 @@ def new_uuid() -> Uuid:
 
 @attrs.frozen
 class Listeners:
-    """The open listeners of a node. `clients` are by the names of their tables."""
+    """The open listeners of a node. `clients` is keyed by configuration section, such as "kafka"."""
 
     peer: OpenListener
     clients: Mapping[str, OpenListener]
@@ -65,7 +65,7 @@ async def open_listeners(config: Config) -> Listeners:
 
 
 def identity_of(config: Config, store: Store, listeners: Listeners) -> Identity:
-    """What the node says of itself in each hello."""
+    """The identity that this node sends to its peers in each hello."""
     addresses = {name: str(listener.address) for name, listener in listeners.clients.items()}
     return Identity(
         protocol_min=PROTOCOL_MIN,
@@ -89,7 +89,7 @@ def identity_of(config: Config, store: Store, listeners: Listeners) -> Identity:
 def assemble(
     config: Config, store: Store, identity: Identity, keeper: CertificateKeeper | None, nursery: trio.Nursery
 ) -> tuple[NodeService, ServerEnvironment]:
-    """A node whose driver is not started. Raises StorageError if this release cannot use what is stored."""
+    """Assemble a node without starting its driver. Raises StorageError if this release cannot use the stored data."""
     chance = random.Random(secrets.randbits(64)).random
     settings, recovered = controller_settings(config), store.recovered
     environment = ServerEnvironment({voter.id: str(voter.address) for voter in config.cluster.voters})

@@ -56,7 +56,7 @@ async def keep_broker_waiting(cluster, leader):
         with trio.fail_after(120):
             while True:
                 reasons = str((await ask(client, "HEALTH")).pairs["reasons"])
-                waited = re.search(r"wait for a place to catch up with the log, the first for ([\d.]+) s", reasons)
+                waited = re.search(r"waiting for a slot to catch up with the log, the oldest for ([\d.]+) s", reasons)
                 if waited and float(waited[1]) >= WAITED_S:
                     break
                 await trio.sleep(0.2)

@@ -1,4 +1,4 @@
-"""The responses to observers' fetches. One is read from the log and encoded once, for all that ask for the same."""
+"""The responses to observers' fetches. Each is read from the log and encoded once, and shared by equal requests."""
 
 from collections.abc import Callable, Hashable
 from typing import Any, TypeAlias, cast
@@ -11,28 +11,29 @@ from yakt.raft.messages import Error, FetchRequest, FetchResponse, FetchSnapshot
 
 KEPT_BYTES = 32 * 1024 * 1024
 KEPT_RESPONSES = 256
-"""So many bytes of records and responses are kept to be shared. Their encodings take as much again."""
+"""The limits of the cache, in bytes of records and in responses. The encoded copies take as much memory again."""
 
 Request: TypeAlias = FetchRequest | FetchSnapshotRequest
 
 
 class SharedResponses:
-    """`ask_core` returns the response to a request, with its bytes."""
+    """A cache of responses. `ask_core` returns the response to a request, with its records or snapshot bytes."""
 
     def __init__(self, ask_core: Callable[[Request], Message]) -> None:
         self.size = 0
-        """The bytes that are kept."""
+        """The total size of the cached responses, in bytes."""
         self._ask_core = ask_core
         self._is_used = False
         self._empty: SharedResult[FetchResponse] | None = None
         self._kept: dict[Hashable, tuple[SharedResult[Any], int]] = {}
-        """Responses with their sizes, by what was asked. The one that was made first comes first."""
+        """The cached responses and their sizes, by request, oldest first."""
 
     def get(self, request: Request, core: RaftCore, size_max: int) -> SharedResult[Any]:
-        """The response to a request that the core has admitted, with the high watermark of this moment.
+        """The response to a request that the core has admitted, with the current high watermark.
 
-        A replica may get an earlier one, if that is beyond the records: it counts only as far as they go, and to encode
-        a megabyte again after each commit would take longer than to send it.
+        A replica may get an older high watermark if that already lies beyond the response's last record. The replica
+        can only use it up to that record, and encoding a megabyte again after each commit would take longer than
+        sending it.
         """
         self._is_used, committed = True, core.leader_high_watermark
         size_max = min(size_max, request.max_bytes)
@@ -52,7 +53,7 @@ class SharedResponses:
         return kept[0]
 
     def get_empty(self, request: FetchRequest, core: RaftCore) -> SharedResult[FetchResponse]:
-        """A response without records, though there are some, to a request that the core has admitted."""
+        """An empty response to a request that the core has admitted, even if there are records to fetch."""
         if not core.is_leader or core.epoch != request.epoch:
             return SharedResult(cast(FetchResponse, self._ask_core(request)))
         committed, start_offset = core.leader_high_watermark, core.quorum.log.start_offset
@@ -62,7 +63,7 @@ class SharedResponses:
         return self._empty
 
     def drop_if_unused(self) -> None:
-        """Drop all, if none was asked for since the last call."""
+        """Empty the cache if it has not been used since the last call."""
         if not self._is_used:
             self._kept.clear()
             self.size = 0
@@ -85,7 +86,7 @@ class SharedResponses:
 
 
 def _is_full(response: FetchResponse) -> bool:
-    """Whether there was no room for all committed records. Then later commits add none to it."""
+    """Whether the size limit kept committed records out of the response. If so, later commits add nothing to it."""
     records = response.records
     assert isinstance(records, list | tuple)
     return bool(records) and records[-1].end_offset < (response.high_watermark or 0)

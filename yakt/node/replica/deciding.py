@@ -56,11 +56,11 @@ class Deciding:
         self._next_ticket = next_ticket
 
     def decide_queue(self, active: ActiveController, now: Instant, now_ms: int, has_time: HasTime) -> list[WriteGroup]:
-        """Returns the groups that are decided now. A large command takes several turns, and its group stays the first
-        in the queue meanwhile."""
+        """Decide as much of the queue as fits into this turn, and return the groups that are fully decided. A large
+        command takes several turns, and its group stays at the head of the queue meanwhile."""
         queue, groups, epoch = self._queue, self._queue.groups, self._core.epoch
         decided: list[WriteGroup] = []
-        # A turn that ends a large command begins no other one, so that the leader's own work can come between them.
+        # A turn that finishes a large command starts no other, so that the leader's own work can run between them.
         was_deciding, began_at = active.is_deciding, active.end_offset
         stop_at = 0 if was_deciding else began_at + TURN_RECORDS
         self._forgive_debt_if_idle(active, now)
@@ -102,7 +102,7 @@ class Deciding:
         return not active.is_deciding and self.debt.holds_back(kind_of(group))
 
     def _forgive_debt_if_idle(self, active: ActiveController, now: Instant) -> None:
-        """The controller's deadline is when its own work is next due."""
+        """Forgive the debt if no own work is due. The controller's deadline is when own work is next due."""
         if self.debt.kinds and now < active.deadline:
             self.debt.forgive()
 
@@ -130,7 +130,7 @@ class Deciding:
             results.append(decision.result)
             if decision.wrote:
                 if decision.end_offset > end_offset + 1 and not has_time():
-                    stop_at = 0  # Commands of one record are too quick to ask after each.
+                    stop_at = 0  # Single-record commands are too fast to check the time after each one.
                 end_offset = group.wait_end = decision.end_offset
                 ends.append(end_offset)
             else:
@@ -156,6 +156,9 @@ def _kind_with_most_records(groups: Sequence[WriteGroup], offset: int) -> type:
 
 
 def _drop_if_given_up(group: WriteGroup) -> None:
-    """A broker whose request has timed out closes its connection, and sends the request again on another one."""
+    """Drop a queued group whose client has disconnected. A broker whose request has timed out closes its connection and
+    sends the request again on a new one, so deciding the old request would be wasted work."""
     if group.has_given_up is not None and group.has_given_up():
-        group.finish([timed_out(maybe=False, message="the client hung up; nothing was applied")] * len(group.requests))
+        group.finish(
+            [timed_out(maybe=False, message="the client disconnected; nothing was applied")] * len(group.requests)
+        )

@@ -1,4 +1,4 @@
-"""Decisions that failed because of a fault in this program. They are logged and shown, and do not end the node."""
+"""Decisions that failed because of a bug in YAKt. They are logged and shown by HEALTH, and do not stop the node."""
 
 from collections.abc import Callable
 
@@ -9,11 +9,11 @@ from yakt.metadata.reasons import Reason, ReasonCode
 from yakt.net.log_limiter import LogLimiter
 
 SHOWN_S = 600.0
-"""For how long HEALTH names a fault."""
+"""For how many seconds HEALTH reports a failed decision."""
 
 
 class DecisionFaults:
-    """`count` is how many there were since this node started."""
+    """Tracks failed decisions. `count` is how many have failed since this node started."""
 
     def __init__(self, now: Callable[[], Instant]) -> None:
         self.count = 0
@@ -26,7 +26,7 @@ class DecisionFaults:
         self.count += 1
         # The text of any other exception may hold what a user has sent, and everybody may ask for HEALTH.
         why = exc.code if isinstance(exc, RefusedError) else type(exc).__name__
-        text = f"this node failed to decide {work} ({why}): its log has the details; report them"
+        text = f"this node failed to decide {work} ({why}): please report this bug with the details from its log"
         self._last = self._now(), Reason(ReasonCode.DECISION_FAILED, text)
         self._log_limiter.log(logger.error, "", self._now(), "a decision failed", work=work, exc_info=exc)
 

@@ -1,10 +1,11 @@
 """The driver: owns one replica's core, carries out its effects in order, and answers requests.
 
-Theory of operation. Adapters hand in all that one readiness pass brought (`take`, `submit_writes`, `submit_reads`),
-then call `end_turn` once. It does the leader's own work that is due, such as fencing a broker; then it decides what is
-queued, starts a flush, replays up to the high watermark and answers. While a flush is running nothing is decided:
-whatever comes in meanwhile is the next batch (group commit). Nothing here awaits, and there is no Trio, clock, socket
-or file: the simulator drives the same object. The `Environment` says what time it is, sends messages and runs flushes.
+Theory of operation. Adapters pass in everything that they have read in one pass over their sockets (`take`,
+`submit_writes`, `submit_reads`), then call `end_turn` once. That method does the leader's own work that is due, such as
+fencing a broker; then it decides the queued commands, starts a flush, replays up to the high watermark and answers.
+While a flush is running nothing is decided: whatever arrives meanwhile becomes the next batch (group commit). Nothing
+here awaits, and there is no Trio, clock, socket or file, so the simulator can drive the same object. The `Environment`
+provides the time, sends messages and runs flushes.
 
 The log on this node's disk is in one of these states (`FlushState`):
 
@@ -58,13 +59,13 @@ class FlushState(Enum):
     """How much of the log is durable on this node; the module's docstring has a picture."""
 
     FLUSHED = auto()
-    """All of it."""
+    """The whole log is durable."""
     APPENDED = auto()
-    """Not all of it, and no flush is running."""
+    """Some records are not durable, and no flush is running."""
     FLUSHING = auto()
-    """All of it will be, once the running flush is done."""
+    """The whole log will be durable once the running flush is done."""
     FLUSHING_OLDER = auto()
-    """The running flush does not cover all of it."""
+    """A flush is running, but more records were appended after it started."""
 
 
 # An Enum's members are slow to look up, and these are compared for every command.
@@ -85,7 +86,7 @@ class Driver:
         self._leader_id: NodeId | None = None
         self._leader_epoch = Epoch(0)
         self.on_leader_change: Callable[[], None] = lambda: None
-        """Called when another node leads, or none."""
+        """Called when the leader changes or is lost."""
         self.on_role_change: Callable[[Role, Role, events.Event], None] = lambda _before, _after, _event: None
         """Called with the roles before and after a step that has changed the role, and with its event."""
         self.on_commit: Callable[[], None] = lambda: None
@@ -93,12 +94,15 @@ class Driver:
         self.on_turn: Callable[[], None] = lambda: None
         """Called after every turn: `deadline` may be earlier than before."""
         self.failure: BaseException | None = None
-        """What went wrong in replaying or storing. The node must end; nothing more is done here."""
+        """The exception that occurred in replaying or storing. Once it is set, the driver does nothing more, and the
+        node must stop."""
         self.on_failure: Callable[[], None] = lambda: None
-        """Called when `failure` is set. It is also raised, but a web server may catch what its handlers raise."""
+        """Called when `failure` is set. The failure is also raised, but a web server may catch what its handlers
+        raise."""
         self.has_time_for_own_work: Callable[[], bool] = lambda: True
         self.has_time_for_commands: Callable[[], bool] = lambda: True
-        """What does not fit into the time of a turn is left for `on_time`; see `yakt.budget`."""
+        """Whether the time slice for each kind of work has time left; see `yakt.budget`. Work that does not fit is left
+        for `on_time`."""
         self.faults = DecisionFaults(environment.now)
         self.refused_brokers = RefusedBrokers(environment.now)
         self.elections = 0
@@ -112,11 +116,11 @@ class Driver:
         self._has_more_to_apply = False
         """Committed records are applied a piece at a time, so that other events are not held up."""
         self._flush: Flush | None = None
-        """The one that is running."""
+        """The flush that is running, if any."""
         self._pending = PendingGroups(core.read_tickets)
         self._deciding = Deciding(core, self._queue, self._pending.next_ticket)
         self._next_timeout = NEVER
-        """At or before the first deadline of the groups that wait; computed anew whenever it passes."""
+        """At or before the earliest deadline of the waiting groups; recomputed whenever this time passes."""
         self._applied_epoch = loader.epoch
         self._for_observer: Message | None = None
         """The response that the current call of `answer_observer` will return."""
@@ -129,7 +133,7 @@ class Driver:
         return None if self.core.is_leader_lost else self._leader_id
 
     def start(self) -> None:
-        """Begin: the core's first effects."""
+        """Start the core, and carry out its first effects."""
         self._carry_out(self.core.start(self.environment.now()))
         # The leader named by quorum-state is not a change.
         self._leader_id, self._leader_epoch = self.core.leader_id, self.core.epoch
@@ -158,13 +162,14 @@ class Driver:
         return response
 
     def fail(self, cause: BaseException) -> None:
-        """The node must end: its log or its image can no longer be relied on."""
+        """Record a failure that must stop the node, because its log or its image can no longer be relied on."""
         if self.failure is None:
             self.failure = cause
             self.on_failure()
 
     def register_controller(self, controller: RegisterControllerRecord) -> None:
-        """Remember how a node of the quorum (this one too) describes itself; the active controller writes it down."""
+        """Remember the registration of a node of the quorum, which may be this one. The active controller writes it to
+        the log."""
         self._controllers[controller.controller_id] = controller
         active = self.loader.active
         if active is not None and not active.is_deciding:
@@ -183,7 +188,7 @@ class Driver:
         self._watch_deadline(group)
 
     def submit_reads(self, group: ReadGroup, *, confirm: bool) -> None:
-        """Queue queries. `confirm`: the read is linearizable; else only `group.wait_end` must be applied."""
+        """Queue queries. With `confirm` the read is linearizable; otherwise it only waits for `group.wait_end`."""
         if len(self._pending) > QUEUE_MAX:
             group.finish([_overloaded()] * len(group.requests))
             return
@@ -208,8 +213,8 @@ class Driver:
         self.forwarding.give_up(lambda to: to == source)
 
     def begin_probe(self) -> Flush | None:
-        """A sync that shows whether an idle disk still works; None if the disk is not idle. Run it, then call
-        `flushed`."""
+        """Return a sync that tests whether an idle disk still works, or None if the disk is not idle. The caller runs
+        the sync, and then calls `flushed`."""
         if self._log_state is not FLUSHED or self.failure is not None:
             return None
         self._flush, self._log_state = self.disk.begin_probe(), FLUSHING
@@ -217,7 +222,7 @@ class Driver:
         return self._flush
 
     def flushed(self, flush: Flush) -> None:
-        """A flush that `Environment.start_flush` or `begin_probe` began is done."""
+        """Note the completion of a flush that was started by `Environment.start_flush` or `begin_probe`."""
         assert flush is self._flush
         self._flush = None
         self._log_state = FLUSHED if self._log_state is FLUSHING else APPENDED
@@ -258,7 +263,7 @@ class Driver:
         return min(self.core.deadline, self._next_timeout, other)
 
     def end_turn(self) -> None:
-        """The turn's work is in: decide, replicate, flush, replay, answer. Raises as `take` does."""
+        """Process the input of this turn: decide, replicate, flush, replay and answer. Raises as `take` does."""
         if self.failure is not None:
             raise self.failure
         try:
@@ -301,7 +306,7 @@ class Driver:
         filled: Message | None = None
         synced_since: float | None = None
         for effect in effects:
-            # Every commit takes several of these three. To compare types is much faster than to match a pattern.
+            # Every commit has several of the first three effects. Comparing types is much faster than `match`.
             if type(effect) is do.Send:
                 if filled is None or effect.message is not last:  # followers often get the same response
                     last = effect.message
@@ -369,7 +374,7 @@ class Driver:
                 assert_never(effect)
 
     def _with_bytes(self, message: Message) -> Message:
-        """The core names ranges of the log or of a snapshot; their bytes are read when the message leaves."""
+        """Replace a range of the log or of a snapshot, as the core puts it into a message, with the bytes on disk."""
         if type(message) is FetchResponse and type(message.records) is LogRange:
             span = message.records
             batches = self.disk.read(span.start_offset, span.end_offset, span.max_bytes)
@@ -397,7 +402,7 @@ class Driver:
         self.on_leader_change()
 
     def _take_half_decided(self) -> list[WriteGroup]:
-        """The groups that were being decided: what is left of them was not applied."""
+        """Remove the partly decided groups from the queue, and refuse their remaining commands."""
         groups = self._queue.take(lambda group: group.state is DECIDING)
         for group in groups:
             missing = len(group.requests) - len(group.results)
@@ -406,8 +411,9 @@ class Driver:
         return groups
 
     def _forget_unconfirmed(self, half_decided: Sequence[WriteGroup]) -> None:
-        """This node no longer leads. A command that wrote nothing was decided on a state that may never be committed,
-        so its result does not count. What other commands wrote may still be committed."""
+        """Refuse the unconfirmed commands after this node has lost the leadership. A command that wrote nothing was
+        decided on a state that may never be committed, so its result is not valid. The records of the other commands
+        may still be committed."""
         for group in (*self._pending.take_unconfirmed_writes(), *half_decided):
             for i, end in enumerate(group.ends):
                 if not end:
@@ -462,11 +468,11 @@ class Driver:
             self._await_commit(group)
 
     def _let_heartbeats_pass(self, active: ActiveController, group: WriteGroup) -> bool:
-        """Answer a group of routine heartbeats without the queue; False for any other group. A connection has one group
-        at a time, so none passes a command of its own.
+        """Answer a group of routine heartbeats without queueing it; return False for any other group. A connection has
+        one group at a time, so a heartbeat never overtakes a command of the same connection.
 
-        Other heartbeats may have to wait for the disk or for earlier commands, or be refused as OVERLOADED. But a
-        broker that has sent one is alive in any case.
+        Other heartbeats may have to wait for the disk or for earlier commands, or be refused as OVERLOADED. Their
+        arrival is still noted here, because it shows that the broker is alive.
         """
         beats = [(one, one.command) for one in group.requests if type(one.command) is HeartbeatBroker]
         if not beats:
@@ -539,7 +545,7 @@ class Driver:
         if group.state is ANSWERED:
             return
         if group.epoch == self.loader.image.epoch:
-            # No later epoch has begun where the records are, so all of them are committed.
+            # The applied log is still in the group's epoch, so no later leader has replaced the group's records.
             group.finish(group.results)
             return
         applied = self.loader.end_offset
@@ -548,7 +554,7 @@ class Driver:
                 continue
             epoch = self.core.epoch_at(Offset(end - 1)) if end <= applied else self.loader.epoch
             if epoch is None:
-                message = "the log before this node's snapshot is gone; the outcome is unknown"
+                message = "the outcome is unknown, because a snapshot has replaced that part of this node's log"
                 group.results[i] = timed_out(maybe=True, message=message)
             elif epoch != group.epoch:
                 group.results[i] = not_leader_any_more(self.leader_id)
@@ -561,7 +567,7 @@ class Driver:
             self._next_timeout = group.deadline
 
     def _time_out(self, now: Instant) -> None:
-        """Answer the groups whose time is over, and find the next deadline among the others."""
+        """Answer the groups whose deadline has passed, and find the next deadline among the others."""
         self._next_timeout = NEVER
         for group in [*self._pending, *self._queue.groups, *self.forwarding]:
             if group.state is ANSWERED:
@@ -581,4 +587,4 @@ class Driver:
 
 
 def _overloaded() -> RefusedError:
-    return RefusedError("OVERLOADED", "too many commands wait at this node", retry=True)
+    return RefusedError("OVERLOADED", "too many commands are queued at this node", retry=True)

@@ -14,8 +14,8 @@ from yakt.raft.messages import Message
 
 
 class CannotForwardError(Exception):
-    """A group cannot be sent to the leader as a whole. `outcome` is how many of its first commands can be, or the
-    refusal of the first one."""
+    """A group cannot be forwarded to the leader as a whole. `outcome` is the number of leading commands that can be
+    forwarded, or the error for the first command."""
 
     def __init__(self, outcome: int | RefusedError) -> None:
         self.outcome = outcome
@@ -53,7 +53,7 @@ class Disk(Protocol):
     def read(self, start_offset: Offset, end_offset: Offset, max_bytes: int) -> Sequence[RecordBatch]: ...
     def write_snapshot_part(self, snapshot_id: OffsetAndEpoch, position: int, data: bytes) -> None: ...
     def check_download(self, snapshot_id: OffsetAndEpoch) -> bool:
-        """Whether the parts are a whole and intact snapshot."""
+        """Whether the downloaded parts form a complete and intact snapshot."""
         ...
 
     def install_snapshot(self, snapshot_id: OffsetAndEpoch) -> None: ...
@@ -84,15 +84,15 @@ class Environment(Protocol):
         ...
 
     def start_flush(self, flush: Flush) -> bool:
-        """Run a flush. True: it is done already. False: `Driver.flushed` will be called when it is."""
+        """Start a flush. Returns True if it is already done, and False if `Driver.flushed` will be called later."""
         ...
 
     def voters_changed(self) -> None:
-        """The log names other voters, or other addresses: connect to those that are new."""
+        """The voters or their addresses have changed in the log: connect to the new ones."""
         return
 
     def disconnect(self, peer: NodeId) -> None:
-        """Close the connections with a node. They are opened again, with new hellos."""
+        """Close the connections with a node. They are then reopened, and both sides send their hellos again."""
         ...
 
     def line_address(self, node: NodeId) -> str | None:

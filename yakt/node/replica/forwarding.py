@@ -1,4 +1,4 @@
-"""Writes that came to a node which does not lead: sent to the leader, and repeated at the next one where that is safe.
+"""Forwards writes from a node that is not the leader, and retries them at the next leader where that is safe.
 
 A group that was sent and not answered has an unknown outcome when the link to the leader ends, when another leader is
 elected, or when the leader says that it does not lead. Only in the last case is it certain that nothing was applied.
@@ -21,15 +21,15 @@ RETRY_S = 0.02
 
 
 class Forwarding:
-    """The groups that this node has sent to the leader, until it answers. Those that must be sent again go back to the
-    queue."""
+    """The groups that this node has forwarded and that the leader has not answered yet. A group that must be sent again
+    goes back to the queue."""
 
     def __init__(self, me: NodeId, environment: Environment, queue: WriteQueue) -> None:
         self._me = me
         self._environment = environment
         self._queue = queue
         self._sent: dict[int, tuple[NodeId, WriteGroup]] = {}
-        """By correlation id, with the node that each was sent to."""
+        """The forwarded groups by correlation id, each with the node that it was sent to."""
         self._last_correlation = 0
         self.retry_at = Instant(0.0)
         """Nothing is sent before this time; 0 if nothing has to wait."""
@@ -47,8 +47,8 @@ class Forwarding:
         return self._last_correlation
 
     def send_queued(self, leader: NodeId | None) -> None:
-        """Send all that is queued to the leader, and answer what must not be forwarded. Without a way to the leader the
-        rest stays queued."""
+        """Send the queued groups to the leader, and refuse the groups that must not be forwarded. If the leader is
+        unknown or not connected, the others stay queued."""
         if self._environment.now() < self.retry_at:
             return
         self.retry_at = Instant(0.0)
@@ -66,7 +66,7 @@ class Forwarding:
         queue.put_back(unsent)
 
     def _refuse(self, group: WriteGroup, leader: NodeId | None) -> None:
-        """Answer that another node leads. What was forwarded to this node is not sent on: its sender does that."""
+        """Answer that this node is not the leader. A forwarded group is not passed on: its sender retries it."""
         address = None if leader is None else self._environment.line_address(leader)
         group.results = [NotLeaderError(leader, address)] * len(group.requests)
         group.ends = [0] * len(group.requests)
@@ -112,7 +112,8 @@ class Forwarding:
     def take_answer(
         self, correlation: int, results: Sequence[Result], ends: Sequence[int], epoch: Epoch
     ) -> WriteGroup | None:
-        """The leader's answer. Returns the group if it is decided now; None if it is not wanted or was queued again."""
+        """Handle the leader's answer. Returns the group if it is now decided; None if it has been answered already, or
+        was queued again."""
         _, group = self._sent.pop(correlation, (None, None))
         if group is None or group.state is RequestGroupState.ANSWERED:
             return None
@@ -123,7 +124,8 @@ class Forwarding:
             self._queue.append(group)
             return None
         if was_lost:
-            # This leader did not apply what it refused for now, but the one before it may have.
+            # This leader did not apply the commands that it refused with a retriable error, but the previous leader may
+            # have.
             results = [
                 _unknown_outcome(result) if not end and isinstance(result, RefusedError) and result.retry else result
                 for result, end in zip(results, ends, strict=True)
@@ -134,7 +136,7 @@ class Forwarding:
         return group
 
     def give_up(self, is_lost: Callable[[NodeId], bool]) -> None:
-        """The nodes for which `is_lost` is true will not answer any more."""
+        """Stop waiting for the nodes for which `is_lost` is true: retry or fail the groups that were sent to them."""
         for correlation, (to, group) in list(self._sent.items()):
             if is_lost(to):
                 del self._sent[correlation]
@@ -150,7 +152,7 @@ class Forwarding:
             group.finish([refusal] * len(group.requests))
 
     def forget_answered(self) -> None:
-        """Drop the groups whose time was over while they were at the leader."""
+        """Drop the groups that timed out while they waited for the leader's answer."""
         self._sent = {
             correlation: entry
             for correlation, entry in self._sent.items()
@@ -159,4 +161,5 @@ class Forwarding:
 
 
 def _unknown_outcome(refusal: RefusedError) -> RefusedError:
-    return timed_out(maybe=True, message=f"a leader was lost before it answered, and the next said {refusal.code}")
+    message = f"the leader was lost before it answered, and the next leader returned {refusal.code}"
+    return timed_out(maybe=True, message=message)

@@ -1,8 +1,8 @@
 """Replays committed batches into the metadata image, a piece at a time, and holds the controller while this node leads.
 
-A follower decodes the records that it replays. The active controller has made them itself, so it applies its own
+A follower decodes the records that it replays. The active controller created them itself, so it applies its own
 decisions without decoding them. Readers must not see half of a batch, so a follower replays a large one on a delta, in
-pieces, and then applies the delta as the leader does. With a lenient image, nothing in the log ends the node.
+pieces, and then applies the delta as the leader does. With a lenient image, nothing in the log stops the node.
 """
 
 from collections import deque
@@ -27,7 +27,7 @@ from yakt.wire.batch import timestamp_ms
 PIECE_RECORDS = 2000
 """How many records are replayed before other events are handled: 10 to 25 ms of work."""
 WHOLE_RECORDS_MAX = 2500
-"""Larger batches are replayed in pieces. It is a little more than a busy leader puts into a batch of small commands."""
+"""Larger batches are replayed in pieces. The limit is slightly above a busy leader's batch of small commands."""
 READ_BYTES = 1024 * 1024
 
 
@@ -39,7 +39,7 @@ class ReplaySource(Protocol):
         ...
 
     def read(self, start_offset: Offset, end_offset: Offset, max_bytes: int) -> Sequence[RecordBatch]:
-        """At least one whole batch, from the one that begins at `start_offset` on; none that begins at or past
+        """At least one whole batch, starting with the batch at `start_offset`. No batch starts at or after
         `end_offset`."""
         ...
 
@@ -62,10 +62,10 @@ class Loader:
         self._unapplied: deque[RecordBatch] = deque()
         """The next committed batches, as far as they were read."""
         self._slices: Iterator[bool] | None = None
-        """What is left to do for a large batch."""
+        """The remaining pieces of a large batch that is being replayed. Each step of the iterator replays one."""
         self._checked_features: dict[str, FeatureRow] = {}
         self._checked_end_offset = Offset(0)
-        """The levels at this offset are supported, whatever they were before it."""
+        """The feature levels at this offset are known to be supported, so replay does not check earlier levels."""
         self._log = log
         self._make_active = make_active
 
@@ -85,7 +85,7 @@ class Loader:
 
     @property
     def end_offset(self) -> Offset:
-        """Everything below is applied."""
+        """All records below this offset have been applied."""
         return self.image.end_offset  # type: ignore[return-value]  # Offset() is a call, and this is used all the time
 
     @property
@@ -122,7 +122,7 @@ class Loader:
         self.on_applied()
 
     def advance(self, end_offset: Offset) -> bool:
-        """Replay committed batches below `end_offset`, a piece of them at most. True if there is more to do.
+        """Replay at most one piece of the committed batches below `end_offset`. Returns True if more remains.
 
         Raises ReplayError for a committed batch that cannot be applied, and StorageError for a feature level that this
         release does not support: the node must stop.

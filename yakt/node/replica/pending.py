@@ -1,10 +1,10 @@
 """Groups of requests that wait: for the log to be applied up to an offset, or for a majority to confirm the leader.
 
-Theory of operation. Confirmations are numbered by tickets. A group takes the ticket that the core is asked for at the
-end of the turn, and a confirmed ticket confirms all before it; the core keeps which were asked for and confirmed. A
-group with a ticket waits in `_unconfirmed`, which is sorted by ticket, and then, like every other, for its end offset
-in the heap `_by_offset`. A group that is answered while it waits (its time was over) is skipped, and removed by
-`forget_answered`.
+Theory of operation. Confirmations are numbered by tickets. A group takes the ticket whose confirmation the driver will
+request at the end of the turn. Confirming a ticket confirms all earlier ones, and the core tracks the last requested
+and the last confirmed ticket. A group with a ticket waits in `_unconfirmed`, which is sorted by ticket. Then, like any
+other group, it waits for its end offset in the heap `_by_offset`. A group that times out while it waits is skipped, and
+removed by `forget_answered`.
 """
 
 import heapq
@@ -19,17 +19,18 @@ UNCONFIRMED, DECIDED, ANSWERED = RequestGroupState.UNCONFIRMED, RequestGroupStat
 
 
 class PendingGroups:
-    """Knows neither the core nor the image: the driver says what is applied and confirmed."""
+    """The waiting groups. This class knows neither core nor image: the driver tells it what is applied and
+    confirmed."""
 
     def __init__(self, tickets: ReadTickets) -> None:
         self._tickets = tickets
-        """Which were asked for and confirmed; the core changes it."""
+        """The last requested and the last confirmed ticket. The core updates them."""
         self.ticket = tickets.asked
-        """The last one that was given out."""
+        """The last ticket that was given to a group."""
         self._confirmed_end = 0
         self._by_offset: list[tuple[int, int, RequestGroup]] = []
-        """A heap of decided writes and confirmed reads: the end offset each waits for, its number in the order in which
-        they came, and the group."""
+        """A heap of decided writes and confirmed reads. Each entry has the end offset to wait for, a sequence number
+        that preserves the order of arrival, and the group."""
         self._last_number = 0
         self._unconfirmed: deque[RequestGroup] = deque()
         """Groups whose ticket is not confirmed yet, by ticket."""
@@ -74,16 +75,18 @@ class PendingGroups:
         return self.ticket > self._tickets.asked
 
     def confirm(self, end_offset: int) -> None:
-        """The core has confirmed tickets: all that was committed when they were asked for lies below `end_offset`."""
+        """Note a confirmation by the core. Every record that was committed when it was requested is below
+        `end_offset`."""
         self._confirmed_end = end_offset
 
     # --- groups that need not wait any longer
 
     def ready(self, end_offset: int) -> Iterator[RequestGroup]:
-        """Groups that have all they waited for, now that everything below `end_offset` is applied.
+        """Yield the groups that need not wait any longer, now that all records below `end_offset` are applied.
 
-        First come writes whose ticket is confirmed, then groups that waited for the offset. Those that need the other
-        of the two as well go on to wait for it: reads with a confirmed ticket wait for the confirmed offset.
+        Writes whose ticket is confirmed come first, then the groups that waited for an offset. A group that needs both
+        a confirmation and an offset continues to wait for whichever is missing. For example, a read whose ticket is
+        confirmed then waits for the confirmed offset.
         """
         unconfirmed = self._unconfirmed
         while unconfirmed and unconfirmed[0].ticket <= self._tickets.confirmed:

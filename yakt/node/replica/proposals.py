@@ -18,13 +18,13 @@ from yakt.wire.batch import seal
 
 
 class Proposals:
-    """`take` steps the core and carries out its effects; `now` is the monotonic clock."""
+    """Appends the leader's batches. `take` steps the core and carries out its effects; `now` is the monotonic clock."""
 
     def __init__(
         self, core: RaftCore, disk: Disk, take: Callable[[events.Event], None], now: Callable[[], Instant]
     ) -> None:
         self.commit_seconds = Histogram()
-        """The time from a proposal to its commit, for each that this node made as the leader."""
+        """The time from proposal to commit, for the batches that this node proposed as the leader."""
         self._core = core
         self._disk = disk
         self._take = take
@@ -61,7 +61,7 @@ class Proposals:
             active.skip(count, core.voters.kraft_version)
 
     def committed(self, high_watermark: int) -> None:
-        """Everything below is committed."""
+        """Record the commit latency of each proposal below the new high watermark."""
         proposed = self._uncommitted
         if proposed and proposed[0][0] <= high_watermark:
             now = self._now()

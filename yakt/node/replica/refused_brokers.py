@@ -1,4 +1,4 @@
-"""Brokers that were refused when they tried to join. They only log an error code, and exit a minute later."""
+"""Brokers whose registration was refused. Such a broker only logs an error code, and exits a minute later."""
 
 from collections.abc import Callable
 
@@ -9,9 +9,9 @@ from yakt.net.log_limiter import LogLimiter
 from yakt.queries.explain.context import RefusedBroker
 
 BROKERS_MAX = 1000
-"""Whoever reaches the port can name any id, so the refusals of only so many brokers are kept."""
+"""The number of brokers whose last refusal is kept. A limit is needed because any client can claim any broker id."""
 LOG_KEYS = 64
-"""Brokers share so many entries of the log limiter, so that a client which tries ever new ids cannot fill the log."""
+"""Brokers share this many entries of the log limiter, so that a client cannot flood the log by changing its id."""
 
 
 class RefusedBrokers:

@@ -1,4 +1,4 @@
-"""Groups of requests on their way through a node: what they are, and how a submission is cut into them.
+"""Groups of requests on their way through a node, and how a submission is divided into groups.
 
 A group is what can be answered together: consecutive writes, consecutive reads with the same options, or one command
 about the node itself. The later groups of a submission start when the earlier ones are answered, so a connection always
@@ -10,8 +10,8 @@ The states of a group of writes:
     QUEUED ------ this node leads, a large command -----> DECIDING -----> the same
     QUEUED ------ another node leads -------------------> FORWARDED
     FORWARDED --- the leader has decided it ------------> DECIDED
-    FORWARDED --- it does not lead (any more) ----------> QUEUED
-    FORWARDED --- it was lost; repeating is safe -------> QUEUED_AGAIN
+    FORWARDED --- that node is not the leader ----------> QUEUED
+    FORWARDED --- leader lost; retrying is safe --------> QUEUED_AGAIN
     QUEUED_AGAIN and FORWARDED_AGAIN: as QUEUED and FORWARDED, for a group that may have been applied already
     UNCONFIRMED - a majority confirms the leader -------> DECIDED
     DECIDED ----- everything up to `wait_end` applied --> ANSWERED
@@ -41,42 +41,43 @@ _CHEAP_WRITES = WRITES - SLOW_WRITES - commands_that(lambda properties: properti
 
 
 class RequestGroupState(Enum):
-    """How far a group has come; the module's docstring has a picture."""
+    """The states of a group. The module's docstring has a diagram."""
 
     QUEUED = auto()
-    """No leader has it. Nothing of it was applied."""
+    """No leader has received the group, and none of its commands was applied."""
     FORWARDED = auto()
-    """It was sent to the leader, which has not answered yet."""
+    """The group was sent to the leader, which has not answered yet."""
     QUEUED_AGAIN = auto()
-    """A leader that had it was lost. It may have been applied, and is to be repeated at the next leader."""
+    """The leader was lost before it answered. The group may have been applied, and will be sent to the next leader."""
     FORWARDED_AGAIN = auto()
-    """It was sent to another leader after the first was lost."""
+    """The group was sent again after a leader was lost."""
     DECIDING = auto()
-    """This node leads and has decided a part of it: one of its commands is large and takes several turns."""
+    """This node is the leader and has started on the group, but needs more turns, for example for a large command."""
     UNCONFIRMED = auto()
-    """Its answer waits until a majority confirms that the leader still leads; see `ticket`."""
+    """The answer waits until a majority confirms that this node is still the leader; see `ticket`."""
     DECIDED = auto()
-    """Its answer waits only for the log to be applied up to `wait_end`."""
+    """The answer waits only for the log to be applied up to `wait_end`."""
     ANSWERED = auto()
-    """Its results were delivered: the answer, or that its time was over. No state follows."""
+    """The results, or a timeout, were delivered. This state is final."""
 
 
 class WriteGroup(msgspec.Struct, eq=False):
     """Commands that are decided together, at this node or at the leader that they are forwarded to.
 
-    `ends[i]` is one past the last record that command i wrote, or 0 if it wrote none. The command stands if, once
-    everything below `wait_end` is applied, the record before `ends[i]` is of `epoch`.
+    `ends[i]` is one past the last record that command i wrote, or 0 if it wrote none. The command was committed if,
+    once everything below `wait_end` is applied, the record before `ends[i]` belongs to `epoch`.
     """
 
     requests: Sequence[Request]
     deadline: Instant
     deliver: Callable[[Sequence[Result]], None]
-    """Takes the results, once."""
+    """Called once, with the results."""
     on_decided: "Callable[[WriteGroup], None] | None" = None
     """Set for a group that another node forwarded: called once all is decided (and confirmed, where it wrote nothing).
     The other node waits for the commit itself."""
     check: Callable[[Request], RefusedError | None] | None = None
-    """Why a command must not be carried out, asked when it is decided: only then has the leader all permissions."""
+    """Returns the error for a command that is not authorized, or None. The leader calls this when it decides the
+    command, because only then does it know all ACLs and users that precede the command in the log."""
     has_given_up: Callable[[], bool] | None = None
     """Whether the client no longer waits for the answer, where that can be known."""
     results: list[Result] = msgspec.field(default_factory=list)
@@ -87,10 +88,10 @@ class WriteGroup(msgspec.Struct, eq=False):
     """In state UNCONFIRMED, the read ticket whose confirmation the answer waits for."""
     state: RequestGroupState = RequestGroupState.QUEUED
     queued_at: float = 0.0
-    """When this node got it."""
+    """When this node queued the group."""
 
     def finish(self, results: Sequence[Result]) -> None:
-        """Deliver the results, unless the group was answered before (its time was over)."""
+        """Deliver the results, unless the group has been answered already, for example with a timeout."""
         if self.state is not ANSWERED:
             self.state = ANSWERED
             self.deliver(results)
@@ -110,7 +111,7 @@ class ReadGroup(msgspec.Struct, eq=False):
     state: RequestGroupState = RequestGroupState.QUEUED
 
     def finish(self, results: Sequence[Result]) -> None:
-        """Deliver the results, unless the group was answered before (its time was over)."""
+        """Deliver the results, unless the group has been answered already, for example with a timeout."""
         if self.state is not ANSWERED:
             self.state = ANSWERED
             self.deliver(results)
@@ -123,7 +124,7 @@ ANSWERED = RequestGroupState.ANSWERED
 
 
 def next_group(requests: Sequence[Request], start: int, oldest: int = 0) -> tuple[Way, int]:
-    """The group that begins at `start`: its kind, and its exclusive end. `oldest` is as in `needs_task`.
+    """The kind and the exclusive end of the group that starts at `start`. For `oldest`, see `needs_task`.
 
     Queries about the same offset in the past are one group, because most of their cost is to restore that state.
     """
