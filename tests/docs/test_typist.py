@@ -1,5 +1,7 @@
 """The typist notices a page that is wrong."""
 
+import shlex
+import sys
 from contextlib import nullcontext
 from pathlib import Path
 
@@ -21,6 +23,13 @@ $ true
 $ false
 ```
 """
+
+FAILS_AT_CTRL_C = (
+    f"{shlex.quote(sys.executable)} -c 'import signal; signal.pthread_sigmask(signal.SIG_BLOCK, [signal.SIGINT]); "
+    """print("a"); signal.sigwait([signal.SIGINT]); exit(1)'"""
+)
+"""Blocks the signal before it prints, so that none is missed. A shell's trap is not run if the signal arrives just
+before `read` starts to wait."""
 
 
 def test_commands_of_console_blocks_only() -> None:
@@ -86,8 +95,9 @@ def test_what_stays_is_typed_at_and_ended(tmp_path: Path) -> None:
         ("$ echo a   # ends with exit status 5\na", False),
         ("$ echo ERR x\n…", False),
         ("$ echo ERR x\nERR x", True),
-        ("$ trap 'exit 1' INT; echo a; read   # Ctrl-C ends it\na", False),
+        (f"$ {FAILS_AT_CTRL_C}   # Ctrl-C ends it\na", False),
     ],
+    ids=["any output", "right output", "status named", "wrong status", "hidden ERR", "shown ERR", "after Ctrl-C"],
 )
 def test_a_command_that_fails_is_noticed_whatever_it_prints(tmp_path: Path, block: str, is_right: bool) -> None:
     with nullcontext() if is_right else pytest.raises(AssertionError):
