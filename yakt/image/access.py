@@ -38,6 +38,10 @@ class Viewer:
         """Whether the client may do this."""
         return True
 
+    def may_some(self, operation: int, resource_type: int) -> bool:
+        """Whether there is a name of a resource of this type for which the client may do this."""
+        return True
+
     def sees_topic(self, name: str) -> bool:
         """Whether the client may know of a topic with this name."""
         return True
@@ -74,6 +78,12 @@ class _UserViewer(Viewer):
         return self._allows(need.operation, need.resource_type, need.resource_name) or (
             need.or_on_cluster is not None and self._allows(need.or_on_cluster, CLUSTER_TYPE, CLUSTER_NAME)
         )
+
+    def may_some(self, operation: int, resource_type: int) -> bool:
+        if self._allows(operation, resource_type, ""):  # only `*` and `allow_without_acl` apply to this name
+            return True
+        rights = self._image().acl_table.rights(self._principal, self._host)
+        return bool(self._principal) and rights.allow_some(operation, resource_type)
 
     def sees_topic(self, name: str) -> bool:
         return self._allows(_DESCRIBE, TOPIC_TYPE, name)

@@ -250,6 +250,17 @@ class Rights:
                     return False
         return is_allowed
 
+    def allow_some(self, operation: int, resource_type: int) -> bool:
+        """Whether the operation is allowed on any resource of this type, existing or not.
+
+        For a prefix, the name that is tried continues with a character that no longer prefix or other name has.
+        """
+        return any(
+            self.allow(operation, resource_type, f"{name}\0" if pattern == PREFIXED else name)
+            for kind, pattern, name in self._found
+            if kind == resource_type
+        )
+
     def deny(self, operation: int, resource_type: int, resource_name: str) -> bool:
         """Whether an ACL denies the operation on that resource, so that no other ACL can allow it."""
         return any(

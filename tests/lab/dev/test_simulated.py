@@ -10,9 +10,11 @@ from contextlib import contextmanager
 from pathlib import Path
 
 import pytest
+from confluent_kafka import Consumer
 from confluent_kafka.admin import AdminClient, NewTopic
 
 from tests.lab.broker.records import encoded
+from tests.lab.broker.test_access import write
 from tests.lab.broker.wire import WAIT_S, Wire
 from yakt.cli import main
 from yakt.lab.dev.configs import dev_configs
@@ -104,6 +106,25 @@ def test_clients_of_a_secure_cluster_log_in_and_the_controller_knows_who_they_ar
         assert made["other"].exception(WAIT_S).args[0].name() == "TOPIC_AUTHORIZATION_FAILED"
         made["orders"].result(WAIT_S)
         assert len(admin.list_topics(timeout=WAIT_S).topics["orders"].partitions) == 2
+        assert "As alice, who may only use the topic orders" in dev.printed
+        as_admin = {
+            "sasl.username": "admin",
+            "sasl.password": (tmp_path / "certs" / "admin.password").read_text().strip(),
+        }
+        assert write({**settings, **as_admin}, "other", value=b"secret") is None
+        assert [write(settings, topic, value=b"a") for topic in ("orders", "other")] == [
+            None,
+            "TOPIC_AUTHORIZATION_FAILED",
+        ]
+        assert list(admin.list_topics(timeout=WAIT_S).topics) == ["orders"]
+        consumer = Consumer({**settings, "group.id": "any", "auto.offset.reset": "earliest"})
+        try:
+            consumer.subscribe(["orders"])
+            assert consumer.poll(WAIT_S).value() == b"a"
+            consumer.subscribe(["other"])
+            assert consumer.poll(WAIT_S).error().name() == "TOPIC_AUTHORIZATION_FAILED"
+        finally:
+            consumer.close()
 
 
 @pytest.mark.parametrize(

@@ -24,7 +24,7 @@ _HEADER = struct.Struct(">qiibIhiqqqhii")
 _PLACE = struct.Struct(">qii")
 """The start of the header: base offset, length and leader epoch. The checksum does not cover it."""
 _LENGTH_END = 12
-_MAGIC_AT = 16
+_MAGIC_AT, _ATTRIBUTES_AT = 16, 21
 _COMPRESSION, _APPEND_TIME, _TRANSACTIONAL, _CONTROL = 0x07, 0x08, 0x10, 0x20
 """Bits of the attributes."""
 
@@ -121,6 +121,11 @@ def marker_batch(producer_id: int, epoch: int, marker: Marker, now_ms: int) -> P
     record = bytes(3) + encode_varint(len(key)) + key + encode_varint(len(value)) + value + bytes(1)
     batch = ProducedBatch(b"", 1, _TRANSACTIONAL | _CONTROL, now_ms, now_ms, producer_id, epoch, -1, marker=marker)
     return _sealed(batch, encode_varint(len(record)) + record)
+
+
+def is_transactional(data: bytes) -> bool:
+    """Whether a batch, which has not been checked yet, says that it belongs to a transaction."""
+    return bool(int.from_bytes(data[_ATTRIBUTES_AT : _ATTRIBUTES_AT + 2]) & _TRANSACTIONAL)
 
 
 def admit(data: bytes, rules: TopicRules, now_ms: int) -> ProducedBatch:

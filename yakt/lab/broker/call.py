@@ -9,6 +9,7 @@ import attrs
 import trio
 
 from yakt.ids import ZERO_UUID, NodeId, Uuid
+from yakt.image.access import UNRESTRICTED, Viewer
 from yakt.image.image import MetadataImage
 from yakt.kafka.codec import Header
 from yakt.kafka.error_codes import ErrorCode
@@ -21,8 +22,12 @@ from yakt.lab.broker.coordinator import OFFSETS_TOPIC, Coordinators, StoredGroup
 from yakt.lab.broker.errors import RequestError
 from yakt.lab.broker.options import BrokerListener
 from yakt.lab.broker.partition import Partition
+from yakt.lab.broker.permissions import ERRORS, GROUP, TOPIC, TRANSACTIONAL_ID, rule_for
 from yakt.lab.broker.replicas import Replicas
 from yakt.lab.broker.transactions import Transaction, Transactions
+from yakt.metadata.acls import CLUSTER_NAME
+from yakt.metadata.permissions import Need
+from yakt.metadata.printable import printable
 from yakt.metadata.rows import PartitionKey, TopicRow
 from yakt.net.address import Address
 
@@ -32,6 +37,8 @@ WAIT_MAX_S = 600.0
 """No request waits longer for records or replicas, whatever it asks for."""
 CONTROLLER_S = 5.0
 """How long a request waits for the controller to create a topic or give out ids, before the client is told to retry."""
+DENIALS_MAX = 1000
+"""How many different denials are printed."""
 
 
 @attrs.define(eq=False, kw_only=True)
@@ -54,6 +61,7 @@ class Shared:
     producer_ids: deque[int] = attrs.Factory(deque)
     """Those that the controller has given out, and no producer has yet."""
     _reported: set[str] = attrs.Factory(set)
+    _denials: set[str] = attrs.Factory(set)
 
     def __attrs_post_init__(self) -> None:
         check_ms = self.config.number("transaction.abort.timed.out.transaction.cleanup.interval.ms")
@@ -84,6 +92,22 @@ class Shared:
             self._reported.add(line)
             self.report(line)
 
+    def viewer(self, client: ConnectedClient) -> Viewer:
+        """What a client may do. Each answer is by the ACLs of that moment."""
+        rules = self.config.access_rules
+        if rules is None:
+            return UNRESTRICTED
+        return rules.viewer(lambda: self.controller.image, client.principal, client.host)
+
+    def report_denial(self, client: ConnectedClient, need: Need) -> None:
+        """Print which permission a client lacks, once. Its error code names neither the operation nor the principal."""
+        line = printable(f"denied: {client.principal} at {client.host} has no permission to {need}"[:1000])
+        if len(self._denials) >= DENIALS_MAX:
+            self.report_once(f"{DENIALS_MAX} different denials were printed; further ones are left out")
+        elif line not in self._denials:
+            self._denials.add(line)
+            self.report(line)
+
     def leave_out(self, feature: str) -> str:
         """A client has asked for a feature that does not exist here. Returns the message for it."""
         why = f"simulated brokers do not support {feature}; yakt dev --brokers runs real ones"
@@ -93,12 +117,16 @@ class Shared:
 
 @attrs.frozen
 class Call:
-    """One request at one broker. `failure` is the error that the order `fail` has chosen for it."""
+    """One request at one broker. `failure` is the error that the order `fail` has chosen for it.
+
+    `key`, `partition`, `group` and `transaction` authorize the client before they look whether something exists.
+    """
 
     shared: Shared
     broker_id: int
     client: ConnectedClient
     header: Header
+    viewer: Viewer
     failure: ErrorCode | None = None
 
     @property
@@ -114,6 +142,26 @@ class Call:
         if self.failure is not None:
             raise RequestError(self.failure)
 
+    def may(self, resource: str, name: str = CLUSTER_NAME) -> bool:
+        """Whether the client has the permission that this API needs on a resource. Lists are filtered with this."""
+        return self.viewer is UNRESTRICTED or self.viewer.may(rule_for(self.header.api, resource).need(name))
+
+    def denial(self, resource: str, name: str = CLUSTER_NAME) -> ErrorCode:
+        """The error code if the client lacks that permission, which is also printed; otherwise NONE."""
+        if self.may(resource, name):
+            return ErrorCode.NONE
+        self.shared.report_denial(self.client, rule_for(self.header.api, resource).need(name))
+        return ERRORS[resource]
+
+    def authorize(self, resource: str, name: str = CLUSTER_NAME) -> None:
+        """Raise RequestError if the client lacks that permission."""
+        if code := self.denial(resource, name):
+            raise RequestError(code)
+
+    def unrestricted(self) -> "Call":
+        """The same call without further checks, for a client whose permission on the cluster covers all of it."""
+        return attrs.evolve(self, viewer=UNRESTRICTED)
+
     def topic(self, name: str, topic_id: Uuid = ZERO_UUID) -> TopicRow:
         """The topic with this id, or with this name in versions without ids. Raises RequestError."""
         topic = self.image.topics.get(name) if topic_id == ZERO_UUID else self.image.topic_by_id(topic_id)
@@ -125,6 +173,8 @@ class Call:
 
     def key(self, name: str, number: int, topic_id: Uuid = ZERO_UUID) -> PartitionKey:
         """The key of a partition that exists. Raises RequestError."""
+        if self.viewer is not UNRESTRICTED:
+            self.authorize(TOPIC, name if topic_id == ZERO_UUID else self.topic(name, topic_id).name)
         topic = self.topic(name, topic_id)
         if not 0 <= number < topic.partitions:
             raise RequestError(ErrorCode.UNKNOWN_TOPIC_OR_PARTITION)
@@ -163,6 +213,7 @@ class Call:
     def group(self, group_id: str) -> StoredGroup | None:
         """A group that this broker coordinates, if it exists. Raises RequestError."""
         self.check_failure()
+        self.authorize(GROUP, group_id)
         return self.shared.coordinators.find(self.broker_id, group_id)
 
     def group_home(self, group_id: str) -> Partition:
@@ -180,6 +231,7 @@ class Call:
     def transaction(self, transactional_id: str) -> Transaction | None:
         """A transactional id that this broker coordinates, if it exists. Raises RequestError."""
         self.check_failure()
+        self.authorize(TRANSACTIONAL_ID, transactional_id)
         return self.shared.transactions.find(self.broker_id, transactional_id)
 
     def context(self) -> RequestContext:
@@ -195,6 +247,7 @@ class Call:
             find_address=lambda _node_id: None,
             statistics=_no_statistics,
             wall_ms=0,
+            viewer=self.viewer,
         )
 
 

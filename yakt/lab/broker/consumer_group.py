@@ -7,7 +7,7 @@ partition as soon as nobody else has it.
 """
 
 from collections import Counter
-from collections.abc import Collection, Iterable, Mapping
+from collections.abc import Callable, Collection, Iterable, Mapping
 from math import inf
 from typing import NamedTuple
 
@@ -31,6 +31,10 @@ class Topic(NamedTuple):
     partitions: int
 
 
+def _sees_all(_topic: str) -> bool:
+    return True
+
+
 class ConsumerRules(NamedTuple):
     """The settings of the broker and of the group. The first assignor is the default."""
 
@@ -38,6 +42,8 @@ class ConsumerRules(NamedTuple):
     heartbeat_ms: int
     assignors: tuple[str, ...] = tuple(ASSIGNORS)
     members_max: int = MEMBERS_MAX
+    sees_topic: Callable[[str], bool] = _sees_all
+    """Whether the member may describe a topic. Its pattern matches no others."""
 
 
 @attrs.define(eq=False)
@@ -52,6 +58,7 @@ class Consumer:
     rebalance_timeout_ms: int = 0
     names: frozenset[str] = frozenset()
     pattern: Pattern | None = None
+    sees_topic: Callable[[str], bool] = _sees_all
     assignor: str | None = None
     topics: dict[Uuid, None] = attrs.Factory(dict)
     """Those that exist, and that it has subscribed to by name or by pattern."""
@@ -63,7 +70,7 @@ class Consumer:
     revokes_by: float = inf
 
     def reads(self, name: str) -> bool:
-        return name in self.names or (self.pattern is not None and self.pattern.matches(name))
+        return name in self.names or (self.pattern is not None and self.pattern.matches(name) and self.sees_topic(name))
 
 
 class ConsumerGroup:
@@ -135,6 +142,7 @@ class ConsumerGroup:
         member.session_ms, member.expires_at = rules.session_ms, now + rules.session_ms / 1000
         if request.rebalance_timeout_ms != -1:
             member.rebalance_timeout_ms = request.rebalance_timeout_ms
+        member.sees_topic = rules.sees_topic
         self._subscribe(member, request, member.pattern if regex is None else pattern)
         self._default_assignor = rules.assignors[0]
         self._assign()

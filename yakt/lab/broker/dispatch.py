@@ -119,7 +119,7 @@ async def answer(
     # Kafka ignores bytes after the body, and some releases of librdkafka send a few.
     body, end = header.api.request_codec(header.version).read(frame, header.body_at, len(frame))
     failure = failures.take(broker_id, header.api)
-    call = Call(shared, broker_id, client, header, None if failure == DISCONNECT else failure)
+    call = Call(shared, broker_id, client, header, shared.viewer(client), None if failure == DISCONNECT else failure)
     response = await (_forward(body, frame[:end], call) if header.api.is_forwardable else _handle(body, call))
     if failure == DISCONNECT:
         raise DisconnectError("the order `fail` has asked for it")

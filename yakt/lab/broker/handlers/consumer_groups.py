@@ -12,9 +12,9 @@ from yakt.lab.broker.call import Call
 from yakt.lab.broker.consumer_group import JOIN, LEAVE, PAUSE, ConsumerGroup, ConsumerRules, by_topic
 from yakt.lab.broker.errors import RequestError
 from yakt.lab.broker.group import Joiner
-from yakt.lab.broker.handlers.groups import GROUP_OPERATIONS, check_room
-from yakt.lab.broker.handlers.metadata import NOT_ASKED
+from yakt.lab.broker.handlers.groups import check_room
 from yakt.lab.broker.messages import groups as wire
+from yakt.lab.broker.permissions import GROUP, NOT_ASKED, TOPIC, authorized_operations
 from yakt.metadata.rows import GROUP_CONFIG, PartitionKey
 
 OWN_ID_SINCE = 1
@@ -32,13 +32,15 @@ def consumer_group_heartbeat(
         int(call.image.config(GROUP_CONFIG, group_id, key) or config.number(f"group.{key}"))
         for key in ("consumer.session.timeout.ms", "consumer.heartbeat.interval.ms")
     )
-    rules = ConsumerRules(
-        session_ms, heartbeat_ms, config.names("group.consumer.assignors"), config.number("group.consumer.max.size")
-    )
+    assignors, members_max = config.names("group.consumer.assignors"), config.number("group.consumer.max.size")
+    rules = ConsumerRules(session_ms, heartbeat_ms, assignors, members_max, call.viewer.sees_topic)
     new_id = format_uuid(Uuid(uuid.uuid4().bytes))
     joiner = Joiner(call.header.client_id or "", f"/{call.client.host}", call.version, new_id)
     try:
         call.check_failure()
+        call.authorize(GROUP, group_id)
+        for name in request.subscribed_topic_names or ():
+            call.authorize(TOPIC, name)
         _check(request, call.version, rules)
         found = call.group(group_id)
         if found is None or not isinstance(found.group, ConsumerGroup):
@@ -82,6 +84,14 @@ def _check(request: wire.ConsumerGroupHeartbeatRequest, version: int, rules: Con
         raise RequestError(ErrorCode.UNSUPPORTED_ASSIGNOR, f"{why}{', '.join(rules.assignors)}.")
 
 
+def _authorize_topics(group: ConsumerGroup, call: Call) -> None:
+    """Raise RequestError if a member has, or is to get, a partition of a topic that the client may not describe."""
+    assignments = (*(one.assigned for one in group.members.values()), *group.target.values())
+    for topic_id in {topic_id for keys in assignments for topic_id, _ in keys}:
+        if (name := call.image.topic_names.get(topic_id)) is not None and (code := call.denial(TOPIC, name)):
+            raise RequestError(code, "The group reads a topic that the client is not authorized to describe.")
+
+
 def consumer_group_describe(
     request: wire.ConsumerGroupDescribeRequest, call: Call
 ) -> wire.ConsumerGroupDescribeResponse:
@@ -95,12 +105,14 @@ def consumer_group_describe(
 
     def describe(group_id: str) -> wire.DescribedConsumerGroup:
         try:
+            call.authorize(GROUP, group_id)
             if not group_id:
                 raise RequestError(ErrorCode.INVALID_GROUP_ID)
             stored = call.group(group_id)
             if stored is None or not isinstance(group := stored.group, ConsumerGroup):
                 why = "not found" if stored is None else "is not a consumer group"
                 raise RequestError(ErrorCode.GROUP_ID_NOT_FOUND, f"Group {group_id[:255]} {why}.")
+            _authorize_topics(group, call)
         except RequestError as exc:
             return wire.DescribedConsumerGroup(exc.code, exc.message, group_id)
         members = tuple(
@@ -111,7 +123,8 @@ def consumer_group_describe(
             )
             for one in group.members.values()
         )  # fmt: skip
-        operations = GROUP_OPERATIONS if request.include_authorized_operations else NOT_ASKED
+        is_asked = request.include_authorized_operations
+        operations = authorized_operations(call.viewer, GROUP, group_id) if is_asked else NOT_ASKED
         return wire.DescribedConsumerGroup(
             0, None, group_id, group.state_name, group.epoch, group.target_epoch, group.assignor, members, operations
         )

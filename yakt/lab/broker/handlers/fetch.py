@@ -2,8 +2,10 @@
 
 from collections import Counter, defaultdict
 
+import attrs
 import msgspec
 
+from yakt.image.access import NOBODY
 from yakt.kafka.error_codes import ErrorCode
 from yakt.kafka.messages import fetch as wire
 from yakt.lab.broker.call import Call, wait_for
@@ -11,6 +13,7 @@ from yakt.lab.broker.errors import RequestError
 from yakt.lab.broker.log import UNKNOWN_EPOCH, Log
 from yakt.lab.broker.messages import logs
 from yakt.lab.broker.partition import Partition
+from yakt.lab.broker.permissions import CLUSTER, TOPIC
 from yakt.metadata.config_keys import CORDONED_LOG_DIRS, split_list
 from yakt.metadata.rows import BROKER_CONFIG
 
@@ -30,6 +33,8 @@ async def fetch(request: wire.FetchRequest, call: Call) -> wire.FetchResponse:
     """Waits for `min_bytes`, unless a partition has an error. No fetch session (KIP-227) is ever created."""
     if request.session_epoch > 0:
         return wire.FetchResponse(error_code=ErrorCode.FETCH_SESSION_ID_NOT_FOUND)
+    if max(request.replica_id, request.replica_state.replica_id) >= 0:  # a follower, whose ACLs on topics do not count
+        call = attrs.evolve(call, viewer=NOBODY) if call.denial(CLUSTER) else call.unrestricted()
     reading = _Reading(request, call)
     if not reading.is_enough:
 
@@ -119,6 +124,7 @@ def list_offsets(request: logs.ListOffsetsRequest, call: Call) -> logs.ListOffse
         number = asked.partition_index
         try:
             call.check_failure()
+            call.authorize(TOPIC, name)
             if counts[name, number] > 1:
                 raise RequestError(ErrorCode.INVALID_REQUEST)
             if asked.timestamp < 0 and call.version < SPECIAL_TIMES_SINCE.get(asked.timestamp, call.version + 1):
@@ -178,6 +184,8 @@ def describe_log_dirs(request: logs.DescribeLogDirsRequest, call: Call) -> logs.
 
     A cordon shows only here. Simulated brokers register no directories, so the controller does not learn of it.
     """
+    if code := call.denial(CLUSTER):
+        return logs.DescribeLogDirsResponse(error_code=code)
     replicas = call.shared.replicas
     wanted = {(topic.topic, number) for topic in request.topics or () for number in topic.partitions}
     topics = defaultdict(list)

@@ -11,6 +11,7 @@ from yakt.kafka.error_codes import ErrorCode
 from yakt.kafka.messages import cluster, configs, topics
 from yakt.lab.broker.apis import TRANSACTION_VERSION
 from yakt.lab.broker.call import Call
+from yakt.lab.broker.permissions import CLUSTER, TOPIC
 from yakt.metadata.broker_configs import refusal_of_broker
 from yakt.metadata.rows import BROKER_CONFIG, TOPIC_CONFIG
 
@@ -21,17 +22,23 @@ _DELETE = OPERATIONS.index("delete")
 
 
 async def forward(request: Any, frame: bytes, call: Call) -> bytes:
-    """The response. What the broker refuses by itself is left out of the request that the controller gets."""
+    """The response. What the broker refuses by itself is left out of the request that the controller gets.
+
+    The controller authorizes the client. Where Kafka leaves a check to the controller, a denial comes before it, so the
+    broker makes that check only for a client that has the permission.
+    """
     api, header, client = call.header.api, call.header, call.client
-    if api is apis.UPDATE_FEATURES and any(
-        one.feature == TRANSACTION_VERSION and one.max_version_level > 1 for one in request.feature_updates
+    if (
+        api is apis.UPDATE_FEATURES
+        and call.may(CLUSTER)
+        and any(one.feature == TRANSACTION_VERSION and one.max_version_level > 1 for one in request.feature_updates)
     ):
         why = call.shared.leave_out(f"{TRANSACTION_VERSION}=2")
         return codec.encode_response(header, cluster.UpdateFeaturesResponse(0, ErrorCode.INVALID_UPDATE_VERSION, why))
     asked, answered = ("topics", "topics") if api is apis.CREATE_TOPICS else ("resources", "responses")
     refusals: list[Any] = []
     if api is apis.CREATE_TOPICS:
-        refusals = [_refuse_topic(topic) for topic in request.topics]
+        refusals = [_refuse_topic(topic) if call.may(TOPIC, topic.name) else None for topic in request.topics]
     elif api in (apis.ALTER_CONFIGS, apis.INCREMENTAL_ALTER_CONFIGS):
         counts = Counter((one.resource_type, one.resource_name) for one in request.resources)
         result = configs.AlterConfigsResult if api is apis.ALTER_CONFIGS else configs.IncrementalAlterConfigsResult
@@ -67,12 +74,15 @@ def _check_resource(resource: Any, count: int, call: Call) -> tuple[ErrorCode, s
         return ErrorCode.INVALID_REQUEST, "Each resource must appear at most once."
     if len({one.name for one in resource.configs}) < len(resource.configs):
         return ErrorCode.INVALID_REQUEST, "Error due to duplicate config keys"
-    if kind == BROKER_CONFIG and name not in ("", str(call.broker_id)):
-        return ErrorCode.INVALID_REQUEST, f"Unexpected broker id, expected {call.broker_id}, but received {name[:100]}"
     for key, value in values.items():
         if value is None:
             return ErrorCode.INVALID_REQUEST, f"Null value not supported for : {key[:255]}"
-        if kind == TOPIC_CONFIG and key in REMOVED:
+    if kind == BROKER_CONFIG and (code := call.denial(CLUSTER)):
+        return code, "Cluster authorization failed."
+    if kind == BROKER_CONFIG and name not in ("", str(call.broker_id)):
+        return ErrorCode.INVALID_REQUEST, f"Unexpected broker id, expected {call.broker_id}, but received {name[:100]}"
+    for key, value in values.items():
+        if kind == TOPIC_CONFIG and key in REMOVED and call.may(TOPIC, name):
             return ErrorCode.INVALID_CONFIG, f"Unknown topic config name: {key}"
         if kind == BROKER_CONFIG and (why := refusal_of_broker(key, value, is_for_all=not name)):
             return ErrorCode.INVALID_REQUEST, why[:1000]

@@ -12,15 +12,14 @@ from yakt.lab.broker.call import Call
 from yakt.lab.broker.coordinator import OFFSETS_TOPIC, TRANSACTIONS_TOPIC, hash_of
 from yakt.lab.broker.errors import RequestError
 from yakt.lab.broker.group import Group, GroupRules, GroupState, Joiner, refused_join
-from yakt.lab.broker.handlers.metadata import NOT_ASKED, create_missing
+from yakt.lab.broker.handlers.metadata import create_missing
 from yakt.lab.broker.messages import groups as wire
+from yakt.lab.broker.permissions import GROUP, NOT_ASKED, TRANSACTIONAL_ID, authorized_operations
 
 T = TypeVar("T")
 
 COORDINATING_TOPICS = {0: OFFSETS_TOPIC, 1: TRANSACTIONS_TOPIC}
 """By the type of key that FindCoordinator asks for."""
-GROUP_OPERATIONS = 0b1101_0100_1000
-"""A bit for each operation that an ACL can permit."""
 MANY_KEYS_SINCE = 4
 """A version of FindCoordinator."""
 MANY_MEMBERS_SINCE = 3
@@ -34,13 +33,17 @@ NOT_FOUND_SINCE = 6
 async def find_coordinator(request: wire.FindCoordinatorRequest, call: Call) -> wire.FindCoordinatorResponse:
     """The leader of the key's partition of an internal topic. The first request creates that topic."""
     topic = COORDINATING_TOPICS.get(request.key_type)
-    if topic is not None and call.failure is None:
+    resource = GROUP if topic == OFFSETS_TOPIC else TRANSACTIONAL_ID
+    keys = request.coordinator_keys if call.version >= MANY_KEYS_SINCE else (request.key,)
+    if topic is not None and call.failure is None and any(call.may(resource, key) for key in keys):
         await create_missing((topic,), call)
 
     def find(key: str) -> wire.Coordinator:
         code, why = call.failure or ErrorCode.COORDINATOR_NOT_AVAILABLE, None
         if topic is None:
             code, why = ErrorCode.INVALID_REQUEST, call.shared.leave_out(SHARE_GROUPS)
+        elif denied := call.denial(resource, key):
+            code = denied
         elif call.failure is None and (homes := call.shared.partitions_of(topic)):
             for broker_id, host, port, _ in call.endpoints((homes[hash_of(key) % len(homes)].row.leader,)):
                 return wire.Coordinator(key, broker_id, host, port)
@@ -65,6 +68,7 @@ def fits_offsets_topic(size: int, call: Call) -> bool:
 
 
 def _group_of_member(group_id: str, call: Call) -> Group:
+    call.authorize(GROUP, group_id)
     if not group_id:
         raise RequestError(ErrorCode.INVALID_GROUP_ID)
     stored = call.group(group_id)
@@ -97,6 +101,7 @@ async def join_group(request: wire.JoinGroupRequest, call: Call) -> wire.JoinGro
     sessions = range(number("group.min.session.timeout.ms"), number("group.max.session.timeout.ms") + 1)
     rules = GroupRules(sessions, number("group.max.size"), number("group.initial.rebalance.delay.ms"))
     try:
+        call.authorize(GROUP, request.group_id)
         if not request.group_id:
             raise RequestError(ErrorCode.INVALID_GROUP_ID)
         call.group(request.group_id)
@@ -149,6 +154,7 @@ def leave_group(request: wire.LeaveGroupRequest, call: Call) -> wire.LeaveGroupR
         return wire.MemberResponse(member.member_id, member.group_instance_id)
 
     try:
+        call.authorize(GROUP, request.group_id)
         if not request.group_id:
             raise RequestError(ErrorCode.INVALID_GROUP_ID)
         call.group(request.group_id)
@@ -172,19 +178,21 @@ def list_groups(request: wire.ListGroupsRequest, call: Call) -> wire.ListGroupsR
             if coordinators.broker_of(stored.hash) == call.broker_id
             and (not states or stored.group.state_name.lower() in states)
             and (not types or stored.group.type in types)
+            and call.may(GROUP, stored.id)
         )
     )
 
 
 def describe_groups(request: wire.DescribeGroupsRequest, call: Call) -> wire.DescribeGroupsResponse:
     """The members of classic groups; their subscriptions and assignments only while a group is stable."""
-    operations = GROUP_OPERATIONS if request.include_authorized_operations else NOT_ASKED
 
     def describe(group_id: str) -> wire.DescribedGroup:
         try:
             stored = call.group(group_id)
         except RequestError as exc:
             return wire.DescribedGroup(exc.code, None, group_id)
+        is_asked = request.include_authorized_operations
+        operations = authorized_operations(call.viewer, GROUP, group_id) if is_asked else NOT_ASKED
         if stored is None or not isinstance(group := stored.group, Group):
             if call.version < NOT_FOUND_SINCE:
                 return wire.DescribedGroup(group_id=group_id, group_state="Dead", authorized_operations=operations)

@@ -17,13 +17,11 @@ from yakt.lab.broker.call import CONTROLLER_S, Call
 from yakt.lab.broker.config import BrokerConfig
 from yakt.lab.broker.coordinator import INTERNAL_TOPICS, OFFSETS_TOPIC, TRANSACTIONS_TOPIC
 from yakt.lab.broker.messages import descriptions as wire
+from yakt.lab.broker.permissions import AUTO_CREATION, CLUSTER, NOT_ASKED, TOPIC, authorized_operations
 from yakt.metadata.records import NO_LEADER
 from yakt.metadata.rows import PartitionRow, TopicRow
 from yakt.metadata.topic_names import check_name
 
-NOT_ASKED = -(2**31)
-TOPIC_OPERATIONS, CLUSTER_OPERATIONS = 0b1101_1111_1000, 0b1_1111_1010_0000
-"""A bit for each operation that an ACL can permit. Everybody may do all of them."""
 PARTITIONS_MAX = 2000
 """Of one DescribeTopicPartitions response. Kafka calls this max.request.partition.size.limit."""
 TOPIC_IDS_SINCE = 12
@@ -53,30 +51,39 @@ def api_versions(request: connections.ApiVersionsRequest, call: Call) -> connect
 
 
 async def metadata(request: wire.MetadataRequest, call: Call) -> wire.MetadataResponse:
-    """The brokers that are not fenced, and the topics. Those that are missing are created if the client allows it."""
+    """The brokers that are not fenced, and the topics. Those that are missing are created if the client allows it.
+
+    A topic that the client may not describe is left out of a list of all topics. If the client names it, the error is
+    the same whether or not it exists.
+    """
     asked = list(dict.fromkeys(request.topics or ()))
     refused: dict[str, int] = {}
     if request.topics is None or (call.version == 0 and not asked):
-        asked = [wire.MetadataRequestTopic(name=name) for name in call.image.topics.sorted_keys()]
+        asked = [wire.MetadataRequestTopic(name=name) for name in _visible_topics(call)]
     elif (
         request.allow_auto_topic_creation and call.shared.config.is_on("auto.create.topics.enable") and not call.failure
     ):
-        refused = await create_missing({one.name for one in asked if one.name and one.topic_id == ZERO_UUID}, call)
+        refused = await _create_for_client({one.name for one in asked if one.name and one.topic_id == ZERO_UUID}, call)
     endpoints = call.endpoints(call.image.broker_ids())
     alive = {endpoint[0] for endpoint in endpoints}
-    operations = TOPIC_OPERATIONS if request.include_topic_authorized_operations else NOT_ASKED
 
     def describe(one: wire.MetadataRequestTopic) -> wire.MetadataResponseTopic:
         if one.topic_id != ZERO_UUID and call.version >= TOPIC_IDS_SINCE:
             topic = call.image.topic_by_id(one.topic_id)
             if topic is None:
                 return wire.MetadataResponseTopic(ErrorCode.UNKNOWN_TOPIC_ID, None, one.topic_id)
+            if code := call.denial(TOPIC, topic.name):
+                return wire.MetadataResponseTopic(code, None, one.topic_id)
         else:
             name = one.name or ""
+            if code := call.denial(TOPIC, name):
+                return wire.MetadataResponseTopic(code, name)
             topic = call.image.topics.get(name)
             if topic is None:
                 return wire.MetadataResponseTopic(refused.get(name) or _why_missing(name), name)
         partitions = tuple(_partition(row, alive) for row in call.image.partitions_of(topic))
+        is_asked = request.include_topic_authorized_operations
+        operations = authorized_operations(call.viewer, TOPIC, topic.name) if is_asked else NOT_ASKED
         return wire.MetadataResponseTopic(
             0, topic.name, topic.id, topic.name in INTERNAL_TOPICS, partitions, operations
         )
@@ -86,10 +93,14 @@ async def metadata(request: wire.MetadataRequest, call: Call) -> wire.MetadataRe
         cluster_id=call.shared.cluster_id,
         controller_id=_controller_id(alive, call),
         topics=tuple(map(describe, asked)),
-        cluster_authorized_operations=CLUSTER_OPERATIONS
+        cluster_authorized_operations=authorized_operations(call.viewer, CLUSTER)
         if request.include_cluster_authorized_operations
         else NOT_ASKED,
     )
+
+
+def _visible_topics(call: Call) -> list[str]:
+    return [name for name in call.image.topics.sorted_keys() if call.may(TOPIC, name)]
 
 
 def _partition(row: PartitionRow, alive: Collection[int]) -> wire.MetadataResponsePartition:
@@ -109,6 +120,15 @@ def _why_missing(name: str) -> ErrorCode:
 def _controller_id(alive: Collection[int], call: Call) -> int:
     """The broker to which clients send their administration. Any would do, but a node would not."""
     return call.broker_id if call.broker_id in alive else min(alive, default=-1)
+
+
+async def _create_for_client(names: Collection[str], call: Call) -> dict[str, int]:
+    """As `create_missing`, for the topics that the client may both describe and create."""
+    missing = {name for name in names if call.image.topics.get(name) is None and call.may(TOPIC, name)}
+    denied = {name for name in missing if not call.viewer.may(AUTO_CREATION.need(name))}
+    for name in denied:
+        call.shared.report_denial(call.client, AUTO_CREATION.need(name))
+    return await create_missing(missing - denied, call) | dict.fromkeys(denied, ErrorCode.TOPIC_AUTHORIZATION_FAILED)
 
 
 async def create_missing(names: Collection[str], call: Call) -> dict[str, int]:
@@ -151,7 +171,7 @@ def describe_cluster(request: cluster.DescribeClusterRequest, call: Call) -> clu
         cluster_id=call.shared.cluster_id,
         controller_id=_controller_id(alive, call),
         brokers=tuple(cluster.DescribeClusterBroker(*one, is_fenced=one[0] not in alive) for one in endpoints),
-        cluster_authorized_operations=CLUSTER_OPERATIONS
+        cluster_authorized_operations=authorized_operations(call.viewer, CLUSTER)
         if request.include_cluster_authorized_operations
         else NOT_ASKED,
     )
@@ -162,19 +182,19 @@ def describe_topic_partitions(
 ) -> wire.DescribeTopicPartitionsResponse:
     """One page of partitions, with their eligible leader replicas (KIP-966)."""
     cursor = request.cursor or wire.Cursor()
-    names = sorted({topic.name for topic in request.topics}) or call.image.topics.sorted_keys()
+    names = sorted({topic.name for topic in request.topics}) or _visible_topics(call)
     alive = {row.id for row in call.image.brokers.rows() if not row.fenced}
     left = max(1, min(request.response_partition_limit, PARTITIONS_MAX))
     described: list[wire.DescribeTopicPartitionsResponseTopic] = []
     for name in (name for name in names if name >= cursor.topic_name):
         topic = call.image.topics.get(name)
-        if topic is None:
-            described.append(wire.DescribeTopicPartitionsResponseTopic(_why_missing(name), name))
+        if (code := call.denial(TOPIC, name)) or topic is None:
+            described.append(wire.DescribeTopicPartitionsResponseTopic(code or _why_missing(name), name))
             continue
         first = max(cursor.partition_index, 0) if name == cursor.topic_name else 0
         rows = [row for row in call.image.partitions_of(topic) if row.partition >= first]
         if left:
-            described.append(_page_of(topic, rows[:left], alive))
+            described.append(_page_of(topic, rows[:left], alive, authorized_operations(call.viewer, TOPIC, name)))
         if len(rows) > left:
             return wire.DescribeTopicPartitionsResponse(0, tuple(described), wire.Cursor(name, rows[left].partition))
         left -= len(rows)
@@ -182,7 +202,7 @@ def describe_topic_partitions(
 
 
 def _page_of(
-    topic: TopicRow, rows: list[PartitionRow], alive: Collection[int]
+    topic: TopicRow, rows: list[PartitionRow], alive: Collection[int], operations: int
 ) -> wire.DescribeTopicPartitionsResponseTopic:
     partitions = tuple(
         wire.DescribeTopicPartitionsResponsePartition(
@@ -198,4 +218,4 @@ def _page_of(
         for row in rows
     )
     is_internal = topic.name in INTERNAL_TOPICS
-    return wire.DescribeTopicPartitionsResponseTopic(0, topic.name, topic.id, is_internal, partitions, TOPIC_OPERATIONS)
+    return wire.DescribeTopicPartitionsResponseTopic(0, topic.name, topic.id, is_internal, partitions, operations)

@@ -13,6 +13,7 @@ from yakt.lab.broker.errors import RequestError
 from yakt.lab.broker.handlers.groups import check_room, fits_offsets_topic
 from yakt.lab.broker.messages import offsets as wire
 from yakt.lab.broker.messages.transactions import PartitionError, TopicErrors
+from yakt.lab.broker.permissions import GROUP, TOPIC, TRANSACTIONAL_ID
 from yakt.metadata.rows import PartitionKey
 
 RECORD_SIZE = 40
@@ -38,6 +39,9 @@ def _commit(request: _Commit, generation: int, call: Call) -> Iterator[ErrorCode
             committed = Committed(one.committed_offset, one.committed_leader_epoch, one.committed_metadata or "")
             try:
                 call.check_failure()
+                if isinstance(request, wire.TxnOffsetCommitRequest):
+                    call.authorize(TRANSACTIONAL_ID, request.transactional_id)
+                call.authorize(GROUP, request.group_id)
                 key = call.key(topic.name, one.partition_index, getattr(topic, "topic_id", ZERO_UUID))
                 if len(committed.metadata) > size_max:
                     raise RequestError(ErrorCode.OFFSET_METADATA_TOO_LARGE)
@@ -154,7 +158,8 @@ def _fetch(asked: wire.OffsetFetchRequestGroup, needs_stable: bool, call: Call) 
     def fetch(topic: wire.OffsetFetchRequestTopic) -> wire.OffsetFetchResponseTopic:
         row = call.image.topics.get(topic.name) or call.image.topic_by_id(topic.topic_id)
         code = refusal or (ErrorCode.UNKNOWN_TOPIC_ID if row is None and not topic.name else ErrorCode.NONE)
-        topic_id = ZERO_UUID if row is None else row.id
+        code = code or call.denial(TOPIC, topic.name if row is None else row.name)
+        topic_id = ZERO_UUID if row is None or code else row.id
         partitions = tuple(offset_of((topic_id, number), code) for number in topic.partition_indexes)
         return wire.OffsetFetchResponseTopic(topic.name, topic.topic_id, partitions)
 
@@ -165,6 +170,7 @@ def _fetch(asked: wire.OffsetFetchRequestGroup, needs_stable: bool, call: Call) 
                 "" if call.version >= TOPIC_IDS_SINCE else call.topic("", topic_id).name, topic_id, partitions
             )
             for topic_id, partitions in by_topic(offsets).items()
+            if call.may(TOPIC, call.topic("", topic_id).name)
         )
     return wire.OffsetFetchResponseGroup(asked.group_id, tuple(map(fetch, topics)))
 
@@ -187,6 +193,7 @@ def offset_delete(request: wire.OffsetDeleteRequest, call: Call) -> wire.OffsetD
         return wire.OffsetDeleteResponseTopic(topic.name, tuple(results))
 
     try:
+        call.authorize(GROUP, request.group_id)
         if not request.group_id:
             raise RequestError(ErrorCode.INVALID_GROUP_ID)
         found = call.group(request.group_id)

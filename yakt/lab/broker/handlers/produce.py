@@ -3,13 +3,14 @@
 import attrs
 
 from yakt.kafka.error_codes import ErrorCode
-from yakt.lab.broker.batches import NO_TIMESTAMP, ProducedBatch, admit
+from yakt.lab.broker.batches import NO_TIMESTAMP, ProducedBatch, admit, is_transactional
 from yakt.lab.broker.call import Call, wait_for, wall_ms
 from yakt.lab.broker.compression import ZSTD
 from yakt.lab.broker.coordinator import INTERNAL_TOPICS
 from yakt.lab.broker.errors import DisconnectError, RequestError
 from yakt.lab.broker.messages import logs as wire
 from yakt.lab.broker.partition import Partition
+from yakt.lab.broker.permissions import TRANSACTIONAL_ID
 
 ACKS_ALL = -1
 HIGH_WATERMARK = -1
@@ -32,7 +33,10 @@ class _Appended:
 
 async def produce(request: wire.ProduceRequest, call: Call) -> wire.ProduceResponse | None:
     """With acks=0 there is no response, and an error closes the connection, so that the client asks for metadata."""
-    outcomes = [[_append(request, topic, one, call) for one in topic.partition_data] for topic in request.topic_data]
+    denied = _denied_transaction(request, call)
+    outcomes = [
+        [denied or _append(request, topic, one, call) for one in topic.partition_data] for topic in request.topic_data
+    ]
     appended = [one for of_topic in outcomes for one in of_topic if isinstance(one, _Appended)]
     call.shared.make_room()
     if request.acks == 0:
@@ -55,6 +59,16 @@ async def produce(request: wire.ProduceRequest, call: Call) -> wire.ProduceRespo
     )
     leaders = {one.current_leader.leader_id for topic in results for one in topic.partition_responses}
     return wire.ProduceResponse(results, 0, tuple(wire.ProduceNodeEndpoint(*one) for one in call.endpoints(leaders)))
+
+
+def _denied_transaction(request: wire.ProduceRequest, call: Call) -> RequestError | None:
+    """The error for all partitions, if a batch is transactional and the client may not use its transactional id."""
+    name = request.transactional_id
+    if name is None or call.may(TRANSACTIONAL_ID, name):
+        return None
+    if any(is_transactional(one.records or b"") for topic in request.topic_data for one in topic.partition_data):
+        return RequestError(call.denial(TRANSACTIONAL_ID, name))
+    return None
 
 
 def _append(

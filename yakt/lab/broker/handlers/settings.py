@@ -14,6 +14,7 @@ from yakt.lab.broker.call import Call
 from yakt.lab.broker.handlers.fetch import log_directory
 from yakt.lab.broker.messages import descriptions as wire
 from yakt.lab.broker.options import listener_settings
+from yakt.lab.broker.permissions import CLUSTER
 from yakt.metadata.broker_keys import BROKER_SYNONYMS
 from yakt.metadata.rows import BROKER_CONFIG, CLIENT_METRICS_CONFIG, DEFAULT_ENTITY, GROUP_CONFIG, TOPIC_CONFIG
 from yakt.metadata.topic_names import check_name
@@ -34,7 +35,9 @@ def describe_configs(request: config_wire.DescribeConfigsRequest, call: Call) ->
             results.append(config_wire.DescribeConfigsResult(ErrorCode.INVALID_TOPIC_EXCEPTION, why.message, *resource))
             continue
         found = {config.name: config for config in result.configs}
-        if resource == (BROKER_CONFIG, str(call.broker_id)):
+        if result.resource_type == configs.BROKER_LOGGER and (code := call.denial(CLUSTER)):
+            result = config_wire.DescribeConfigsResult(code, None, *resource)
+        elif resource == (BROKER_CONFIG, str(call.broker_id)) and not result.error_code:
             cluster_wide = config_wire.DescribeConfigsResource(BROKER_CONFIG, "")
             [defaults] = configs.describe_configs(
                 config_wire.DescribeConfigsRequest((cluster_wide,)), call.context()
@@ -82,6 +85,8 @@ def _properties(call: Call) -> dict[str, config_wire.DescribedConfig]:
 
 def list_config_resources(request: wire.ListConfigResourcesRequest, call: Call) -> wire.ListConfigResourcesResponse:
     """The resources that have configs. Version 0 lists only subscriptions to client metrics."""
+    if code := call.denial(CLUSTER):
+        return wire.ListConfigResourcesResponse(error_code=code)
     brokers = [str(broker_id) for broker_id in call.image.broker_ids()]
     configured = sorted(call.image.configs.all_keys())
     names = {
@@ -99,11 +104,15 @@ def list_config_resources(request: wire.ListConfigResourcesRequest, call: Call) 
 
 def describe_acls(request: security.DescribeAclsRequest, call: Call) -> security.DescribeAclsResponse:
     """As a node answers."""
+    if code := call.denial(CLUSTER):
+        return security.DescribeAclsResponse(error_code=code)
     return acls.describe_acls(request, call.context())
 
 
 def describe_client_quotas(request: wire.DescribeClientQuotasRequest, call: Call) -> wire.DescribeClientQuotasResponse:
     """The quotas of the entities that match every component of a filter (KIP-546)."""
+    if code := call.denial(CLUSTER):
+        return wire.DescribeClientQuotasResponse(0, code, None, None)
     kinds = [component.entity_type for component in request.components]
     for component in request.components:
         if component.entity_type not in QUOTA_ENTITIES:
@@ -142,6 +151,9 @@ def describe_user_scram_credentials(
     request: wire.DescribeUserScramCredentialsRequest, call: Call
 ) -> wire.DescribeUserScramCredentialsResponse:
     """The mechanisms for which users have a password."""
+    if code := call.denial(CLUSTER):
+        refused = tuple(wire.DescribeUserScramCredentialsResult(user.name, code) for user in request.users or ())
+        return wire.DescribeUserScramCredentialsResponse(0, code, None, refused)
     credentials = defaultdict(list)
     for (user, mechanism), row in call.image.scram.each():
         credentials[user].append(wire.CredentialInfo(mechanism, row.record.iterations))

@@ -18,7 +18,9 @@ from yakt.lab.broker.handlers.metadata import create_missing
 from yakt.lab.broker.messages import logs
 from yakt.lab.broker.messages import transactions as wire
 from yakt.lab.broker.patterns import Pattern
+from yakt.lab.broker.permissions import CLUSTER, GROUP, TOPIC, TRANSACTIONAL_ID
 from yakt.lab.broker.transactions import TransactionState
+from yakt.metadata.acls import OPERATIONS, TOPIC_TYPE
 from yakt.metadata.topic_names import check_name
 
 FENCED_SINCE, INIT_FENCED_SINCE = 2, 4
@@ -68,6 +70,10 @@ async def init_producer_id(request: logs.InitProducerIdRequest, call: Call) -> l
             shared.producer_ids.extend(range(block.producer_id_start, block.producer_id_start + block.producer_id_len))
     try:
         call.check_failure()
+        if name is not None:
+            call.authorize(TRANSACTIONAL_ID, name)
+        elif not call.viewer.may_some(OPERATIONS["WRITE"], TOPIC_TYPE):  # KIP-679
+            call.authorize(CLUSTER)
         if had.count(NO_PRODUCER) == 1 or name == "":
             raise RequestError(ErrorCode.INVALID_REQUEST)
         if not shared.producer_ids:
@@ -91,6 +97,8 @@ def add_partitions_to_txn(request: wire.AddPartitionsToTxnRequest, call: Call) -
 
     def add(asked: wire.AddPartitionsToTxnTransaction) -> tuple[wire.TopicErrors, ...]:
         name, producer = asked.transactional_id, (asked.producer_id, asked.producer_epoch)
+        if denied := call.denial(TRANSACTIONAL_ID, name):
+            return _errors(asked.topics, lambda *_: denied)
         places = [(topic.name, number) for topic in asked.topics for number in topic.partitions]
         missing = {place: code for place in places if (code := _outcome(call, lambda: call.key(*place)))}  # noqa: B023
         if missing and call.failure is None:
@@ -107,6 +115,9 @@ def add_partitions_to_txn(request: wire.AddPartitionsToTxnRequest, call: Call) -
         return _errors(asked.topics, lambda *_: code)
 
     if call.version >= MANY_TRANSACTIONS_SINCE:
+        if denied := call.denial(CLUSTER):
+            return wire.AddPartitionsToTxnResponse(error_code=denied)
+        call = call.unrestricted()
         results = tuple(wire.AddPartitionsToTxnResult(one.transactional_id, add(one)) for one in request.transactions)
         return wire.AddPartitionsToTxnResponse(results_by_transaction=results)
     only = wire.AddPartitionsToTxnTransaction(
@@ -120,6 +131,8 @@ async def add_offsets_to_txn(request: wire.AddOffsetsToTxnRequest, call: Call) -
 
     That topic may not exist yet: a producer looks for the group's coordinator only after this has succeeded.
     """
+    if denied := call.denial(TRANSACTIONAL_ID, request.transactional_id) or call.denial(GROUP, request.group_id):
+        return wire.AddOffsetsToTxnResponse(error_code=denied)
     if call.failure is None:
         await create_missing((OFFSETS_TOPIC,), call)
 
@@ -150,7 +163,8 @@ async def write_txn_markers(request: wire.WriteTxnMarkersRequest, call: Call) ->
     async def write(asked: wire.WritableTxnMarker, name: str, number: int) -> ErrorCode:
         marker = Marker(asked.transaction_result, asked.coordinator_epoch)
         try:
-            partition = call.partition(name, number)
+            call.authorize(CLUSTER)
+            partition = call.unrestricted().partition(name, number)
             sent = marker_batch(asked.producer_id, asked.producer_epoch, marker, wall_ms())
             written = partition.append(sent, needs_isr=True), partition.row.leader_epoch
         except RequestError as exc:
@@ -211,7 +225,9 @@ def describe_transactions(request: wire.DescribeTransactionsRequest, call: Call)
         except RequestError as exc:
             return wire.DescribedTransaction(exc.code, name)
         named = ((call.image.topic_names.get(key), numbers) for key, numbers in by_topic(found.partitions).items())
-        topics = tuple(wire.NamedPartitions(topic, numbers) for topic, numbers in named if topic is not None)
+        topics = tuple(
+            wire.NamedPartitions(topic, numbers) for topic, numbers in named if topic and call.may(TOPIC, topic)
+        )
         return wire.DescribedTransaction(
             0, name, found.state.value, found.timeout_ms, found.started_ms, found.producer_id, found.epoch, topics
         )
@@ -236,5 +252,6 @@ def list_transactions(request: wire.ListTransactionsRequest, call: Call) -> wire
         and (not producer_ids or one.producer_id in producer_ids)
         and (request.duration_filter < 0 or now_ms - one.started_ms > request.duration_filter)
         and (pattern is None or pattern.matches(one.id))
+        and call.may(TRANSACTIONAL_ID, one.id)
     )
     return wire.ListTransactionsResponse(0, ErrorCode.NONE, tuple(sorted(states - STATES)), listed)
