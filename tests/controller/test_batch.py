@@ -153,7 +153,7 @@ def test_a_batch_comes_to_what_its_commands_come_to_one_by_one(commands: list[c.
 
 @settings(max_examples=60, deadline=None)
 @given(st.lists(_COMMANDS, max_size=12), st.integers(1, 9), st.booleans())
-def test_a_batch_decided_in_slices_is_the_batch_decided_at_once(
+def test_a_batch_decided_in_pieces_is_the_batch_decided_at_once(
     commands: list[c.Command], changes: int, check: bool
 ) -> None:
     """Commits of what was decided before it come in between the slices."""

@@ -155,7 +155,7 @@ def large(monkeypatch):
     return cluster
 
 
-def test_many_elections_are_decided_in_slices_while_earlier_writes_are_committed(large):
+def test_many_elections_are_decided_in_pieces_while_earlier_writes_are_committed(large):
     large.submit(c.ElectLeader("t", 7))
     request, slices = parse("PARTITION ELECT"), 1
     while (outcome := large.active.submit(request, Instant(large.now), large.now_ms)) is None:

@@ -27,7 +27,7 @@ def test_an_image_that_was_replaced_does_not_stay_in_memory_for_ever() -> None:
         gc.enable()
 
 
-def test_rows_are_freed_in_slices_once_nobody_can_read_them() -> None:
+def test_rows_are_freed_in_pieces_once_nobody_can_read_them() -> None:
     image, old = image_of(2 * PIECE_ROWS + 1), OldImages()
     rows, pinned = image.configs.base.items, image.pin()
     old.add(image)

@@ -77,7 +77,7 @@ class CommandOutcome(msgspec.Struct, gc=False):
     wrote: bool
 
 
-SlicedCommand: TypeAlias = Generator[None, None, CommandOutcome]
+LargeCommand: TypeAlias = Generator[None, None, CommandOutcome]
 """Carries out a large command. Other work gets its turn at each `yield`."""
 
 
@@ -119,7 +119,7 @@ class ActiveController:
         )  # fmt: skip
         self._writer = RecordWriter(self.delta, self._context)
         self._origins = OriginTags(self._context)
-        self._sliced: SlicedCommand | None = None
+        self._large_command: LargeCommand | None = None
         """The rest of a large command that is being decided."""
         self._command_offset = next_offset
         """Where the records of the last command start."""
@@ -148,7 +148,7 @@ class ActiveController:
     @property
     def is_deciding(self) -> bool:
         """Whether a large command is decided in part. Until it is done, nothing else may be decided or written."""
-        return self._sliced is not None
+        return self._large_command is not None
 
     # --- commands -----------------------------------------------------------------------------------------------------
 
@@ -159,8 +159,8 @@ class ActiveController:
         turn, until there is an outcome. All pieces are decided at the time of the first.
         """
         try:
-            if self._sliced is not None:
-                return self._continue(self._sliced)
+            if self._large_command is not None:
+                return self._continue(self._large_command)
             command, options, origin = request.command, request.options, request.origin
             context = self._context
             self._command_offset = context.next_offset
@@ -183,7 +183,7 @@ class ActiveController:
             decision = DECIDE[type(command)](self.delta, command, context)
             records = decision.records
             if options.check or not isinstance(records, list) or len(records) + decision.implied > PIECE_RECORDS:
-                return self._continue(self._finish_in_slices(decision, request, crc))
+                return self._continue(self._finish_in_pieces(decision, request, crc))
             return self._write(decision, records, origin, crc)
         except Exception as exc:
             return self._refuse(request, exc, wrote=self._context.next_offset != self._command_offset)
@@ -290,21 +290,21 @@ class ActiveController:
 
     # --- large commands -----------------------------------------------------------------------------------------------
 
-    def _continue(self, sliced: SlicedCommand) -> CommandOutcome | None:
+    def _continue(self, command: LargeCommand) -> CommandOutcome | None:
         """Do the next piece. Raises RefusedError; then nothing of the command remains."""
-        self._sliced = None
+        self._large_command = None
         try:
-            next(sliced)
+            next(command)
         except StopIteration as done:
             outcome: CommandOutcome = done.value
             return outcome
         except BaseException:
             self.delta.take_back(self.end_offset)
             raise
-        self._sliced = sliced
+        self._large_command = sliced
         return None
 
-    def _finish_in_slices(self, decision: Decision, request: Request, crc: int) -> SlicedCommand:
+    def _finish_in_pieces(self, decision: Decision, request: Request, crc: int) -> LargeCommand:
         """Decide the rest of a decision that may be large, and write it. A small one takes a single piece."""
         records: list[Record] = []
         for part in decision.pieces:
@@ -318,14 +318,14 @@ class ActiveController:
         if len(records) > RECORDS_MAX and not decision.may_split:
             raise too_many_records(len(records))
         yield  # deciding it has already taken as long as a piece
-        _, values = yield from self._writer.replay_in_slices(_pieces(records))
+        _, values = yield from self._writer.replay_in_pieces(_pieces(records))
         return self._write(decision, records, request.origin, crc, values)
 
-    def _submit_batch(self, batch: Batch, request: Request) -> SlicedCommand:
+    def _submit_batch(self, batch: Batch, request: Request) -> LargeCommand:
         """Decide several commands as one operation: all that are not refused, or none if they are too many records."""
         assert not request.origin.request
         items: list[Decision | RefusedError] = []
-        records, values = yield from self._writer.replay_in_slices(self._decide_each(batch, items))
+        records, values = yield from self._writer.replay_in_pieces(self._decide_each(batch, items))
         if request.options.check:
             self.delta.take_back(self.end_offset)
             outcome = CommandOutcome(Answer({"check": True, "records": len(records)}), self.end_offset, False)
@@ -393,7 +393,7 @@ class ActiveController:
     @property
     def deadline(self) -> Instant:
         """When `on_deadline` has something to do."""
-        if self._sliced is not None:
+        if self._large_command is not None:
             return Instant(0.0)  # at once, to continue the command
         deadline = min(self._background.deadline, self._hashes.deadline)
         idle_until = self._writer.wrote_at + IDLE_S

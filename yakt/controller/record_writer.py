@@ -57,7 +57,7 @@ class RecordWriter:
     ) -> None:
         """Write one operation, or nothing if it raises. The tagged field of `origin` goes on the first record.
 
-        `encoded` are the records' values, if they are at hand. `is_replayed` says that `replay_in_slices` made them.
+        `encoded` are the records' values, if they are at hand. `is_replayed` says that `replay_in_pieces` made them.
         Raises RefusedError for more records or bytes than an operation may have, and for records that do not fit.
         """
         count = len(records)
@@ -141,7 +141,7 @@ class RecordWriter:
         self._context.next_offset += count
         self._delta.skip(count, kraft_version)
 
-    def replay_in_slices(
+    def replay_in_pieces(
         self, parts: Iterable[Sequence[Record]]
     ) -> Generator[None, None, tuple[list[Record], list[bytes]]]:
         """Replay the records of a large operation part by part, and return them all with their values.

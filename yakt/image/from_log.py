@@ -71,20 +71,20 @@ class SnapshotImage:
         self._pieces: Iterator[tuple[list[Record], list[bytes]]] = iter(())
         """The rest of the batch that was read last."""
 
-    def load_slice(self) -> bool:
+    def load_piece(self) -> bool:
         """Load some records. Returns whether there may be more. Raises StorageError if the snapshot is corrupt."""
         try:
-            return self._image is None and self._load_slice()
+            return self._image is None and self._load_piece()
         except (CodecError, ReplayError) as exc:
             raise StorageError(f"snapshot {snapshot_name(self.snapshot_id)}: {exc}") from exc
 
     @property
     def image(self) -> MetadataImage:
-        """The complete image, once `load_slice` has returned False."""
+        """The complete image, once `load_piece` has returned False."""
         assert self._image is not None
         return self._image
 
-    def _load_slice(self) -> bool:
+    def _load_piece(self) -> bool:
         while (piece := next(self._pieces, None)) is None and (batch := next(self._batches, None)) is not None:
             self._begin(batch)
         assert self._loader is not None, "every snapshot has a header"
@@ -118,7 +118,7 @@ class SnapshotImage:
 def load_image(snapshot_id: OffsetAndEpoch, batches: Iterable[RecordBatch], *, lenient: bool = False) -> MetadataImage:
     """The image of a snapshot, loaded at once. Raises StorageError if the snapshot is corrupt."""
     loading = SnapshotImage(snapshot_id, batches, lenient=lenient)
-    while loading.load_slice():
+    while loading.load_piece():
         pass
     return loading.image
 

@@ -99,7 +99,7 @@ def load_snapshot(
 
     loading = from_log.SnapshotImage(snapshot_id, batches(), lenient=lenient)
     try:
-        while loading.load_slice():
+        while loading.load_piece():
             pass
     except StorageError as exc:
         raise LogFileError(f"{parts[0].path}: {exc.__cause__}" if exc.__cause__ else str(exc)) from None

@@ -375,7 +375,7 @@ async def verify_snapshot(store: ServiceStore, snapshot_id: OffsetAndEpoch, old_
     """
     loading = SnapshotImage(snapshot_id, store.snapshot_batches(snapshot_id), old_images=old_images)
     try:
-        while loading.load_slice():
+        while loading.load_piece():
             await budget.wait(budget.BULK)
         return loading.record_count, loading.image.hash
     except StorageError as exc:

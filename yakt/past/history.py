@@ -352,7 +352,7 @@ class History:
             loading = SnapshotImage(
                 base, self._store.snapshot_batches(base), old_images, lenient=is_lenient, packed=True
             )
-            while loading.load_slice():
+            while loading.load_piece():
                 await self._grew(from_log.PIECE_RECORDS)
             image = loading.image
         image.recent_changes.recording = False

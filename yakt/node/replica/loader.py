@@ -61,7 +61,7 @@ class Loader:
         self.old_images = OldImages()
         self._unapplied: deque[RecordBatch] = deque()
         """The next committed batches, as far as they were read."""
-        self._slices: Iterator[bool] | None = None
+        self._replaying: Iterator[bool] | None = None
         """The remaining pieces of a large batch that is being replayed. Each step of the iterator replays one."""
         self._checked_features: dict[str, FeatureRow] = {}
         self._checked_end_offset = Offset(0)
@@ -112,7 +112,7 @@ class Loader:
         self._loading = SnapshotImage(
             snapshot_id, self._log.snapshot_batches(snapshot_id), lenient=self.image.is_lenient
         )
-        self._slices = None
+        self._replaying = None
         self._unapplied.clear()
 
     def _replace_image(self, image: MetadataImage) -> None:
@@ -128,13 +128,13 @@ class Loader:
         release does not support: the node must stop.
         """
         if self._loading is not None:
-            if self._loading.load_slice():
+            if self._loading.load_piece():
                 return True
             image, self._loading = self._loading.image, None
             self._replace_image(image)
-        if self._slices is not None:
-            if not next(self._slices, False):
-                self._slices = None
+        if self._replaying is not None:
+            if not next(self._replaying, False):
+                self._replaying = None
             return self.image.end_offset < end_offset
         budget, image, unapplied = PIECE_RECORDS, self.image, self._unapplied
         while image.end_offset < end_offset and budget > 0:
@@ -147,7 +147,7 @@ class Loader:
                 budget -= max(len(changes) - batch.count, 0)  # One record can delete thousands of partitions.
                 self.on_applied()
             elif not batch.control and batch.base_offset == image.end_offset and _is_large(image, batch):
-                self._slices = self._replay_in_slices(batch)
+                self._replaying = self._replay_in_pieces(batch)
                 break
             else:
                 self._replay(batch)
@@ -161,7 +161,7 @@ class Loader:
             raise
         self._note_replayed(batch)
 
-    def _replay_in_slices(self, batch: RecordBatch) -> Iterator[bool]:
+    def _replay_in_pieces(self, batch: RecordBatch) -> Iterator[bool]:
         image, offset = self.image, int(batch.base_offset)
         delta = MetadataDelta(image)
         delta.transaction = None if image.transaction is None else list(image.transaction)
