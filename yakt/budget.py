@@ -10,10 +10,11 @@ The rule. Work for clients is done in small *pieces*, and a task asks for permis
 
 Each kind of work (a `Work`) has its own *slice* of every pass, such as 3 ms for BULK. A piece is charged to the slice
 from the moment `wait` returns until its task waits for anything or asks again. While the slice lasts, `wait` returns at
-once. After that, tasks wait in the queue of their kind, first in, first out, for a later pass. So a pass takes no
-longer than the sum of all slices plus one piece of each kind, and a crowd of one kind cannot starve another kind:
-heartbeats never wait behind topic lists. Votes, the fetches of voters, syncs and replay do not ask, and run in every
-pass.
+once if no other task is queued, or if this task did the previous piece. Otherwise the task waits in the queue of its
+kind, first in, first out, for a later pass. So, apart from the refinements below, the work for clients in one pass
+takes no longer than the sum of all slices plus one piece of each kind. And a crowd of one kind cannot starve another
+kind: heartbeats never wait behind topic lists. Votes, the fetches of voters, syncs and replay do not ask, and run in
+every pass.
 
 Ask *after* each wait for a socket or an event. Tasks that ask before the wait are all woken together by the event, and
 then run without a limit.
@@ -33,7 +34,8 @@ of its time to whatever is waiting. Five mechanisms refine the rule, each agains
 3. **Scaling** (`_Budget.scale`). Slices are measured on the clock. If a container's CPU limit stops the process between
    two pieces, or work that does not ask takes long, passes become long in spite of the slices. A write needs about
    eight passes and a voter's fetch two, so long passes cause timeouts and elections. After a pass that took longer than
-   PASS_S, all slices shrink in proportion. They recover gradually, or at once when the node has been idle.
+   PASS_S, all slices shrink in proportion. They recover gradually, or at once when the node has been idle. The slices
+   add up to a little more than PASS_S, because all kinds are rarely busy together; if they are, they shrink too.
 
 4. **Adaptive waking** (`_WaitQueue.woken`). Trio must know before a pass which tasks run in it. Waking a whole queue of
    thousands, only for most to find the slice used up, would itself take longer than the slice. So a queue wakes a few
@@ -48,7 +50,8 @@ of its time to whatever is waiting. Five mechanisms refine the rule, each agains
 
 This module only divides the time of a pass. Four other schedulers decide what is done in that time:
 
-- `yakt.node.replica.own_work_debt` makes large commands wait until the leader has caught up with fencing brokers.
+- `yakt.node.replica.own_work_debt` makes the kinds of commands that wrote many records wait until the leader has done
+  a matching amount of its own work, such as fencing a broker.
 - `WriteQueue.put_last` in `yakt.node.replica.write_queue` lets the kinds of commands take turns.
 - `yakt.node.observers.catch_up_slots` limits how many brokers download the log at the same time.
 - `HELD_HEARTBEAT_S` in `yakt.kafka.dispatch` slows down the heartbeats of brokers that are catching up.
@@ -172,7 +175,7 @@ def backlogs() -> list[Backlog]:
 class Ticket:
     """The position of the current task in the queue of a kind of work.
 
-    `wait` is enough for most code. A ticket is for a task that waits for an event and then for its turn: the task calls
+    `wait` is enough for most code. A ticket is for a task that waits for an event and then for a slice: the task calls
     `Ticket.wait`, and whoever sees the event calls `enqueue`. Thousands of tasks are then not woken by the event only
     to wait again.
     """
@@ -182,7 +185,7 @@ class Ticket:
     def __init__(self, work: Work) -> None:
         self._queue = _queue_of(work)
         self.since = math.inf
-        """When the task started to wait for its turn; infinite until the ticket is enqueued."""
+        """When the task started to wait for a slice; infinite until the ticket is enqueued."""
         self.task: Task | None = trio.lowlevel.current_task()
         """None once the task has been cancelled."""
         self.order = 0
@@ -206,22 +209,22 @@ class Ticket:
             self._queue.add(self)
 
     async def wait(self) -> float:
-        """Wait until the ticket has been enqueued and has its turn. Returns the seconds that it spent in the queue."""
+        """Wait until the ticket has been enqueued and its task may work. Returns the seconds spent in the queue."""
         queue, was_passed_over = self._queue, False
         while True:
             await trio.lowlevel.wait_task_rescheduled(self._leave)
             # Leave time for the older tickets that were woken too but have not run yet; see "Adaptive waking".
             older = bisect_left(self.woken_with, self.order)
             del self.woken_with[older]
-            if queue.has_time(-math.inf if was_passed_over else older * queue.turn_s):
+            if queue.has_time(-math.inf if was_passed_over else older * queue.task_s):
                 queue.count -= 1
-                queue.turns += 1
+                queue.admitted += 1
                 # Each task that fits adds 0.25 and each that does not takes 1, so a quarter more are woken than fit.
                 queue.last_task, queue.woken = self.task, min(queue.woken + 0.25, WOKEN_MAX)
                 return queue.asked_at - self.since
             queue.woken = max(queue.woken - 1, WOKEN_MIN)
-            # The oldest ticket was passed over if newer ones had their turns in this slice.
-            was_passed_over = self.is_first and queue.turns > 0
+            # The oldest ticket was passed over if newer ones were admitted to this slice.
+            was_passed_over = self.is_first and queue.admitted > 0
             queue.add(self)
 
     def _leave(self, _raise_cancel: RaiseCancelT) -> Abort:
@@ -237,10 +240,10 @@ class _WaitQueue:
         self.tickets: list[tuple[int, Ticket]] = []
         """A heap, by `Ticket.order`."""
         self.numbers = count()
-        self.turns = 0
-        """How many tasks from the queue have had their turn in the current or last slice."""
-        self.turn_s = 0.0
-        """A moving average of how many seconds such a turn takes."""
+        self.admitted = 0
+        """How many tasks from the queue have been admitted to the current or last slice."""
+        self.task_s = 0.0
+        """A moving average of how many seconds of the slice such a task uses."""
         self.count = 0
         """How many tasks are waiting, including those that have been woken and have not run yet."""
         self.woken: float = WOKEN_MAX
@@ -269,8 +272,8 @@ class _WaitQueue:
         if self._pass != budget.passes:  # The first question in a pass starts a new slice, unless the kind is resting.
             if now < self.rests_until:
                 return False
-            if self.turns:
-                self.turn_s, self.turns = (self.turn_s + self._worked_s / self.turns) / 2, 0
+            if self.admitted:
+                self.task_s, self.admitted = (self.task_s + self._worked_s / self.admitted) / 2, 0
             self._pass, self._slice_s, self._worked_s = budget.passes, self._work.slice_s * budget.scale, 0.0
             if self._work.grows and self.count and now >= self._late_at:
                 self._slice_s *= min(2 + 2 * (now - self._late_at) / LATE_S, LATE_SLICES_MAX)

@@ -1,16 +1,18 @@
 """Takes groups of writes from the leader's queue to its controller, as many as a turn has room for.
 
-A *group* is the writes that one connection has sent together. In the usual turn the whole queue is decided in order of
-arrival, and its records become one batch. Four things end a turn earlier, and leave the rest for the next one:
+A *group* is the writes that one connection has sent together, and its *kind* is the type of its first command. In the
+usual turn the whole queue is decided in order of arrival, and its records become one batch. Five things end a turn
+earlier, and leave the rest for the next one:
 
 - The turn has written TURN_RECORDS, or the time slice for commands (`yakt.budget`) is used up.
 - A command is large, such as a topic with 10,000 partitions. The controller decides one piece of it in each turn. Its
   group stays at the head of the queue, and no other command is decided meanwhile, because each piece relies on the
   state that the first one saw.
+- A large command has just been finished. The leader's own work was blocked by it, and goes first.
 - A command that changes the voters waits until the voters have answered a roll call (`voter_plans`).
 - The group at the head must wait for the leader's own work (`own_work_debt`).
 
-When groups are left over, the queue is reordered: the kind of command that has just had its turn goes to the back, and
+When groups are left over, the queue is reordered: the kind of command that was served last goes to the back, and
 kinds that wait for own work go behind that. So one client's write does not wait for the ISR changes of a thousand
 brokers. No connection sees its writes reordered, because it has only one group in the queue at a time.
 """
@@ -33,6 +35,8 @@ GIVEN_UP_S = 1.0
 """Commands that have waited for this long are only decided if their client is still connected."""
 TURN_RECORDS = 2000
 """A turn that has written this many records, which takes about 50 ms, starts no other command."""
+START_NO_COMMAND = 0
+"""An offset to stop at that the log has always reached."""
 
 # An Enum's members are slow to look up, and these are compared for every command.
 QUEUED, DECIDING, DECIDED = RequestGroupState.QUEUED, RequestGroupState.DECIDING, RequestGroupState.DECIDED
@@ -45,7 +49,8 @@ class Deciding:
     """Decides the queue of one driver.
 
     A command that wrote no record, such as one that was refused, is only answered after a majority has confirmed that
-    this node still leads. `next_ticket` returns the number under which its group waits for that confirmation.
+    this node still leads. `next_ticket` asks the core for such a round of confirmation, and returns the number under
+    which a group waits for it.
     """
 
     def __init__(self, core: RaftCore, queue: WriteQueue, next_ticket: Callable[[], int]) -> None:
@@ -60,17 +65,17 @@ class Deciding:
         command takes several turns, and its group stays at the head of the queue meanwhile."""
         queue, groups, epoch = self._queue, self._queue.groups, self._core.epoch
         decided: list[WriteGroup] = []
-        # A turn that finishes a large command starts no other, so that the leader's own work can run between them.
         was_deciding, began_at = active.is_deciding, active.end_offset
-        stop_at = 0 if was_deciding else began_at + TURN_RECORDS
+        stop_at = START_NO_COMMAND if was_deciding else began_at + TURN_RECORDS
         self._forgive_debt_if_idle(active, now)
-        self.roll_calls.wait_until = Instant(0.0)
+        self.roll_calls.wait_until = Instant(0.0)  # `check` sets it again if a roll call is still open.
         while groups:
             group = groups[0]
             if now - group.queued_at > GIVEN_UP_S and group.state is QUEUED:
                 _drop_if_given_up(group)
             if self.debt.pieces and self._must_wait(active, group):
                 break
+            # A group that has timed out is skipped, unless its large command has started, which must be finished.
             if group.state is not ANSWERED or active.is_deciding:
                 group.epoch = epoch
                 if not self._decide_group(active, group, stop_at, now, now_ms, has_time):
@@ -91,9 +96,11 @@ class Deciding:
     def _reorder_queue(self, active: ActiveController, decided: Sequence[WriteGroup]) -> None:
         """Let other kinds of commands go first in the next turn. `decided` are the groups of this turn."""
         head = self._queue.groups[0]
+        # The head was served last if it is partly decided, or if no group was finished. But if it only waited for own
+        # work, then no kind was served.
         if decided or not self._must_wait(active, head):
-            had_its_turn = head if head.state is DECIDING or not decided else decided[-1]
-            self._queue.put_last({kind_of(had_its_turn)})
+            served_last = head if head.state is DECIDING or not decided else decided[-1]
+            self._queue.put_last({kind_of(served_last)})
         if self.debt.pieces:
             self._queue.put_last(self.debt.kinds)
 
@@ -121,22 +128,24 @@ class Deciding:
                 results.append(refusal)
                 ends.append(0)
                 continue
-            is_due = (end_offset < stop_at or active.is_deciding) and not self.roll_calls.wait_until
-            decision = active.submit(request, now, now_ms) if is_due else None
+            may_submit = (end_offset < stop_at or active.is_deciding) and not self.roll_calls.wait_until
+            decision = active.submit(request, now, now_ms) if may_submit else None
             if decision is None:
                 if group.state is not ANSWERED and (results or active.is_deciding or self.roll_calls.wait_until):
                     group.state = DECIDING
                 return False
             results.append(decision.result)
             if decision.wrote:
+                # Commands with a single record are too fast to read the clock after each one.
                 if decision.end_offset > end_offset + 1 and not has_time():
-                    stop_at = 0  # Single-record commands are too fast to check the time after each one.
+                    stop_at = START_NO_COMMAND
                 end_offset = group.wait_end = decision.end_offset
                 ends.append(end_offset)
             else:
                 ends.append(0)
                 group.wait_end = max(group.wait_end, decision.end_offset)
         if group.state is not ANSWERED:
+            # An end of 0 marks a command that wrote nothing, so no commit will prove that this node still leads.
             if 0 in ends or not ends:
                 group.state = UNCONFIRMED
                 group.ticket = self._next_ticket()

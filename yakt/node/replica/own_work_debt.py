@@ -23,12 +23,13 @@ command waits here.
 from yakt.controller.partition_jobs import PIECE_PARTITIONS
 
 OWN_WORK_PER_RECORD = 2
-"""For each record that a command writes, own work may change this many partitions. A record adds at most one partition
-to a broker, so any number above 1 lets own work finish."""
+"""For each record that a command writes, the leader owes own work on this many partitions. A record puts at most one
+more partition on a broker, so with any number above 1, own work removes partitions faster than commands add them."""
 
 
 def pieces_owed_for(record_count: int, *, was_blocked: bool) -> int:
-    """The debt of one turn in which commands wrote `record_count` records. A turn of few records owes nothing.
+    """The debt of one turn in which commands wrote `record_count` records. Below 500 records it is 0, because
+    the usual piece of own work in each turn covers those.
 
     `was_blocked`: the turn continued a large command, so own work has missed its usual piece, and is owed that too.
     """
@@ -41,7 +42,8 @@ class OwnWorkDebt:
     def __init__(self) -> None:
         self.pieces = 0
         self.kinds: set[type] = set()
-        """The types of the commands that have caused the debt."""
+        """The types of the commands that have caused any debt since the last `forgive`. Paying does not remove them,
+        so they all wait together for as long as own work is due."""
 
     def incur(self, pieces: int, kind: type) -> None:
         """Add the debt of a turn that commands of this kind made large."""
