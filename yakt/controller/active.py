@@ -301,7 +301,7 @@ class ActiveController:
         except BaseException:
             self.delta.take_back(self.end_offset)
             raise
-        self._large_command = sliced
+        self._large_command = command
         return None
 
     def _finish_in_pieces(self, decision: Decision, request: Request, crc: int) -> LargeCommand:
