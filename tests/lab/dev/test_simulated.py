@@ -91,7 +91,7 @@ def test_kept_topics_return_empty(tmp_path: Path) -> None:
 def test_clients_of_a_secure_cluster_log_in_and_the_controller_knows_who_they_are(tmp_path: Path) -> None:
     if shutil.which("openssl") is None:
         pytest.skip("openssl is not installed")
-    arguments = "--simulated=1", "--secure", f"--data={tmp_path}", "--broker-config=num.partitions=2"
+    arguments = "--simulated=3", "--secure", f"--data={tmp_path}", "--broker-config=num.partitions=2"
     with running(*arguments, path=os.environ["PATH"]) as dev:
         settings = {
             "bootstrap.servers": dev.address,
