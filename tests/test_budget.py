@@ -110,6 +110,11 @@ async def test_background_work_rests_most_of_the_time(clock) -> None:
     assert trio.current_time() - began == pytest.approx(1 + budget.BACKGROUND.rest, rel=0.05)
 
 
+async def test_background_work_rests_only_briefly_after_the_process_was_suspended(clock) -> None:
+    await work(clock, budget.BACKGROUND, 60, [])
+    assert await budget.wait(budget.BACKGROUND) == pytest.approx(budget.REST_MAX_S)
+
+
 def test_only_work_that_nobody_waits_for_rests() -> None:
     assert [kind for kind in budget.KINDS if kind.rest] == [budget.BACKGROUND]
 

@@ -115,6 +115,8 @@ LATE_S = 0.25
 """A kind of work is late once its oldest task has waited for this many seconds."""
 LATE_SLICES_MAX = 6
 """The most slices that a late kind gets in one pass, if it `grows`. It gets two for each LATE_S of waiting."""
+REST_MAX_S = 0.25
+"""The longest rest. A piece seems to take seconds if the process is suspended in it, and that time was not work."""
 PASS_S = 0.1
 """After a pass that took longer than this, all slices shrink in proportion."""
 SCALE_MIN = 0.25
@@ -285,7 +287,7 @@ class _WaitQueue:
     def end_piece(self, now: float) -> None:
         """Charge the piece that has been running to the slice."""
         self._worked_s += now - self.asked_at
-        self.rests_until = now + self._worked_s * self._work.rest
+        self.rests_until = now + min(self._worked_s * self._work.rest, REST_MAX_S)
         self._budget.working = None
 
     def add(self, ticket: Ticket) -> None:

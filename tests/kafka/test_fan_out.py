@@ -1,5 +1,7 @@
 """Brokers that have caught up get each commit without delay, and everything unusual returns to their connections."""
 
+import os
+
 import pytest
 import trio
 import trio.testing
@@ -9,6 +11,7 @@ from tests.kafka.probes import is_closed
 from tests.kafka.test_repeated_fetch import fetching, follow, write
 from tests.node.cluster import parse
 from tests.support.passes import longest_pass
+from yakt import budget
 from yakt.image.access import AccessRules
 from yakt.kafka import apis, codec, fan_out
 from yakt.kafka.authorization import Authorizer
@@ -17,7 +20,9 @@ from yakt.kafka.error_codes import ErrorCode
 from yakt.kafka.listener import KafkaLimits
 from yakt.kafka.messages import connections
 from yakt.kafka.sockets import DirectStream
+from yakt.net import readiness
 from yakt.wire.batch import split
+from yakt.wire.frame import encode_frame
 
 RESPONSE_S = 0.0005
 
@@ -164,6 +169,32 @@ async def test_a_parked_broker_is_told_of_a_new_leader_at_once(autojump_clock):
         await quorum.run_until(lambda: bool(answers))
         assert answers[0].error_code in (ErrorCode.NOT_LEADER_OR_FOLLOWER, ErrorCode.FENCED_LEADER_EPOCH)
         assert trio.current_time() - began < fan_out.WAIT_S / 2
+
+
+async def test_large_responses_do_not_overrun_the_slice_by_a_whole_piece(server, monkeypatch, autojump_clock):
+    clients, encode = await caught_up(server, 40), Dispatcher._encode_fetch
+    monkeypatch.setattr(fan_out, "PIECE_BYTES", 10)
+    monkeypatch.setattr(Dispatcher, "_encode_fetch", lambda *given: autojump_clock.jump(0.005) or encode(*given))
+    async with longest_pass() as passes, trio.open_nursery() as nursery:
+        for client in clients:
+            nursery.start_soon(ask_for, client, server.node.driver.high_watermark)
+        await trio.testing.wait_all_tasks_blocked()
+        await write(server)
+    assert passes.seconds < 0.03
+
+
+async def test_requests_that_wait_to_be_read_count_as_a_backlog(server, slow_responses, autojump_clock, monkeypatch):
+    """More requests have arrived than a poll returns by default. The last one has waited for all the others."""
+    monkeypatch.setattr(readiness.best_readiness.poll, "__defaults__", (20,))
+    clients, oldest = await caught_up(server, 200), []
+    start = server.node.driver.high_watermark - 1
+    for client in clients:
+        frame = codec.encode_request(apis.FETCH, 18, 1, "11", fetching(18, start))
+        os.write(client.stream.socket.fileno(), b"".join(encode_frame((frame,))))
+    for client in clients:
+        await client.receive()
+        oldest += [one.seconds for one in budget.backlogs() if one.work == "fan-out"]
+    assert max(oldest) > len(clients) * RESPONSE_S / 4
 
 
 async def test_the_slice_grows_while_brokers_are_late(server, slow_responses, autojump_clock):

@@ -41,6 +41,8 @@ WAIT_S = FETCH_WAIT_MAX_MS / 1000
 """How long a Fetch is parked. Brokers that allow less are not served here, so all deadlines are in order of arrival."""
 PIECE_BROKERS = 16
 """How many brokers are served before the budget is asked again. Asking for each would add a tenth to its cost."""
+PIECE_BYTES = 128 * 1024
+"""A piece also ends when its responses are larger than this together, because large ones take much longer."""
 
 
 class HandedBack(NamedTuple):
@@ -88,6 +90,8 @@ class FanOut:
         """The oldest request comes first. If that one must still wait, so must all others."""
         self._readable: list[tuple[int, int]] = []
         """What the last poll has reported and has not been read yet, in reverse order."""
+        self._piece_bytes = 0
+        """The size of the responses in the current piece."""
         self._joined = trio.lowlevel.ParkingLot()
 
     async def run(self) -> None:
@@ -129,7 +133,8 @@ class FanOut:
     async def _serve_requests(self) -> None:
         while True:
             await trio.lowlevel.wait_readable(self._readiness.fileno())
-            self._readable = self._readable or list(reversed(self._readiness.poll()))
+            # All requests are polled together, so that `_work` knows for how long the last of them has waited.
+            self._readable = self._readable or list(reversed(self._readiness.poll(len(self._members) + 1)))
             await self._work()
 
     async def _work(self) -> None:
@@ -141,7 +146,10 @@ class FanOut:
                 ticket.enqueue(since=started_at)
                 await ticket.wait()
             high_watermark, now = self._service.leader_high_watermark, trio.current_time()
+            self._piece_bytes = 0
             for _ in range(PIECE_BROKERS):
+                if self._piece_bytes > PIECE_BYTES:
+                    break
                 if self._is_oldest_due(high_watermark, now):
                     self._answer(*self._parked.popitem(last=False), now)
                 elif self._readable:
@@ -186,6 +194,7 @@ class FanOut:
             if body is None:
                 self._hand_back(member, HandedBack(fetch.received))
                 return
+            self._piece_bytes += len(body)
             head = frame_length(len(fetch.response_header) + len(body)) + fetch.response_header
             sent = member.stream.send_nowait((head, body))
             member.on_answered(now)

@@ -23,8 +23,8 @@ class Readiness(Protocol):
     def register(self, fd: int, mask: int) -> None: ...
     def modify(self, fd: int, mask: int) -> None: ...
     def unregister(self, fd: int) -> None: ...
-    def poll(self) -> Sequence[tuple[int, int]]:
-        """Descriptors and their masks, without waiting."""
+    def poll(self, count_max: int = EVENTS_AT_ONCE) -> Sequence[tuple[int, int]]:
+        """Descriptors and their masks, without waiting. With epoll, those beyond `count_max` come in the next poll."""
         ...
 
     def wake(self) -> None: ...
@@ -56,7 +56,7 @@ class SelectorReadiness:
         if fd in self._selector.get_map():
             self._selector.unregister(fd)
 
-    def poll(self) -> Sequence[tuple[int, int]]:
+    def poll(self, count_max: int = EVENTS_AT_ONCE) -> Sequence[tuple[int, int]]:
         if self._is_woken:
             self._is_woken = False
             self._woken.recv(1)
@@ -101,11 +101,11 @@ if sys.platform == "linux":
         def unregister(self, fd: int) -> None:
             self._epoll.unregister(fd)
 
-        def poll(self) -> Sequence[tuple[int, int]]:
+        def poll(self, count_max: int = EVENTS_AT_ONCE) -> Sequence[tuple[int, int]]:
             if self._is_woken:
                 self._is_woken = False
                 os.eventfd_read(self._wakeup)
-            return self._epoll.poll(0, EVENTS_AT_ONCE)
+            return self._epoll.poll(0, count_max)
 
         def wake(self) -> None:
             if not self._is_woken:

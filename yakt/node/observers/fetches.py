@@ -103,7 +103,8 @@ class Observers:
             await self._park(min(request.max_wait_ms, FETCH_WAIT_MAX_MS) / 1000).wait()
         shared = self.respond(request)
         is_patient_replica = request.replica is not None and request.max_wait_ms >= FETCH_WAIT_MAX_MS
-        observer.is_following = is_patient_replica and shared.message.error is Error.NONE
+        has_committed = shared.message.error is Error.NONE and shared.message.high_watermark is not None
+        observer.is_following = is_patient_replica and has_committed
         return shared
 
     async def wait_for_commit(self) -> None:
