@@ -22,8 +22,8 @@ def voter(node, end=100, fetched_ago=300, caught_up_ago=300):
         (voter(3, end=90, caught_up_ago=800), None),
         (voter(3, fetched_ago=14_000, caught_up_ago=14_000), "node 3 has not fetched from Kafka's leader for 14"),
         (voter(3, end=-1, fetched_ago=None, caught_up_ago=None), "has not fetched from Kafka's leader in this epoch"),
-        (voter(3, end=10, caught_up_ago=60_000), "node 3 is behind"),
-        (voter(3, end=10, caught_up_ago=None), "node 3 is behind"),
+        (voter(3, end=10, caught_up_ago=60_000), "node 3 is lagging"),
+        (voter(3, end=10, caught_up_ago=None), "node 3 is lagging"),
     ],
 )
 def test_a_voter_that_is_silent_or_far_behind_does_not_count(third, problem):

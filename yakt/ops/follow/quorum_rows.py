@@ -74,6 +74,7 @@ def _problem(voter: Pairs) -> Reason | None:
     if voter.get("trouble"):
         return Reason(
             ReasonCode.VOTER_BEHIND,
-            f"{name} is behind, and counts again once it has caught up: QUORUM SHOW tells how far",
+            f"{name} is lagging, and counts towards the majority again once it has caught up: "
+            "QUORUM SHOW shows its lag",
         )
     return None
