@@ -89,7 +89,7 @@ def test_which_messages_are_dropped(this, sender):
 
 def test_each_rule_names_a_transcript():
     text = Path(rules.__file__).read_text()
-    named = re.findall(r"^    \(This\..*  # (\w+)$", text, re.MULTILINE)
+    named = re.findall(r"^    \(OwnLog\..*  # (\w+)$", text, re.MULTILINE)
     assert len(named) == len(rules.DROPPED)
     for name in named + re.findall(r"auto\(\)  # .*: (\w+_\w+)$", text, re.MULTILINE):
         assert (Path(__file__).parent / "testdata" / f"{name}.txt").exists()
@@ -229,7 +229,9 @@ def after_meeting(script):
             cluster.run(f"meet {one} {other}")
     cluster.run("run 2s")
     leaders = {node.id for node in cluster.nodes.values() if node.core.is_leader}
-    return leaders, {node.id for node in cluster.nodes.values() if node.core.quorum.trust.own in rules.SIDELINED}
+    return leaders, {
+        node.id for node in cluster.nodes.values() if node.core.quorum.trust.disk_status in rules.SIDELINED
+    }
 
 
 def test_a_node_that_had_given_way_stopped_the_majority_after_a_power_cut():

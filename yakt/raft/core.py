@@ -223,7 +223,7 @@ class RaftCore:
             self._propose(effects, event)
         else:
             self._take_rare(effects, event)
-            if quorum.trust.own in SIDELINED:
+            if quorum.trust.disk_status in SIDELINED:
                 transitions.become_observer(quorum, effects)
         if voters.record is not voters_before:
             effects.add(ChangeVoters())
@@ -452,7 +452,7 @@ class RaftCore:
         elif isinstance(quorum.role, Prospective | Candidate) and quorum.is_elected_by(quorum.role.granted):
             vote.count_votes(quorum, effects)  # One of the granted votes came from a disk that is now proven.
 
-    def _compare_lineages(self, effects: Effects, said: PeerState | None) -> None:
+    def _compare_lineages(self, effects: Effects, hello: PeerState | None) -> None:
         """A node of another lineage has just said hello. Give way to it, or wait a little to see whether to do so.
 
         After a power cut, a node that was recovered by mistake boots together with the real cluster, and would lead
@@ -460,8 +460,8 @@ class RaftCore:
         bounded and happens only at a start, so an old machine that returns alone delays a wanted repair by seconds.
         """
         quorum, mine = self.quorum, self.standing
-        quorum.trust.compare_lineages(effects, mine, said)
-        is_larger = said is not None and len(said.voters) > 1
+        quorum.trust.compare_lineages(effects, mine, hello)
+        is_larger = hello is not None and len(hello.voters) > 1
         if is_larger and may_give_way(quorum.me, mine) and isinstance(quorum.role, Unattached | Resigned):
             quorum.role.deadline = max(quorum.role.deadline, self._waits_for_rival_until)
 
@@ -555,7 +555,7 @@ class RaftCore:
     def standing(self) -> PeerState:
         """What this node says in its hello."""
         quorum = self.quorum
-        return replace(quorum.trust.standing, has_leader=quorum.has_leader, epoch=quorum.epoch)
+        return replace(quorum.trust.my_hello, has_leader=quorum.has_leader, epoch=quorum.epoch)
 
     @property
     def me(self) -> ReplicaKey:

@@ -47,6 +47,11 @@ class PeerState(msgspec.Struct, frozen=True):
     has_leader: bool = False
     epoch: Epoch = Epoch(0)
 
+    @property
+    def has_logged_voters(self) -> bool:
+        """Whether `voters` come from a Voters record, and not from the configuration or the 0-0 checkpoint."""
+        return self.voters_offset >= 0
+
 
 class FetcherState(IntEnum):
     """Whether the sender of a Fetch can take records now. If it cannot, the request only shows that it is alive."""

@@ -211,7 +211,7 @@ class Quorum:
         then, so this node must lead until the record is committed. It does not count its own vote (Raft dissertation,
         4.2.2).
         """
-        if self.voters.includes_me or self.trust.own in SIDELINED:
+        if self.voters.includes_me or self.trust.disk_status in SIDELINED:
             return self.is_voter
         return self.voters.included_me_before and self.voters.record_offset >= self.high_watermark
 

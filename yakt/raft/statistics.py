@@ -149,13 +149,13 @@ def take(quorum: Quorum, now: Instant) -> Statistics:
 def _verdicts(quorum: Quorum, now: Instant) -> Verdicts:
     trust, damaged = quorum.trust, quorum.damaged_download
     peers = dict(sorted(trust.peers.items()))
-    files = {node: peer.said.named_in_file for node, peer in peers.items() if peer.said is not None}
+    files = {node: peer.hello.named_in_file for node, peer in peers.items() if peer.hello is not None}
     strangers = {node: one for node, one in trust.strangers.items() if now - one.met_at <= STRANGER_S}
     return Verdicts(
-        own=trust.own,
+        own=trust.disk_status,
         lineage_id=trust.lineage_id,
         strangers={node: one.lineage_id for node, one in strangers.items()},
-        serving_strangers=tuple(node for node, one in strangers.items() if one.said and one.said.has_leader),
+        serving_strangers=tuple(node for node, one in strangers.items() if one.hello and one.hello.has_leader),
         refused=tuple(peer for peer in peers.values() if peer.refusal is not None),
         other_disks=tuple(peer for node, peer in peers.items() if trust.distrusted.get(node) is Sender.OTHER_DISK),
         files={quorum.me.id: trust.named_in_file} | files,

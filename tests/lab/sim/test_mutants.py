@@ -624,7 +624,7 @@ MUTANTS = (
             ("yakt/raft/trust/state.py", "        return Sender.OTHER_DISK\n", "        return None\n"),
             (
                 "yakt/raft/trust/state.py",
-                "        elif said.lineage_id is not None:\n            # This node takes itself",
+                "        elif hello.lineage_id is not None:\n            # This node takes itself",
                 "        elif False:\n            # This node takes itself",
             ),
         ),
@@ -663,11 +663,15 @@ MUTANTS = (
         edits=(
             (
                 "yakt/raft/trust/state.py",
-                "    if said is not None and (self.me.id not in said.voters or",
+                "    if hello is not None and (self.me.id not in hello.voters or",
                 "    if False and (",
             ),
-            ("yakt/raft/trust/state.py", "if self.lineage_id == _name_by(replica) and", "if False and"),
-            ("yakt/raft/trust/state.py", "if one.said and self.lineage_id == _name_by(one.key)]", "if False]"),
+            ("yakt/raft/trust/state.py", "if self.lineage_id == _lineage_founded_by(replica) and", "if False and"),
+            (
+                "yakt/raft/trust/state.py",
+                "if one.hello and self.lineage_id == _lineage_founded_by(one.key)",
+                "if False",
+            ),
             ("yakt/raft/statistics.py", "    if progress.abstains:\n", "    if False:\n"),
         ),
         checks=frozenset({"L1", "L10"}),

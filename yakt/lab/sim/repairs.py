@@ -119,7 +119,7 @@ class Repairs:
         """If the main lineage has only one voter, and that has given way, do what HEALTH advises to keep it."""
         for node in self.operator.members:
             core = node.core
-            if core and core.voter_ids == (node.id,) and core.quorum.trust.own is DiskStatus.SECOND_RESTORE:
+            if core and core.voter_ids == (node.id,) and core.quorum.trust.disk_status is DiskStatus.SECOND_RESTORE:
                 self.empty_strangers()
                 node.crash("to take part again")
                 node.disk.given_way_by = None

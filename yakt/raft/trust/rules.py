@@ -1,14 +1,29 @@
 """The rules of trust, as tables. They are YAKt's own: Raft assumes one log, and disks that keep what they have stored.
 
 Operators restore backups, make a survivor the only voter, and replace disks. A first leader, a restore and a recovery
-each start a **lineage** of the log, and give it a name (`lineage_id`). Offsets and epochs can be compared only within a
-lineage. A node without a log has none yet, and joins that of its first leader. Until then it talks to all, so it stores
-which lineage its epoch comes from. Each node says in its hello which lineage it has (`PeerState`).
+each start a **lineage** of the log. Offsets and epochs can be compared only within a lineage. A node without a log has
+no lineage yet, and joins that of the first leader that it follows. Until then it talks to every node, so it stores
+which lineage its epoch comes from.
 
-A voter is a node together with its disk. While the log names no voters, as at kraft.version 0, a voter's disk is the
-first that any node of the lineage has known it by; hellos pass that on. If a node with a log first meets a voter that
-has none, that disk is **unproven**: the voter may have lost records that only an absent node still has. So its vote
-counts only together with the votes of all others, until the voter has a log or this node leads.
+Each node reports its lineage in its hello (`PeerState.lineage_id`). A lineage's **id** is also called its name, and has
+one of these forms:
+
+- A prefix (`FOUNDED`, `RESTORED` or `RESTORED_ALONE`) that tells how the lineage started, and then further bytes.
+  The ids that earlier releases gave to a restored lineage have no prefix.
+- A bare directory id. A node that has bootstrapped a second cluster by mistake renames its lineage to its own directory
+  id, so that it and the nodes of the real cluster become strangers (`Trust.on_not_recognized`).
+- Zero, which means that the lineage has no name, for example because Kafka bootstrapped the cluster.
+
+None in a hello is not an id, and is not the same as zero: None means that the sender has no log.
+
+A voter is a node together with its disk. While the log names no voters, as at kraft.version 0, a node stores the first
+disk that it learns for each voter, from that voter or from the hello of another node of the lineage. A stored disk is
+replaced in three cases: the voter returns with another disk before the first election (`Trust.admit_voter`), the first
+leader knows another disk (`Trust._take_disks_of_founder`), or this node joins a lineage and adopts its leader's disks.
+
+If a node that has a log meets a voter that has no log, and knows no disk for that voter yet, the voter's disk is
+**unproven**: the voter may have lost records that only an absent node still has. So its vote counts only together with
+the votes of all others, until the voter has a log or this node leads.
 """
 
 from collections.abc import Collection
@@ -24,15 +39,16 @@ RESTORED = b"from"
 RESTORED_ALONE = b"only"
 """The prefix of the id of a lineage that was restored or recovered as an only voter.
 
-The time follows, so the greater of two such ids belongs to the later repair.
+The rest of the id starts with a fixed filler and the time of the repair, in big-endian milliseconds. So the greater of
+two such ids belongs to the later repair.
 """
 
 
-class This(Enum):
+class OwnLog(Enum):
     """The state of this node's own log, for the table `DROPPED`."""
 
-    NOTHING = auto()  # no log, and no epoch from a lineage with a name
-    EPOCH = auto()  # no log, but an epoch that comes from a lineage with a name
+    NOTHING = auto()  # no log, and no epoch from a lineage with a nonzero id
+    EPOCH = auto()  # no log, but an epoch that comes from a lineage with a nonzero id
     LOG = auto()
 
 
@@ -62,23 +78,31 @@ class Says(Flag):
     VOTE_FOR_ME = auto()
 
 
-DROPPED: dict[tuple[This, Sender], Says] = {
+DROPPED: dict[tuple[OwnLog, Sender], Says] = {
     # An epoch must not pass from one lineage to another through a node without a log: it would depose a leader there.
-    # So such a node tells its epoch only to the lineage that it comes from, and only a voter's epoch is taken over.
-    (This.EPOCH, Sender.NO_LOG): Says.LOWER_EPOCH,  # empty_node_hands_on_the_epoch_of_another_history
-    (This.EPOCH, Sender.VOTER_WITHOUT_LOG): Says.LOWER_EPOCH,  # empty_node_hands_on_the_epoch_of_another_history
-    (This.EPOCH, Sender.OTHER_LINEAGE): Says.LOWER_EPOCH,  # empty_node_hands_on_the_epoch_of_another_history
-    (This.LOG, Sender.NO_LOG): Says.HIGHER_EPOCH | Says.WHO_LEADS,  # empty_node_names_the_leader_of_another_history
+    # Raft answers a message of a lower epoch with the receiver's own epoch, which the sender then adopts. So a node
+    # without a log drops such a message, unanswered, if the sender has no log or is of another lineage.
+    (OwnLog.EPOCH, Sender.NO_LOG): Says.LOWER_EPOCH,  # empty_node_hands_on_the_epoch_of_another_history
+    (OwnLog.EPOCH, Sender.VOTER_WITHOUT_LOG): Says.LOWER_EPOCH,  # empty_node_hands_on_the_epoch_of_another_history
+    (OwnLog.EPOCH, Sender.OTHER_LINEAGE): Says.LOWER_EPOCH,  # empty_node_hands_on_the_epoch_of_another_history
+    # For the same reason, a node with a log learns an epoch or a leader from a node without a log only if it knows the
+    # sender's disk as a voter's. That is why VOTER_WITHOUT_LOG has no such row.
+    (OwnLog.LOG, Sender.NO_LOG): Says.HIGHER_EPOCH | Says.WHO_LEADS,  # empty_node_names_the_leader_of_another_history
     # The higher epoch of another lineage would make this node give up committed records.
-    (This.LOG, Sender.OTHER_LINEAGE): Says.ANYTHING,  # recovered_node_beside_a_healthy_majority
+    (OwnLog.LOG, Sender.OTHER_LINEAGE): Says.ANYTHING,  # recovered_node_beside_a_healthy_majority
     # The voters cannot have elected a disk that is not one of theirs. Such a node may still follow.
-    (This.LOG, Sender.OTHER_DISK): Says.I_LEAD,  # voter_with_another_disk_is_not_believed_as_leader
-    # Only a disk that was rolled back can elect such a leader. That node may still follow, and counts again once it has
-    # caught up.
-    (This.LOG, Sender.LACKS_COMMITTED): Says.I_LEAD | Says.VOTE_FOR_ME,  # refused_leader_gets_no_vote
+    (OwnLog.LOG, Sender.OTHER_DISK): Says.I_LEAD,  # voter_with_another_disk_is_not_believed_as_leader
+    # Only a disk that was rolled back can elect such a leader. The refused node may still follow. Nothing checks that
+    # it has caught up: the refusal ends when a trusted node names it as the leader of a later epoch
+    # (`Trust.on_leader_named`), or with its next hello (`Trust.on_peer_met`, which says why).
+    (OwnLog.LOG, Sender.LACKS_COMMITTED): Says.I_LEAD | Says.VOTE_FOR_ME,  # refused_leader_gets_no_vote
 }
-"""A message is dropped if it says one of these things. Everything else is believed as Raft believes it. Each row names
-its transcript in tests/raft/testdata."""
+"""A message is dropped if it says one of these things. Each row names its transcript in tests/raft/testdata.
+
+`Trust.drops` has one more rule: a node that has given way (`DiskStatus.SECOND_RESTORE`) takes no epoch and no leader
+from a peer whose hello names no lineage, and does not tell that peer its own epoch. Every other message is believed as
+Raft believes it.
+"""
 
 
 class DiskStatus(Enum):
@@ -121,8 +145,16 @@ SECOND_CLUSTER lasts until the node is restarted, if it has a log. SECOND_RESTOR
 
 
 def is_unsafe_file(node: NodeId, named: Collection[NodeId], voters: Collection[NodeId]) -> bool:
-    """Whether the file of `node`, which names only `named`, would let it bootstrap a new cluster without asking the
-    other `voters`, if the named nodes lost their disks."""
+    """Whether the configuration file of `node` omits so many `voters` that it could start a second cluster.
+
+    `named` are the voters that the file lists. If all of those nodes have empty disks, they bootstrap a new cluster
+    without asking any other node. A file that lists `node` itself is unsafe in two cases:
+
+    - The file lists only voters, but not all of them.
+    - The file also lists a node that is not a voter, as after a voter was exchanged. That is tolerated, because a
+      bootstrap would need the vote of that node too, unless the file lists at most half as many nodes as there are
+      voters. The omitted voters are then a majority, which would keep serving next to the new cluster.
+    """
     return node in named and (set(named) < set(voters) or 2 * len(named) <= len(voters))
 
 
@@ -134,13 +166,13 @@ def is_repair(lineage_id: Uuid | None) -> bool:
     return lineage_id is not None and lineage_id.startswith((RESTORED, RESTORED_ALONE))
 
 
-def votes_in_repair(node: NodeId, said: PeerState | None) -> bool:
+def votes_in_repair(node: NodeId, hello: PeerState | None) -> bool:
     """Whether `node` is a voter of a restored or recovered cluster.
 
     Nodes without a log must join that one, even if their files do not name it: if they bootstrapped their own, with
     more voters, the repair would give way to it.
     """
-    return said is not None and is_repair(said.lineage_id) and node in said.voters
+    return hello is not None and is_repair(hello.lineage_id) and node in hello.voters
 
 
 def may_give_way(node: ReplicaKey, mine: PeerState) -> bool:
@@ -153,7 +185,7 @@ def may_give_way(node: ReplicaKey, mine: PeerState) -> bool:
 
 
 def gives_way(node: ReplicaKey, mine: PeerState, other: PeerState) -> bool:
-    """Whether `node` must stop serving, because it has met a node of another lineage that says `other`.
+    """Whether `node`, whose hello is `mine`, must stop serving because of `other`, the hello of another lineage.
 
     This is the one rule against split brain. A restored or recovered node that is still the only voter stops for a
     lineage that has more voters and a leader, or for a later repair. Every other node keeps serving, and only reports
@@ -166,31 +198,32 @@ def gives_way(node: ReplicaKey, mine: PeerState, other: PeerState) -> bool:
     """
     if not may_give_way(node, mine):
         return False
-    return other.has_leader if len(other.voters) > 1 else _is_later_repair(other, mine)
+    return other.has_leader if len(other.voters) > 1 else _is_later_repair(theirs=other, mine=mine)
 
 
-def _is_later_repair(one: PeerState, other: PeerState) -> bool:
-    """Whether the lineage of `one` was restored or recovered after that of `other`. Never true in both directions.
+def _is_later_repair(theirs: PeerState, mine: PeerState) -> bool:
+    """Whether the lineage of `theirs` was restored or recovered after that of `mine`. Never true in both directions.
 
-    The names of two lineages that were created as only voters contain the time. Otherwise the epochs decide,
-    because every repair makes them jump. Only the epoch of a lineage that has a leader counts: a node that gives way
-    resigns and enters the next epoch, with which it must not in turn stop the node that it gave way to.
+    If both lineages were created as only voters, their ids contain the time. Otherwise the higher epoch counts as the
+    later repair, because every repair starts far above the epoch of the backup or log that it was made from. Only the
+    epoch of a lineage that has a leader counts: a node that gives way resigns and enters the next epoch, with which it
+    must not in turn stop the node that it gave way to.
     """
-    name, other_name = one.lineage_id, other.lineage_id
-    if name is None or other_name is None or not is_repair(name):
+    their_id, my_id = theirs.lineage_id, mine.lineage_id
+    if their_id is None or my_id is None or not is_repair(their_id):
         return False
-    if name.startswith(RESTORED_ALONE) and other_name.startswith(RESTORED_ALONE):
-        return name > other_name
-    return one.has_leader and (one.epoch, name) > (other.epoch, other_name)
+    if their_id.startswith(RESTORED_ALONE) and my_id.startswith(RESTORED_ALONE):
+        return their_id > my_id
+    return theirs.has_leader and (theirs.epoch, their_id) > (mine.epoch, my_id)
 
 
 def are_strangers(one: Uuid | None, disks: Collection[ReplicaKey], other: PeerState | None) -> bool:
     """Whether the node that says `other` is known to be of another lineage than `one`, which is None without a log.
 
-    `disks` are the replica keys of the voters of `one`. They decide the one case that the names cannot. A node that has
-    joined its cluster with an earlier release has the name zero, even if the first leader gave one; but so has a
-    cluster that Kafka bootstrapped, next to which empty nodes may have bootstrapped another. Nodes of one cluster know
-    a common disk.
+    Different ids mean strangers, with one exception: one id is zero, and the other was given by a first leader. The
+    zero may belong to a member of the same cluster that joined with an earlier release, which did not store the id.
+    Or it may belong to a separate cluster that Kafka bootstrapped. The disks then decide: the nodes are strangers if
+    both know disks of voters, and have none in common. `disks` are those that the node of lineage `one` knows.
     """
     if one is None or other is None or other.lineage_id is None:
         return False

@@ -17,8 +17,9 @@ From the hellos, `Trust` answers three questions:
 
 1. *Which lineage does this node belong to?* `lineage_id` is set by `on_elected` on the first leader, and by `join` on
    every other node, before the first record is stored. While the log is empty, it names the lineage that the node's
-   epoch came from (see `drops`).
-2. *May this node vote?* `own` says whether the other nodes accept this node's disk. Only `note` changes it.
+   epoch came from (see `drops`). The id of a log changes in one case: a node that learns that it has bootstrapped a
+   second cluster renames its lineage to its bare directory id (`on_not_recognized`).
+2. *May this node vote?* `disk_status` says whether the other nodes accept this node's disk. Only `note` changes it.
 3. *Is this message believed?* The core passes every message from a node to `drops` before Raft sees it. `distrusted`
    caches the verdict on each peer, so an ordinary message from a healthy peer costs only a few comparisons.
 
@@ -34,7 +35,8 @@ from hellos.
 2. Node 1 stands for election. Without a log it needs the votes of *all* voters (`Quorum.needs_all_votes`). Otherwise,
    two nodes that had lost their disks could bootstrap a second cluster while the third, with all the data, is down.
 3. Node 1 wins. `on_elected` derives the lineage id from node 1's directory id, and the id goes into the LeaderChange
-   record at offset 0. Anyone who knows the id can therefore recognize the first leader, or *founder* (`_name_by`).
+   record at offset 0. Anyone who knows the id can therefore recognize the first leader, or *founder*
+   (`_lineage_founded_by`).
 4. Node 2 fetches that record, and calls `join`. Node 1's hello is older than the election and names no lineage, so the
    id is taken from the record. Node 2 voted in this election, so in the normal case no connection is closed.
 
@@ -42,10 +44,11 @@ from hellos.
 (`replaced_disk_makes_an_observer`, `voter_with_a_replaced_disk`). It has forgotten its vote, and records that it
 acknowledged. If it voted now, it could elect a leader that lacks committed records.
 
-1. Nodes 1 and 2 have stored node 3's old disk, and keep it. `_judge` marks node 3 as `OTHER_DISK`: it may fetch, but it
-   is not believed if it claims to lead. Its fetches and votes do not count, because `VoterSet.includes` compares disks.
-2. Their replies to node 3's hello say that it is not recognized as a voter. `on_not_recognized` sets node 3's status to
-   `OTHER_DISK`, and it becomes an observer.
+1. Nodes 1 and 2 have stored node 3's old disk, and keep it. `_judge` marks node 3 as `Sender.OTHER_DISK`: it may fetch,
+   but it is not believed if it claims to lead. Its fetches and votes do not count, because `VoterSet.includes` compares
+   disks.
+2. Their replies to node 3's hello say that it is not recognized as a voter. `on_not_recognized` sets node 3's own
+   status to `DiskStatus.OTHER_DISK`, and it becomes an observer.
 3. Node 3 fetches from the leader. `join` stores the leader's lineage and the disks that the leader knows, *including
    node 3's old one*. After a restart, node 3 therefore still knows that it must not vote (`_note_stored_disk`).
 4. The operator runs QUORUM REPLACE. The leader writes Voters records, of which the last names the new disk, and
@@ -87,12 +90,17 @@ from yakt.raft.effects import Disconnect, Effects, RememberVoter, SaveGivenWay, 
 from yakt.raft.log import RaftLog
 from yakt.raft.messages import Message, PeerState, VoteRequest
 from yakt.raft.trust import rules
-from yakt.raft.trust.rules import DROPPED, FOUNDED, DiskStatus, Finding, Says, Sender, This, are_strangers
+from yakt.raft.trust.rules import DROPPED, FOUNDED, DiskStatus, Finding, OwnLog, Says, Sender, are_strangers
 from yakt.raft.voters import BOOTSTRAP_OFFSET, VoterSet
 
 STRANGERS_MAX = 20
 REMOVED_DISK = Uuid(b"a removed voter.")
-"""Stands for the disk of a node that was a voter at the start of the log, and has been removed since."""
+"""Stands for the disk of a node that was a voter at the start of the log, and has been removed since.
+
+A node that joins knows only the first voters until it has replayed the Voters records. Zero would not do, because zero
+means that the disk is unknown: the next disk to appear with that node id would be accepted as the voter's. No real disk
+matches this value.
+"""
 
 
 class RefusedTruncation(msgspec.Struct, frozen=True):
@@ -103,10 +111,10 @@ class RefusedTruncation(msgspec.Struct, frozen=True):
 
 
 class Peer(msgspec.Struct):
-    """Another node, as its hello at `met_at` described it. `said` is None if the peer's release sends no PeerState."""
+    """Another node, as it described itself at `met_at`. `hello` is None if the peer's release sends no PeerState."""
 
     key: ReplicaKey
-    said: PeerState | None
+    hello: PeerState | None
     met_at: Instant
     # The last epoch that the peer claimed to lead, although its disk is not the voter's.
     claimed_epoch: Epoch = Epoch(-1)
@@ -116,7 +124,7 @@ class Peer(msgspec.Struct):
 
     @property
     def lineage_id(self) -> Uuid | None:
-        return None if self.said is None else self.said.lineage_id
+        return None if self.hello is None else self.hello.lineage_id
 
 
 @attrs.define
@@ -133,9 +141,9 @@ class Trust:
     peers_max: int
     lineage_id: Uuid  # the lineage of the log; while that is empty, of the epoch
     named_in_file: tuple[NodeId, ...]  # the voters of the configuration, which are only told to the others
-    own: DiskStatus = attrs.field(default=DiskStatus.SOUND, init=False)
+    disk_status: DiskStatus = attrs.field(default=DiskStatus.SOUND, init=False)
     peers: dict[NodeId, Peer] = attrs.Factory(dict)
-    distrusted: dict[NodeId, Sender] = attrs.Factory(dict)  # OTHER_LINEAGE, OTHER_DISK or LACKS_COMMITTED
+    distrusted: dict[NodeId, Sender] = attrs.Factory(dict)  # Sender.OTHER_LINEAGE, .OTHER_DISK or .LACKS_COMMITTED
     strangers: dict[NodeId, Peer] = attrs.Factory(dict)  # the peers whose last hello was of another lineage
     unproven: set[NodeId] = attrs.Factory(set)
 
@@ -152,7 +160,7 @@ class Trust:
         """
         if given_way_by != self.lineage_id:
             return
-        if rules.may_give_way(self.me, self.standing):
+        if rules.may_give_way(self.me, self.my_hello):
             self.note(Finding.RIVAL_RESTORE)
         else:
             effects.add(SaveGivenWay(None))
@@ -163,19 +171,21 @@ class Trust:
 
     def note(self, finding: Finding) -> None:
         """Change this node's disk status, by the table `NEXT_DISK_STATUS`."""
-        self.own = rules.NEXT_DISK_STATUS.get((self.own, finding), self.own)
+        self.disk_status = rules.NEXT_DISK_STATUS.get((self.disk_status, finding), self.disk_status)
 
     def _note_stored_disk(self) -> None:
-        """Set `own` by whether the stored disks name this disk for this node, or an earlier one."""
+        """Set `disk_status` by whether the stored disks name this disk for this node, or an earlier one."""
         self.note(Finding.KNOWN_BY_THIS_DISK if self.voters.replaced_disk is None else Finding.KNOWN_BY_OTHER_DISK)
 
     @property
     def may_vote(self) -> bool:
         """Whether this node's disk status allows it to vote."""
-        return self.own is DiskStatus.SOUND or (self.own is DiskStatus.OTHER_DISK and self.voters.is_in_log)
+        return self.disk_status is DiskStatus.SOUND or (
+            self.disk_status is DiskStatus.OTHER_DISK and self.voters.is_in_log
+        )
 
     @property
-    def standing(self) -> PeerState:
+    def my_hello(self) -> PeerState:
         """What this node says in its hello, except for `has_leader` and `epoch`."""
         lineage_id = self.lineage_id if self.log.end_offset else None
         return PeerState(
@@ -200,46 +210,46 @@ class Trust:
         is_news = message.epoch != epoch or leader_id is None
         if not (is_news or source in self.distrusted) or (peer := self.peers.get(source)) is None:
             return False
-        if self.own is DiskStatus.SECOND_RESTORE and peer.lineage_id is None:
+        if self.disk_status is DiskStatus.SECOND_RESTORE and peer.lineage_id is None:
             return True  # An emptied node must join the side that serves. This side's epoch could keep it from that.
-        this, says = self._this(), _says(source, message, epoch, leader_id)
+        own_log, says = self._own_log(), _says(source, message, epoch, leader_id)
         distrust = self.distrusted.get(source)
-        if distrust is not None and says & DROPPED[This.LOG, distrust]:
+        if distrust is not None and says & DROPPED[OwnLog.LOG, distrust]:
             if distrust is Sender.OTHER_DISK and message.epoch > peer.claimed_epoch:
                 peer.claimed_epoch = message.epoch
                 # The hello may be older than the change that made the sender's disk a voter's.
                 effects.add(Disconnect(source))
             return True
         sender = self._sender(peer)
-        if not says & DROPPED.get((this, sender), Says(0)):
-            if this is not This.LOG and Says.HIGHER_EPOCH in says and peer.lineage_id is not None:
+        if not says & DROPPED.get((own_log, sender), Says(0)):
+            if own_log is not OwnLog.LOG and Says.HIGHER_EPOCH in says and peer.lineage_id is not None:
                 # This node has no log and is about to take the sender's epoch: store which lineage that is from.
                 self._save_lineage(effects, peer.lineage_id)
             return False
         if sender is Sender.OTHER_LINEAGE:
-            self.on_stranger_met(effects, peer.key, peer.said)
+            self.on_stranger_met(effects, peer.key, peer.hello)
         elif max(message.epoch, epoch) > peer.doubted_epoch:
             peer.doubted_epoch = max(message.epoch, epoch)
             effects.add(Disconnect(source))  # The sender may have got a log since its hello.
         return True
 
-    def _this(self) -> This:
-        return This.LOG if self.log.end_offset else This.NOTHING if self.lineage_id == ZERO_UUID else This.EPOCH
+    def _own_log(self) -> OwnLog:
+        return OwnLog.LOG if self.log.end_offset else OwnLog.NOTHING if self.lineage_id == ZERO_UUID else OwnLog.EPOCH
 
     def _sender(self, peer: Peer) -> Sender:
-        if peer.said is None:
+        if peer.hello is None:
             return Sender.EARLIER_RELEASE
         if peer.lineage_id is None:
             return Sender.VOTER_WITHOUT_LOG if peer.key in self._known_disks() else Sender.NO_LOG
         return Sender.OTHER_LINEAGE if self._is_of_other_lineage(peer) else Sender.SAME_LINEAGE
 
     def _is_of_other_lineage(self, peer: Peer) -> bool:
-        return are_strangers(self.lineage_id, self._known_disks() if self.log.end_offset else (), peer.said)
+        return are_strangers(self.lineage_id, self._known_disks() if self.log.end_offset else (), peer.hello)
 
     def keeps_epoch_from(self, node: NodeId) -> bool:
         """Whether this node has no log, and must not tell its epoch to `node`, which is of another lineage."""
         peer = self.peers.get(node)
-        return peer is not None and (self._this(), self._sender(peer)) == (This.EPOCH, Sender.OTHER_LINEAGE)
+        return peer is not None and (self._own_log(), self._sender(peer)) == (OwnLog.EPOCH, Sender.OTHER_LINEAGE)
 
     def judge_peers(self) -> None:
         """Compute `distrusted`, after the peers, the voters or the lineage have changed."""
@@ -251,7 +261,7 @@ class Trust:
             return Sender.OTHER_LINEAGE
         if peer.refusal is not None:
             return Sender.LACKS_COMMITTED
-        knows_no_newer_voters = peer.said is not None and peer.said.voters_offset <= self.voters.record_offset
+        knows_no_newer_voters = peer.hello is not None and peer.hello.voters_offset <= self.voters.record_offset
         if self.log.end_offset and knows_no_newer_voters and self.voters.key(peer.key.id) not in (None, peer.key):
             return Sender.OTHER_DISK
         return None
@@ -276,28 +286,30 @@ class Trust:
     # Hellos
 
     def on_peer_met(
-        self, effects: Effects, replica: ReplicaKey, said: PeerState | None, epoch: Epoch, *, is_leader: bool
+        self, effects: Effects, replica: ReplicaKey, hello: PeerState | None, epoch: Epoch, *, is_leader: bool
     ) -> None:
         """Judge a node by its hello, and learn the disks of the voters from it unless it is a stranger."""
         voters, before = self.voters, self.peers.pop(replica.id, None)
-        peer = self.peers[replica.id] = Peer(replica, said, effects.now)
+        peer = self.peers[replica.id] = Peer(replica, hello, effects.now)
         if before is not None and before.key == replica:
+            # The two epochs are kept, so that each causes only one reconnect. A refusal is not kept: the peer may have
+            # been repaired and restarted since. If it leads and still lacks the records, this node refuses it again.
             peer.claimed_epoch, peer.doubted_epoch = before.claimed_epoch, before.doubted_epoch
         if len(self.peers) > self.peers_max + len(voters.ids):
             del self.peers[next(node for node in self.peers if node not in voters.ids)]
         self.strangers.pop(replica.id, None)
         if self._judge(peer) is Sender.OTHER_LINEAGE:
-            self.on_stranger_met(effects, replica, said)
-        elif said is None or not self.log.end_offset:
+            self.on_stranger_met(effects, replica, hello)
+        elif hello is None or not self.log.end_offset:
             # The peer runs an earlier release, or this node has no log: the first contact decides the voter's disk.
             self.admit_voter(effects, replica, epoch)
-            if said is not None and said.lineage_id == _name_by(replica) and self.me in said.disks:
+            if hello is not None and hello.lineage_id == _lineage_founded_by(replica) and self.me in hello.disks:
                 self._note_stored_disk()  # This disk voted for the first leader, whichever disks other nodes have met.
-        elif said.lineage_id is not None:
+        elif hello.lineage_id is not None:
             # Both have a log of the same lineage. Learn the disks that the peer knows, and this node does not.
-            if self.lineage_id == _name_by(replica) and not voters.is_in_log and said.voters_offset < 0:
-                self._take_disks_of_founder(effects, said)
-            for disk in (*(said.disks if said.voters_offset < 0 else ()), replica):
+            if self.lineage_id == _lineage_founded_by(replica) and not voters.is_in_log and not hello.has_logged_voters:
+                self._take_disks_of_founder(effects, hello)
+            for disk in (*(() if hello.has_logged_voters else hello.disks), replica):
                 if voters.can_remember(disk.id, again=disk.id in self.unproven):
                     self._store(effects, disk)
         elif voters.can_remember(replica.id, again=replica.id in self.unproven):
@@ -308,25 +320,26 @@ class Trust:
                 self._store_unproven(effects)
         self.judge_peers()
 
-    def on_stranger_met(self, effects: Effects, replica: ReplicaKey, said: PeerState | None) -> None:
+    def on_stranger_met(self, effects: Effects, replica: ReplicaKey, hello: PeerState | None) -> None:
         """Remember a node of another lineage for the operator.
 
         If this node has bootstrapped a cluster all by itself, and the stranger knows its id as that of a voter with
         another disk, then this node has lost its disk, and its new cluster is a mistake.
         """
         self.strangers.pop(replica.id, None)
-        self.strangers[replica.id] = Peer(replica, said, effects.now)
+        self.strangers[replica.id] = Peer(replica, hello, effects.now)
         if len(self.strangers) > STRANGERS_MAX:
             del self.strangers[next(iter(self.strangers))]
         me = self.me
-        has_founded_alone = self.voters.ids == (me.id,) and self.lineage_id in (_name_by(me), me.directory_id)
-        if has_founded_alone and said is not None and any(disk.id == me.id and disk != me for disk in said.disks):
+        own_ids = (_lineage_founded_by(me), me.directory_id)  # The second is the id after `on_not_recognized`.
+        has_founded_alone = self.voters.ids == (me.id,) and self.lineage_id in own_ids
+        if has_founded_alone and hello is not None and any(disk.id == me.id and disk != me for disk in hello.disks):
             self.note(Finding.CLUSTER_WAS_THERE)
 
-    def compare_lineages(self, effects: Effects, mine: PeerState, said: PeerState | None) -> None:
-        """Give way to a stranger if the rule says so. `said` must be from a hello that has just arrived, because an
-        older one does not tell whether the stranger has a leader now."""
-        if said is not None and self.own not in rules.SIDELINED and rules.gives_way(self.me, mine, said):
+    def compare_lineages(self, effects: Effects, mine: PeerState, hello: PeerState | None) -> None:
+        """Give way to a stranger if the rule says so. `hello` must have just arrived, because an
+        older hello does not tell whether the stranger has a leader now."""
+        if hello is not None and self.disk_status not in rules.SIDELINED and rules.gives_way(self.me, mine, hello):
             self.note(Finding.RIVAL_RESTORE)
             # Stored, because otherwise this node could serve again by starting first after a power failure.
             effects.add(SaveGivenWay(self.lineage_id))
@@ -336,27 +349,34 @@ class Trust:
 
         That matters if the peer knows this id by another disk.
         """
-        voters, said = self.voters, self._said_by(node)
+        voters, hello = self.voters, self._hello_of(node)
         if not voters.includes_me or self.is_stranger(node):
             return
-        if said is not None and (self.me.id not in said.voters or said.voters_offset < voters.record_offset):
+        if hello is not None and (self.me.id not in hello.voters or hello.voters_offset < voters.record_offset):
             return  # The peer's voter set lacks this node or is out of date, which says nothing about this disk.
-        if said is not None and said.lineage_id is None and self.log.end_offset:
+        if hello is not None and hello.lineage_id is None and self.log.end_offset:
             return  # A node without a log may remember the disks of an earlier lineage.
-        if voters.others or said is None:
+        if voters.others or hello is None:
             # The disk was replaced, unless the log names it, or the first leader confirms that this disk voted.
-            founders = [one.said for one in self.peers.values() if one.said and self.lineage_id == _name_by(one.key)]
-            if not voters.is_in_log and not (self.log.end_offset and any(self.me in one.disks for one in founders)):
+            founder_hellos = [
+                one.hello
+                for one in self.peers.values()
+                if one.hello and self.lineage_id == _lineage_founded_by(one.key)
+            ]
+            has_voted = self.log.end_offset and any(self.me in one.disks for one in founder_hellos)
+            if not voters.is_in_log and not has_voted:
                 self.note(Finding.KNOWN_BY_OTHER_DISK)
-        elif said.lineage_id is not None:
+        elif hello.lineage_id is not None:
             # This node takes itself for the only voter, but a node with a log knows its id by another disk.
             self.note(Finding.CLUSTER_WAS_THERE)
-            if self.log.end_offset:  # The offsets and epochs of this log may look like those of the other cluster.
+            if self.log.end_offset:
+                # The lineage ids have not told the two clusters apart, and their offsets and epochs may look alike.
+                # Rename this lineage to an id that no other node has, so that the two sides become strangers.
                 self._enter_lineage(effects, self.me.directory_id)
                 self.judge_peers()
 
-    def _said_by(self, node: NodeId) -> PeerState | None:
-        return self.peers[node].said if node in self.peers else None
+    def _hello_of(self, node: NodeId) -> PeerState | None:
+        return self.peers[node].hello if node in self.peers else None
 
     # The disks of the voters, while the log does not name them
 
@@ -384,26 +404,26 @@ class Trust:
         for node in sorted(self.unproven):
             self._store(effects, ReplicaKey(node, self.voters.known_directories[node]))
 
-    def _take_disks_of_founder(self, effects: Effects, said: PeerState) -> None:
+    def _take_disks_of_founder(self, effects: Effects, hello: PeerState) -> None:
         """Adopt the disks that the first leader knows.
 
         It had the votes of all voters, so it knows their disks better than a node that merely met them.
         """
-        for disk in said.disks:
+        for disk in hello.disks:
             if disk.id in self.voters.others and self.voters.key(disk.id) not in (None, disk):
                 self._store(effects, disk)
                 effects.add(Disconnect(disk.id))  # This node has wrongly told that peer that it is not a voter.
-        if self.me in said.disks:
+        if self.me in hello.disks:
             self._note_stored_disk()
 
-    def _take_disks_of_leader(self, effects: Effects, said: PeerState) -> None:
+    def _take_disks_of_leader(self, effects: Effects, hello: PeerState) -> None:
         """Replace the known disks by the leader's.
 
         The disks that this node met while it had no log may belong to another lineage.
         """
-        disks = {disk.id: disk.directory_id for disk in said.disks}
+        disks = {disk.id: disk.directory_id for disk in hello.disks}
         for node in self.voters.ids:
-            directory_id = disks.get(node, REMOVED_DISK if said.voters_offset >= 0 else ZERO_UUID)
+            directory_id = disks.get(node, REMOVED_DISK if hello.has_logged_voters else ZERO_UUID)
             is_own_unknown = node == self.me.id and directory_id == ZERO_UUID
             if not is_own_unknown and self.voters.known_directories.get(node, ZERO_UUID) != directory_id:
                 self._store(effects, ReplicaKey(node, directory_id))
@@ -414,14 +434,18 @@ class Trust:
     def on_elected(self, effects: Effects) -> None:
         """Handle this node's election.
 
-        A first leader names its lineage only if all voters can store the name and have voted, which shows that it has
-        no rival.
+        A first leader gives its lineage an id only under two conditions. Otherwise the id is zero.
 
-        A majority is enough to elect a first leader if a 0-0 checkpoint names the voters. The lineage then has no name.
+        - All voters have voted for it, which shows that it has no rival. `Quorum.needs_all_votes` ensures that, unless
+          `voters.is_in_log`. With an empty log, that means that the voters come from a 0-0 checkpoint: the snapshot at
+          offset 0 and epoch 0 that formatting a directory can write. A majority is then enough to elect a leader.
+        - All voters can store the id. A voter shows that by a hello with a PeerState, which earlier releases lack.
         """
         if not self.log.end_offset:
-            can_name = not self.voters.is_in_log and all(map(self._said_by, self.voters.others))
-            self._enter_lineage(effects, _name_by(self.me) if can_name else ZERO_UUID, self.voters.ids)
+            have_all_voted = not self.voters.is_in_log
+            can_all_store_id = all(map(self._hello_of, self.voters.others))
+            can_name = have_all_voted and can_all_store_id
+            self._enter_lineage(effects, _lineage_founded_by(self.me) if can_name else ZERO_UUID, self.voters.ids)
         self._store_unproven(effects)
 
     def repaired_voters(self, linked: Collection[NodeId]) -> tuple[NodeId, ...]:
@@ -429,12 +453,12 @@ class Trust:
 
         While there are any, no cluster may be bootstrapped.
         """
-        return tuple(sorted(node for node in linked if rules.votes_in_repair(node, self._said_by(node))))
+        return tuple(sorted(node for node in linked if rules.votes_in_repair(node, self._hello_of(node))))
 
     def must_meet_again(self, leader_id: NodeId) -> bool:
         """Whether this node has no log, and the last hello of its leader was too early to name a lineage."""
-        said = self._said_by(leader_id)
-        return self.log.end_offset == 0 and said is not None and said.lineage_id is None
+        hello = self._hello_of(leader_id)
+        return self.log.end_offset == 0 and hello is not None and hello.lineage_id is None
 
     def join(
         self,
@@ -449,11 +473,11 @@ class Trust:
         `first` is the record at offset 0, or None if this node starts with a snapshot. `voted` is this node's vote in
         the current epoch, and `linked` are the nodes that it is connected to.
         """
-        said = self._said_by(leader_id)
+        hello = self._hello_of(leader_id)
         lineage_id = None
-        if said is not None:
-            lineage_id = said.lineage_id  # None if the hello is older than the leader's first record.
-            self._adopt_from_hello(effects, said, first)
+        if hello is not None:
+            lineage_id = hello.lineage_id  # None if the hello is older than the leader's first record.
+            self._adopt_from_hello(effects, hello, first)
         elif leader_id in self.peers:  # The leader runs an earlier release, whose hello has no PeerState.
             lineage_id = self._lineage_of_other_voters()
         if lineage_id is None:
@@ -464,39 +488,39 @@ class Trust:
         else:
             self._join_existing_cluster(effects, lineage_id, leader_id)
 
-    def _adopt_from_hello(self, effects: Effects, said: PeerState, first: LeaderChange | None) -> None:
+    def _adopt_from_hello(self, effects: Effects, hello: PeerState, first: LeaderChange | None) -> None:
         """Take the voters and their disks from the leader's hello, in place of what this node has assumed so far."""
         self.note(Finding.JOINED)
         # If the leader's voters come from a Voters record, this node will replay that record in due course. Until
         # then, it needs the voters that the log starts with.
-        self.take_voters(effects, first.voters if first is not None and said.voters_offset >= 0 else said.voters)
-        if said.lineage_id is not None and not self.voters.is_in_log:
-            self._take_disks_of_leader(effects, said)
+        self.take_voters(effects, first.voters if first is not None and hello.has_logged_voters else hello.voters)
+        if hello.lineage_id is not None and not self.voters.is_in_log:
+            self._take_disks_of_leader(effects, hello)
 
     def _lineage_of_other_voters(self) -> Uuid | None:
         """Return the lineage that the other voters name in their hellos, if any. A real id is preferred to zero."""
-        names = (self.peers[node].lineage_id for node in self.voters.others if node in self.peers)
-        return max(filter(None, names), default=None)
+        ids = (self.peers[node].lineage_id for node in self.voters.others if node in self.peers)
+        return max(filter(None, ids), default=None)
 
     def _join_at_bootstrap(
         self,
         effects: Effects,
         lineage_id: Uuid,
         leader_id: NodeId,
-        founders: Collection[NodeId],
+        first_voters: Collection[NodeId],
         linked: Collection[NodeId],
     ) -> None:
-        """Join a cluster whose first leader this node voted for. `founders` are the voters of that election.
+        """Join a cluster whose first leader this node voted for. `first_voters` are the voters of that election.
 
         Normally all connections stay open. But a voter may have changed its disk before the first election, and only
         the leader knows which disk voted. So if this node has any doubt about a disk, and the leader's hello is older
         than the election, it asks the leader for a new hello (see `_take_disks_of_founder`).
         """
-        self._enter_lineage(effects, lineage_id, founders)
+        self._enter_lineage(effects, lineage_id, first_voters)
         met = {node for node, peer in self.peers.items() if node in linked and self.voters.includes(peer.key)}
-        is_sure_of_disks = self.own is DiskStatus.SOUND and met.issuperset(self.voters.others)
-        said = self._said_by(leader_id)
-        if not is_sure_of_disks and said is not None and said.lineage_id is None:
+        is_sure_of_disks = self.disk_status is DiskStatus.SOUND and met.issuperset(self.voters.others)
+        hello = self._hello_of(leader_id)
+        if not is_sure_of_disks and hello is not None and hello.lineage_id is None:
             _reconnect(effects, leader_id)
 
     def _join_existing_cluster(self, effects: Effects, lineage_id: Uuid, leader_id: NodeId) -> None:
@@ -513,15 +537,19 @@ class Trust:
             self.voters.configure(voters)
             effects.add(SaveVoters(voters))
 
-    def _enter_lineage(self, effects: Effects, lineage_id: Uuid, founders: Collection[NodeId] = ()) -> None:
+    def _enter_lineage(self, effects: Effects, lineage_id: Uuid, first_voters: Collection[NodeId] = ()) -> None:
         """Store the lineage, and reconnect to the peers that may now be strangers or need to hear the new id.
 
-        `founders` are the voters that bootstrapped the lineage together. Their hellos from before the election name no
+        `first_voters` are the voters of the lineage's first election. Their hellos from before that election name no
         lineage, but need no renewal.
         """
         self._save_lineage(effects, lineage_id)
         for node, peer in self.peers.items():
-            if peer.said and peer.lineage_id != lineage_id and (peer.lineage_id is not None or node not in founders):
+            if (
+                peer.hello
+                and peer.lineage_id != lineage_id
+                and (peer.lineage_id is not None or node not in first_voters)
+            ):
                 effects.add(Disconnect(node))
 
     def _save_lineage(self, effects: Effects, lineage_id: Uuid) -> None:
@@ -548,6 +576,6 @@ def _says(source: NodeId, message: Message, epoch: Epoch, leader_id: NodeId | No
     return says | Says.VOTE_FOR_ME if isinstance(message, VoteRequest) else says
 
 
-def _name_by(founder: ReplicaKey) -> Uuid:
+def _lineage_founded_by(founder: ReplicaKey) -> Uuid:
     """Return the id that `founder` gives to a lineage if it is the first leader."""
     return Uuid(FOUNDED + founder.directory_id[len(FOUNDED) :])
