@@ -192,7 +192,7 @@ class KafkaServer:
         connections = self.connections = self.connections or Connections(self.limits)
 
         if is_direct and self.fan_out is None:
-            self.fan_out = FanOut(self.service)
+            self.fan_out = FanOut(self.service, Traffic())
             self.nursery.start_soon(self.fan_out.run)
 
         async def serve() -> None:

@@ -20,19 +20,22 @@ refused, a change of the leader, a response that the kernel does not take at onc
 exception. So all errors, limits and timeouts are in `listener`, and one broker cannot hold up the others.
 """
 
-from collections import OrderedDict
+import math
+from collections import deque
 from collections.abc import Callable, Sequence
 from typing import NamedTuple
 
 import attrs
+import msgspec
 import trio
 
 from yakt import budget
+from yakt.kafka import apis
 from yakt.kafka.dispatch import Dispatcher
 from yakt.kafka.repeated_fetch import RepeatedFetch
 from yakt.kafka.sockets import RECEIVE_SIZE, DirectStream
 from yakt.net.readiness import READ, best_readiness
-from yakt.node.interface import FETCH_WAIT_MAX_MS, ControllerService, has_news
+from yakt.node.interface import FETCH_WAIT_MAX_MS, ControllerService, Traffic, has_news
 from yakt.raft.messages import FetchRequest
 from yakt.tasks import start_supervised
 from yakt.wire.frame import frame_length
@@ -43,6 +46,7 @@ PIECE_BROKERS = 16
 """How many brokers are served before the budget is asked again. Asking for each would add a tenth to its cost."""
 PIECE_BYTES = 128 * 1024
 """A piece also ends when its responses are larger than this together, because large ones take much longer."""
+_ANSWERED = (apis.FETCH.name, "OK")
 
 
 class HandedBack(NamedTuple):
@@ -58,36 +62,45 @@ class HandedBack(NamedTuple):
 
 @attrs.define(eq=False)
 class Member:
-    """A connection while it is lent to the fan-out. `on_answered` is called with the time of each response."""
+    """A connection while it is lent to the fan-out.
+
+    `on_active` is called with the time of a response, so that the connection is not taken for idle. It returns the time
+    until which it need not be called again.
+    """
 
     stream: DirectStream
     dispatcher: Dispatcher
     expected: RepeatedFetch
-    on_answered: Callable[[float], None]
+    on_active: Callable[[float], float]
+    known_active_until: float = attrs.field(init=False, default=-math.inf)
+    parked: "_Fetch | None" = attrs.field(init=False, default=None)
     handed_back: HandedBack | None = attrs.field(init=False, default=None)
     done: trio.Event = attrs.field(init=False, factory=trio.Event)
 
 
-class _Fetch(NamedTuple):
-    """A request that has been read, with the high watermark and the time of that moment."""
+class _Fetch(msgspec.Struct, frozen=True):
+    """A request that has been read, with the leader's high watermark at that moment and the end of its wait."""
 
+    member: Member
     received: bytes
     response_header: bytes
     request: FetchRequest
     high_watermark: int | None
-    read_at: float
+    deadline: float
 
 
 class FanOut:
     """The caught-up brokers of one listener. Nothing is answered unless `run` is running."""
 
-    def __init__(self, service: ControllerService) -> None:
+    def __init__(self, service: ControllerService, traffic: Traffic) -> None:
+        self._traffic = traffic
         self._service = service
         self._readiness = best_readiness()
         self._members: dict[int, Member] = {}
         """By file descriptor."""
-        self._parked: OrderedDict[Member, _Fetch] = OrderedDict()
-        """The oldest request comes first. If that one must still wait, so must all others."""
+        self._parked: deque[_Fetch] = deque()
+        """The oldest request comes first. If that one must still wait, so must all others. The request of a member
+        that has been handed back stays here until it is due, and is then skipped."""
         self._readable: list[tuple[int, int]] = []
         """What the last poll has reported and has not been read yet, in reverse order."""
         self._piece_bytes = 0
@@ -122,12 +135,13 @@ class FanOut:
 
     async def _serve_commits(self) -> None:
         while True:
-            while not self._members:  # A node without brokers does not wake this task for each commit.
+            while (
+                not self._members and not self._parked
+            ):  # A node without brokers does not wake this task for each commit.
                 await self._joined.park()
             await self._work()
             # A request that is parked during this wait has a later deadline than this one.
-            oldest = next(iter(self._parked.values()), None)
-            with trio.move_on_at((trio.current_time() if oldest is None else oldest.read_at) + WAIT_S):
+            with trio.move_on_at(self._parked[0].deadline if self._parked else trio.current_time() + WAIT_S):
                 await self._service.wait_for_commit()
 
     async def _serve_requests(self) -> None:
@@ -151,25 +165,27 @@ class FanOut:
                 if self._piece_bytes > PIECE_BYTES:
                     break
                 if self._is_oldest_due(high_watermark, now):
-                    self._answer(*self._parked.popitem(last=False), now)
+                    self._answer_if_parked(self._parked.popleft(), now)
                 elif self._readable:
                     self._read(self._readable.pop()[0], high_watermark, now)
                 else:
                     break
 
     def _is_oldest_due(self, high_watermark: int | None, now: float) -> bool:
-        for oldest in self._parked.values():
-            return oldest.high_watermark != high_watermark or oldest.read_at + WAIT_S <= now
-        return False
+        parked = self._parked
+        return bool(parked) and (parked[0].high_watermark != high_watermark or parked[0].deadline <= now)
+
+    def _answer_if_parked(self, fetch: _Fetch, now: float) -> None:
+        if fetch.member.parked is not None:
+            fetch.member.parked = None
+            self._answer(fetch, now)
 
     def _read(self, fd: int, high_watermark: int | None, now: float) -> None:
         member = self._members.get(fd)
         if member is None:  # It has left since the poll.
             return
-        if (
-            member in self._parked
-        ):  # The client has hung up, or has sent a request that must be answered after this one.
-            self._hand_back(member, HandedBack(self._parked[member].received))
+        if member.parked is not None:  # The client has hung up, or has sent a request that comes after the parked one.
+            self._hand_back(member, HandedBack(member.parked.received))
             return
         try:
             received = member.stream.receive_nowait(RECEIVE_SIZE)
@@ -182,13 +198,15 @@ class FanOut:
         if admitted is None:
             self._hand_back(member, HandedBack(received))
             return
-        fetch = _Fetch(received, *admitted, high_watermark, now)
+        fetch = _Fetch(member, received, *admitted, high_watermark, now + WAIT_S)
         if has_news(fetch.request, high_watermark):
-            self._answer(member, fetch, now)
+            self._answer(fetch, now)
         else:
-            self._parked[member] = fetch
+            member.parked = fetch
+            self._parked.append(fetch)
 
-    def _answer(self, member: Member, fetch: _Fetch, now: float) -> None:
+    def _answer(self, fetch: _Fetch, now: float) -> None:
+        member = fetch.member
         try:
             body = member.dispatcher.answer_repetition(member.expected, fetch.request)
             if body is None:
@@ -197,16 +215,17 @@ class FanOut:
             self._piece_bytes += len(body)
             head = frame_length(len(fetch.response_header) + len(body)) + fetch.response_header
             sent = member.stream.send_nowait((head, body))
-            member.on_answered(now)
         except Exception as exc:
             self._hand_back(member, HandedBack(error=exc))
             return
+        self._traffic.requests[_ANSWERED] += 1
+        if now >= member.known_active_until:
+            member.known_active_until = member.on_active(now)
         if sent < len(head) + len(body):
             self._hand_back(member, HandedBack(response=(head, body), sent=sent))
 
     def _hand_back(self, member: Member, handed_back: HandedBack) -> None:
         del self._members[member.stream.fileno()]
-        self._parked.pop(member, None)
         self._readiness.unregister(member.stream.fileno())
-        member.handed_back = handed_back
+        member.parked, member.handed_back = None, handed_back
         member.done.set()

@@ -34,7 +34,6 @@ FAREWELL_S = 1.0
 """Seconds for which a connection stays open after a failed login, so that the client can read the error."""
 BULK_SIZE = 16 * 1024
 """A larger request counts as bulk in the budget, whatever its API."""
-_ANSWERED_FETCH = (apis.FETCH.name, "OK")
 _WORK = {
     apis.BROKER_HEARTBEAT.key: budget.HEARTBEATS,
     apis.BROKER_REGISTRATION.key: budget.BROKER_REQUESTS,
@@ -83,7 +82,7 @@ async def serve(
     With `tls`, clients must use TLS, and their certificate determines their principal unless they log in with SASL.
     """
     connections = Connections(limits, traffic.limits_reached)
-    rates, fan_out = ConnectionRates(), FanOut(service)
+    rates, fan_out = ConnectionRates(), FanOut(service, traffic)
 
     async def serve_stream(stream: trio.SocketStream) -> None:
         address = _address_of(stream)
@@ -346,7 +345,7 @@ class _Connection:
             with trio.CancelScope() as self._receiving:
                 self._idle_scope = self._scope if self._login is None else self._receiving
                 self._postpone_idle_end(trio.current_time())
-                handed_back = await fan_out.serve(Member(self._stream, self._dispatcher, expected, self._note_fetch))
+                handed_back = await fan_out.serve(Member(self._stream, self._dispatcher, expected, self._note_active))
             self._check_login()
             if handed_back.error is not None:
                 raise handed_back.error
@@ -354,11 +353,11 @@ class _Connection:
                 return handed_back.received
             await self._send_rest(handed_back.response, handed_back.sent)
 
-    def _note_fetch(self, now: float) -> None:
-        """Account for a Fetch that the fan-out has answered."""
-        self._traffic.requests[_ANSWERED_FETCH] += 1
+    def _note_active(self, now: float) -> float:
+        """See `Member.on_active`. Doing this for every Fetch would take a tenth of the fan-out's time."""
         self._connections.touch(self._scope)
         self._postpone_idle_end(now)
+        return now + self._limits.idle_timeout / 1000
 
     def _work_of(self, request: bytes) -> budget.Work:
         """The kind of work that a request counts as in the budget. A connection's first small request counts as part of
