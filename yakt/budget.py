@@ -48,10 +48,11 @@ of its time to whatever is waiting. Five mechanisms refine the rule, each agains
    large response is written in parts. If each piece went to the back of the queue, all requests would finish late
    together, and hold their memory meanwhile. Later pieces therefore go before the requests that have not started.
 
-This module only divides the time of a pass. Four other schedulers decide what is done in that time:
+This module only divides the time of a pass. Five other schedulers decide what is done in that time:
 
 - `yakt.node.replica.own_work_debt` makes the kinds of commands that wrote many records wait until the leader has done
   a matching amount of its own work, such as fencing a broker.
+- `GATHER_S` in `yakt.node.replica.driver` lets the writes of many busy clients share one batch.
 - `WriteQueue.put_last` in `yakt.node.replica.write_queue` lets the kinds of commands take turns.
 - `yakt.node.observers.catch_up_slots` limits how many brokers download the log at the same time.
 - `HELD_HEARTBEAT_S` in `yakt.kafka.dispatch` slows down the heartbeats of brokers that are catching up.
@@ -61,6 +62,7 @@ Each event loop has one budget, which is created on first use. It reads Trio's c
 
 import math
 from bisect import bisect_left
+from collections import deque
 from heapq import heappop, heappush
 from itertools import count
 from typing import NamedTuple
@@ -92,7 +94,7 @@ COMMANDS = Work("commands", slice_s=0.020)
 """The leader decides the commands in its queue."""
 FETCH_REQUESTS = Work("fetch requests", slice_s=0.006, grows=True)
 """Fetch requests are decoded. Only afterwards is it known whether a broker has caught up."""
-FAN_OUT = Work("fan-out", slice_s=0.010, grows=True)
+FAN_OUT = Work("fan-out", slice_s=0.006, grows=True)
 """One loop sends new records to all brokers that have caught up and repeat their Fetch (`yakt.kafka.fan_out`)."""
 FETCHES = Work("fetches", slice_s=0.006, grows=True)
 """Other fetches near the end of the log are answered, each in its own task, and so are fetches that got no slot."""
@@ -123,6 +125,8 @@ SCALE_MIN = 0.25
 """The smallest fraction to which slices shrink."""
 WOKEN_MIN, WOKEN_MAX = 4, 256
 """The bounds of how many tasks a queue wakes for one pass."""
+BUSY_CALLS = 4
+"""More calls than one client causes in two passes: it has one request read, and one response written."""
 _FRONT = 1 << 62
 """Subtracted from the position of a ticket that goes before all ordinary ones."""
 
@@ -142,6 +146,7 @@ async def wait(work: Work, *, is_begun: bool = False) -> float:
     work (`is_begun`) goes before those that start new work.
     """
     queue, task = _queue_of(work), trio.lowlevel.current_task()
+    queue.recent_calls.append(queue.budget.passes)
     if (is_begun or not queue.count or queue.last_task is task) and queue.has_time():
         queue.last_task = task
         await trio.lowlevel.checkpoint_if_cancelled()
@@ -157,6 +162,12 @@ def has_time(work: Work) -> bool:
     This is for code that cannot await, and that tries again in the next pass. It does not respect the queue.
     """
     return _queue_of(work).has_time()
+
+
+def is_busy(work: Work) -> bool:
+    """Whether `wait` was called for this work at least BUSY_CALLS times in this pass and the one before."""
+    queue = _queue_of(work)
+    return queue.recent_calls[0] >= queue.budget.passes - 1
 
 
 def is_anybody_waiting() -> bool:
@@ -242,6 +253,8 @@ class _WaitQueue:
         self.tickets: list[tuple[int, Ticket]] = []
         """A heap, by `Ticket.order`."""
         self.numbers = count()
+        self.recent_calls = deque([-math.inf] * BUSY_CALLS, BUSY_CALLS)
+        """The numbers of the passes in which `wait` was last called, the oldest first."""
         self.admitted = 0
         """How many tasks from the queue have been admitted to the current or last slice."""
         self.task_s = 0.0
@@ -255,7 +268,7 @@ class _WaitQueue:
         self.asked_at = 0.0
         """The time of the last call of `has_time`, which is when the current piece started."""
         self._work = work
-        self._budget = budget
+        self.budget = budget
         self._pass = -1
         """The number of the pass in which the last slice started. `_worked_s` of its `_slice_s` seconds are used."""
         self._slice_s = self._worked_s = 0.0
@@ -266,7 +279,7 @@ class _WaitQueue:
 
     def has_time(self, reserved_s: float = 0.0) -> bool:
         """Whether more than `reserved_s` is left of the slice. If so, a piece starts, and is timed."""
-        budget = self._budget
+        budget = self.budget
         now = budget.now()
         if budget.working is not None:
             budget.working.end_piece(now)
@@ -288,13 +301,13 @@ class _WaitQueue:
         """Charge the piece that has been running to the slice."""
         self._worked_s += now - self.asked_at
         self.rests_until = now + min(self._worked_s * self._work.rest, REST_MAX_S)
-        self._budget.working = None
+        self.budget.working = None
 
     def add(self, ticket: Ticket) -> None:
         """Put a ticket at its position, and make sure that `_Budget.run` will wake it."""
         if not self.tickets:
             self._late_at = ticket.since + LATE_S
-            self._budget.alarm.cancel()
+            self.budget.alarm.cancel()
         heappush(self.tickets, (ticket.order, ticket))
 
     def wake_some(self) -> None:

@@ -17,6 +17,7 @@ from yakt.kafka import fetch as translation
 from yakt.kafka.messages import brokers, connections, fetch
 from yakt.metadata.answers import Answer
 from yakt.node.observers import catch_up_slots, fetches, shared_responses
+from yakt.node.replica.driver import GATHER_S
 from yakt.wire.batch import split
 from yakt.wire.frame import encode_frame
 
@@ -389,3 +390,32 @@ async def test_a_heartbeat_that_cannot_be_committed_is_answered_before_the_broke
         request = brokers.BrokerHeartbeatRequest(11, quorum.servers[1].service.image.brokers.get(11).epoch, 1 << 40)
         with trio.fail_after(1.8):  # The followers get no more messages.
             assert (await client.ask(apis.BROKER_HEARTBEAT, 1, request)).error_code
+
+
+async def test_clients_whose_writes_arrive_in_successive_passes_share_a_batch(server, autojump_clock) -> None:
+    """Each pass takes a millisecond and brings four writes. No write waits for longer than the limit."""
+    start, waits = server.node.driver.core.log_end_offset, []
+
+    async def write(broker: int) -> None:
+        await budget.wait(budget.REQUESTS)
+        began = trio.current_time()
+        await register(server, broker)
+        waits.append(trio.current_time() - began)
+
+    async with trio.open_nursery() as nursery:
+        for first in range(100, 260, 4):
+            for broker in range(first, first + 4):
+                nursery.start_soon(write, broker)
+            autojump_clock.jump(0.001)
+            await trio.lowlevel.checkpoint()
+    assert 3 <= len(server.node.store.read(start, Offset(start + 160), 1 << 20)) <= 5
+    assert max(waits) < GATHER_S + 0.005
+
+
+async def test_a_lone_writer_never_waits_for_others(server, autojump_clock) -> None:
+    client, busy = await server.connect(is_direct=True), []
+    is_busy = server.node.driver.are_clients_busy
+    server.node.driver.are_clients_busy = lambda: busy.append(is_busy()) or busy[-1]
+    for broker in range(100, 120):
+        await client.ask(apis.UNREGISTER_BROKER, 0, brokers.UnregisterBrokerRequest(broker))
+    assert busy == [False] * 20

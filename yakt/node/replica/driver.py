@@ -53,6 +53,12 @@ from yakt.raft.roles import Role
 
 QUEUE_MAX = 20_000
 """Commands that may wait to be decided; more are refused as OVERLOADED."""
+GATHER_S = 0.010
+"""The longest time for which a command waits for others to join its batch. It waits only while the node is still
+reading and answering the requests of several clients, so a lone write and an idle node never wait.
+
+Each commit costs a sync, a round of replication, and a response to every broker. Without gathering, 64 clients that
+each wait for their answer split into about three groups, which take turns and each pay that cost."""
 
 
 class FlushState(Enum):
@@ -103,6 +109,8 @@ class Driver:
         self.has_time_for_commands: Callable[[], bool] = lambda: True
         """Whether the time slice for each kind of work has time left; see `yakt.budget`. Work that does not fit is left
         for `on_time`."""
+        self.are_clients_busy: Callable[[], bool] = lambda: False
+        """Whether more commands are likely to arrive in the next passes of the event loop; see GATHER_S."""
         self.faults = DecisionFaults(environment.now)
         self.refused_brokers = RefusedBrokers(environment.now)
         self.elections = 0
@@ -452,7 +460,9 @@ class Driver:
         if now >= active.deadline and self.has_time_for_own_work():
             active.on_deadline(now, self.environment.wall_ms())
             self._deciding.debt.pay_one_piece()
-        if self._queue.groups and self.has_time_for_commands():
+        groups = self._queue.groups
+        is_gathering = groups and now - groups[0].queued_at < GATHER_S and self.are_clients_busy()
+        if groups and not is_gathering and self.has_time_for_commands():
             self._decide_queue(active)
         else:
             self.proposals.append_turn(active, self.environment.wall_ms())
