@@ -419,3 +419,26 @@ async def test_a_lone_writer_never_waits_for_others(server, autojump_clock) -> N
     for broker in range(100, 120):
         await client.ask(apis.UNREGISTER_BROKER, 0, brokers.UnregisterBrokerRequest(broker))
     assert busy == [False] * 20
+
+
+@pytest.mark.parametrize("needs_snapshot", [False, True], ids=["log", "snapshot"])
+async def test_the_wait_for_a_slot_includes_the_time_before_the_request_was_read(server, monkeypatch, needs_snapshot):
+    """The request waits for 1.5 s behind those of others, and a broker gives up after 2 s."""
+
+    async def request_of_another() -> None:
+        await budget.wait(budget.FETCH_REQUESTS)
+        trio.lowlevel.current_clock().jump(0.01)
+
+    await fill(server)
+    monkeypatch.setattr(catch_up_slots, "SLOTS", 1)
+    monkeypatch.setattr(catch_up_slots, "UNUSED_S", 60)
+    if needs_snapshot:
+        await server.service.submit_all([parse("SNAPSHOT CREATE wait=true")])
+    await fetch_into([], await server.connect(), 1, 0)
+    async with trio.open_nursery() as nursery:
+        for _ in range(150):
+            nursery.start_soon(request_of_another)
+        await trio.lowlevel.checkpoint()
+        began = trio.current_time()
+        await fetch_into([], await server.connect(), 2, 0)
+        assert 1.2 < trio.current_time() - began < 1.8

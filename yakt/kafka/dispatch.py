@@ -88,6 +88,8 @@ class Dispatcher:
         self.login = SaslLogin(service, address) if settings.has_sasl else None
         self.has_given_up: Callable[[], bool] | None = None
         """Whether the client has hung up, if the connection can tell."""
+        self.received_at = trio.current_time()
+        """When the request that is being answered arrived. The connection sets it."""
         self._last_caller = Caller("", address)
         self._observer: Observer | None = None
         self._last_high_watermark: Offset | None = None
@@ -291,12 +293,12 @@ class Dispatcher:
         if request is None:
             return fetch.refuse_fetch(ErrorCode.INVALID_REQUEST)
         observer = self._open_observer()
-        shared = await observer.fetch(request)
+        shared = await observer.fetch(request, self.received_at)
         if self._has_no_leader(shared.message):
             with trio.move_on_after(FETCH_LEADER_TIMEOUT_S):
                 while self._has_no_leader(shared.message):
                     await self._service.wait_leader_change()
-                    shared = await observer.fetch(request)
+                    shared = await observer.fetch(request, self.received_at)
         response = shared.message
         if response.error is Error.INCONSISTENT_CLUSTER_ID:
             self._warn(
@@ -352,7 +354,10 @@ class Dispatcher:
         request = fetch.read_fetch_snapshot(body)
         if request is None:
             return fetch.refuse_fetch_snapshot(body)
-        shared, find_address = await self._open_observer().fetch_snapshot(request), self._settings.find_address
+        shared, find_address = (
+            await self._open_observer().fetch_snapshot(request, self.received_at),
+            self._settings.find_address,
+        )
         return _encode_once(header, shared, lambda: fetch.answer_fetch_snapshot(request, shared.message, find_address))
 
     def _open_observer(self) -> Observer:

@@ -85,7 +85,7 @@ async def serve(
     rates, fan_out = ConnectionRates(), FanOut(service, traffic)
 
     async def serve_stream(stream: trio.SocketStream) -> None:
-        address = _address_of(stream)
+        address, accepted_at = _address_of(stream), trio.current_time()
         if not connections.make_room():
             traffic.limits_reached["kafka_connections"] += 1
             event = "Kafka client rejected: too many connections; see kafka_connections in [limits]"
@@ -126,6 +126,7 @@ async def serve(
                     scope=scope,
                     traffic=traffic,
                     fan_out=fan_out,
+                    accepted_at=accepted_at,
                     principal=principal,
                 )
         finally:
@@ -225,6 +226,7 @@ async def serve_client(
     scope: trio.CancelScope,
     traffic: Traffic,
     fan_out: FanOut | None = None,
+    accepted_at: float | None = None,
     principal: str = "",
 ) -> None:
     """Answer one client until it disconnects, times out, or sends something that is not a valid request.
@@ -233,6 +235,8 @@ async def serve_client(
     has caught up, and needs a `DirectStream`.
     """
     dispatcher = Dispatcher(service, settings, address, partial(connections.warn, address), principal)
+    if accepted_at is not None:
+        dispatcher.received_at = accepted_at
     if isinstance(stream, DirectStream):
         dispatcher.has_given_up = stream.has_hung_up
     connection = _Connection(stream, dispatcher, connections, address, scope, traffic)
@@ -290,6 +294,8 @@ class _Connection:
         data = await self._receive(deadline)
         while data:
             self._postpone_idle_end(trio.current_time())
+            if not self._is_new:  # The first request has probably waited since the client connected.
+                self._dispatcher.received_at = trio.current_time()
             had_begun = frames.pending > 0
             requests = self._decode(data)
             for request in requests:

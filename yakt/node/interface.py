@@ -207,9 +207,9 @@ class Observer(Protocol):
         The adapter may then park its next fetches itself, with `admit` and `respond` instead of `fetch`."""
         ...
 
-    async def fetch(self, request: FetchRequest) -> SharedResult[FetchResponse]:
+    async def fetch(self, request: FetchRequest, sent_at: float) -> SharedResult[FetchResponse]:
         """Fetch committed record batches. While there is nothing new, the response comes after the time that the
-        request allows."""
+        request allows. `sent_at` is the earliest time on Trio's clock at which the request is known to have waited."""
         ...
 
     def admit(self, request: FetchRequest) -> bool:
@@ -220,7 +220,9 @@ class Observer(Protocol):
         """The response to an admitted request at this moment, without waiting for records."""
         ...
 
-    async def fetch_snapshot(self, request: FetchSnapshotRequest) -> SharedResult[FetchSnapshotResponse]:
+    async def fetch_snapshot(
+        self, request: FetchSnapshotRequest, sent_at: float
+    ) -> SharedResult[FetchSnapshotResponse]:
         """Fetch a piece of a snapshot file."""
         ...
 

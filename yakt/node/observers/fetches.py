@@ -37,7 +37,8 @@ BEHIND_RECORDS = 10_000
 """A new observer that lacks more committed records than this is catching up. The number must exceed what a busy leader
 commits between two fetches, or the observer would keep its slot for as long as the load lasts."""
 BEHIND_WAIT_S = 1.0
-"""The longest that a fetch waits for its turn to catch up. Kafka's brokers give up after 2 s."""
+"""The longest that a fetch waits for its turn to catch up. Kafka's brokers give up after 2 s, so the time that the
+request has already spent in other queues counts: when hundreds of brokers connect together, that can be a second."""
 CROWD_SIZE_MAX = 256 * 1024
 """The size limit of a response to an observer without a slot, while there are many observers. A response always has at
 least one batch, even if that is larger."""
@@ -86,15 +87,17 @@ class Observers:
             self.slots.clear()  # Brokers go to the next leader, and may leave their connections open.
             self.release_all()
 
-    async def fetch(self, observer: "LogObserver", request: FetchRequest) -> SharedResult[FetchResponse]:
+    async def fetch(
+        self, observer: "LogObserver", request: FetchRequest, sent_at: float
+    ) -> SharedResult[FetchResponse]:
         """See `Observer.fetch`."""
         core, observer.is_following = self._driver.core, False
         if not self.admit(request):
-            return await self._redirect(observer, request)
+            return await self._redirect(observer, request, sent_at)
         committed = core.leader_high_watermark or 0
         if not observer.was_current:  # A broker that serves clients needs no slot when a burst leaves it behind.
             if committed - request.fetch_offset > BEHIND_RECORDS:
-                return await self._catch_up(observer, request)
+                return await self._catch_up(observer, request, sent_at)
             observer.was_current = True
             self.slots.leave(observer)
         if has_news(request, committed) or request.max_wait_ms == 0:
@@ -131,11 +134,13 @@ class Observers:
         size_max = CROWD_SIZE_MAX if self.count > SLOTS else request.max_bytes
         return self.current.get(request, self._driver.core, size_max)
 
-    async def _catch_up(self, observer: "LogObserver", request: FetchRequest) -> SharedResult[FetchResponse]:
+    async def _catch_up(
+        self, observer: "LogObserver", request: FetchRequest, sent_at: float
+    ) -> SharedResult[FetchResponse]:
         """Answer an observer that is far behind. Tools, which have no node id, need no slot and get no empty response,
         because they would mistake that for the end of the log."""
         core = self._driver.core
-        with trio.move_on_after(NEVER if request.replica is None else BEHIND_WAIT_S):
+        with trio.move_on_at(NEVER if request.replica is None else sent_at + BEHIND_WAIT_S):
             if request.replica is not None:
                 await self._wait_for_slot(observer, request.replica.id)
             await budget.wait(budget.CATCHING_UP)
@@ -160,14 +165,16 @@ class Observers:
         left_s = active.sessions.left_s(row.id, row.epoch, self._driver.environment.now())
         return left_s > 0 and session.length_s - left_s < WAIT_MAX_S
 
-    async def _redirect(self, observer: "LogObserver", request: FetchRequest) -> SharedResult[FetchResponse]:
+    async def _redirect(
+        self, observer: "LogObserver", request: FetchRequest, sent_at: float
+    ) -> SharedResult[FetchResponse]:
         """Answer with the leader, the point where the logs diverge, or a snapshot to download, which needs a slot."""
         await trio.lowlevel.checkpoint()
         await budget.wait(budget.FETCH_REQUESTS, is_begun=True)
         response = cast(FetchResponse, self._driver.answer_observer(request))
         if request.replica is not None and response.snapshot_id is not None:
             observer.was_current = False
-            with trio.move_on_after(BEHIND_WAIT_S) as waiting:
+            with trio.move_on_at(sent_at + BEHIND_WAIT_S) as waiting:
                 await self._wait_for_slot(observer, request.replica.id)
             await budget.wait(budget.FETCHES, is_begun=True)
             # The leader or the snapshot may have changed during the wait.
@@ -178,12 +185,12 @@ class Observers:
         return SharedResult(response)
 
     async def fetch_snapshot(
-        self, observer: "LogObserver", request: FetchSnapshotRequest
+        self, observer: "LogObserver", request: FetchSnapshotRequest, sent_at: float
     ) -> SharedResult[FetchSnapshotResponse]:
         """See `Observer.fetch_snapshot`."""
         if request.replica is not None:
             self.slots.use(observer)
-        with trio.move_on_after(NEVER if request.replica is None else BEHIND_WAIT_S):
+        with trio.move_on_at(NEVER if request.replica is None else sent_at + BEHIND_WAIT_S):
             await budget.wait(budget.CATCHING_UP)
             return self.behind.get(request, self._driver.core, self.slots.size_for(observer, request.max_bytes))
         await budget.wait(budget.FETCHES, is_begun=True)
@@ -227,11 +234,13 @@ class LogObserver:
         self.admit, self.respond = observers.admit, observers.respond
         self._observers = observers
 
-    def fetch(self, request: FetchRequest) -> Coroutine[Any, Any, SharedResult[FetchResponse]]:
-        return self._observers.fetch(self, request)
+    def fetch(self, request: FetchRequest, sent_at: float) -> Coroutine[Any, Any, SharedResult[FetchResponse]]:
+        return self._observers.fetch(self, request, sent_at)
 
-    def fetch_snapshot(self, request: FetchSnapshotRequest) -> Coroutine[Any, Any, SharedResult[FetchSnapshotResponse]]:
-        return self._observers.fetch_snapshot(self, request)
+    def fetch_snapshot(
+        self, request: FetchSnapshotRequest, sent_at: float
+    ) -> Coroutine[Any, Any, SharedResult[FetchSnapshotResponse]]:
+        return self._observers.fetch_snapshot(self, request, sent_at)
 
     def close(self) -> None:
         """See `Observer.close`."""
