@@ -311,6 +311,29 @@ async def test_heartbeats_of_starting_brokers_kept_them_from_catching_up(
     assert await waited(199, 1 << 40) == 0
 
 
+async def test_a_heartbeat_is_held_longer_only_for_a_broker_that_has_waited_longer_before(server, monkeypatch) -> None:
+    await register(server, 11)
+    server.catching_up.update(range(500))
+    request = brokers.BrokerHeartbeatRequest(11, server.service.image.brokers.get(11).epoch, -1)
+    patient, submit_all = await server.connect(), server.service.submit_all
+
+    async def waited(client: Client) -> float:
+        began = trio.current_time()
+        await client.ask(apis.BROKER_HEARTBEAT, 1, request)
+        return trio.current_time() - began
+
+    async def overloaded(*arguments: Any) -> Any:
+        await trio.sleep(0.9)
+        return await submit_all(*arguments)
+
+    assert [await waited(patient) for _ in range(5)] == pytest.approx([0.05] * 5)
+    with monkeypatch.context() as patched:
+        patched.setattr(server.service, "submit_all", overloaded)
+        assert await waited(patient) == pytest.approx(0.9)
+    assert [await waited(patient) for _ in range(5)] == pytest.approx([0.6] * 5)
+    assert await waited(await server.connect()) == pytest.approx(0.05)
+
+
 async def test_a_snapshot_is_named_only_to_a_broker_that_has_a_place(
     server: KafkaServer, monkeypatch: pytest.MonkeyPatch, autojump_clock: trio.testing.MockClock
 ) -> None:

@@ -37,14 +37,16 @@ DESCRIBE_LEADER_TIMEOUT_S = 5.0
 without asking again.
 """
 HELD_HEARTBEAT_S = 0.004
-HELD_HEARTBEAT_MAX_S = 0.05
 """A broker that is told that it has not caught up sends its next heartbeat after 10 ms. While many brokers catch up,
-those heartbeats would use most of the time that is needed to serve their fetches. So such a response is delayed by
-HELD_HEARTBEAT_S for every other broker that is catching up, but by no more than HELD_HEARTBEAT_MAX_S.
-
-From Kafka 4.1 on, a broker disconnects if it has no response after one `broker.heartbeat.interval.ms`. No request says
-how long that is, so the limit is a tenth of even a short interval of 500 ms, and the time that the decision took counts
-towards it.
+those heartbeats would use a quarter of the time that is needed to serve their fetches. So such a response is delayed by
+HELD_HEARTBEAT_S for every other broker that is catching up. The time that the decision took counts towards the delay.
+"""
+HELD_HEARTBEAT_SAFE_S, HELD_SHARE_OF_PATIENCE = 0.05, 2 / 3
+"""The limits of that delay. From Kafka 4.1 on, a broker disconnects if it has no response after one
+`broker.heartbeat.interval.ms`, and no request says how long that is. So the delay is normally at most a tenth of even a
+short interval of 500 ms. But on an overloaded node some responses take longer anyway. A broker that has waited for such
+a response and is still on the same connection has proved that its interval is longer, and may be delayed by a share of
+that wait.
 """
 _FETCH_KEY = apis.FETCH.key.to_bytes(2)
 _READS_THAT_WAIT = (apis.FETCH, apis.FETCH_SNAPSHOT, apis.DESCRIBE_CLUSTER)
@@ -90,6 +92,9 @@ class Dispatcher:
         """Whether the client has hung up, if the connection can tell."""
         self.received_at = trio.current_time()
         """When the request that is being answered arrived. The connection sets it."""
+        self._patience_s = 0.0
+        """The longest that a registration or a heartbeat has taken on this connection. A broker has the same timeout
+        for both."""
         self._last_caller = Caller("", address)
         self._observer: Observer | None = None
         self._last_high_watermark: Offset | None = None
@@ -197,16 +202,19 @@ class Dispatcher:
             return error_response(header.api, response, exc)
         if header.api is apis.BROKER_HEARTBEAT and not response.error_code:
             await self._hold_heartbeat(began, is_caught_up=response.is_caught_up)
+        if header.api is apis.BROKER_HEARTBEAT or header.api is apis.BROKER_REGISTRATION:
+            self._patience_s = max(self._patience_s, trio.current_time() - began)
         return response
 
     async def _hold_heartbeat(self, began: float, *, is_caught_up: bool) -> None:
-        """Delay the heartbeat response of a broker that is catching up; see HELD_HEARTBEAT_MAX_S."""
+        """Delay the heartbeat response of a broker that is catching up; see HELD_HEARTBEAT_S."""
         catching_up = self._settings.catching_up
         if is_caught_up:
             catching_up.discard(self)
         else:
             catching_up.add(self)
-            await trio.sleep_until(began + min((len(catching_up) - 1) * HELD_HEARTBEAT_S, HELD_HEARTBEAT_MAX_S))
+            limit_s = max(HELD_HEARTBEAT_SAFE_S, HELD_SHARE_OF_PATIENCE * self._patience_s)
+            await trio.sleep_until(began + min((len(catching_up) - 1) * HELD_HEARTBEAT_S, limit_s))
 
     def _refuse(self, header: Header, body: Any, caller: Caller, denied: RefusedError) -> Any:
         """The response to a request that the caller may not send."""
