@@ -11,6 +11,7 @@ import pytest
 
 from tests.lab.broker.benchmark import children_of
 from tests.lab.broker.wire import WAIT_S, eventually
+from tests.testing.child_pytest import run_pytest
 from yakt.errors import RefusedError
 from yakt.lab.broker.config import FIXED_SETTINGS, SETTINGS
 from yakt.testing import KafkaCluster, KafkaClusterError
@@ -25,21 +26,14 @@ def test_the_tests_in_the_manual_pass_side_by_side(tmp_path: Path) -> None:
     blocks = re.findall(r"^```python\n(.*?)^```$", (ROOT / "docs" / "testing.md").read_text(), re.MULTILINE | re.DOTALL)
     (tmp_path / "test_copied.py").write_text("\n".join(blocks))
     (tmp_path / "tmp").mkdir()
-    done = subprocess.run(
-        [sys.executable, "-m", "pytest", "-p", "yakt.testing.fixtures", "-p", "xdist", "-n", "2"],
-        cwd=tmp_path,
-        env={
-            **os.environ,
-            "PYTEST_DISABLE_PLUGIN_AUTOLOAD": "1",
-            "TMPDIR": str(tmp_path / "tmp"),
-            "YAKT_USER": "somebody-of-another-cluster",
-            "YAKT_CA": "/of/another/cluster.pem",
-        },
-        capture_output=True,
-        text=True,
-        check=False,
+    printed = run_pytest(
+        tmp_path,
+        *("-p", "xdist", "-n", "2"),
+        TMPDIR=str(tmp_path / "tmp"),
+        YAKT_USER="somebody-of-another-cluster",
+        YAKT_CA="/of/another/cluster.pem",
     )
-    assert "6 passed" in done.stdout, done.stdout + done.stderr
+    assert "6 passed" in printed, printed
     assert list((tmp_path / "tmp").glob("yakt*")) == []
 
 
@@ -71,16 +65,9 @@ def test_markers_scopes_and_the_report_of_a_failure_although_python_prints_at_it
     (tmp_path / "conftest.py").write_text(
         "import pytest\n@pytest.fixture(scope='session')\ndef kafka_cluster_options(): return {'brokers': 1}"
     )
-    done = subprocess.run(
-        [sys.executable, "-m", "pytest", "-p", "yakt.testing.fixtures", "--strict-markers"],
-        cwd=tmp_path,
-        env={**os.environ, "PYTEST_DISABLE_PLUGIN_AUTOLOAD": "1", "PYTHONPATH": str(tmp_path)},
-        capture_output=True,
-        text=True,
-        check=False,
-    )
+    printed = run_pytest(tmp_path, "--strict-markers", PYTHONPATH=str(tmp_path))
     expected = r"(?s)E +LookupError.*The end of the logs of kafka_cluster.*order: kill 11 12.*1 failed, 2 passed"
-    assert re.search(expected, done.stdout), done.stdout + done.stderr
+    assert re.search(expected, printed), printed
 
 
 IGNORED = """
@@ -118,16 +105,9 @@ def test_without_a_cluster(): pass
 @pytest.mark.slow
 def test_a_marker_that_a_shared_cluster_ignores_causes_a_warning(tmp_path: Path) -> None:
     (tmp_path / "test_ignored.py").write_text(IGNORED)
-    done = subprocess.run(
-        [sys.executable, "-m", "pytest", "-p", "yakt.testing.fixtures"],
-        cwd=tmp_path,
-        env={**os.environ, "PYTEST_DISABLE_PLUGIN_AUTOLOAD": "1"},
-        capture_output=True,
-        text=True,
-        check=False,
-    )
-    assert "6 passed, 3 warnings" in done.stdout, done.stdout + done.stderr
-    assert re.findall(r"(?s)::(test_\w+)\n.*?has no effect on (\w+)", done.stdout) == [
+    printed = run_pytest(tmp_path)
+    assert "6 passed, 3 warnings" in printed, printed
+    assert re.findall(r"(?s)::(test_\w+)\n.*?has no effect on (\w+)", printed) == [
         ("test_warns_for_its_own_marker", "module_kafka_cluster"),
         ("test_warns_for_its_class", "module_kafka_cluster"),
         ("test_warns_for_its_module", "session_kafka_cluster"),
@@ -250,3 +230,18 @@ def test_mistakes_waits_and_timeouts() -> None:
         cluster.timeout = WAIT_S
         cluster.start(first.leader)
     cluster.close()
+
+
+def test_client_config_can_be_imported_from_where_release_0_3_had_it(tmp_path: Path) -> None:
+    from yakt.testing.client_config import LIBRARIES, client_config
+
+    settings = client_config(LIBRARIES[0], "b:1", "PLAINTEXT", tmp_path, "", "", "PLAIN")
+    assert settings == {"bootstrap.servers": "b:1", "security.protocol": "PLAINTEXT"}
+
+
+@pytest.mark.slow
+def test_acls_and_credentials_can_be_read_locally_after_quorum_loss() -> None:
+    with KafkaCluster(1, nodes=3, timeout=WAIT_S) as cluster:
+        cluster.kill(2, 3)
+        assert cluster.client.ask("ACL LIST", read="local").rows == []
+        assert cluster.client.ask_line("scram list read=local").rows == []

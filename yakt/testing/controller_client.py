@@ -28,5 +28,7 @@ class ControllerClient(BlockingClient):
         return reply
 
     def _wait_for_brokers(self, command: str) -> None:
-        if command.upper().split()[:1] in (["ACL"], ["SCRAM"]):
+        """A list changes nothing, and with `read=local` it must also work when no controller is active."""
+        noun, verb, *_ = *command.upper().split(), "", ""
+        if noun in ("ACL", "SCRAM") and verb != "LIST":
             self._catch_up()
