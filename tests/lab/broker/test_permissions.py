@@ -3,11 +3,8 @@
 `both/test_acls.py` compares each API with Kafka.
 """
 
-import os
 import re
 import shutil
-import subprocess
-import sys
 from collections.abc import Iterator
 from pathlib import Path
 
@@ -18,6 +15,7 @@ from tests.lab.broker.acl_scenarios import SCENARIOS
 from tests.lab.broker.records import encoded
 from tests.lab.broker.test_access import write
 from tests.lab.broker.wire import WAIT_S, Wire
+from tests.testing.child_pytest import run_pytest
 from yakt.kafka import apis as forwarded
 from yakt.kafka.error_codes import ErrorCode as E
 from yakt.kafka.messages import cluster as cluster_wire
@@ -50,6 +48,9 @@ def test_every_rule_is_compared_with_kafka() -> None:
         ({ALLOW_WITHOUT_ACL: False}, "without an authorizer"),
         ({**AUTHORIZER, SUPER_USERS: "admin"}, "such as User:admin;"),
         ({**AUTHORIZER, SUPER_USERS: "User:admin,User:bob"}, "with semicolons"),
+        ({**AUTHORIZER, SUPER_USERS: "User:admin User:bob"}, "with semicolons"),
+        ({**AUTHORIZER, SUPER_USERS: "User:admin; User: bob"}, "no space after the colon"),
+        ({**AUTHORIZER, SUPER_USERS: "User:admin\x7f"}, "such as User:admin;"),
         ({**AUTHORIZER, ALLOW_WITHOUT_ACL: "yes"}, "is not valid"),
     ],
 )
@@ -74,15 +75,8 @@ class TestClusters:
     def test_the_example_in_the_manual(self, tmp_path: Path) -> None:
         page = (Path(__file__).parents[3] / "docs" / "testing-acls.md").read_text()
         (tmp_path / "test_copied.py").write_text(re.search(r"^```python\n(.*?)^```$", page, re.M | re.S)[1])
-        done = subprocess.run(
-            [sys.executable, "-m", "pytest", "-p", "yakt.testing.fixtures"],
-            cwd=tmp_path,
-            env={**os.environ, "PYTEST_DISABLE_PLUGIN_AUTOLOAD": "1"},
-            capture_output=True,
-            text=True,
-            check=False,
-        )
-        assert "1 passed" in done.stdout, done.stdout + done.stderr
+        printed = run_pytest(tmp_path)
+        assert "1 passed" in printed, printed
 
     def test_without_an_authorizer_nothing_is_denied_and_the_log_says_so_once(self) -> None:
         with KafkaCluster(1, timeout=WAIT_S) as cluster, Wire(cluster.address(11)) as wire:

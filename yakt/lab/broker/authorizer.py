@@ -22,9 +22,12 @@ def check_class_name(value: str) -> str | None:
 
 def check_super_users(value: str) -> str | None:
     """What is wrong with a value of super.users. A comma separates nothing there, since a name may contain one."""
-    if all(re.fullmatch(r"User:[^\x00-\x1f]+", one) and not re.search(r"[,\s]User:", one) for one in _split(value)):
-        return None
-    return "Value must be principals with semicolons between them, such as User:admin;User:ANONYMOUS"
+    for one in _split(value):
+        if not re.fullmatch(r"User:.+", one) or not one.isprintable() or re.search(r"[,\s]User:", one):
+            return "Value must be principals with semicolons between them, such as User:admin;User:ANONYMOUS"
+        if one.startswith("User: "):
+            return f"{one!r} would match nobody; leave no space after the colon"
+    return None
 
 
 def _split(super_users: str) -> list[str]:
