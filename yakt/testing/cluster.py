@@ -16,11 +16,12 @@ from typing import Any, Self, TypeVar
 
 from yakt.client.blocking_client import BlockingClient
 from yakt.errors import RefusedError, YaktError
-from yakt.lab.broker.limits import BROKERS_MAX, MECHANISMS, MEMORY, check_advertised, memory_size
+from yakt.lab.broker.limits import BROKERS_MAX, MEMORY, check_advertised, memory_size
 from yakt.lab.broker.options import BrokerListener, check_first_port, checked_protocols, checked_topics, listeners_for
 from yakt.lab.dev.client_config import client_config
 from yakt.lab.dev.own_command import yakt_command
 from yakt.testing.controller_client import ControllerClient
+from yakt.testing.logins import Logins, no_listener
 
 TIMEOUT_S = 60.0
 END_S = 30.0
@@ -206,23 +207,16 @@ class KafkaCluster:
 
         `library` is "confluent-kafka" (or any other that uses librdkafka), "kafka-python", "aiokafka" or "java". The
         defaults are the first listener, the first user and the first enabled mechanism, which is SCRAM-SHA-256 unless
-        `sasl.enabled.mechanisms` is set. With `advertised=True`, the addresses are those for clients in containers.
+        `sasl.enabled.mechanisms` is set. With `user` or `mechanism`, the default listener is the first one that uses
+        them. With `advertised=True`, the addresses are those for clients in containers.
         """
-        servers = ",".join(self._listener(security_protocol, is_external=advertised).values())
-        user = next(iter(self._users), "") if user is None else user
-        if user and user not in self._users:
-            raise ValueError(f"there is no user {user!r}; the users are: {', '.join(self._users) or 'none'}")
-        enabled = self._wanted["config"].get("sasl.enabled.mechanisms", ",".join(MECHANISMS))
-        if not mechanism and not user.isascii() and "PLAIN" in enabled:
-            mechanism = "PLAIN"  # Kafka refuses SCRAM for such a name
-        mechanism = mechanism or enabled.split(",")[0].strip()
-        if mechanism not in MECHANISMS:
-            raise ValueError(f"mechanism={mechanism!r} is not one of {', '.join(MECHANISMS)}")
+        self._check_open()
+        logins = Logins(self._protocols, self._users, self._wanted["config"])
+        protocol, user, mechanism = logins.choose(security_protocol, user, mechanism)
+        servers = ",".join(self._listener(protocol, is_external=advertised).values())
         assert self._directory is not None
         certs, password = self._directory / "certs", self._users.get(user, "")
-        return client_config(
-            library, servers, security_protocol or self._protocols[0], certs, user, password, mechanism
-        )
+        return client_config(library, servers, protocol, certs, user, password, mechanism)
 
     @property
     def broker_ids(self) -> tuple[int, ...]:
@@ -241,10 +235,7 @@ class KafkaCluster:
         """The address of each broker at one listener."""
         self._check_open()
         if protocol is not None and protocol not in self._protocols:
-            raise ValueError(
-                f"the brokers have no listener with security_protocol={protocol!r}; choose from "
-                f"{', '.join(self._protocols)}, or add it to the cluster's security_protocol list"
-            )
+            raise no_listener(protocol, self._protocols)
         if is_external and self._wanted["advertise"] is None:
             raise ValueError(
                 'the brokers listen on loopback only; pass advertise="host.docker.internal" or another name'
