@@ -59,7 +59,7 @@ class Shared:
     addresses: dict[BrokerListener, dict[int, Address]] = attrs.Factory(dict)
     """For each listener, the address that each broker advertises."""
     producer_ids: deque[int] = attrs.Factory(deque)
-    """Those that the controller has given out, and no producer has yet."""
+    """The ids that the controller has allocated, and that no producer has received yet."""
     _reported: set[str] = attrs.Factory(set)
     _denials: set[str] = attrs.Factory(set)
 

@@ -61,7 +61,7 @@ class Consumer:
     sees_topic: Callable[[str], bool] = _sees_all
     assignor: str | None = None
     topics: dict[Uuid, None] = attrs.Factory(dict)
-    """Those that exist, and that it has subscribed to by name or by pattern."""
+    """The existing topics to which the member has subscribed, by name or by pattern."""
     epoch: int = JOIN
     previous_epoch: int = JOIN
     assigned: dict[PartitionKey, int] = attrs.Factory(dict)

@@ -72,7 +72,7 @@ class Member:
 
     @property
     def protocols(self) -> dict[str, bytes]:
-        """Its metadata by protocol, the one that it prefers first."""
+        """The member's metadata by protocol, in its order of preference."""
         return {protocol.name: protocol.metadata for protocol in self.request.protocols}
 
     @property

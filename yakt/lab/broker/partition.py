@@ -22,7 +22,7 @@ class BrokerStates:
     simulated: Collection[int]
     """Other brokers may be registered too, for example by hand. They never copy."""
     running: set[int] = attrs.Factory(set)
-    """They serve, and are not paused."""
+    """The brokers that are serving and are not paused."""
     lagging: set[int] = attrs.Factory(set)
     active: set[int] = attrs.Factory(set)
     """The controller lets them join an ISR: they are neither fenced nor shutting down."""

@@ -25,7 +25,7 @@ class Replicas:
 
     def __init__(self, broker_ids: Collection[int], memory: int, settings: Mapping[str, str]) -> None:
         self._settings = settings
-        """Those that the brokers were started with."""
+        """The settings that the brokers were started with."""
         self.brokers = BrokerStates(broker_ids)
         self.memory = RecordMemory(memory)
         self.partitions: dict[PartitionKey, Partition] = {}
