@@ -12,8 +12,8 @@ import pytest
 from confluent_kafka.admin import AdminClient, ConfigResource
 
 from tests.lab.broker.benchmark import children_of
+from tests.lab.broker.confluent import write
 from tests.lab.broker.records import encoded
-from tests.lab.broker.test_access import write
 from tests.lab.broker.wire import WAIT_S, Wire, free_ports
 from yakt.lab.broker import apis
 from yakt.lab.broker.messages.groups import FindCoordinatorRequest

@@ -4,8 +4,8 @@ import socket
 
 import pytest
 
+from tests.lab.broker.confluent import write
 from tests.lab.broker.records import encoded
-from tests.lab.broker.test_access import write
 from tests.lab.broker.wire import WAIT_S, Wire, free_ports
 from yakt.kafka.error_codes import ErrorCode as E
 from yakt.lab.broker.authorizer import CLASS_NAME, STANDARD_AUTHORIZER, SUPER_USERS

@@ -16,6 +16,7 @@ import confluent_kafka
 import pytest
 
 from tests.kafka.lab.tools import Tools
+from tests.lab.broker.confluent import write
 from tests.lab.broker.records import encoded
 from tests.lab.broker.wire import WAIT_S, Wire
 from tests.support.strict_tls import connect_strictly, read_to_close_notify
@@ -32,18 +33,6 @@ with warnings.catch_warnings(action="ignore", category=DeprecationWarning):
 pytestmark = [pytest.mark.processes, pytest.mark.slow, pytest.mark.filterwarnings("ignore::DeprecationWarning")]
 
 USERS = {"alice": 'a "secret"', "bob": "another"}
-
-
-def write(settings: dict[str, object], topic: str = "t", **record: object) -> str | None:
-    """The name of the first error, if there is one."""
-    outcomes = []
-    producer = confluent_kafka.Producer({**settings, "log_level": 0, "error_cb": outcomes.append})
-    producer.produce(topic, on_delivery=lambda error, _: outcomes.append(error), **record)
-    while not outcomes:
-        producer.poll(0.1)
-    producer.purge()
-    producer.flush(0)
-    return outcomes[0] and outcomes[0].name()
 
 
 def test_settings_act_and_are_shown() -> None:

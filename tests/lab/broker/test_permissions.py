@@ -12,8 +12,8 @@ import pytest
 from confluent_kafka import Consumer, KafkaError, Producer, TopicPartition
 
 from tests.lab.broker.acl_scenarios import SCENARIOS
+from tests.lab.broker.confluent import write
 from tests.lab.broker.records import encoded
-from tests.lab.broker.test_access import write
 from tests.lab.broker.wire import WAIT_S, Wire
 from tests.testing.child_pytest import run_pytest
 from yakt.kafka import apis as forwarded

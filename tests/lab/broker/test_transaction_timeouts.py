@@ -9,7 +9,7 @@ import pytest
 
 from tests.lab.broker.parties import Producer, patiently
 from tests.lab.broker.wire import WAIT_S, Wire, eventually
-from tests.lab.dev.test_simulated import running
+from tests.lab.dev.running import running
 from yakt.kafka.error_codes import ErrorCode as E
 from yakt.kafka.messages.connections import ApiVersionsRequest
 from yakt.lab.broker import apis

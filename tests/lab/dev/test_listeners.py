@@ -11,7 +11,7 @@ from confluent_kafka.admin import AdminClient
 
 from tests.lab.broker.benchmark import children_of
 from tests.lab.broker.wire import WAIT_S, Wire, free_ports
-from tests.lab.dev.test_simulated import running
+from tests.lab.dev.running import running
 from yakt.cli import main
 from yakt.lab.dev.client_config import client_config
 from yakt.lab.dev.configs import dev_configs

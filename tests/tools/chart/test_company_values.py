@@ -7,7 +7,7 @@ import pytest
 import yaml
 
 from tests.tools.chart.control_plane import CHART, helm, need, released_chart
-from tests.tools.chart.test_templates import EVERYTHING, SECURE, objects_of, pods_of
+from tests.tools.chart.objects import EVERYTHING, SECURE, objects_of, pods_of
 from tests.tools.chart.values import COMPANY
 
 pytestmark = [pytest.mark.processes, pytest.mark.external]

@@ -9,6 +9,7 @@ import pytest
 import yaml
 
 from tests.tools.chart.control_plane import CHART, helm, need, umbrella
+from tests.tools.chart.objects import EVERYTHING, SECURE, objects_of, pods_of
 from tests.tools.chart.rules import format_rules, rules
 from yakt import __version__
 from yakt.config.exposure import lockout_warning, port_warnings
@@ -16,11 +17,6 @@ from yakt.config.file import parse_config
 from yakt.config.settings import Config
 
 pytestmark = [pytest.mark.processes, pytest.mark.external]
-SECURE = {"tls": {"secretName": "tls"}, "logins": {"secretName": "admin"}}
-EVERYTHING = {
-    "backup": {"schedule": "0 3 * * *", "claimName": "backups"},
-    "monitoring": {"serviceMonitor": True, "alerts": True},
-}
 DIGEST = "sha256:" + "0123456789abcdef" * 4
 
 
@@ -32,15 +28,6 @@ def pod(monkeypatch: pytest.MonkeyPatch) -> None:
 
 def config_of(rendered: str) -> Config:
     return parse_config(textwrap.dedent(rendered.partition("node.toml: |\n")[2].partition("---")[0]), "node.toml")
-
-
-def objects_of(rendered: str) -> list[Any]:
-    return [one for one in yaml.safe_load_all(rendered) if one]
-
-
-def pods_of(rendered: str) -> list[Any]:
-    specs = [one["spec"] for one in objects_of(rendered) if one["kind"] in ("StatefulSet", "CronJob")]
-    return [spec.get("jobTemplate", {"spec": spec})["spec"]["template"] for spec in specs]
 
 
 def test_the_chart_has_the_version_of_the_release() -> None:
