@@ -1,8 +1,8 @@
 """Sends new records to all brokers that have caught up, in one loop over their sockets.
 
 Theory of operation. A new partition leader is useless until the brokers know of it, so the time from a commit to the
-last broker's socket is what clients feel. Nearly all of that time used to go into waking one Trio task for each broker
-and reading its request. Here, both are taken off that path.
+last broker's socket is what clients feel. Waking a Trio task for each broker and reading its request would take most of
+that time, so neither is done after a commit.
 
 A broker that has caught up repeats the same Fetch with a new offset (`repeated_fetch`). Its connection's task lends the
 socket to the `FanOut` and sleeps. From then on the connection is in one of two states:
@@ -43,7 +43,7 @@ from yakt.wire.frame import frame_length
 WAIT_S = FETCH_WAIT_MAX_MS / 1000
 """How long a Fetch is parked. Brokers that allow less are not served here, so all deadlines are in order of arrival."""
 PIECE_BROKERS = 16
-"""How many brokers are served before the budget is asked again. Asking for each would add a tenth to its cost."""
+"""How many brokers are served before the budget is asked again. One response is too cheap to ask for each."""
 PIECE_BYTES = 128 * 1024
 """A piece also ends when its responses are larger than this together, because large ones take much longer."""
 _ANSWERED = (apis.FETCH.name, "OK")
@@ -135,9 +135,8 @@ class FanOut:
 
     async def _serve_commits(self) -> None:
         while True:
-            while (
-                not self._members and not self._parked
-            ):  # A node without brokers does not wake this task for each commit.
+            # A node without brokers does not wake this task for each commit.
+            while not self._members and not self._parked:
                 await self._joined.park()
             await self._work()
             # A request that is parked during this wait has a later deadline than this one.

@@ -360,7 +360,7 @@ class _Connection:
             await self._send_rest(handed_back.response, handed_back.sent)
 
     def _note_active(self, now: float) -> float:
-        """See `Member.on_active`. Doing this for every Fetch would take a tenth of the fan-out's time."""
+        """See `Member.on_active`. Doing this for every Fetch would take 6 % of the time with 1,000 brokers."""
         self._connections.touch(self._scope)
         self._postpone_idle_end(now)
         return now + self._limits.idle_timeout / 1000
