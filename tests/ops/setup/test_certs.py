@@ -39,6 +39,22 @@ def test_new_add_and_renew(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -
     assert before.names == ["host1", "10.0.0.1"]
 
 
+def test_a_half_rotated_ca_is_explained(tmp_path, capsys):
+    old, new = tmp_path / "old", tmp_path / "new"
+    for directory in (old, new):
+        assert main(["certs", "new", str(directory), "1=host1"]) == 0
+    (old / "ca.pem").write_text((new / "ca.pem").read_text() + (old / "ca.pem").read_text())
+    before = {path: path.read_bytes() for path in old.iterdir()}
+    for words in (["renew", str(old)], ["add", str(old), "2=host2"]):
+        assert main(["certs", *words]) == 1
+        assert f"{old}/ca.key: is not the key of the first CA in {old}/ca.pem" in capsys.readouterr().err
+    assert {path: path.read_bytes() for path in old.iterdir()} == before
+    shutil.copy(new / "ca.key", old)
+    assert main(["certs", "renew", str(old)]) == 1
+    assert "node1.key: another CA has signed" in capsys.readouterr().err
+    assert main(["certs", "add", str(old), "2=host2"]) == 0
+
+
 @pytest.mark.parametrize(
     ("words", "message"),
     [

@@ -153,7 +153,7 @@ def make_certificates(
     """Create certificates for nodes and brokers, given with their hosts, and for users. Returns their names. Raises
     ConfigError.
     """
-    _authority(directory)
+    _check_authority(directory)
     _check_names(users, cluster_id)
     wanted: dict[str, str] = {}
     for kind, servers, cluster in (("node", nodes, cluster_id), ("broker", brokers or {}, _NO_CLUSTER)):
@@ -194,12 +194,16 @@ def renew_certificates(directory: Path, days: int = DAYS) -> list[str]:
 
     Only certificates that the CA in this directory has signed are renewed.
     """
+    _check_authority(directory)
     authority = _authority(directory)
-    names = [name for name in _names_in(directory) if _why_not_renewed(directory, name) is None]
+    why_not = {name: _why_not_renewed(directory, name) for name in _names_in(directory)}
+    names = [name for name, why in why_not.items() if why is None]
     if not names:
-        raise ConfigError(
-            [f"{directory}: there is no certificate to renew that {AUTHORITY}.pem has signed, with its key"]
+        problem = (
+            f"{directory}: there is no certificate to renew that the first CA in {AUTHORITY}.pem has signed, with its "
+            "key; `yakt certs add` creates certificates with that CA"
         )
+        raise ConfigError([problem, *(f"{directory / name}.key: {why}" for name, why in why_not.items())])
     for name in names:
         certificate = directory / f"{name}.pem"
         request, renewed = directory / f".{name}.request", directory / f".{name}.renewed"
@@ -281,6 +285,14 @@ def _authority(directory: Path) -> tuple[str | Path, ...]:
         if not path.is_file():
             raise ConfigError([f"{path}: there is no such file; `yakt certs new {directory} …` creates a CA"])
     return "-CA", certificate, "-CAkey", key
+
+
+def _check_authority(directory: Path) -> None:
+    """Raise ConfigError if the CA's files are missing or do not belong together, as in the middle of a rotation."""
+    _, certificate, _, key = _authority(directory)
+    public_keys = {_output("pkey", "-in", key, "-pubout"), _output("x509", "-in", certificate, "-noout", "-pubkey")}
+    if None not in public_keys and len(public_keys) > 1:
+        raise ConfigError([f"{key}: is not the key of the first CA in {certificate}; replace it with that CA's key"])
 
 
 def _refuse_to_overwrite(directory: Path, name: str) -> None:
