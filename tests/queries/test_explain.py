@@ -142,6 +142,7 @@ def test_eligible_leader_replicas(cluster: Cluster) -> None:
         "Brokers 1, 2 and 3 can lead without data loss (ELR): they were the last in sync. None of them is available."
         in lines
     )
+    assert "Broker 3: fenced, out of sync, can lead without data loss unless it has crashed." in lines
     for broker_id in (1, 3):
         cluster.broker(broker_id, alive=False)
     lines = of_partition(cluster)

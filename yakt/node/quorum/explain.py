@@ -156,11 +156,12 @@ class Explainer:
         majority = len(voters) // 2 + 1
         need = f"writes need {majority} of {len(voters)} voters"
         if replaced and len(voters) - len(replaced) - len(unreachable) < majority:
+            stopped = f"start the voters {sorted(unreachable)}, or " if unreachable else ""
             return Reason(
                 ReasonCode.DISKS_LOST,
                 f"{need}, and {sorted(replaced)} no longer have the data directories that the quorum knows for them; "
-                "start the other voters. If most disks are lost, the quorum loss is permanent: use yakt recover on a "
-                "surviving node",
+                f"{stopped}bring those directories back. If most disks are lost, the quorum loss is permanent: use "
+                "yakt recover on a surviving node",
             )
         if me in replaced and not statistics.are_voters_in_log:
             return Reason(

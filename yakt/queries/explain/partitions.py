@@ -108,7 +108,7 @@ def _replica(state: MetadataImage, row: PartitionRow, member: int) -> Finding:
         condition = f"alive, but {condition}"
     sync = "in sync" if member in row.isr else "out of sync"
     if member in row.elr:
-        sync += ", can lead without data loss"
+        sync += ", can lead without data loss" + (" unless it has crashed" if found else "")
     return Finding(f"Broker {member}{shown}: {condition}, {sync}.")
 
 
