@@ -6,9 +6,9 @@ import pytest
 import trio
 import trio.testing
 
+from tests.kafka.following import fetching, follow, write
 from tests.kafka.harness import running_quorum
 from tests.kafka.probes import is_closed
-from tests.kafka.test_repeated_fetch import fetching, follow, write
 from tests.node.cluster import parse
 from tests.support.passes import longest_pass
 from yakt import budget

@@ -4,33 +4,18 @@ import pytest
 import trio
 import trio.testing
 
+from tests.kafka.following import fetching, follow, write
 from tests.kafka.probes import is_alive, is_closed
-from tests.node.cluster import CLUSTER_ID, parse
-from yakt.ids import Uuid
 from yakt.image.access import AccessRules
 from yakt.kafka import apis, codec
 from yakt.kafka.authorization import Authorizer
 from yakt.kafka.error_codes import ErrorCode
-from yakt.kafka.fetch import METADATA_TOPIC_ID, read_fetch
-from yakt.kafka.messages import connections, fetch
+from yakt.kafka.fetch import read_fetch
+from yakt.kafka.messages import connections
 from yakt.kafka.repeated_fetch import RepeatedFetch
-from yakt.metadata.answers import Answer
-from yakt.wire.batch import split
 from yakt.wire.frame import encode_frame
 
 VERSIONS = range(apis.FETCH.min_version, apis.FETCH.max_version + 1)
-
-
-def fetching(version, offset, epoch=1):
-    partition = fetch.FetchPartition(0, epoch, offset, 1, 0, 0, Uuid(b"a broker's disk."), high_watermark=offset)
-    request = fetch.FetchRequest(
-        cluster_id=CLUSTER_ID,
-        replica_id=11,
-        replica_state=fetch.FetchReplicaState(11),
-        max_wait_ms=500,
-        topics=(fetch.FetchTopic(topic_id=METADATA_TOPIC_ID, partitions=(partition,)),),
-    )
-    return codec.at_version(apis.FETCH.request, request, version)
 
 
 def decoded(frame):
@@ -55,22 +40,6 @@ def test_whatever_is_recognized_is_what_the_decoder_reads(version) -> None:
             assert found[1] == request
             free += 1
     assert free == (20 if version >= 18 else 12)
-
-
-async def write(server, line="CONFIG SET broker/ log.retention.ms={}"):
-    assert isinstance(await server.service.submit(parse(line.format(server.node.driver.high_watermark))), Answer)
-
-
-async def follow(server, client, version=17, writes=3):
-    """Fetch each of some writes. Returns the offset to go on from."""
-    offset = server.node.driver.high_watermark
-    for _ in range(writes):
-        await write(server)
-        answer = (await client.ask(apis.FETCH, version, fetching(version, offset))).responses[0].partitions[0]
-        batches = split(answer.records)
-        assert (batches[0].base_offset, batches[-1].end_offset) == (offset, answer.high_watermark)
-        offset = answer.high_watermark
-    return offset
 
 
 @pytest.mark.parametrize("version", VERSIONS)
