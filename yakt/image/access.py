@@ -142,7 +142,7 @@ class AccessRules(msgspec.Struct, frozen=True):
         return _UserViewer(image, principal, host_of(address), allow_without_acl=self.allow_without_acl)
 
     def sender(self, image: Callable[[], MetadataImage], origin: Origin) -> Viewer:
-        """The same for the sender of a request, who may be a node."""
+        """What the sender of a request may do. A node itself may do everything."""
         if origin.principal == THIS_NODE.principal:
             return UNRESTRICTED
         return self.viewer(image, origin.principal, origin.address)

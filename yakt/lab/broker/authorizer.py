@@ -49,7 +49,7 @@ def rules_of(settings: Mapping[str, str]) -> AccessRules | None:
 
 
 def with_authorizer(nodes: Sequence[Config], rules: AccessRules | None) -> tuple[Config, ...]:
-    """The same nodes, which also apply these rules to the requests that brokers forward (KIP-590).
+    """Return the configurations of nodes that also apply these rules to the requests that brokers forward (KIP-590).
 
     A node does so as soon as it has a super user. Unless it serves known users only, its own clients stay unrestricted.
     """

@@ -159,7 +159,7 @@ class Call:
             raise RequestError(code)
 
     def unrestricted(self) -> "Call":
-        """The same call without further checks, for a client whose permission on the cluster covers all of it."""
+        """A copy of this call without permission checks, for a client whose permission on the cluster covers it."""
         return attrs.evolve(self, viewer=UNRESTRICTED)
 
     def topic(self, name: str, topic_id: Uuid = ZERO_UUID) -> TopicRow:

@@ -48,7 +48,7 @@ class StoredGroup:
     pending: dict[int, dict[PartitionKey, tuple[int, Committed]]] = attrs.Factory(dict)
     """By producer id: the offsets in its transaction, each with the number of the write that has brought it."""
     _written: dict[PartitionKey, int] = attrs.Factory(dict)
-    """The same number for `offsets`. Of two writes, the later one counts, whichever is committed first."""
+    """The number of the write that set each of `offsets`. The later of two writes wins, whichever commits first."""
     _writes: int = 0
     _offsets_size: int = 0
 

@@ -31,10 +31,10 @@ _CHECKOUT = Path(__file__).resolve().parents[3]
 
 
 def secured(configs: Sequence[Config], certs: Path, brokers: Iterable[int] = ()) -> tuple[Config, ...]:
-    """The same nodes with TLS, for known users only; with certificates in this directory, also for ADMIN, SOMEBODY and
-    these brokers.
+    """Return the configurations of nodes that use TLS and serve only known users.
 
-    What is there already is kept. Raises ConfigError.
+    Certificates for the nodes, ADMIN, SOMEBODY and these brokers are created in `certs`, unless they exist there.
+    Raises ConfigError.
     """
     if not (certs / "ca.pem").exists():
         make_authority(certs)
