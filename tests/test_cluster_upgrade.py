@@ -313,7 +313,7 @@ async def check_what_is_said_of_two_releases(cluster: Cluster, release: str) -> 
         if release == FIRST:
             assert "upgrade it, then repeat this" in await wait_refusal(fourth, "QUORUM ADD id=4", "earlier release")
             await transfer(cluster, 2)
-            message = await wait_refusal(first, "QUORUM ADD id=4", "node 2 leads")
+            message = await wait_refusal(first, "QUORUM ADD id=4", "node 2 is the active controller")
             assert "its release does not have this command: upgrade it" in message
 
 

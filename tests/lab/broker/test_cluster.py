@@ -217,7 +217,7 @@ def test_what_is_left_out_is_refused_at_once_and_by_name(cluster: KafkaCluster, 
     assert connections.FinalizedFeature("transaction.version", 1, 1) in features
     leader.send_frame(bytes((0, 76)) + bytes(8))
     assert leader.receive_frame() is None
-    for words in ("mixed groups", "take no logins", "it uses TLS", "told level 1", "share groups"):
+    for words in ("mixed groups", "does not use SASL", "it uses TLS", "told level 1", "share groups"):
         assert cluster.logs(10_000).count(words) == 1, words
 
 
