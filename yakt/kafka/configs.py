@@ -84,7 +84,9 @@ def _plan(
             )
         )
 
-    return Plan([attempt(item, one) for one in resources], respond, combine=batch, is_check=request.validate_only)
+    # Most requests have one resource. Its command is atomic by itself, and is decided much faster than a batch.
+    combine = batch if len(resources) > 1 else None
+    return Plan([attempt(item, one) for one in resources], respond, combine=combine, is_check=request.validate_only)
 
 
 def _authorize(operation: str, resource_type: int, name: str, context: RequestContext) -> None:
