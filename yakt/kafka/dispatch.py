@@ -47,6 +47,9 @@ HELD_HEARTBEAT_SAFE_S, HELD_SHARE_OF_PATIENCE = 0.05, 2 / 3
 short interval of 500 ms. But on an overloaded node some responses take longer anyway. A broker that has waited for such
 a response and is still on the same connection has proved that its interval is longer, and may be delayed by a share of
 that wait.
+
+The response's `throttle_time_ms` cannot replace the delay. Brokers honour it, but their network thread does not wake up
+when it ends, so the next heartbeat times out unsent, and the broker pauses for several seconds.
 """
 _FETCH_KEY = apis.FETCH.key.to_bytes(2)
 _READS_THAT_WAIT = (apis.FETCH, apis.FETCH_SNAPSHOT, apis.DESCRIBE_CLUSTER)
