@@ -27,7 +27,7 @@ PERFORMANCE = (ROOT / "docs/performance.md").read_text(encoding="utf-8")
 
 
 def table_with(heading):
-    """The rows of the table in performance.md that has this column, with the first number in each cell."""
+    """The rows of the table in performance.md that has these columns, with the first number in each cell."""
     [table] = [one for one in re.findall(r"(?:^\|.*\n)+", PERFORMANCE, re.M) if f"| {heading} |" in one.split("\n")[0]]
     rows = [[re.search(r"\d[\d,.]*", cell) for cell in line.split("|")[1:-1]] for line in table.splitlines()[2:]]
     return [[found and float(found[0].replace(",", "")) for found in row] for row in rows]
@@ -35,26 +35,31 @@ def table_with(heading):
 
 def span(numbers, digits):
     numbers = list(numbers)
-    return f"{min(numbers):.{digits}f} to {max(numbers):.{digits}f}"
+    return f"{min(numbers):.{digits}f} to {max(numbers):,.{digits}f}"
 
 
 def test_the_figures_follow_from_the_tables_of_the_manual():
-    ordinary_day, busy = table_with("YAKt 0.3.0"), table_with("writers")
+    ordinary_day = table_with("YAKt | Kafka")
+    busy = table_with("YAKt's writes a second | Kafka's writes a second")
     (_, line_port, _), _, (_, etcd, _) = table_with("1 in flight")
-    (_, smallest, *_), _, (_, largest, *_) = table_with("measured memory of a node")
+    (few, smallest, *_), _, (many, largest, *_) = table_with("measured memory of a node")
     killed, hung = re.search(r"took\s(.+ ms) after .* killed, and (.+ s) after it hung", PERFORMANCE).groups()
 
     def writes_ratios(writers):
         return span((ours / kafka for _, count, _, _, ours, kafka in busy if count == writers), 1)
 
     expected = [
+        f"{span((row[0] for row in ordinary_day), 0)} simulated brokers learn",
+        f"With {span((row[0] for row in busy), 0)} brokers, one writer",
+        re.search(r"controllers of Kafka [\d.]+", PERFORMANCE)[0],
         f"learn of a change in {span((ours for _, ours, _, _ in ordinary_day), 1)} ms",
-        f"That is {span((ours / kafka for _, ours, kafka, _ in ordinary_day), 2)} of the time",
+        f"That is {span((ours / kafka for _, ours, kafka, _ in ordinary_day), 1)} of the time",
         f"one writer gets {writes_ratios(1)} times",
         f"64 writers get {writes_ratios(64)} times",
         f"gets {line_port / etcd:.1f} of etcd's rate",
         f"commits {killed} after the active controller is killed, and {hung} after it hangs",
-        f"{smallest:.0f} MB with 10,000 partitions, and {largest:.0f} MB with a million",
+        f"{smallest:.0f} MB with {few:,.0f} partitions, and {largest:.0f} MB with a million",
     ]
+    assert many == 1_000_000
     readme = " ".join(README.split())
     assert [sentence for sentence in expected if sentence not in readme] == []
