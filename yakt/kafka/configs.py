@@ -84,7 +84,8 @@ def _plan(
             )
         )
 
-    # Most requests have one resource. Its command is atomic by itself, and is decided much faster than a batch.
+    # Most requests have one resource. Its command is atomic by itself, and is decided faster than a batch. `batch`
+    # cannot do this for every API: CreateTopics answers differently for a single command than for a batch of one.
     combine = batch if len(resources) > 1 else None
     return Plan([attempt(item, one) for one in resources], respond, combine=combine, is_check=request.validate_only)
 

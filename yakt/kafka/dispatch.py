@@ -48,8 +48,8 @@ short interval of 500 ms. But on an overloaded node some responses take longer a
 a response and is still on the same connection has proved that its interval is longer, and may be delayed by a share of
 that wait.
 
-The response's `throttle_time_ms` cannot replace the delay. Brokers honour it, but their network thread does not wake up
-when it ends, so the next heartbeat times out unsent, and the broker pauses for several seconds.
+The response's `throttle_time_ms` cannot replace the delay. After a throttle of 1.5 s, brokers of 3.9.1 and 4.4.0 let
+their next heartbeat time out before it was sent, even with the default interval.
 """
 _FETCH_KEY = apis.FETCH.key.to_bytes(2)
 _READS_THAT_WAIT = (apis.FETCH, apis.FETCH_SNAPSHOT, apis.DESCRIBE_CLUSTER)
