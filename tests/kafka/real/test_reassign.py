@@ -25,8 +25,8 @@ from yakt.lab.dev.brokers import BrokerProcess
 from yakt.lab.dev.cluster import open_cluster
 from yakt.lab.dev.configs import dev_configs, for_brokers
 from yakt.lab.dev.own_command import yakt_command
-from yakt.ops.reassign.admin import Admin, ConfigChange, Operation, Resource
-from yakt.ops.reassign.cluster_arguments import open_admin
+from yakt.ops.brokers.admin import Admin, ConfigChange, Operation, Resource
+from yakt.ops.brokers.cluster_arguments import open_admin
 from yakt.ops.reassign.sources import assignment_of_cluster, assignment_of_files
 
 pytestmark = [pytest.mark.processes, pytest.mark.slow]

@@ -9,7 +9,7 @@ import pytest
 from yakt import cli
 from yakt.errors import YaktError
 from yakt.kafka.client import SaslUser
-from yakt.ops.follow.client_settings import load_client_settings
+from yakt.ops.command_config.client_settings import load_client_settings
 from yakt.ops.follow.node_settings import load_node_settings
 
 

@@ -5,7 +5,7 @@ import socket
 from collections.abc import Iterator
 from contextlib import contextmanager
 
-from yakt.ops.reassign.cluster_arguments import add_cluster_arguments
+from yakt.ops.brokers.cluster_arguments import add_cluster_arguments
 from yakt.testing import KafkaCluster
 
 

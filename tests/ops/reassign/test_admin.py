@@ -10,9 +10,9 @@ from tests.ops.reassign.clusters import arguments, closed_port, node_of
 from yakt.errors import RefusedError
 from yakt.kafka.client import ClientSettings, KafkaRefusalError
 from yakt.net.address import Address
-from yakt.ops.reassign.admin import Admin, Config, ConfigChange, ContactLost, Operation, Resource, Unreachable
-from yakt.ops.reassign.broker_links import BrokerLinks
-from yakt.ops.reassign.cluster_arguments import UsageError, open_admin
+from yakt.ops.brokers.admin import Admin, Config, ConfigChange, ContactLost, Operation, Resource, Unreachable
+from yakt.ops.brokers.broker_links import BrokerLinks
+from yakt.ops.brokers.cluster_arguments import UsageError, open_admin
 from yakt.testing import KafkaCluster
 
 pytestmark = [pytest.mark.slow, pytest.mark.processes]

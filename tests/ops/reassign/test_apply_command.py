@@ -26,9 +26,9 @@ from tests.ops.reassign.executor.model_cluster import (
 )
 from yakt.cli import main
 from yakt.lab.dev.own_command import yakt_command
-from yakt.ops.reassign import broker_links
+from yakt.ops.brokers import broker_links
+from yakt.ops.brokers.cluster_arguments import open_admin
 from yakt.ops.reassign.apply_command import parse_rate
-from yakt.ops.reassign.cluster_arguments import open_admin
 from yakt.testing import KafkaCluster
 
 WAIT_S = 120

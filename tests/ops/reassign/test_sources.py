@@ -15,9 +15,10 @@ from tests.support.follower import following
 from yakt import cli
 from yakt.errors import YaktError
 from yakt.logfiles.state import load_image
-from yakt.ops.reassign import cluster_arguments, sources
-from yakt.ops.reassign.admin import Admin, ConfigChange, Operation, Resource, Unreachable
-from yakt.ops.reassign.cluster_arguments import open_admin
+from yakt.ops.brokers import cluster_arguments
+from yakt.ops.brokers.admin import Admin, ConfigChange, Operation, Resource, Unreachable
+from yakt.ops.brokers.cluster_arguments import open_admin
+from yakt.ops.reassign import sources
 from yakt.ops.reassign.model import Assignment, Broker, Entry
 from yakt.ops.reassign.sources import assignment_of_cluster, assignment_of_files, sizes_of
 from yakt.testing import KafkaCluster

@@ -46,7 +46,7 @@ def check_stopped(arguments: argparse.Namespace, backup: Backup, cluster_id: str
     # Kafka's protocol and Trio take long to import, and `yakt snapshot save` needs neither.
     from yakt.kafka.client import ClientSettings
     from yakt.ops.backup.running_controllers import check_controllers
-    from yakt.ops.follow.client_settings import load_client_settings
+    from yakt.ops.command_config.client_settings import load_client_settings
 
     settings = ClientSettings() if arguments.command_config is None else load_client_settings(arguments.command_config)
     check_controllers(

@@ -14,8 +14,8 @@ from yakt.errors import YaktError
 from yakt.kafka.client import ClientSettings
 from yakt.logger import logger
 from yakt.net.address import Address, parse_controllers
+from yakt.ops.command_config.client_settings import load_client_settings
 from yakt.ops.follow import node
-from yakt.ops.follow.client_settings import load_client_settings
 from yakt.ops.follow.node_settings import load_node_settings
 from yakt.ops.follow.search import LeaderSearch
 from yakt.server.http_packages import install_command

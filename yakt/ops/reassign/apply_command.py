@@ -8,7 +8,7 @@ from typing import Any, NamedTuple
 import trio
 
 from yakt.config.arguments import parsed_by
-from yakt.ops.reassign.admin import Admin
+from yakt.ops.brokers.admin import Admin
 from yakt.ops.reassign.executor.applying import Application
 from yakt.ops.reassign.executor.foreground import add_common_arguments, run_in_foreground
 from yakt.ops.reassign.executor.refusals import check_directories

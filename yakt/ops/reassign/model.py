@@ -5,17 +5,8 @@ from typing import NamedTuple
 
 import msgspec
 
-Replicas = tuple[int, ...]
-"""The ids of the brokers of a partition. The first one is the preferred leader."""
-
-
-class Broker(NamedTuple):
-    """A registered broker. One that is fenced, or whose log directories are all cordoned, gets no new replicas."""
-
-    id: int
-    rack: str | None = None
-    is_fenced: bool = False
-    is_cordoned: bool = False
+from yakt.ops.brokers.model import Broker as Broker
+from yakt.ops.brokers.model import Replicas as Replicas
 
 
 class Topic(NamedTuple):

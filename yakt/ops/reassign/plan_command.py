@@ -14,9 +14,9 @@ from yakt.client.output import Progress, complain
 from yakt.config.arguments import parsed_by
 from yakt.line.replies import format_end, format_row
 from yakt.metadata.answers import Answer, Pairs, Row
+from yakt.ops.brokers.broker_links import ContactLost, Unreachable
+from yakt.ops.brokers.cluster_arguments import UsageError, add_cluster_arguments
 from yakt.ops.reassign import plan_file, sources
-from yakt.ops.reassign.broker_links import ContactLost, Unreachable
-from yakt.ops.reassign.cluster_arguments import UsageError, add_cluster_arguments
 from yakt.ops.reassign.model import Assignment, Broker, Replicas, Topic
 from yakt.ops.reassign.planner import effects, planning
 from yakt.ops.reassign.planner.effects import Effects

@@ -24,8 +24,8 @@ from yakt.image.image import MetadataImage
 from yakt.logfiles.findings import doubts_about
 from yakt.logfiles.state import open_state
 from yakt.metadata.printable import printable
-from yakt.ops.reassign.admin import Admin, Failure, PartitionName
-from yakt.ops.reassign.cluster_arguments import all_rows, open_admin, open_node
+from yakt.ops.brokers.admin import Admin, Failure, PartitionName
+from yakt.ops.brokers.cluster_arguments import all_rows, open_admin, open_node
 from yakt.ops.reassign.model import Assignment, Broker, Entry, Topic
 
 BROKERS_AT_ONCE = 8

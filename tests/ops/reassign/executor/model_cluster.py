@@ -11,8 +11,7 @@ from dataclasses import dataclass, field
 import trio
 
 from yakt.kafka.error_codes import ErrorCode
-from yakt.ops.reassign import plan_file
-from yakt.ops.reassign.admin import (
+from yakt.ops.brokers.admin import (
     Config,
     Failure,
     LogDir,
@@ -23,6 +22,7 @@ from yakt.ops.reassign.admin import (
     Resource,
     TopicState,
 )
+from yakt.ops.reassign import plan_file
 from yakt.ops.reassign.executor.applying import Application
 from yakt.ops.reassign.executor.cancelling import cancel
 from yakt.ops.reassign.executor.ledger import LIST_KEYS, RATE_KEYS

@@ -7,8 +7,8 @@ import trio
 
 from tests.ops.reassign.executor.model_cluster import apply, apply_for, recorded, undo
 from yakt.errors import RefusedError, YaktError
+from yakt.ops.brokers.admin import Resource
 from yakt.ops.reassign import plan_file
-from yakt.ops.reassign.admin import Resource
 
 
 def later(nursery, seconds, action):

@@ -24,8 +24,8 @@ from tests.ops.reassign.executor.model_cluster import (
 )
 from yakt.errors import RefusedError
 from yakt.kafka.error_codes import ErrorCode
+from yakt.ops.brokers.admin import Failure, Resource
 from yakt.ops.reassign import plan_file
-from yakt.ops.reassign.admin import Failure, Resource
 from yakt.ops.reassign.executor import throttler
 
 LOGS = Resource.topic("logs")

@@ -10,7 +10,7 @@ from yakt.client.exit_status import DONE, TROUBLE
 from yakt.errors import RefusedError, YaktError
 from yakt.kafka.error_codes import ErrorCode
 from yakt.metadata.answers import Pairs, Row
-from yakt.ops.reassign.admin import Admin, Failure, Metadata, Resource
+from yakt.ops.brokers.admin import Admin, Failure, Metadata, Resource
 from yakt.ops.reassign.executor import refusals
 from yakt.ops.reassign.executor.meter import Meter, partitions_to_measure
 from yakt.ops.reassign.executor.report import Report

@@ -4,7 +4,7 @@ import trio
 
 from yakt.client.exit_status import DONE, TROUBLE
 from yakt.kafka.error_codes import ErrorCode
-from yakt.ops.reassign.admin import Admin, Failure, PartitionName
+from yakt.ops.brokers.admin import Admin, Failure, PartitionName
 from yakt.ops.reassign.executor.applying import FIRST_PAUSE_S, ROUND_S, observe
 from yakt.ops.reassign.executor.cancellation import Undoing, undoing, vital_brokers
 from yakt.ops.reassign.executor.refusals import check_cluster

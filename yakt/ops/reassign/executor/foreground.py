@@ -13,8 +13,8 @@ from yakt.client.exit_status import DONE, REFUSED, TROUBLE
 from yakt.client.output import complain
 from yakt.errors import YaktError
 from yakt.metadata.printable import printable
-from yakt.ops.reassign.admin import Admin, ContactLost, Unreachable
-from yakt.ops.reassign.cluster_arguments import UsageError, add_cluster_arguments, open_admin
+from yakt.ops.brokers.admin import Admin, ContactLost, Unreachable
+from yakt.ops.brokers.cluster_arguments import UsageError, add_cluster_arguments, open_admin
 from yakt.ops.reassign.executor.report import Report
 from yakt.ops.reassign.plan_file import LockedPlan
 

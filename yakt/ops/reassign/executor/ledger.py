@@ -23,7 +23,7 @@ from itertools import chain, islice
 from yakt.kafka.error_codes import ErrorCode
 from yakt.metadata.config_keys import split_list
 from yakt.metadata.rows import BROKER_CONFIG
-from yakt.ops.reassign.admin import Config, ConfigChange, Failure, Operation, PartitionName, Resource
+from yakt.ops.brokers.admin import Config, ConfigChange, Failure, Operation, PartitionName, Resource
 from yakt.ops.reassign.executor.states import name_of, new_brokers
 from yakt.ops.reassign.model import Entry, Replicas
 from yakt.ops.reassign.plan_format import ListRecord, RateRecord, Throttles

@@ -6,7 +6,7 @@ Sizes are only estimates: a partition grows while it is copied, and retention an
 from collections import defaultdict, deque
 from collections.abc import Collection, Iterable, Mapping
 
-from yakt.ops.reassign.admin import Failure, LogDir, PartitionName
+from yakt.ops.brokers.admin import Failure, LogDir, PartitionName
 from yakt.ops.reassign.executor.states import Observation, name_of, new_brokers
 from yakt.ops.reassign.model import Entry
 

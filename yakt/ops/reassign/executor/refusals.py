@@ -8,7 +8,7 @@ from collections.abc import Collection, Iterable
 
 from yakt.errors import YaktError
 from yakt.metadata.printable import printable
-from yakt.ops.reassign.admin import Failure, PartitionName, Resource
+from yakt.ops.brokers.admin import Failure, PartitionName, Resource
 from yakt.ops.reassign.executor.ledger import Configs
 from yakt.ops.reassign.executor.meter import LogDirs, Meter
 from yakt.ops.reassign.executor.states import Observation, name_of, new_brokers

@@ -12,7 +12,7 @@ from dataclasses import dataclass, field
 
 from yakt.kafka.error_codes import ErrorCode
 from yakt.metadata.answers import Row
-from yakt.ops.reassign.admin import Failure, PartitionName
+from yakt.ops.brokers.admin import Failure, PartitionName
 from yakt.ops.reassign.executor.meter import Meter
 from yakt.ops.reassign.executor.states import (
     Observation,

@@ -7,7 +7,7 @@ from typing import NamedTuple
 import msgspec
 
 from yakt.metadata.answers import Row
-from yakt.ops.reassign.admin import Metadata, PartitionName, PartitionState, Reassignment
+from yakt.ops.brokers.admin import Metadata, PartitionName, PartitionState, Reassignment
 from yakt.ops.reassign.model import Entry, Plan, Replicas
 
 

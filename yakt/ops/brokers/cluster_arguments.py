@@ -17,9 +17,9 @@ from yakt.errors import NotReachedError, YaktError
 from yakt.kafka.client import ClientSettings
 from yakt.metadata.properties import ROWS_MAX
 from yakt.net.address import Address
-from yakt.ops.follow.client_settings import load_client_settings
-from yakt.ops.reassign.admin import Admin
-from yakt.ops.reassign.broker_links import BrokerLinks, Unreachable
+from yakt.ops.brokers.admin import Admin
+from yakt.ops.brokers.broker_links import BrokerLinks, Unreachable
+from yakt.ops.command_config.client_settings import load_client_settings
 
 
 class UsageError(YaktError):

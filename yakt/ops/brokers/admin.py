@@ -27,10 +27,10 @@ from yakt.kafka.error_codes import ErrorCode
 from yakt.kafka.messages import cluster, configs, replicas, topics
 from yakt.metadata.printable import printable
 from yakt.metadata.rows import BROKER_CONFIG, TOPIC_CONFIG
-from yakt.ops.reassign.broker_links import METADATA, BrokerLinks
-from yakt.ops.reassign.broker_links import ContactLost as ContactLost
-from yakt.ops.reassign.broker_links import Unreachable as Unreachable
-from yakt.ops.reassign.model import Broker, Replicas
+from yakt.ops.brokers.broker_links import METADATA, BrokerLinks
+from yakt.ops.brokers.broker_links import ContactLost as ContactLost
+from yakt.ops.brokers.broker_links import Unreachable as Unreachable
+from yakt.ops.brokers.model import Broker, Replicas
 
 PartitionName = tuple[str, int]
 """A topic's name and a partition's number."""

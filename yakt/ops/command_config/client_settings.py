@@ -12,8 +12,8 @@ from yakt.logger import logger
 from yakt.metadata.rows import PROTOCOLS
 from yakt.metadata.scram import SCRAM_MECHANISMS
 from yakt.net.pem_files import CredentialsError
-from yakt.ops.follow.config_providers import provided
-from yakt.ops.follow.key_stores import tls_context
+from yakt.ops.command_config.config_providers import provided
+from yakt.ops.command_config.key_stores import tls_context
 from yakt.storage.properties import parse, read_file
 
 MECHANISMS = (PLAIN, *SCRAM_MECHANISMS.values())

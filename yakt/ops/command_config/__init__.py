@@ -1,0 +1,1 @@
+"""Reads `--command-config`: a client properties file as for Kafka's tools, with its key stores and config providers."""
