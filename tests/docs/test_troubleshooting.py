@@ -20,7 +20,7 @@ RELEASED_CODES = """
     settings_differ security_differs certificate_expiry certificate_refused certificate_not_replaced overloaded
     decision_failed leader_trouble read_only reads_unconfirmed cannot_follow quorum_unknown unknown_level
     records_skipped log_damaged past_damaged segments_missing snapshot_damaged snapshot_misfits snapshot_misnamed
-    partial_backup open_transaction earlier_segment
+    partial_backup open_transaction earlier_segment broker_config_unusable duplicate_directory loopback_advertised
 """
 
 
