@@ -17,7 +17,7 @@ from yakt.controller.background import BackgroundWork
 from yakt.controller.decide import DECIDE
 from yakt.controller.decision import Decision, DecisionContext, QuorumRecords, QuorumView
 from yakt.controller.delta import MetadataDelta
-from yakt.controller.heartbeats import is_routine, keep_alive, open_sessions
+from yakt.controller.heartbeats import is_routine, keep_alive, note_contact, open_sessions
 from yakt.controller.idempotency import command_crc, find_first, remember, without_request
 from yakt.controller.image_hashes import ImageHashes
 from yakt.controller.origin_tags import NO_TAG, OriginTags, encode_tag
@@ -178,6 +178,8 @@ class ActiveController:
                     return CommandOutcome(answer, Offset(end_offset), False)
             if type(command) is Batch:
                 return self._continue(self._submit_batch(command, request))
+            if type(command) is RegisterKafkaBroker and command.cluster_id == context.settings.cluster_id:
+                self.sessions.note_contact(now, is_running=False)
             if options.if_offset is not None:
                 check_unchanged(self.delta, context.quorum, command, options.if_offset)  # type: ignore[arg-type]
             decision = DECIDE[type(command)](self.delta, command, context)
@@ -207,6 +209,7 @@ class ActiveController:
     def note_arrival(self, heartbeat: HeartbeatBroker, now: Instant) -> None:
         """Renew the session for an authorized heartbeat on arrival, because it may have to wait for its decision."""
         self.sessions.note_arrival(heartbeat.id, heartbeat.epoch, now)
+        note_contact(self.delta, heartbeat, self._context, now)
 
     def may_pass(self, request: Request, now: Instant) -> bool:
         """Whether a request may overtake the commands before it.
@@ -418,6 +421,10 @@ class ActiveController:
         except Exception as exc:
             writer.wrote_at = now  # so that it is not due again at once
             self._take_back("a record of the image's hash, or of idleness", exc)
+
+    def take_successor(self) -> int | None:
+        """The voter that should take over now, because no broker reaches this node. Each is returned once."""
+        return self._background.handovers.take_successor(self.image.end_offset)
 
     def note_observer(self, now: Instant) -> None:
         """An observer has fetched: for a while, keep the log growing, so that it learns that it is up to date."""

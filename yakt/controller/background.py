@@ -14,6 +14,7 @@ import attrs
 
 from yakt.controller import periodic_elections
 from yakt.controller.decision import DecisionContext
+from yakt.controller.handovers import HandoverPlanner
 from yakt.controller.heartbeats import fence_record
 from yakt.controller.partition_change import in_sync_on, lead_leaderless, remove_broker
 from yakt.controller.partition_jobs import LOOKUP_MAX, PIECE_PARTITIONS, JobKind, PartitionJob
@@ -53,6 +54,7 @@ class BackgroundWork:
     ) -> None:
         self._context = context
         self._write = write
+        self.handovers = HandoverPlanner(context, write)
         self._failed: list[PartitionJob] = []
         self._retry_at = Instant(math.inf)
         self._elections = (
@@ -87,6 +89,10 @@ class BackgroundWork:
         """Do everything that is due; of jobs, only as much as one piece. `on_failure` is told what raised, and why."""
         context = self._context
         jobs, sessions, now = context.jobs, context.sessions, context.now
+        try:
+            self.handovers.run(state)
+        except Exception as exc:
+            on_failure("whether to hand over the leadership", exc)
         while (ended := sessions.expire(now)) is not None:
             jobs.add(JobKind.FENCE, ended.broker_id, ended.epoch)
         jobs.note_time(now)

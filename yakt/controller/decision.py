@@ -59,6 +59,14 @@ class QuorumView(Protocol):
         """What the core will write for this command. Raises RefusedError if it is not possible now."""
         ...
 
+    def voter_count(self) -> int:
+        """The number of voters."""
+        ...
+
+    def possible_successors(self, now: Instant) -> Sequence[int]:
+        """The other voters that fetch from this leader and have no trouble, so that they could take over."""
+        ...
+
     def changed_offset(self) -> int | None:
         """The offset of the last record that names the voters; None if the log has none."""
         ...

@@ -20,6 +20,7 @@ from yakt.ids import Instant, Uuid
 from yakt.image.lookups import find_broker
 from yakt.image.state import State
 from yakt.metadata.answers import Pairs
+from yakt.metadata.by_hand import is_kafka_broker
 from yakt.metadata.commands import FenceBroker, HeartbeatBroker
 from yakt.metadata.features import CORDONED_LEVEL
 from yakt.metadata.records import BrokerRegistrationChangeRecord, Record
@@ -167,6 +168,13 @@ def heartbeat(state: State, command: HeartbeatBroker, context: DecisionContext) 
     return Decision(records, answer, update_session, may_split=True)
 
 
+def note_contact(state: State, command: HeartbeatBroker, context: DecisionContext, now: Instant) -> None:
+    """Note that brokers can reach this leader, if the heartbeat is that of a Kafka broker."""
+    row = state.brokers.get(command.id)
+    if row is not None and is_kafka_broker(row, context.settings.cluster_id):
+        context.sessions.note_contact(now, is_running=not row.fenced)
+
+
 def is_routine(state: State, command: HeartbeatBroker, row: BrokerRow) -> bool:
     """Whether a heartbeat says no more than that an active broker is alive, so that `keep_alive` can answer it."""
     if not row.active or command.epoch not in (None, row.epoch):
@@ -177,6 +185,7 @@ def is_routine(state: State, command: HeartbeatBroker, row: BrokerRow) -> bool:
 def keep_alive(state: State, command: HeartbeatBroker, context: DecisionContext, now: Instant) -> Pairs:
     """Renew the session for a heartbeat that `is_routine`, and return the answer that `heartbeat` would give."""
     row = find_broker(state, command.id)
+    note_contact(state, command, context, now)
     session = context.sessions.renew(row.id, row.epoch, now, session_ms(row, context))
     session.applied_offset = CAUGHT_UP if command.at is None else command.at
     answer: Pairs = {"fenced": False, "caught_up": session.applied_offset >= row.registered_offset, "shutdown": False}

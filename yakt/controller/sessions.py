@@ -12,6 +12,7 @@ fenced later by as long as the leader was paused.
 
 import heapq
 import math
+from collections.abc import Iterable
 
 import attrs
 
@@ -57,6 +58,10 @@ class BrokerSessions:
         """The longest time between two checks."""
         self.lost_epochs: dict[int, int] = {}
         """By broker, the epoch of its last heartbeat if that was later than its registration: a restore has lost it."""
+        self.contact_at: float | None = None
+        """When a Kafka broker last reached this leader, on the sessions' clock; None if none has."""
+        self.has_running_broker = False
+        """Whether an unfenced Kafka broker has reached this leader with a heartbeat."""
 
     def __len__(self) -> int:
         return len(self._sessions)
@@ -73,6 +78,20 @@ class BrokerSessions:
     def _missed_since_check_s(self, now: Instant) -> float:
         missed_s = now - self._checked_at - 2 * self.check_interval_s
         return missed_s if missed_s > 0 and self._sessions else 0.0
+
+    def clock(self, now: Instant) -> float:
+        """The reading of the sessions' clock, which stands still while the leader is paused."""
+        return now - self._missed_s - self._missed_since_check_s(now)
+
+    def note_contact(self, now: Instant, *, is_running: bool) -> None:
+        """A Kafka broker's registration or heartbeat has arrived. It counts even if it is then refused."""
+        self.contact_at = self.clock(now)
+        self.has_running_broker |= is_running
+
+    def extend(self, sessions: Iterable[BrokerSession], since: float) -> None:
+        """Let the sessions last as if heartbeats had arrived at `since`, on the sessions' clock."""
+        for session in sessions:
+            session.ends_at = max(session.ends_at, since + session.length_s)
 
     def get(self, broker_id: int, epoch: int) -> BrokerSession | None:
         """The session of this registration. A session of another epoch does not count."""

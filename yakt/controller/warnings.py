@@ -7,7 +7,6 @@ It names no topic that the command does not name, since the sender may not be al
 """
 
 from collections.abc import Callable, Iterable, Iterator
-from functools import lru_cache
 from typing import Any
 
 from yakt.controller.decision import Decision, DecisionContext, Pieces
@@ -20,8 +19,7 @@ from yakt.image.state import State
 from yakt.metadata import acls
 from yakt.metadata import commands as c
 from yakt.metadata.answers import Pairs
-from yakt.metadata.by_hand import is_by_hand
-from yakt.metadata.directories import directory_of_broker
+from yakt.metadata.by_hand import is_by_hand, is_kafka_broker
 from yakt.metadata.features import KAFKA_4_4_LEVEL
 from yakt.metadata.records import (
     NO_LEADER,
@@ -130,12 +128,10 @@ def _warn_of_harm_later(state: State, context: DecisionContext, decision: Decisi
 
 # --- brokers ----------------------------------------------------------------------------------------------------------
 
-_directory_by_hand = lru_cache(maxsize=4096)(directory_of_broker)
-
 
 def _is_kafka(row: BrokerRow, context: DecisionContext) -> bool:
     """Whether a Kafka process has made this registration, and not BROKER REGISTER."""
-    return _is_process(row, context) and row.directories != (_directory_by_hand(context.settings.cluster_id, row.id),)
+    return is_kafka_broker(row, context.settings.cluster_id)
 
 
 def _has_kafka(state: State, context: DecisionContext) -> bool:

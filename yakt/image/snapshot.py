@@ -16,7 +16,7 @@ from yakt.batch import ControlRecord
 from yakt.errors import CodecError, ReplayError
 from yakt.image import row_records as rr
 from yakt.image.image import MetadataImage, PinnedImage
-from yakt.image.replay import REPLAY, producers
+from yakt.image.replay import REPLAY, own_rows
 from yakt.image.replay.function import runs, untagged_values
 from yakt.metadata import codec
 from yakt.metadata.directories import MIGRATING
@@ -75,6 +75,8 @@ def _state_tags(state: MetadataImage | PinnedImage) -> Iterator[StateTag]:
     """The rows that Kafka has no record for, the oldest first, and the image's clock."""
     if state.clock_ms != state.timestamp_ms:
         yield StateTag(clock_ms=state.clock_ms)
+    for handovers in state.handovers.rows():
+        yield StateTag(handovers=(handovers,))
     registered = (ProducerState(row.id, row.broker, row.broker_epoch) for row in state.producers.rows())
     for some_producers in _grouped(registered, lambda _: 32):
         yield StateTag(producers=some_producers)
@@ -201,7 +203,7 @@ class SnapshotLoader:
         image = self.image
         if tag.clock_ms:
             image.set_clock(tag.clock_ms)
-        producers.registrations(image, tag.producers, self._offset)
+        own_rows(image, tag, self._offset)
         for broker in tag.closed_brokers:
             image.closed.put(broker.id, broker, broker.offset)
         behind_ms = image.timestamp_ms - image.clock_ms

@@ -20,6 +20,7 @@ from yakt.metadata.rows import (
     ConfigsRow,
     ControllerRow,
     FeatureRow,
+    Handovers,
     NextProducerIdRow,
     PartitionRow,
     ProducerRow,
@@ -65,6 +66,8 @@ class State(ABC):
     requests: Rows[RequestKey, RememberedRequest]
     zk_migration: Rows[int, RecordRow[ZkMigrationStateRecord]]
     """One row with key 0 in a cluster that came from ZooKeeper. Only Kafka's controllers need it, if it moves back."""
+    handovers: Rows[int, Handovers]
+    """One row with key 0, or none if brokers have reached every leader."""
     end_offset: int
     kraft_version: int
     """The level of kraft.version. It is written in control records (KIP-853), so it has no row in `features`."""

@@ -7,9 +7,14 @@ broker that was registered by hand under release 0.3.0 or earlier counts as a pr
 processes is the more cautious.
 """
 
+from functools import lru_cache
+
 from yakt.ids import Uuid
+from yakt.metadata.directories import directory_of_broker
+from yakt.metadata.rows import BrokerRow
 
 _ENDING = b"hand"
+_directory_by_command = lru_cache(maxsize=4096)(directory_of_broker)
 
 
 def incarnation_by_hand(random: Uuid) -> Uuid:
@@ -20,3 +25,8 @@ def incarnation_by_hand(random: Uuid) -> Uuid:
 def is_by_hand(incarnation: Uuid) -> bool:
     """Whether this incarnation id was made by `incarnation_by_hand`."""
     return incarnation.endswith(_ENDING)
+
+
+def is_kafka_broker(row: BrokerRow, cluster_id: str) -> bool:
+    """Whether the broker registered at the Kafka port. Simulated brokers use BROKER REGISTER instead."""
+    return not is_by_hand(row.incarnation) and row.directories != (_directory_by_command(cluster_id, row.id),)

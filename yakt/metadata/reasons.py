@@ -34,6 +34,9 @@ class ReasonCode(StrEnum):
     VOTER_ABSTAINS = auto()
     VOTER_NOT_COUNTED = auto()
     OBSERVER = auto()
+    # Leaders that brokers do not reach
+    BROKERS_SILENT = auto()
+    VOTER_UNREACHED = auto()
     # Disks
     DISK_HANGS = auto()
     DISK_FULL = auto()

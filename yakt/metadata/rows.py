@@ -88,6 +88,17 @@ class BrokerRow(msgspec.Struct, frozen=True, gc=False):
         return directory in self.directories
 
 
+class Handovers(msgspec.Struct, frozen=True, gc=False):
+    """The voters that no broker reached while they led; see `yakt.controller.handovers`.
+
+    `silent` are those since the last contact with a broker, in the order in which they led. `unreachable` are earlier
+    ones, after which running brokers reached another leader.
+    """
+
+    silent: tuple[int, ...] = ()
+    unreachable: tuple[int, ...] = ()
+
+
 class ClosedBroker(msgspec.Struct, gc=False):
     """What is remembered of an unregistered broker.
 

@@ -14,7 +14,7 @@ from yakt.batch import SnapshotHeader, Tags
 from yakt.errors import CodecError
 from yakt.metadata.answers import Pairs, Value
 from yakt.metadata.records import NoOpRecord, Record, RegisterBrokerRecord
-from yakt.metadata.rows import ClosedBroker, RememberedRequest
+from yakt.metadata.rows import ClosedBroker, Handovers, RememberedRequest
 from yakt.wire.codec import codec_of
 from yakt.wire.plain import plain
 from yakt.wire.schema import (
@@ -104,6 +104,7 @@ class StateTag(msgspec.Struct, frozen=True, gc=False):
     closed_brokers: tuple[ClosedBroker, ...] = ()
     requests: tuple[RememberedRequest, ...] = ()
     clock_ms: int = 0
+    handovers: tuple[Handovers, ...] = ()
 
 
 class BackupTag(msgspec.Struct, frozen=True, gc=False):
@@ -174,6 +175,7 @@ _STATE = struct_of(
     closed_brokers=field(ARRAY(_CLOSED_BROKER), tag=1),
     requests=field(ARRAY(_REQUEST), tag=2),
     clock_ms=field(INT64, tag=3),
+    handovers=field(ARRAY(struct_of(Handovers, silent=ARRAY(INT32), unreachable=ARRAY(INT32))), tag=4),
 )
 
 _BACKUP = struct_of(BackupTag, end_offset=INT64, cluster=STRING, voters=ARRAY(INT32), missing=field(STRING, tag=0))

@@ -13,14 +13,21 @@ from yakt.image.replay.function import Replay, each
 from yakt.image.state import State
 from yakt.metadata import records as r
 from yakt.metadata.rows import RecordRow
-from yakt.metadata.tags import state_tag_of
+from yakt.metadata.tags import StateTag, state_tag_of
 
 
 def no_op(state: State, record: r.NoOpRecord, offset: int) -> None:
-    """Kafka has no record for producers that are registered by hand: they are in a tagged field of NoOpRecord."""
+    """Kafka has no record for handovers and for producers that are registered by hand: they are in a tagged field."""
     tag = state_tag_of(record) if record.tags else None
     if tag is not None:
-        producers.registrations(state, tag.producers, offset)
+        own_rows(state, tag, offset)
+
+
+def own_rows(state: State, tag: StateTag, offset: int) -> None:
+    """Apply those rows of the tag that both the log and snapshots have."""
+    producers.registrations(state, tag.producers, offset)
+    for row in tag.handovers:
+        state.handovers.put(0, row if row.silent or row.unreachable else None, offset)
 
 
 def zk_migration(state: State, record: r.ZkMigrationStateRecord, offset: int) -> None:

@@ -6,6 +6,7 @@ from itertools import chain
 import trio
 
 from yakt.controller.broker_configs import unusable_configs
+from yakt.controller.handovers import unreached_voters
 from yakt.errors import RefusedError
 from yakt.ids import NodeId
 from yakt.metadata.answers import Answer, Pairs, Result, Row
@@ -52,6 +53,7 @@ async def show_health(node: LocalNode, *, as_voter: bool = False) -> Answer:
     reasons += chain.from_iterable(node.differences.values())
     reasons += node.certificate_troubles()
     reasons += unusable_configs(node.driver.loader.image)
+    reasons += unreached_voters(node.driver.loader.image, node.driver.core.voter_ids)
     reasons += node.strain()
     reasons += _strain_of_leader(node, rows or ())
     tolerates = None if found is None else found.tolerates

@@ -38,6 +38,9 @@ class ElectionLog:
         if core.statistics(self._driver.environment.now()).verdicts.gave_way_in == core.epoch:
             return "a sync of its disk took too long"
         if before.transfer is not None and after.preferred_successors[:1] == (before.transfer.to,):
+            handovers = self._driver.loader.image.handovers.get(0)
+            if handovers is not None and handovers.silent[-1:] == (core.me.id,):
+                return f"no broker has reached it, so it hands over to node {before.transfer.to}"
             return f"it was asked to hand over to node {before.transfer.to}"
         return "too few voters have fetched from it in time: they are down, cut off, or short of CPU time"
 

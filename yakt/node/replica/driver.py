@@ -282,6 +282,8 @@ class Driver:
                 if self._pending.has_new_ticket:
                     self.take(events.ReadRequested(self._pending.ticket))
                 self._apply()
+                if (active := self.loader.active) is not None and (successor := active.take_successor()) is not None:
+                    self.take(events.TransferRequested(NodeId(successor)))
                 if not self._can_go_on():
                     break
         except BaseException as exc:

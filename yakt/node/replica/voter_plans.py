@@ -33,6 +33,17 @@ class VoterPlanner:
         change = self._addition(command, now) if isinstance(command, AddVoter) else self._removal(command, now)
         return QuorumRecords(max(1, self.core.voters.kraft_version), self.core.voter_change_records, change)
 
+    def voter_count(self) -> int:
+        """See `QuorumView`."""
+        return len(self.core.voter_ids)
+
+    def possible_successors(self, now: Instant) -> list[NodeId]:
+        """See `QuorumView`."""
+        core = self.core
+        sound = [one for one in core.statistics(now).voters if one.id != core.me.id and one.trouble is None]
+        since = now - core.config.fetch_timeout
+        return [one.id for one in sound if one.last_fetch is not None and one.last_fetch >= since]
+
     def changed_offset(self) -> int | None:
         """See `QuorumView`."""
         return max((at for at, record in self.core.voters.history if isinstance(record, Voters)), default=None)

@@ -1,0 +1,131 @@
+"""A leader that no broker reaches hands over before it fences them, and dead brokers are still fenced."""
+
+import pytest
+
+from tests.node.brokers import fenced, register
+from tests.node.cluster import CLUSTER_ID, Cluster
+from yakt.controller.handovers import unreached_voters
+from yakt.controller.registrations import FEATURES
+from yakt.image import snapshot
+from yakt.metadata.commands import RegisterKafkaBroker
+from yakt.metadata.records import BrokerEndpoint
+from yakt.metadata.request import Request
+from yakt.node.replica.request_groups import WriteGroup
+from yakt.raft.events import TransferRequested
+
+SESSION_S = 9
+BROKERS = (11, 12)
+
+
+def register_at_kafka_port(cluster, broker_id):
+    points = (BrokerEndpoint("PLAINTEXT", "h", 9092, 0),)
+    incarnation, directory = cluster.new_uuid(), cluster.new_uuid()
+    command = RegisterKafkaBroker(broker_id, CLUSTER_ID, incarnation, points, FEATURES, None, (directory,))
+    driver = cluster.elect().driver
+    driver.submit_writes(WriteGroup([Request(command)], cluster.time + 5, lambda _: None))
+    driver.end_turn()
+
+
+def started(size=3, brokers=BROKERS):
+    """A cluster whose brokers have just reached the leader, node 1."""
+    cluster = Cluster(size)
+    transfer(cluster, 1)
+    for broker_id in brokers:
+        register_at_kafka_port(cluster, broker_id)
+        cluster.elect().write(f"BROKER HEARTBEAT {broker_id}")
+    cluster.settle()
+    return cluster
+
+
+def transfer(cluster, to):
+    driver = cluster.elect().driver
+    driver.take(TransferRequested(to))
+    driver.end_turn()
+    assert cluster.elect().id == to
+
+
+def run(cluster, seconds, brokers=(), unreachable=(), interval=2):
+    """Let the brokers send heartbeats in turn. Returns the leaders in order, and the brokers that were ever fenced."""
+    leaders, ever_fenced = {}, set()
+    for second in range(seconds):
+        for leader in cluster.leaders():
+            leaders[leader.driver.core.epoch] = leader.id
+            ever_fenced |= {broker_id for broker_id, is_fenced in fenced(leader).items() if is_fenced}
+            for broker_id in brokers:
+                if leader.id not in unreachable and (second + broker_id) % interval == 0:
+                    leader.write(f"BROKER HEARTBEAT {broker_id}")
+        cluster.run(1)
+    return list(leaders.values()), ever_fenced
+
+
+def codes(cluster):
+    """The codes of HEALTH, which are the same at every node."""
+    [reasons] = {tuple(unreached_voters(node.driver.loader.image, cluster.members)) for node in cluster.up()}
+    return [reason.code for reason in reasons]
+
+
+@pytest.mark.parametrize("brokers", [(11,), BROKERS])
+def test_a_new_leader_that_no_broker_reaches_hands_over_and_is_named_until_one_does(brokers):
+    cluster = started(brokers=brokers)
+    for _ in range(4):
+        transfer(cluster, 2)
+        assert run(cluster, SESSION_S + 5, brokers, unreachable={2}) == ([2, 1], set())
+        assert codes(cluster) == ["voter_unreached"]
+    transfer(cluster, 2)
+    assert run(cluster, SESSION_S + 5, brokers) == ([2], set())
+    assert codes(cluster) == []
+
+
+def test_a_leader_that_is_cut_off_later_hands_over_until_the_reachable_voter_leads():
+    cluster = started(5)
+    run(cluster, 4, BROKERS)
+    assert run(cluster, 6 * SESSION_S, BROKERS, unreachable={1, 2, 3, 4}) == ([1, 2, 3, 4, 5], set())
+    assert codes(cluster) == ["voter_unreached"] * 4
+
+
+@pytest.mark.parametrize(("size", "down", "leaders"), [(1, None, [1]), (3, None, [1, 2, 3, 1]), (3, 2, [1, 3, 1])])
+def test_dead_brokers_are_fenced_by_the_leader_that_they_reached_and_elections_stop(size, down, leaders):
+    cluster = started(size)
+    if down:
+        cluster.kill(cluster.nodes[down])
+    assert run(cluster, len(leaders) * SESSION_S + 3) == (leaders, {11, 12})
+    assert run(cluster, 3 * SESSION_S) == ([1], {11, 12})
+    assert codes(cluster) == ["brokers_silent"]
+    run(cluster, 4, BROKERS)
+    assert codes(cluster) == []
+
+
+@pytest.mark.parametrize("interval", [2, 7])
+def test_a_dead_broker_is_fenced_without_an_election_while_another_is_alive(interval):
+    cluster = started()
+    assert run(cluster, SESSION_S + interval, (12,), interval=interval) == ([1], {11})
+    assert codes(cluster) == []
+
+
+def test_the_crash_of_the_only_broker_causes_no_election():
+    assert run(started(brokers=(11,)), SESSION_S + 2) == ([1], {11})
+
+
+def test_brokers_that_try_to_register_again_end_the_handovers_and_no_voter_is_blamed():
+    cluster = started()
+    assert run(cluster, SESSION_S + 6) == ([1, 2], set())
+    register_at_kafka_port(cluster, 11)  # This is refused, because the old session has not ended.
+    assert run(cluster, 6) == ([2], {11, 12})
+    assert codes(cluster) == []
+
+
+def test_brokers_of_the_line_port_neither_cause_nor_prevent_a_handover():
+    cluster = started(brokers=())
+    register(cluster, cluster.elect(), 21, 22)
+    transfer(cluster, 2)
+    assert run(cluster, 4) == ([2], {21, 22})
+    cluster = started()
+    cluster.elect().write("BROKER REGISTER 21 host=h port=9092", "BROKER HEARTBEAT 21")
+    assert run(cluster, SESSION_S + 3, (21,)) == ([1, 2], set())
+
+
+def test_a_snapshot_keeps_the_handovers():
+    cluster = started()
+    run(cluster, SESSION_S + 3)
+    image = cluster.elect().driver.loader.image
+    assert snapshot.load([list(snapshot.records(image))], image.end_offset, image.epoch).handovers.get(0).silent == (1,)
