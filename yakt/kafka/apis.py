@@ -131,8 +131,9 @@ REMOVE_RAFT_VOTER = _api(81, "RemoveRaftVoter", 0, 0, 0, voters, is_forwardable=
 UPDATE_RAFT_VOTER = _api(82, "UpdateRaftVoter", 0, 0, 0, voters)
 UNREGISTER_CONTROLLER = _api(94, "UnregisterController", 0, 0, 0, cluster, is_forwardable=True)
 
-# Only brokers answer these two, so they are not in `APIS`.
+# Only brokers answer these, so they are not in `APIS`.
 METADATA = Api(3, "Metadata", 0, 13, 9, replicas)
+ALTER_REPLICA_LOG_DIRS = Api(34, "AlterReplicaLogDirs", 1, 2, 2, replicas)
 DESCRIBE_LOG_DIRS = Api(35, "DescribeLogDirs", 1, 5, 2, replicas)
 
 BEFORE_LOGIN = (API_VERSIONS, SASL_HANDSHAKE, SASL_AUTHENTICATE)

@@ -124,6 +124,11 @@ async def test_log_dirs_have_only_the_partitions_asked_for(cluster: KafkaCluster
     assert found[99].is_transient
 
 
+async def test_a_broker_names_the_voters_of_the_quorum(cluster: KafkaCluster) -> None:
+    async with admin_of(cluster) as admin:
+        assert [one.replica_id for one in (await admin.describe_quorum()).current_voters] == [1]
+
+
 async def test_other_brokers_take_over_from_the_bootstrap_broker(cluster: KafkaCluster) -> None:
     async with admin_of(cluster) as admin:
         cluster.kill(11)

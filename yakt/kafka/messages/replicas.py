@@ -1,4 +1,4 @@
-"""Metadata and DescribeLogDirs, which say where replicas are and how large they are. Only brokers answer them."""
+"""The APIs that locate replicas, report their sizes, and choose their log directories. Only brokers answer them."""
 
 from typing import Annotated
 
@@ -90,3 +90,32 @@ class DescribeLogDirsResponse(msgspec.Struct, frozen=True, gc=False):
     throttle_time_ms: Int32 = 0
     error_code: Annotated[Int16, wire(since=3)] = 0
     results: tuple[DescribeLogDirsResult, ...] = ()
+
+
+class AlterReplicaLogDirTopic(msgspec.Struct, frozen=True, gc=False):
+    name: str = ""
+    partitions: tuple[Int32, ...] = ()
+
+
+class AlterReplicaLogDir(msgspec.Struct, frozen=True, gc=False):
+    path: str = ""
+    topics: tuple[AlterReplicaLogDirTopic, ...] = ()
+
+
+class AlterReplicaLogDirsRequest(msgspec.Struct, frozen=True, gc=False):
+    dirs: tuple[AlterReplicaLogDir, ...] = ()
+
+
+class AlterReplicaLogDirPartitionResult(msgspec.Struct, frozen=True, gc=False):
+    partition_index: Int32 = 0
+    error_code: Int16 = 0
+
+
+class AlterReplicaLogDirTopicResult(msgspec.Struct, frozen=True, gc=False):
+    topic_name: str = ""
+    partitions: tuple[AlterReplicaLogDirPartitionResult, ...] = ()
+
+
+class AlterReplicaLogDirsResponse(msgspec.Struct, frozen=True, gc=False):
+    throttle_time_ms: Int32 = 0
+    results: tuple[AlterReplicaLogDirTopicResult, ...] = ()

@@ -1,4 +1,4 @@
-"""The requests that `yakt reassign` sends to Kafka's brokers, with plain values in place of Kafka's messages.
+"""The requests that YAKt's commands send to Kafka's brokers, with plain values in place of Kafka's messages.
 
 A request that any broker can answer is repeated, at other brokers too, until it is answered or `ContactLost` is raised.
 All of them are safe to repeat. What Kafka refuses for one partition or resource is returned as a `Failure`; what it
@@ -27,13 +27,13 @@ from yakt.kafka.error_codes import ErrorCode
 from yakt.kafka.messages import cluster, configs, replicas, topics
 from yakt.metadata.printable import printable
 from yakt.metadata.rows import BROKER_CONFIG, TOPIC_CONFIG
+from yakt.metadata.topic_names import METADATA_TOPIC
 from yakt.ops.brokers.broker_links import METADATA, BrokerLinks
 from yakt.ops.brokers.broker_links import ContactLost as ContactLost
 from yakt.ops.brokers.broker_links import Unreachable as Unreachable
 from yakt.ops.brokers.model import Broker, Replicas
-
-PartitionName = tuple[str, int]
-"""A topic's name and a partition's number."""
+from yakt.ops.brokers.model import LogDir as LogDir
+from yakt.ops.brokers.model import PartitionName as PartitionName
 
 TIMEOUT_MS = 10_000
 """The timeout that is sent to the controller. This is less than `SILENCE_S`, so that its own answer comes first."""
@@ -146,15 +146,6 @@ class ConfigChange(NamedTuple):
     key: str
     operation: Operation
     value: str | None = None
-
-
-class LogDir(NamedTuple):
-    """An online log directory of a broker, with the bytes of the replicas that were asked for."""
-
-    path: str
-    sizes: Mapping[PartitionName, int]
-    usable_bytes: int | None
-    is_cordoned: bool
 
 
 class Admin:
@@ -277,10 +268,10 @@ class Admin:
         return {resource: result for resource, result in results.items() if isinstance(result, Failure)}
 
     async def describe_log_dirs(
-        self, wanted: Mapping[int, Iterable[PartitionName] | None]
+        self, wanted: Mapping[int, Iterable[PartitionName] | None], *, with_failed: bool = False
     ) -> dict[int, list[LogDir] | Failure]:
         """The online log directories of each broker, with the sizes of these partitions, or of all
-        partitions for None.
+        partitions for None. `with_failed` adds the directories that are offline.
         """
 
         async def describe(broker_id: int) -> list[LogDir] | Failure:
@@ -293,9 +284,50 @@ class Admin:
                 return response
             if response.error_code:
                 return Failure(response.error_code)
-            return [_log_dir(result) for result in response.results if not result.error_code]
+            return [_log_dir(result) for result in response.results if with_failed or not result.error_code]
 
         return await _for_each_broker(wanted, describe)
+
+    async def choose_log_dirs(
+        self, paths: Mapping[int, Mapping[PartitionName, str]]
+    ) -> dict[int, dict[PartitionName, Failure]]:
+        """Tell each broker in which directory to create replicas that it does not have yet. Returns the refusals.
+
+        A broker answers REPLICA_NOT_AVAILABLE, but remembers the choice until it restarts (KIP-113). If it already has
+        the replica in another directory, it moves it.
+        """
+
+        async def choose(broker_id: int) -> dict[PartitionName, Failure]:
+            own, dirs = paths[broker_id], []
+            for path in dict.fromkeys(own.values()):
+                named = _by_topic(name for name in own if own[name] == path)
+                asked = tuple(replicas.AlterReplicaLogDirTopic(*one) for one in named)
+                dirs.append(replicas.AlterReplicaLogDir(path, asked))
+            request = replicas.AlterReplicaLogDirsRequest(tuple(dirs))
+            response = await self._ask_broker(broker_id, apis.ALTER_REPLICA_LOG_DIRS, request)
+            if isinstance(response, Failure):
+                return dict.fromkeys(own, response)
+            return {
+                (topic.topic_name, one.partition_index): _failure(one)
+                for topic in response.results
+                for one in topic.partitions
+                if one.error_code not in (ErrorCode.NONE, ErrorCode.REPLICA_NOT_AVAILABLE)
+            }
+
+        return await _for_each_broker(paths, choose)
+
+    async def describe_quorum(self) -> cluster.DescribeQuorumPartitionResult | Failure | None:
+        """The leader, voters and observers of the metadata quorum. None if there is none, as in ZooKeeper mode."""
+        if not await self._links.offers(apis.DESCRIBE_QUORUM):
+            return None
+        topic = cluster.DescribeQuorumTopic(METADATA_TOPIC, (cluster.DescribeQuorumPartition(0),))
+        response: cluster.DescribeQuorumResponse = await self._links.ask_any(
+            apis.DESCRIBE_QUORUM, cluster.DescribeQuorumRequest((topic,)), lambda got: _trouble_of((got,))
+        )
+        found = [partition for one in response.topics for partition in one.partitions]
+        if response.error_code or not found:
+            return _failure(response)
+        return _failure(found[0]) if found[0].error_code else found[0]
 
     async def _ask(self, api: Api, request: Any) -> Any:
         """The response of any broker, for an API whose responses have an error code for the whole request."""
@@ -420,4 +452,6 @@ def _log_dir(result: replicas.DescribeLogDirsResult) -> LogDir:
         for one in topic.partitions
         if not one.is_future_key
     }
-    return LogDir(result.log_dir, sizes, result.usable_bytes if result.usable_bytes >= 0 else None, result.is_cordoned)
+    usable = result.usable_bytes if result.usable_bytes >= 0 else None
+    total = result.total_bytes if result.total_bytes > 0 else None
+    return LogDir(result.log_dir, sizes, usable, result.is_cordoned, total, is_failed=bool(result.error_code))

@@ -19,7 +19,9 @@ SENDABLE = (
     *apis.BEFORE_LOGIN,
     attrs.evolve(apis.METADATA, min_version=4),  # Earlier versions cannot forbid the creation of topics.
     apis.DESCRIBE_CLUSTER,
+    apis.DESCRIBE_QUORUM,
     apis.DESCRIBE_LOG_DIRS,
+    apis.ALTER_REPLICA_LOG_DIRS,
     apis.DESCRIBE_CONFIGS,
     apis.INCREMENTAL_ALTER_CONFIGS,
     apis.LIST_PARTITION_REASSIGNMENTS,
@@ -132,6 +134,11 @@ class BrokerLinks:
                     )
             await trio.sleep(pause_s)
             pause_s = min(2 * pause_s, PAUSE_MAX_S)
+
+    async def offers(self, api: Api) -> bool:
+        """Whether the broker that `ask_any` uses knows this API. Raises ContactLost."""
+        await self.ask_any(METADATA, _ONLY_BROKERS, lambda _: None)
+        return self._connections[self._current].offers(api)
 
     def last_version_of(self, api: Api) -> int:
         """The version in which `ask_any` has just been answered."""

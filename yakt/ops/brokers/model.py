@@ -1,7 +1,10 @@
-"""Brokers and replica lists as values. Pure code may import this module, unlike the rest of the package."""
+"""Brokers, their disks and replica lists as values. Pure code may import this module."""
 
+from collections.abc import Mapping
 from typing import NamedTuple
 
+PartitionName = tuple[str, int]
+"""A topic's name and a partition's number."""
 Replicas = tuple[int, ...]
 """The ids of the brokers of a partition. The first one is the preferred leader."""
 
@@ -13,3 +16,22 @@ class Broker(NamedTuple):
     rack: str | None = None
     is_fenced: bool = False
     is_cordoned: bool = False
+
+
+class LogDir(NamedTuple):
+    """A log directory of a broker, with the bytes of the replicas that were asked for.
+
+    `usable_bytes` and `total_bytes` describe its whole volume. They are None if the broker does not report them.
+    """
+
+    path: str
+    sizes: Mapping[PartitionName, int]
+    usable_bytes: int | None
+    is_cordoned: bool
+    total_bytes: int | None = None
+    is_failed: bool = False
+
+    @property
+    def takes_replicas(self) -> bool:
+        """Whether Kafka can create a replica here."""
+        return not (self.is_cordoned or self.is_failed)
