@@ -71,3 +71,32 @@ def test_the_advice_names_a_place_that_is_free_and_quotes_it(tmp_path, nodes):
     assert words[3:6] == [f"{config.node.data}.damaged-2", "--config", "node 1.toml"]
     assert text.index("may be lost") < text.index("a backup")
     assert ("quorum replace id=1" in text) == (nodes == 3)
+
+
+@pytest.mark.slow
+@pytest.mark.processes
+async def test_the_advised_restore_keeps_the_writes_before_the_damage_and_names_the_lost_offsets(tmp_path):
+    async with real_cluster(tmp_path, 1) as cluster:
+        node, offsets = cluster.node(1), []
+        for number in range(10):
+            reply = await ok(node, f"CONFIG SET client-metrics/write-{number} metrics=1 timeout=60000")
+            offsets.append(reply.pairs["offset"])
+            if number == 2:
+                await ok(node, "SNAPSHOT CREATE wait=true timeout=60000")
+        await cluster.stop()
+        for segment in node.config.node.data.glob("*/0*.log"):
+            segment.write_bytes(segment.read_bytes().replace(b"write-6", b"write-7"))
+        said = await yakt("serve", config_of(node, tmp_path), status=1)
+        aside, command = re.search(r"move the directory to (\S+), and run `yakt ([^`]+)`", said).groups()
+        node.config.node.data.rename(aside)
+
+        refusal = await yakt(*shlex.split(command.removesuffix(" --partial")), status=1)
+        assert "add --partial, which gives up" in refusal
+        assert not node.config.node.data.exists()
+        first, last = re.search(r"at offsets (\d+) to (\d+)", await yakt(*shlex.split(command))).groups()
+        assert offsets[5] < int(first) <= offsets[6]
+        assert int(last) >= offsets[9]
+        await start(cluster, 1)
+        await ok(node, "CONFIG SET client-metrics/after metrics=1 timeout=60000")
+        found = [bool((await ask(node, f"CONFIG GET client-metrics/write-{number}"))[0]) for number in range(10)]
+        assert found == [True] * 6 + [False] * 4

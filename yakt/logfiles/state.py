@@ -63,15 +63,24 @@ def open_state(path: Path, closing: ExitStack, report: Report = lambda _what, _s
     return _replay(files, HeldStore(files, closing, _counter(report, "checking the files", size)), report, lenient=True)
 
 
-def whole_state(files: HeldFiles, closing: ExitStack) -> StateOfFiles:
+class IncompleteLogError(LogFileError):
+    """The log is damaged before its end, so only the records before `end_offset` can be replayed."""
+
+    def __init__(self, text: str, end_offset: int, reached_offset: int) -> None:
+        super().__init__(text)
+        self.end_offset = end_offset
+        self.reached_offset = reached_offset
+
+
+def whole_state(files: HeldFiles, closing: ExitStack, *, up_to_damage: bool = False) -> StateOfFiles:
     """The latest state that a node could start from: the newest intact snapshot and the log after it. The state ends
-    before the first record that needs an unsupported feature level. Raises LogFileError if more than the end of the log
-    is missing.
+    before the first record that needs an unsupported feature level. Raises LogFileError, and IncompleteLogError if
+    more than the end of the log is missing. With `up_to_damage`, the state of such a log ends at the damage instead.
     """
     store = HeldStore(files, closing, lambda _size: None, with_past=False)
     for finding in store.findings:
-        if finding.harm == "incomplete" and not finding.is_at_end:
-            raise LogFileError(finding.text)
+        if finding.harm == "incomplete" and not finding.is_at_end and not up_to_damage:
+            raise IncompleteLogError(finding.text, store.end_offset, store.reached_offset)
     return _replay(files, store, lambda _what, _share: None, lenient=False)
 
 

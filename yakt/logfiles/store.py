@@ -61,6 +61,9 @@ class HeldStore:
         self.leader_change = self._log.leader_change
         """The last LeaderChange record in the log."""
         starts = [*(one.start_offset for one in stretches), *(base_offset for base_offset, _ in segments)]
+        ends = [*(one.end_offset for one in stretches), *damaged.values(), *(one.offset for one in files.traces)]
+        self.reached_offset = max([self.end_offset, *starts, *ends])
+        """The highest end offset that any file shows the log to have had, even beyond a damaged place."""
         found = [
             FileFinding(
                 ReasonCode.SNAPSHOT_DAMAGED,

@@ -17,9 +17,10 @@ def with_advice(error: DamagedDirectoryError, config: Config, file: Path | None)
     aside = shlex.quote(str(_unused_name(config.node.data.absolute())))
     configuration = "CONFIGURATION" if file is None else shlex.quote(str(file))
     restore = (
-        f"move the directory to {aside}, and run `yakt snapshot restore {aside} --config {configuration} --one-node`. "
-        "That keeps the intact records, but writes that were acknowledged may be lost. If the command refuses, or if "
-        "a broker's directory or a backup ends later (yakt snapshot verify PATH), restore that instead"
+        f"move the directory to {aside}, and run `yakt snapshot restore {aside} --config {configuration} --one-node "
+        "--partial`. That keeps the records before the damage, and says which offsets it gives up: writes that were "
+        "acknowledged may be lost. If the command refuses, or if a broker's directory or a backup ends later (yakt "
+        "snapshot verify PATH), restore that instead"
     )
     if [voter.id for voter in config.cluster.voters] == [config.node.id]:
         advice = (

@@ -47,6 +47,8 @@ class Backup:
     """Whether `yakt snapshot save` created it, so that the cluster may have migrated to YAKt already."""
     is_cut_short: bool = False
     """Whether its log continues with records of a feature level that this release does not know."""
+    reached_offset: int = 0
+    """For a directory: the highest end offset that its files show the log to have had."""
 
     @property
     def is_directory(self) -> bool:
@@ -69,14 +71,15 @@ class Backup:
         return [*self.unknown_levels, *([] if self.is_saved else self.obstacles)]
 
 
-def read_backup(path: Path) -> Backup:
+def read_backup(path: Path, *, up_to_damage: bool = False) -> Backup:
     """Read a file, a stream or a directory completely, check it, and load its image.
 
-    Raises UnreadableError, and LogFileError, which says where and how it is damaged.
+    Raises UnreadableError, and LogFileError, which says where and how it is damaged. With `up_to_damage`, a
+    damaged log in a directory is read as far as it is intact.
     """
     with ExitStack() as closing:
         if path.is_dir():
-            return _of_directory(path, whole_state(hold_files(path, closing), closing))
+            return _of_directory(path, whole_state(hold_files(path, closing), closing, up_to_damage=up_to_damage))
         files = hold_alone(path, closing)
         if doubts := [finding.text for finding in files.findings if not finding.is_at_end]:
             raise LogFileError(doubts[0])
@@ -124,6 +127,7 @@ def _of_directory(path: Path, state: StateOfFiles) -> Backup:
         notes=tuple(notes),
         is_part=is_part,
         is_cut_short=is_cut_short,
+        reached_offset=state.store.reached_offset,
     )
 
 

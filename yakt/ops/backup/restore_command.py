@@ -19,6 +19,7 @@ from yakt.ids import NodeId, OffsetAndEpoch, ReplicaKey, Uuid, format_uuid
 from yakt.image.image import MetadataImage
 from yakt.image.listener_names import DEFAULT_NAME, listener_names
 from yakt.logfiles.files import LogFileError
+from yakt.logfiles.state import IncompleteLogError
 from yakt.logfiles.streams import input_path
 from yakt.metadata.directories import is_directory_of_broker
 from yakt.ops.backup import for_kafka
@@ -70,6 +71,12 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
         metavar="PATH",
         help="roll back to the backup, but take brokers, replicas, ISRs and leaders from this data directory of a "
         "broker or node, so that the brokers lose no records",
+    )
+    parser.add_argument(
+        "--partial",
+        action="store_true",
+        help="if the log in the directory PATH is damaged before its end, restore the records before the damage, and "
+        "give up all later ones",
     )
     way = parser.add_mutually_exclusive_group()
     way.add_argument(
@@ -244,7 +251,15 @@ def _restore_kafka(arguments: argparse.Namespace) -> int:
 def _read_sources(arguments: argparse.Namespace) -> tuple[Backup, Backup, Merged | None]:
     """Read the sources. Returns what is restored, the source that ends last, and what --newer has changed."""
     is_for_kafka = arguments.kafka is not None
-    backup = _read(arguments.file, is_for_kafka=is_for_kafka)
+    try:
+        backup = _read(arguments.file, is_for_kafka=is_for_kafka, up_to_damage=arguments.partial)
+    except IncompleteLogError as exc:
+        raise LogFileError(
+            f"{exc}. Nothing was changed. If there is no better source, add --partial, which "
+            f"{report.gives_up(exc.end_offset, exc.reached_offset)}"
+        ) from None
+    if arguments.partial and backup.is_directory and backup.is_part:
+        complain(f"warning: this restore {report.gives_up(backup.snapshot_id.offset, backup.reached_offset)}")
     if arguments.newer is None:
         return backup, backup, None
     latest = _read(arguments.newer, is_for_kafka=is_for_kafka)
@@ -253,8 +268,8 @@ def _read_sources(arguments: argparse.Namespace) -> tuple[Backup, Backup, Merged
     return attrs.evolve(backup, image=merged.image, cluster=backup.cluster or latest.cluster), latest, merged
 
 
-def _read(path: Path, *, is_for_kafka: bool) -> Backup:
-    backup = read_backup(path)
+def _read(path: Path, *, is_for_kafka: bool, up_to_damage: bool = False) -> Backup:
+    backup = read_backup(path, up_to_damage=up_to_damage)
     if backup.problems and not is_for_kafka:  # these problems only prevent YAKt from running the cluster
         raise LogFileError("\n".join(f"{path}: {problem}" for problem in backup.problems))
     if is_for_kafka:

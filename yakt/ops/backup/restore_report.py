@@ -172,3 +172,13 @@ def next_steps(target: Target) -> Iterator[str]:
             "- Brokers that are still running load the restored metadata by themselves. They delete the data of topics "
             "that it does not have: stop them first if you need it."
         )
+
+
+def gives_up(end_offset: int, reached_offset: int) -> str:
+    """Say which records are lost if a log that has reached `reached_offset` is restored only up to `end_offset`."""
+    if reached_offset - end_offset < 2:
+        return f"gives up the records from offset {end_offset} on, even if they were acknowledged"
+    return (
+        f"gives up the {reached_offset - end_offset} records at offsets {end_offset} to {reached_offset - 1} and any "
+        "later ones, even if they were acknowledged"
+    )
