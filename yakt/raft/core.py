@@ -555,7 +555,7 @@ class RaftCore:
     def standing(self) -> PeerState:
         """What this node says in its hello."""
         quorum = self.quorum
-        return replace(quorum.trust.my_hello, has_leader=quorum.has_leader, epoch=quorum.epoch)
+        return replace(quorum.trust.my_hello, has_leader=quorum.has_leader, epoch=quorum.epoch, log_end_offset=quorum.log.end_offset)
 
     @property
     def me(self) -> ReplicaKey:

@@ -37,6 +37,7 @@ class PeerState(msgspec.Struct, frozen=True):
     `voters_offset` is that of the Voters record that names `voters`, or -1. `named_in_file` are the voters of its
     configuration. `disks` are the replica keys of the voters, as far as it knows them. `has_leader` says that the node
     leads, or that its leader answers its fetches. Releases before 0.3.0 send neither that nor `epoch`.
+    `log_end_offset` only appears in advice to the operator. It is 0 in the hellos of releases before 0.5.0.
     """
 
     lineage_id: Uuid | None
@@ -46,6 +47,7 @@ class PeerState(msgspec.Struct, frozen=True):
     disks: tuple[ReplicaKey, ...] = ()
     has_leader: bool = False
     epoch: Epoch = Epoch(0)
+    log_end_offset: Offset = Offset(0)
 
     @property
     def has_logged_voters(self) -> bool:

@@ -60,6 +60,7 @@ class Verdicts(msgspec.Struct, frozen=True, kw_only=True):
     lineage_id: Uuid = ZERO_UUID
     strangers: dict[NodeId, Uuid | None] = {}  # the nodes of other lineages that run now, each with its lineage
     serving_strangers: tuple[NodeId, ...] = ()  # the strangers whose lineage has a leader
+    earlier_cluster: tuple[Peer, ...] = ()  # the nodes because of which `own` is SECOND_CLUSTER
     refused: tuple[Peer, ...] = ()  # leaders that lack committed records
     other_disks: tuple[Peer, ...] = ()  # nodes with the id of a voter, but not with its disk
     files: dict[NodeId, tuple[NodeId, ...]] = {}  # the voters in each node's configuration, if it reports them
@@ -156,6 +157,7 @@ def _verdicts(quorum: Quorum, now: Instant) -> Verdicts:
         lineage_id=trust.lineage_id,
         strangers={node: one.lineage_id for node, one in strangers.items()},
         serving_strangers=tuple(node for node, one in strangers.items() if one.hello and one.hello.has_leader),
+        earlier_cluster=trust.earlier_cluster() if trust.disk_status is DiskStatus.SECOND_CLUSTER else (),
         refused=tuple(peer for peer in peers.values() if peer.refusal is not None),
         other_disks=tuple(peer for node, peer in peers.items() if trust.distrusted.get(node) is Sender.OTHER_DISK),
         files={quorum.me.id: trust.named_in_file} | files,

@@ -322,3 +322,25 @@ async def test_empty_nodes_say_which_stopped_repair_keeps_them_from_founding_a_c
             await health(node, ready=False, reason="will not bootstrap a new cluster while it is connected to node 3")
         await cluster.kill(3)
         await write(first, "anew")
+
+
+async def test_a_single_node_that_an_abandoned_cluster_has_stopped_says_what_each_choice_gives_up(tmp_path):
+    async with three_nodes(tmp_path) as cluster:
+        single, old, _ = cluster.nodes.values()
+        await write(old, "abandoned")
+        await stop_all(cluster)
+        shutil.rmtree(single.config.node.data)
+        name_voters(single, 1)
+        await start_nodes(cluster, 1)
+        for number in range(20):
+            await write(single, f"live-{number}")
+        await start_nodes(cluster, 2)
+        await health(single, ready=False, reason="has bootstrapped a new cluster")
+        own_end, old_end = [(await ok(node, "STATUS")).pairs["log_end"] for node in (single, old)]
+        await cluster.kill(2)
+        await health(single, reason=f"gives up at least the {old_end} records of node 2: stop the others and restart")
+        await health(single, reason=f"s {own_end} records: stop this node")
+        await cluster.kill(1)
+        await start_nodes(cluster, 1)
+        await write(single, "later")
+        assert await has(single, "live-19")

@@ -9,13 +9,13 @@ from yakt.ids import ZERO_UUID, NodeId, Uuid, format_uuid
 from yakt.metadata.reasons import Reason, ReasonCode
 from yakt.node.replica.unsafe_files import PeerAddress, unsafe_files
 from yakt.raft.statistics import Statistics
-from yakt.raft.trust.rules import DiskStatus, is_unsafe_file
+from yakt.raft.trust.rules import DiskStatus, is_repair, is_unsafe_file
 
 
 def describe(node: Statistics, address_of: PeerAddress = lambda _: None, file: str = "") -> list[Reason]:
     """One reason for each conflict. `file` is the path of this node's configuration, if that is known."""
     if node.verdicts.own is DiskStatus.SECOND_CLUSTER and node.log_end_offset:
-        return [_second_cluster(node.me.id)]
+        return [_second_cluster(node)]
     if node.verdicts.own is DiskStatus.SECOND_RESTORE:
         return [_second_restore(node.me.id), *_of_lineages(node)]
     unsafe = unsafe_files(node, [voter.id for voter in node.voters], address_of, file)
@@ -33,14 +33,28 @@ def _second_restore(me: NodeId) -> Reason:
     )
 
 
-def _second_cluster(me: NodeId) -> Reason:
+def _second_cluster(node: Statistics) -> Reason:
+    """Either cluster may be the wanted one: this node may have lost its disk, or the others may be abandoned."""
+    me = node.me.id
     return Reason(
         ReasonCode.SECOND_CLUSTER,
         f"node {me} has bootstrapped a new cluster from an empty data directory, but other nodes know it as one of "
-        "their voters, so it no longer leads, to prevent split brain. To join them, stop this node, list all voters "
-        f"in its `voters` setting, move its data directory away, start it, and run QUORUM REPLACE id={me}. To keep "
-        "the new cluster instead, stop the others and restart this node",
+        "their voters, so it no longer leads, to prevent split brain. Only one of the two clusters can be kept; "
+        "`yakt open DIRECTORY` shows the metadata of each. Keeping the new cluster gives up "
+        f"{_records_of_earlier_cluster(node)}: stop the others and restart this node. Joining the others gives up "
+        f"this node's {node.log_end_offset} records: stop this node, list all voters in its `voters` setting, move "
+        f"its data directory away, start it, and run QUORUM REPLACE id={me}",
     )
+
+
+def _records_of_earlier_cluster(node: Statistics) -> str:
+    hellos = {peer.key.id: peer.hello for peer in node.verdicts.earlier_cluster if peer.hello is not None}
+    longest = max(hellos, key=lambda other: hellos[other].log_end_offset, default=None)
+    if longest is None or not (end_offset := hellos[longest].log_end_offset):
+        return "all records of the others (`yakt snapshot verify DIRECTORY` shows where their logs end)"
+    if is_repair(hellos[longest].lineage_id):  # The offsets have jumped, so they do not count records.
+        return f"all records of the others (the restored log of node {longest} ends at offset {end_offset})"
+    return f"at least the {end_offset} records of node {longest}"
 
 
 def _of_lineages(node: Statistics) -> Iterator[Reason]:

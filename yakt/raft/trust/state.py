@@ -186,7 +186,7 @@ class Trust:
 
     @property
     def my_hello(self) -> PeerState:
-        """What this node says in its hello, except for `has_leader` and `epoch`."""
+        """What this node says in its hello, except for `has_leader`, `epoch` and `log_end_offset`."""
         lineage_id = self.lineage_id if self.log.end_offset else None
         return PeerState(
             lineage_id, self.voters.ids, self.voters.record_offset, self.named_in_file, self._known_disks()
@@ -266,6 +266,14 @@ class Trust:
             return Sender.OTHER_DISK
         return None
 
+    def earlier_cluster(self) -> tuple[Peer, ...]:
+        """Return the nodes that know this node's id by another disk, whether or not they still run."""
+        met = {**self.peers, **self.strangers}.values()
+        return tuple(peer for peer in met if peer.lineage_id is not None and self._knows_other_disk(peer.hello))
+
+    def _knows_other_disk(self, hello: PeerState | None) -> bool:
+        return hello is not None and any(disk.id == self.me.id and disk != self.me for disk in hello.disks)
+
     def is_stranger(self, node: NodeId) -> bool:
         """Whether both nodes have a log, and the last hello of `node` was of another lineage."""
         return self.distrusted.get(node) is Sender.OTHER_LINEAGE
@@ -333,7 +341,7 @@ class Trust:
         me = self.me
         own_ids = (_lineage_founded_by(me), me.directory_id)  # The second is the id after `on_not_recognized`.
         has_founded_alone = self.voters.ids == (me.id,) and self.lineage_id in own_ids
-        if has_founded_alone and hello is not None and any(disk.id == me.id and disk != me for disk in hello.disks):
+        if has_founded_alone and self._knows_other_disk(hello):
             self.note(Finding.CLUSTER_WAS_THERE)
 
     def compare_lineages(self, effects: Effects, mine: PeerState, hello: PeerState | None) -> None:
