@@ -31,13 +31,12 @@ from yakt.storage.room import RESERVE_BYTES
 _ROLES = {"prospective": "is asking the other voters for pre-votes", "candidate": "is a candidate"}
 _AFTER_ONE_NODE = (
     "After `snapshot restore --one-node`, there is no leader until all voters run. If they all run and there is "
-    "still none, stop all nodes, move the data directories of all nodes except the restored one away, and start the "
-    "nodes again"
+    "still none, stop all nodes, move the data directories of all nodes except the restored one away, list the "
+    "restored node in their `voters` setting, and start the nodes again"
 )
 """Advice for a restored cluster without a leader.
 
-An empty node that has met an old directory or an earlier restore remembers the directory ids from there, so its vote
-may not count.
+An empty node does not vote if its configuration omitted the restored node when it stored its voters.
 """
 
 
