@@ -345,7 +345,11 @@ def test_a_standing_has_tagged_fields_only_for_what_it_tells() -> None:
     earlier = PeerState(Uuid(b"from-monday-0003"), (), Offset(-1))
     later = PeerState(earlier.lineage_id, (), Offset(-1), has_leader=True, epoch=Epoch(7))
     with_end = PeerState(earlier.lineage_id, (), Offset(-1), log_end_offset=Offset(9))
-    for standing, tags in ((earlier, "00"), (later, "02 00 02 0003 01 04 00000007"), (with_end, "01 02 08 0000000000000009")):
+    for standing, tags in (
+        (earlier, "00"),
+        (later, "02 00 02 0003 01 04 00000007"),
+        (with_end, "01 02 08 0000000000000009"),
+    ):
         hello = attrs.evolve(HELLO, standing=standing)
         frame = codec.encode_hello(hello)
         assert frame.endswith(bytes.fromhex(f"01 ffffffffffffffff 01 01 {tags}"))

@@ -91,7 +91,16 @@ from yakt.raft.messages import (
     VoteResponse,
 )
 from yakt.raft.pace import Pace
-from yakt.raft.quorum import EPOCH_MAX, ElectionState, Quorum, RaftConfig, ReadTickets, SealControl, VoterInfo
+from yakt.raft.quorum import (
+    EPOCH_MAX,
+    EPOCH_MAX,
+    ElectionState,
+    Quorum,
+    RaftConfig,
+    ReadTickets,
+    SealControl,
+    VoterInfo,
+)
 from yakt.raft.roles import (
     Candidate,
     Follower,
@@ -442,6 +451,8 @@ class RaftCore:
         if quorum.trust.is_stranger(replica.id):
             self._compare_lineages(effects, event.standing)
             return
+        if quorum.epoch < (ahead := quorum.trust.epoch_of_empty_voters()) < EPOCH_MAX:
+            transitions.become_unattached(quorum, effects, Epoch(ahead + 1))  # They may know a leader of `ahead`.
         if isinstance(quorum.role, Unattached) and quorum.role.deadline == NEVER and quorum.may_stand:
             quorum.role.deadline = quorum.election_deadline(effects.now)  # This node is a voter after all.
         voter_records.on_peer_info(
@@ -555,7 +566,12 @@ class RaftCore:
     def standing(self) -> PeerState:
         """What this node says in its hello."""
         quorum = self.quorum
-        return replace(quorum.trust.my_hello, has_leader=quorum.has_leader, epoch=quorum.epoch, log_end_offset=quorum.log.end_offset)
+        return replace(
+            quorum.trust.my_hello,
+            has_leader=quorum.has_leader,
+            epoch=quorum.epoch,
+            log_end_offset=quorum.log.end_offset,
+        )
 
     @property
     def me(self) -> ReplicaKey:

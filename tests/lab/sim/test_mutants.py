@@ -765,6 +765,20 @@ MUTANTS = (
         shape=RESTORES,
     ),
     Mutant(
+        name="M77-an-empty-node-keeps-what-another-lineage-has-told-it-about-disks",
+        edits=(("yakt/raft/trust/state.py", "elif self._awaits_my_vote(peer):", "elif False:"),),
+        checks=frozenset({"L15"}),
+        first=30,
+        shape=RESTORES,
+    ),
+    Mutant(
+        name="M78-a-restored-node-stays-behind-the-epoch-of-an-empty-voter",
+        edits=(("yakt/raft/core.py", "quorum.trust.epoch_of_empty_voters()", "0"),),
+        checks=frozenset({"L15"}),
+        first=30,
+        shape=RESTORES,
+    ),
+    Mutant(
         name="M80-the-leader-does-its-own-work-only-while-no-command-waits",
         edits=(
             (

@@ -43,7 +43,7 @@ async def check_waiting(*nodes):
 
 
 async def follow_advice(cluster, restored):
-    """What the command, HEALTH and the manual say to do if all voters run, and there is no leader."""
+    """What the command and HEALTH say to do if all voters run, and there is no leader."""
     await stop_all(cluster)
     await empty(cluster, *(node_id for node_id in cluster.nodes if node_id != restored))
     await start_nodes(cluster, 1, 2, 3)
@@ -84,7 +84,6 @@ async def test_a_restore_is_repeated_while_an_empty_node_still_waits_for_the_fir
         await empty(cluster, 1)
         await restore(second, backup, "--one-node")
         await start_nodes(cluster, 1, 2)
-        await follow_advice(cluster, restored=2)
         await check_whole(cluster)
 
 
@@ -99,6 +98,50 @@ async def test_a_node_that_is_not_empty_only_delays_the_cluster_until_it_is_empt
         await start_nodes(cluster, 1, 2, 3)
         await health(first, ready=False, reason="node 3 has another lineage")
         await check_waiting(first, second)
+        await empty(cluster, 3)
+        await start_nodes(cluster, 3)
+        await check_whole(cluster)
+
+
+async def test_empty_nodes_that_have_reported_lost_disks_elect_the_restored_node(tmp_path):
+    async with three_nodes(tmp_path) as cluster:
+        backup, (first, *others) = await saved_and_stopped(cluster, tmp_path), cluster.nodes.values()
+        await empty(cluster, 2, 3)
+        await start_nodes(cluster, 1, 2, 3)
+        await until(first, "HEALTH", lambda said: "disks_lost" in said["codes"])
+        for node in others:
+            await until(node, "HEALTH", lambda said: "vote_lost" in said["codes"])
+        await cluster.kill(1)
+        await restore(first, backup, "--one-node")
+        await start_nodes(cluster, 1)
+        await check_whole(cluster)
+
+
+async def test_the_earliest_of_three_restores_is_elected_when_the_others_are_emptied_in_turn(tmp_path):
+    async with three_nodes(tmp_path) as cluster:
+        backup, (first, second, third) = await saved_and_stopped(cluster, tmp_path), cluster.nodes.values()
+        await restore(first, backup, "--one-node")
+        await restore(second, backup, "--one-node")
+        await restore(third, backup, "--one-node", "--again", "1")  # This node's epoch is certainly the highest.
+        await start_nodes(cluster, 1, 2, 3)
+        highest = (await ok(third, "STATUS")).pairs["epoch"]
+        await empty(cluster, 2)
+        await start_nodes(cluster, 2)
+        await until(second, "STATUS", lambda said: said["epoch"] == highest)
+        await empty(cluster, 3)
+        await start_nodes(cluster, 3)
+        await check_whole(cluster)
+
+
+async def test_the_advice_of_health_helps_if_the_file_of_an_empty_node_omits_the_restored_one(tmp_path):
+    async with three_nodes(tmp_path) as cluster:
+        backup, (first, _, third) = await saved_and_stopped(cluster, tmp_path), cluster.nodes.values()
+        await empty(cluster, 2, 3)
+        name_voters(third, 3)
+        await restore(first, backup, "--one-node")
+        await start_nodes(cluster, 1, 2, 3)
+        await health(first, ready=False, reason="list the restored node in their `voters` setting")
+        name_voters(third, 1, 2, 3)
         await follow_advice(cluster, restored=1)
         await check_whole(cluster)
 

@@ -53,7 +53,7 @@ def _number(text: str) -> int:
 def run(arguments: argparse.Namespace) -> int:
     """Run the seeds; the exit status is 5 if one of them failed."""
     began = last = time.monotonic()
-    done = events = committed = reads = 0
+    done = events = committed = reads = fully_checked = without_writes = 0
     failures: list[Outcome] = []
     excuses: Counter[str] = Counter()
     try:
@@ -62,6 +62,8 @@ def run(arguments: argparse.Namespace) -> int:
             events += outcome.events
             committed += outcome.committed
             reads += outcome.reads
+            fully_checked += not outcome.excuses
+            without_writes += not outcome.acknowledged_during_faults
             excuses.update(outcome.excuses)
             if outcome.check is not None:
                 failures.append(outcome)
@@ -87,13 +89,14 @@ def run(arguments: argparse.Namespace) -> int:
         "seconds": round(seconds, 2),
         "events_per_second": round(events / seconds) if seconds else 0,
     }
+    coverage = {"seeds_fully_checked": fully_checked, "seeds_without_writes": without_writes}
     if arguments.json:
-        print(json.dumps({"summary": summary | {"excuses": dict(excuses.most_common())}}), flush=True)
+        print(json.dumps({"summary": summary | {"excuses": dict(excuses.most_common())} | coverage}), flush=True)
     else:
         for reason, count in excuses.most_common():
             print(f"excused {count:>5}: {reason}")
         summary["excuses"] = excuses.total()
-        print("  ".join(f"{key}={value}" for key, value in summary.items()), flush=True)
+        print("  ".join(f"{key}={value}" for key, value in (summary | coverage).items()), flush=True)
     return FAILED if failures else 0
 
 

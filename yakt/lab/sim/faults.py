@@ -121,7 +121,9 @@ class FaultInjector:
             node.replace_disk()
 
     def _repair_if_needed(self) -> None:
-        if not self.operator.can_go_on():
+        if self.repairs.awaits_first_leader:
+            self.repairs.clear_one_obstacle()
+        elif not self.operator.can_go_on():
             self.repairs.begin_anew("during the faults")
 
     def _hang(self) -> None:

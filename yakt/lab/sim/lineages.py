@@ -43,6 +43,11 @@ class Lineages:
         self._all.append(SimulatedLineage(checker, ClientHistory(checker)))
         return self._all[-1]
 
+    @property
+    def acknowledged(self) -> int:
+        """How many writes the nodes of all lineages have acknowledged."""
+        return sum(one.answers.acknowledged for one in self._all)
+
     def excuse(self, reason: str) -> None:
         """Record why the run skips a check or a fault."""
         self._excuses.append(reason)

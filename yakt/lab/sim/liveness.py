@@ -57,6 +57,8 @@ def heal_and_wait(simulation: Simulation) -> None:
     # The slowest clock measures the timeout.
     unit = before.election_timeout / (1 - before.clock_skew)
     late = _time_of_old_delays(simulation, before)
+    if simulation.repairs.awaits_first_leader:
+        _check_restore_of_one_node(simulation, late, unit)
     if not operator.can_go_on():
         simulation.scheduler.run(until=simulation.scheduler.now + LEADER_WITHIN * unit)
     # A vote or a change of the voters from before the repair may take effect only now, and ask for more nodes.
@@ -75,6 +77,22 @@ def heal_and_wait(simulation: Simulation) -> None:
     simulation.repairs.begin_anew("to end the run")
     _restart_nodes(simulation, simulation.nodes)
     _check_progress_of_main(simulation, simulation.nodes, late, unit)
+
+
+def _check_restore_of_one_node(simulation: Simulation, late: float, unit: float) -> None:
+    """The restored node must be elected once the nodes with other logs have been emptied, while the others run."""
+    scheduler, checker = simulation.scheduler, simulation.lineages.main.checker
+
+    def is_elected() -> bool:
+        return bool(checker.leaders)
+
+    for _ in range(len(simulation.nodes) + 1):
+        scheduler.run(until=scheduler.now + late + 3 * unit)
+        if is_elected():
+            return
+        for node in simulation.repairs.clear_one_obstacle():
+            simulation.faults.restart(node)
+    wait(simulation, late + 2 * LEADER_WITHIN * unit, is_elected, "L15 RestoreOfOneNode", "no leader")
 
 
 def _can_go_on(simulation: Simulation, members: Collection[NodeId]) -> bool:

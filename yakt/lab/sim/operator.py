@@ -56,7 +56,10 @@ class Operator:
         if node.key != voter or node.lineage is not self.lineages.main:
             return False
         if node.disk.end_offset < checker.start.offset:
-            return False  # The backup was not restored on this node.
+            # The backup was not restored on this node. It counts once all nodes with a log have accepted its disk.
+            known = {other.disk.directories.get(voter.id) for other in self.members if other.disk.end_offset}
+            if known != {voter.directory_id}:
+                return False
         if voter in checker.rolled_back and not checker.has_all_committed(node.disk):
             return False
         return all(

@@ -50,6 +50,8 @@ class Repairs:
         """The lineages created by restores and recoveries, each with the number of counter jumps that it counts as."""
         self._fixed: set[SimulatedLineage] = set()
         """The lineages whose counters jumped by a fixed amount: those restored on all nodes, or with `again`."""
+        self._restored_first: dict[SimulatedLineage, ReplicaKey] = {}
+        """For each lineage that was restored with `--one-node`, the disk that it was restored on."""
 
     @property
     def _now_ms(self) -> int:
@@ -59,7 +61,7 @@ class Repairs:
         """Recover or restore, after a disaster or by mistake. Then save a backup for the next time."""
         random = self.scheduler.random
         members = [node for node in self.operator.members if node.disk.end_offset]
-        if not members or not self.lineages.main.checker.committed_end:
+        if not members or not self.lineages.main.checker.committed_end or self.awaits_first_leader:
             return
         node = random.choice(members)
         newer = node.lineage, node.disk.copy(), node.high_watermark if node.is_up else Offset(0), self._now_ms
@@ -114,6 +116,36 @@ class Repairs:
         if any(node.origin.has_log or node.checker.start.offset for node in strangers):
             for node in strangers:
                 self._empty(node)
+
+    @property
+    def awaits_first_leader(self) -> bool:
+        """Whether the main lineage was restored with `--one-node`, still has that disk, and has never had a leader.
+
+        Such a lineage must make progress once its other voters are empty, whatever they have met before.
+        """
+        main = self.lineages.main
+        key = self._restored_first.get(main)
+        if key is None or main.checker.leaders:
+            return False
+        return self.nodes[key.id].key == key and self.nodes[key.id].lineage is main
+
+    def clear_one_obstacle(self) -> list[SimulatedNode]:
+        """Follow one piece of HEALTH's advice while `awaits_first_leader` holds, and return the emptied nodes.
+
+        The operator empties the nodes that have the log of one other lineage. If there are none, the operator corrects
+        and empties the nodes whose configurations omit the restored node or themselves. All other nodes keep running.
+        """
+        main, nodes = self.lineages.main, self.nodes.values()
+        restored = self._restored_first[main].id
+        strangers = [node for node in nodes if node.lineage is not main and node.disk.end_offset]
+        chosen = [node for node in strangers if node.lineage is strangers[0].lineage] or [
+            node
+            for node in nodes
+            if node.id in self.voters and not {restored, node.id} <= set(node.disk.voters or node.voters)
+        ]
+        for node in chosen:
+            self._empty(node)
+        return chosen
 
     def keep_main(self) -> bool:
         """If the main lineage has only one voter, and that has given way, do what HEALTH advises to keep it."""
@@ -172,7 +204,10 @@ class Repairs:
         return lineage
 
     def _restore_first(self, node: SimulatedNode, *, is_mistake: bool) -> SimulatedLineage | None:
-        """Restore one node with the voters of the configuration. After a disaster, the others get empty disks."""
+        """Restore one node with the voters of the configuration.
+
+        After a disaster, the others should get empty disks. The operator forgets some, and restores some as well.
+        """
         assert self._backup is not None
         source, saved, end_offset, saved_ms = self._backup
         if end_offset <= source.checker.start.offset:
@@ -189,10 +224,15 @@ class Repairs:
         state, snapshot = node.rewrite(saved, end_offset, _at(saved_ms, repair))
         lineage = self._begin([source, *since], self.voters, state, snapshot, again)
         self._put(node, lineage, state, snapshot, self.voters)
+        self._restored_first[lineage] = node.key
         for other in () if is_mistake else (self.nodes[voter] for voter in self.voters if voter != node.id):
-            other.crash("to be emptied")
+            other.crash("for a restore")
             other.voters = self.voters
-            other.replace_disk()
+            care = self.scheduler.random.random()
+            if care < 0.2:
+                self._restore_first(other, is_mistake=True)
+            elif care > 0.4:
+                other.replace_disk()
         return lineage
 
     def _restore(

@@ -28,10 +28,11 @@ def simulate(
     """Run `events` events with faults, and then check that the cluster recovers. Errors become part of the result."""
     drawn = parameters or draw(seed, nodes)
     simulation = Simulation(seed, drawn, trace, mode)
-    check, message = None, ""
+    check, message, acknowledged = None, "", None
     try:
         simulation.start()
         simulation.scheduler.run(events=events)
+        acknowledged = simulation.lineages.acknowledged
         liveness.heal_and_wait(simulation)
     except ViolationError as failure:
         check, message = failure.check, str(failure)
@@ -43,4 +44,6 @@ def simulate(
         simulation.log(traceback.format_exc())
     if message:
         simulation.log(message)
-    return attrs.evolve(simulation.finish(check, message), parameters=drawn)
+    if acknowledged is None:  # The run has failed during the faults.
+        acknowledged = simulation.lineages.acknowledged
+    return attrs.evolve(simulation.finish(check, message), parameters=drawn, acknowledged_during_faults=acknowledged)

@@ -47,6 +47,8 @@ class Outcome:
     """The next random number of the run. It differs as soon as anything in two runs differed."""
     excuses: tuple[str, ...] = ()
     """The reason for each time that the run was spared a check."""
+    acknowledged_during_faults: int = 0
+    """The writes that any lineage acknowledged before the faults stopped."""
     check: str | None = None
     """The invariant that was violated, `crash` for any other exception, or None."""
     message: str = ""

@@ -18,8 +18,9 @@ None in a hello is not an id, and is not the same as zero: None means that the s
 
 A voter is a node together with its disk. While the log names no voters, as at kraft.version 0, a node stores the first
 disk that it learns for each voter, from that voter or from the hello of another node of the lineage. A stored disk is
-replaced in three cases: the voter returns with another disk before the first election (`Trust.admit_voter`), the first
-leader knows another disk (`Trust._take_disks_of_founder`), or this node joins a lineage and adopts its leader's disks.
+replaced in four cases: the voter returns with another disk before the first election (`Trust.admit_voter`), the first
+leader knows another disk (`Trust._take_disks_of_founder`), this node has no log and meets a restored voter
+(`awaits_vote`), or this node joins a lineage and adopts its leader's disks.
 
 If a node that has a log meets a voter that has no log, and knows no disk for that voter yet, the voter's disk is
 **unproven**: the voter may have lost records that only an absent node still has. So its vote counts only together with
@@ -173,6 +174,16 @@ def votes_in_repair(node: NodeId, hello: PeerState | None) -> bool:
     more voters, the repair would give way to it.
     """
     return hello is not None and is_repair(hello.lineage_id) and node in hello.voters
+
+
+def awaits_vote(sender: ReplicaKey, hello: PeerState | None, voter: NodeId) -> bool:
+    """Whether `sender` is a restored voter that has no leader, and would accept an empty disk for `voter`.
+
+    Such a disk is unproven to the sender, so its vote counts only together with the votes of all other voters.
+    """
+    if hello is None or not votes_in_repair(sender.id, hello) or hello.has_leader or sender not in hello.disks:
+        return False
+    return voter in hello.voters and all(disk.id != voter for disk in hello.disks)
 
 
 def may_give_way(node: ReplicaKey, mine: PeerState) -> bool:

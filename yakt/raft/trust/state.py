@@ -71,6 +71,16 @@ meets a node that knows its id by another disk, it becomes `SECOND_CLUSTER` and 
 4. The operator empties node 3. The restored nodes have never known a disk for it in this lineage, so they accept the
    new one, as *unproven* until node 3 has a log or they lead. Node 3 downloads the snapshot, calls `join`, and votes.
 
+**A restore of one node** needs the votes of all other voters, which are empty. But an empty node may already have met
+an old directory, or another restore, and what it has learned there would keep it from voting. Three rules undo that:
+
+1. When an empty node meets a restored voter that awaits its vote (`rules.awaits_vote`), it accepts that voter's disk,
+   and forgets that it was told not to vote (`_turn_to_restore`). That makes it no more dangerous than a node that was
+   emptied just now: the nodes of the old lineage still know its earlier disk, and do not count its vote.
+2. From then on, the empty node ignores it if a node of another lineage does not recognize it (`on_not_recognized`).
+3. The empty node cannot give up a higher epoch, because it may have voted in it. The restored node moves past that
+   epoch instead (`epoch_of_empty_voters`), which deposes nobody, since no other voter has a log.
+
 Who changes this state
 ----------------------
 
@@ -228,9 +238,12 @@ class Trust:
             return False
         if sender is Sender.OTHER_LINEAGE:
             self.on_stranger_met(effects, peer.key, peer.hello)
-        elif max(message.epoch, epoch) > peer.doubted_epoch:
+            if not self._awaits_my_vote(peer):
+                return True
+        if max(message.epoch, epoch) > peer.doubted_epoch:
             peer.doubted_epoch = max(message.epoch, epoch)
-            effects.add(Disconnect(source))  # The sender may have got a log since its hello.
+            # The sender may have got a log since its hello, or is a restored voter that must learn this node's epoch.
+            effects.add(Disconnect(source))
         return True
 
     def _own_log(self) -> OwnLog:
@@ -308,6 +321,8 @@ class Trust:
         self.strangers.pop(replica.id, None)
         if self._judge(peer) is Sender.OTHER_LINEAGE:
             self.on_stranger_met(effects, replica, hello)
+        elif self._awaits_my_vote(peer):
+            self._turn_to_restore(effects, replica)
         elif hello is None or not self.log.end_offset:
             # The peer runs an earlier release, or this node has no log: the first contact decides the voter's disk.
             self.admit_voter(effects, replica, epoch)
@@ -327,6 +342,25 @@ class Trust:
             if is_leader:
                 self._store_unproven(effects)
         self.judge_peers()
+
+    def _awaits_my_vote(self, peer: Peer) -> bool:
+        """Whether this node has no log, and `peer` is a restored voter that needs its vote."""
+        return not self.log.end_offset and rules.awaits_vote(peer.key, peer.hello, self.me.id)
+
+    def _turn_to_restore(self, effects: Effects, restored: ReplicaKey) -> None:
+        """Forget what another lineage has said about the disks of the restored voter and of this node."""
+        if not self.voters.includes(restored) and self.voters.can_remember(restored.id, again=True):
+            self._store(effects, restored)
+        if self.voters.replaced_disk is not None:
+            self._store(effects, self.me)
+        self._note_stored_disk()
+
+    def epoch_of_empty_voters(self) -> Epoch:
+        """Return the highest epoch of the other voters, if this node was restored and they are all empty; or else 0."""
+        if not rules.is_repair(self.lineage_id) or not self.unproven.issuperset(self.voters.others):
+            return Epoch(0)
+        hellos = filter(None, map(self._hello_of, self.voters.others))
+        return max((hello.epoch for hello in hellos if hello.lineage_id is None), default=Epoch(0))
 
     def on_stranger_met(self, effects: Effects, replica: ReplicaKey, hello: PeerState | None) -> None:
         """Remember a node of another lineage for the operator.
@@ -364,6 +398,9 @@ class Trust:
             return  # The peer's voter set lacks this node or is out of date, which says nothing about this disk.
         if hello is not None and hello.lineage_id is None and self.log.end_offset:
             return  # A node without a log may remember the disks of an earlier lineage.
+        restored = {peer.lineage_id for peer in self.peers.values() if self._awaits_my_vote(peer)}
+        if restored and voters.others and (hello is None or hello.lineage_id not in restored):
+            return  # This node's vote is needed in a restored lineage, of which the peer knows nothing.
         if voters.others or hello is None:
             # The disk was replaced, unless the log names it, or the first leader confirms that this disk voted.
             founder_hellos = [
