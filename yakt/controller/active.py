@@ -414,7 +414,9 @@ class ActiveController:
         # image in memory.
         self._background.run(self.delta, self._take_back)
         try:
-            if now >= self._hashes.deadline:
+            if self._hashes.is_sharing:
+                writer.write_own(self._hashes.share_piece(), "repeated, because Kafka may not have preserved it")
+            elif now >= self._hashes.deadline:
                 writer.write([self._hashes.report(context.next_offset, now)], NO_TAG)
             if writer.wrote_at + IDLE_S <= min(now, self._observed_until):
                 writer.write([NoOpRecord()], NO_TAG)

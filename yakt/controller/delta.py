@@ -32,7 +32,7 @@ class MetadataDelta(State):
         self.kraft_version = image.kraft_version
         self.voters = image.voters
         self.transaction = None  # a new controller aborts an open transaction before it decides anything
-        self._journal = Journal(image.hash)
+        self._journal = Journal(image.hash_sums)
         self._pending = self._journal.changes
         self._overlays: dict[Table[Any, Any], Overlay[Any, Any]] = {}
         for name, table in list(vars(image).items()):
@@ -47,8 +47,8 @@ class MetadataDelta(State):
         return len(self._pending)
 
     @property
-    def hash(self) -> int:
-        """The hash that the image will have once everything is committed."""
+    def hash_sums(self) -> int:
+        """The hashes that the image will have once everything is committed."""
         return self._journal.hash
 
     def replay(
@@ -123,8 +123,8 @@ class MetadataDelta(State):
 
     def check(self) -> None:
         """Check what must hold between two turns; for tests and the simulator. Raises ReplayError."""
-        hashed = (self.image.hash + sum(change.hashed for change in self._pending)) & HASH_MASK
-        if hashed != self.hash:
+        hashed = (self.image.hash_sums + sum(change.hashed for change in self._pending)) & HASH_MASK
+        if hashed != self.hash_sums:
             raise ReplayError("the delta's hash is not the image's with the pending changes")
         for overlay in self._overlays.values():
             for key, change in overlay.over.items():

@@ -14,6 +14,7 @@ from yakt.errors import CodecError, ReplayError
 from yakt.image.acl_table import AclTable
 from yakt.image.bounded_tables import ClosedBrokerTable, RequestTable
 from yakt.image.circumstances import ZK_MIGRATION, ChangeCircumstances
+from yakt.image.hash_check import HashCheck
 from yakt.image.packed_partitions import PackedPartitions
 from yakt.image.partition_table import PartitionTable, PinnedPartitions
 from yakt.image.recent_changes import RecentChanges
@@ -26,6 +27,7 @@ from yakt.image.row_records import (
     hash_controller,
     hash_feature,
     hash_next_producer_id,
+    hash_quota,
     hash_record_row,
     hash_topic,
 )
@@ -35,7 +37,7 @@ from yakt.image.tables import Change, CopiedRows, CountingTable, Journal, Pinned
 from yakt.metadata import records as r
 from yakt.metadata.records import Record
 from yakt.metadata.rows import ScramRow
-from yakt.metadata.tags import image_hash_of, origin_tag_of, remembered_request
+from yakt.metadata.tags import ImageHashTag, image_hash_of, origin_tag_of, remembered_request
 from yakt.wire.interpreter import encode_tags
 
 _WITHOUT_OWN_TAGS = (r.ConfigRecord, r.TopicRecord)
@@ -81,6 +83,7 @@ class MetadataImage(State):
         self.hash_agreed_offset = 0
         self.hash_agreed = 0
         """The leader's last hash that this image agreed with, which is that of the image below `hash_agreed_offset`."""
+        self.hash_check = HashCheck()
         self.recent_changes = RecentChanges()
         self.shared = SharedValues()
         self.transaction: list[tuple[int, Record]] | None = None
@@ -107,7 +110,7 @@ class MetadataImage(State):
         partitions = PackedPartitions(journal, self.topic_names.get) if packed else PartitionTable(journal)
         self.partitions = self.partition_table = partitions
         self.configs = table("config", hash_config, watched=True)
-        self.quotas = table("quota", hash_record_row, watched=True)
+        self.quotas = table("quota", hash_quota, watched=True)
         self.next_producer_id = table("producer ids", hash_next_producer_id)
         self.acls = self.acl_table = AclTable(journal, hash_record_row)
         self.acl_ids = table("acl id")
@@ -121,7 +124,7 @@ class MetadataImage(State):
         self.tables += [self.partition_table, self.acl_table, self.scram_table, self.closed_table, self.request_table]
 
     @property
-    def hash(self) -> int:
+    def hash_sums(self) -> int:
         return self._journal.hash
 
     # --- changing the image -------------------------------------------------------------------------------------------
@@ -239,6 +242,8 @@ class MetadataImage(State):
     def replay_on(self, state: State, base_offset: int, records: Sequence[Record], values: Sequence[bytes]) -> None:
         """Apply committed records to `state`: this image, or a delta over it, which keeps a large batch from readers
         until it is whole. The first record is at `base_offset`. Raises ReplayError, which names the offset."""
+        if self.hash_check.is_from_kafka and self.hash_check.missing != 0:
+            self.hash_check.note_records(base_offset, records)
         offsets = count(base_offset)
         for kind, run in runs(records, offsets, values):
             try:
@@ -297,7 +302,7 @@ class MetadataImage(State):
         if type(record) is r.NoOpRecord:
             hash_tag = image_hash_of(record)
             if hash_tag is not None:
-                self._compare_hash(state, hash_tag.form, hash_tag.end_offset, hash_tag.hash)
+                self._compare_hash(state, hash_tag)
         origin = origin_tag_of(record)
         if origin is None:
             return
@@ -310,11 +315,12 @@ class MetadataImage(State):
                 self._known_tags.clear()
             self._known_tags[record.tags] = len(encode_tags(record.tags))
 
-    def _compare_hash(self, state: State, form: int, offset: int, leaders_hash: int) -> None:
-        """Compare this image with the leader's hash of the image below `offset`. Raises ReplayError if they differ."""
-        if form != HASH_FORM or self.skipped or self.is_partial:
+    def _compare_hash(self, state: State, stored: ImageHashTag) -> None:
+        """Compare this image with a hash that a leader has stored. Raises ReplayError if they differ."""
+        if stored.form != HASH_FORM or self.skipped or self.is_partial:
             return  # the hash was computed by another release in an unknown form, or is known to differ
-        if leaders_hash != state.hash:
+        offset, leaders_hash = stored.end_offset, stored.hash
+        if not self.hash_check.agrees(state, self.epoch, stored):
             raise ReplayError(
                 f"this node's metadata differs from the leader's: the hash of the image below offset {offset} is "
                 f"{state.hash:#018x} here and {leaders_hash:#018x} at the leader; the difference arose in the offsets "
@@ -338,7 +344,7 @@ class PinnedImage(State):
         self.epoch = image.epoch
         self.timestamp_ms = image.timestamp_ms
         self.clock_ms = image.clock_ms
-        self._hash = image.hash
+        self._hash_sums = image.hash_sums
         self.kraft_version = image.kraft_version
         self.voters = image.voters
         self.transaction = None if image.transaction is None else list(image.transaction)
@@ -355,8 +361,8 @@ class PinnedImage(State):
                 self._pinned.append(pinned)
 
     @property
-    def hash(self) -> int:
-        return self._hash
+    def hash_sums(self) -> int:
+        return self._hash_sums
 
     def close(self) -> None:
         """Stop saving rows for this version."""

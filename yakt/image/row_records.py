@@ -6,6 +6,9 @@ not depend on the order of the rows.
 
 The value is that of metadata.version 21, unless the row has fields that came with a later one. So a new level changes
 no hash.
+
+The optional configs (`yakt.metadata.optional_configs`) also have a sum of their own. Tables and journals carry both
+sums in one integer, the second one shifted by OPTIONAL_SHIFT, so that a change still needs a single addition.
 """
 
 import struct
@@ -17,7 +20,9 @@ import msgspec
 
 from yakt.metadata.codec import encode
 from yakt.metadata.features import CORDONED_LEVEL, ELR_LEVEL, METADATA_LEVEL
+from yakt.metadata.optional_configs import is_optional
 from yakt.metadata.records import (
+    ClientQuotaRecord,
     ConfigRecord,
     FeatureLevelRecord,
     PartitionRecord,
@@ -44,6 +49,7 @@ ELR_PARTITION_PREFIX = b"\x01\x03\x02"
 """How the value of a PartitionRecord of version 2 starts. That version only adds tagged fields."""
 SHORT_ARRAY_SIZE_MAX = 126
 """The size of longer arrays takes more than one byte."""
+OPTIONAL_SHIFT = 64
 HASH_FORM = 2
 """The `form` that tag 10002 has with hashes computed as described above."""
 
@@ -171,9 +177,29 @@ def hash_config(key: ConfigKey, row: ConfigsRow, part: str | None) -> int:
     if part is not None:
         for value in row:
             if value.key == part:
-                return hash_record(ConfigRecord(resource_type, name, part, value.value))
+                return _hash_config_record(ConfigRecord(resource_type, name, part, value.value))
         return 0
-    return sum(map(hash_record, config_records(key, row)))
+    return sum(map(_hash_config_record, config_records(key, row)))
+
+
+def _hash_config_record(record: ConfigRecord) -> int:
+    hashed = hash_record(record)
+    return hashed + (hashed << OPTIONAL_SHIFT) if is_optional(record.resource_type, record.name) else hashed
+
+
+def with_sorted_entity(record: Record) -> Record:
+    """A quota with the client id before the user, as in Kafka's snapshots. Any other record is returned as it is."""
+    if type(record) is not ClientQuotaRecord:
+        return record
+    return msgspec.structs.replace(record, entity=tuple(sorted(record.entity, key=lambda part: part.entity_type)))
+
+
+def hash_quota(_key: object, row: RecordRow[ClientQuotaRecord], _part: str | None) -> int:
+    """Earlier releases wrote the parts of an entity in any order. The effect of that order counts as optional."""
+    hashed = hash_record(row.record)
+    if len(row.record.entity) < 2:
+        return hashed
+    return hashed + (hashed - hash_record(with_sorted_entity(row.record)) << OPTIONAL_SHIFT)
 
 
 def hash_feature(_key: str, row: FeatureRow, _part: str | None) -> int:

@@ -176,6 +176,8 @@ class SnapshotLoader:
         image, offset = self.image, self._offset
         offsets = repeat(offset, len(loaded))
         for kind, run in runs(loaded, offsets, untagged_values(loaded, values)):
+            if kind is RegisterBrokerRecord:  # YAKt writes its tag on every registration, and Kafka drops it.
+                image.hash_check.is_from_kafka = not any(one.tags for one in loaded if type(one) is kind)
             try:
                 if kind is NoOpRecord:
                     for record, _, _ in run:

@@ -7,6 +7,7 @@ from math import inf
 from yakt.batch import KRaftVersion, Voters
 from yakt.ids import Uuid
 from yakt.image.partition_table import Partitions
+from yakt.image.row_records import OPTIONAL_SHIFT
 from yakt.image.shared_values import SharedValues
 from yakt.image.tables import Rows
 from yakt.metadata.acls import Acl
@@ -83,8 +84,18 @@ class State(ABC):
 
     @property
     @abstractmethod
+    def hash_sums(self) -> int:
+        """Both `hash` and `optional_hash` in one integer; see `yakt.image.row_records`."""
+
+    @property
     def hash(self) -> int:
-        """See `yakt.image.row_records`."""
+        """The hash of all rows that Kafka has records for."""
+        return self.hash_sums % (1 << OPTIONAL_SHIFT)
+
+    @property
+    def optional_hash(self) -> int:
+        """The part of `hash` that a snapshot of Kafka's need not preserve. It can be negative."""
+        return int.from_bytes((self.hash_sums >> OPTIONAL_SHIFT).to_bytes(8), signed=True)
 
     @property
     def metadata_version(self) -> int:

@@ -184,7 +184,8 @@ class Rows(ABC, Generic[K, R]):
 
 RowHash = Callable[[Any, Any, str | None], int]
 """Computes the hash of a row from its key, the row, and the part of the row that is meant."""
-HASH_MASK = (1 << 64) - 1
+HASH_MASK = (1 << 128) - 1
+"""Journals hold two sums of 64 bits: see `yakt.image.row_records`."""
 REMOVALS_MAX = 65_536
 
 

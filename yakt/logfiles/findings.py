@@ -44,3 +44,12 @@ def doubts_about(image: MetadataImage) -> list[FileFinding]:
         )
         found.append(FileFinding(ReasonCode.RECORDS_SKIPPED, text, "incomplete"))
     return found
+
+
+def dropped_configs(image: MetadataImage) -> list[FileFinding]:
+    """The finding for an image that differs from the last leader's in what Kafka's snapshots do not preserve."""
+    text = (
+        "this metadata is not exactly the last leader's, as happens when Kafka drops the configs that its release does "
+        "not know from a snapshot: check whether topics or groups need such configs, for example message.format.version"
+    )
+    return [FileFinding(ReasonCode.CONFIGS_DROPPED, text, "none")] if image.hash_check.missing else []

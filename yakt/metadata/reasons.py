@@ -57,6 +57,7 @@ class ReasonCode(StrEnum):
     SETTINGS_DIFFER = auto()
     SECURITY_DIFFERS = auto()
     BROKER_CONFIG_UNUSABLE = auto()
+    CONFIGS_DROPPED = auto()
     CERTIFICATE_EXPIRY = auto()
     CERTIFICATE_REFUSED = auto()
     CERTIFICATE_NOT_REPLACED = auto()

@@ -81,11 +81,15 @@ class RegistrationTag(msgspec.Struct, frozen=True, gc=False):
 
 
 class ImageHashTag(msgspec.Struct, frozen=True, gc=False):
-    """On NoOpRecord: the hash of the image below `end_offset`. `form` says how the hash is computed."""
+    """On NoOpRecord: the hash of the image below `end_offset`. `form` says how the hash is computed.
+
+    `optional` is what the optional configs contribute to the hash; None if the leader's release did not store that.
+    """
 
     form: int
     end_offset: int
     hash: int
+    optional: int | None = None
 
 
 class ProducerState(msgspec.Struct, frozen=True, gc=False):
@@ -144,7 +148,7 @@ _ORIGIN = struct_of(
     principal=field(STRING, tag=2),
 )
 _REGISTRATION = struct_of(RegistrationTag, changes=INT32, session_ms=OPTIONAL(INT64), protocol=NULLABLE_STRING)
-_IMAGE_HASH = struct_of(ImageHashTag, form=INT8, end_offset=INT64, hash=UINT64)
+_IMAGE_HASH = struct_of(ImageHashTag, form=INT8, end_offset=INT64, hash=UINT64, optional=field(OPTIONAL(INT64), tag=0))
 _PRODUCER = struct_of(ProducerState, id=INT64, broker=INT32, broker_epoch=INT64, removed=BOOL)
 _CLOSED_BROKER = struct_of(
     ClosedBroker,

@@ -5,10 +5,11 @@ from itertools import chain
 
 from yakt.errors import ReplayError
 from yakt.image.replay.function import Run, put_record
-from yakt.image.row_records import hash_value
+from yakt.image.row_records import OPTIONAL_SHIFT, hash_value
 from yakt.image.state import State
 from yakt.image.tables import Change
 from yakt.metadata import records as r
+from yakt.metadata.optional_configs import KEPT_BY_ALL, is_optional
 from yakt.metadata.rows import TOPIC_CONFIG, ConfigKey, ConfigsRow, ConfigValue, FeatureRow, quota_entity
 
 
@@ -40,6 +41,8 @@ def _add_new_configs(
                 break
             items[resource] = old + row
         hashed += hash_value(value)
+        if name not in KEPT_BY_ALL and is_optional(resource[0], name):
+            hashed += hash_value(value) << OPTIONAL_SHIFT
     state.configs.base.journal.add_to_hash(hashed)
     return chain(rest, run)
 
@@ -61,7 +64,9 @@ def _config_changes(state: State, run: Run) -> Iterator[Change]:
         row: ConfigsRow = (ConfigValue(name, text, offset),)
         if old is not None:
             row = tuple(sorted(_without(old, name) + row, key=lambda one: one.key))
-        yield table.change(resource, old, row, offset, value, name, len(text))
+        # Without the encoded value, the table calls `hash_config`, which counts an optional config in both sums.
+        encoded = value if name in KEPT_BY_ALL or not is_optional(resource[0], name) else None
+        yield table.change(resource, old, row, offset, encoded, name, len(text))
 
 
 def _without(row: ConfigsRow, name: str) -> ConfigsRow:

@@ -7,6 +7,7 @@ import trio
 
 from yakt.controller.broker_configs import unusable_configs
 from yakt.controller.handovers import unreached_voters
+from yakt.controller.image_hashes import differing_configs
 from yakt.errors import RefusedError
 from yakt.ids import NodeId
 from yakt.metadata.answers import Answer, Pairs, Result, Row
@@ -53,6 +54,7 @@ async def show_health(node: LocalNode, *, as_voter: bool = False) -> Answer:
     reasons += chain.from_iterable(node.differences.values())
     reasons += node.certificate_troubles()
     reasons += unusable_configs(node.driver.loader.image)
+    reasons += differing_configs(node.driver.loader.image, node.node_id)
     reasons += unreached_voters(node.driver.loader.image, node.driver.core.voter_ids)
     reasons += node.strain()
     reasons += _strain_of_leader(node, rows or ())

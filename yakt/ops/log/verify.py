@@ -4,7 +4,7 @@
    not contradict the log.
 2. The metadata image is rebuilt from the records, starting at offset 0 or at the oldest snapshot that the log
    continues. It is compared with the hashes that leaders stored in the log, and with each snapshot at that snapshot's
-   end offset.
+   end offset. Configs that Kafka may have dropped from a snapshot are noted, and are not an error.
 """
 
 from collections import Counter
@@ -21,15 +21,17 @@ from yakt.ids import Epoch, Offset, OffsetAndEpoch
 from yakt.image import snapshot
 from yakt.image.from_log import replay
 from yakt.image.image import MetadataImage
-from yakt.image.row_records import with_sorted_end_points
+from yakt.image.row_records import config_records, with_sorted_end_points, with_sorted_entity
 from yakt.image.unsupported_features import feature_levels, obstacles_in, unsupported_features
 from yakt.line.replies import format_value
 from yakt.logfiles.files import LogFileError, OpenFile, UnreadableError
+from yakt.logfiles.findings import dropped_configs
 from yakt.logfiles.held_files import HeldFiles, hold_logs
 from yakt.logfiles.state import load_snapshot
 from yakt.logfiles.stretches import NORMAL, Break, scan
 from yakt.metadata.codec import decode, decode_values, encode, kind_of, shown_record
-from yakt.metadata.records import NoOpRecord, Record, ZkMigrationStateRecord
+from yakt.metadata.optional_configs import is_optional
+from yakt.metadata.records import ConfigRecord, NoOpRecord, Record, ZkMigrationStateRecord
 from yakt.metadata.tags import ORIGIN, state_tag_of
 from yakt.storage import format as fmt
 from yakt.storage.snapshots import checked_batches
@@ -159,6 +161,7 @@ class _Rebuild:
         for snapshot_id in self.loaded:
             yield _note(f"{self.files.name}: snapshot {_name(snapshot_id)} ends outside of the log: not compared")
         yield from _check_levels(self.files, self.image)
+        yield from (_note(f"{self.files.name}: {finding.text}") for finding in dropped_configs(self.image))
         pairs = {"from": began, "to": self.image.end_offset, "hashes": self.hashes}
         hashed = f"{self.image.hash:#018x}"
         yield Result(
@@ -198,7 +201,16 @@ class _Rebuild:
         stored = self.loaded.pop(snapshot_id)  # frees the memory
         name = f"{self.files.name}: snapshot {_name(snapshot_id)}"
         self.has_tags &= _has_tags(dict(self.files.snapshots)[snapshot_id], snapshot_id)
-        differences = list(_differences(stored, image, self.has_tags))
+        dropped = [] if self.has_tags else _optional_only_in(image, stored)
+        if image.hash_check.is_from_kafka:
+            dropped += _optional_only_in(stored, image)
+        if dropped:
+            names = ", ".join(sorted({format_value(record.name) for record in dropped}))[:SHOWN_MAX]
+            yield _note(
+                f"{name}: no error, but {_plural(len(dropped), 'config was', 'configs were')} not compared ({names}), "
+                "because Kafka drops the configs that its release does not know from its snapshots"
+            )
+        differences = list(_differences(stored, image, self.has_tags, set(dropped)))
         if snapshot_id.epoch != batch.leader_epoch:
             differences.insert(0, f"its epoch, which is {batch.leader_epoch} in the log")
         if not differences:
@@ -262,18 +274,28 @@ def _has_tags(file: OpenFile, snapshot_id: OffsetAndEpoch) -> bool:
     return any(tag >= ORIGIN for batch in batches for one in decode_values(batch.body)[0] for tag, _ in one.tags)
 
 
-def _differences(stored: MetadataImage, rebuilt: MetadataImage, has_tags: bool) -> Iterator[str]:
-    """The records that only one of two images has, and other differences."""
+def _optional_only_in(image: MetadataImage, other: MetadataImage) -> list[ConfigRecord]:
+    """The optional configs of `image` for which the other image has no value at all."""
+    records = (one for key, row in image.configs.each() for one in config_records(key, row))
+    optional = (one for one in records if is_optional(one.resource_type, one.name))
+    return [one for one in optional if other.config(one.resource_type, one.resource_name, one.name) is None]
+
+
+def _differences(
+    stored: MetadataImage, rebuilt: MetadataImage, has_tags: bool, dropped: set[ConfigRecord]
+) -> Iterator[str]:
+    """The records that only one of two images has, except for the `dropped` ones, and other differences."""
     inside, outside = (_values(image, has_tags) for image in (stored, rebuilt))
     for values, where in ((inside - outside, "snapshot"), (outside - inside, "log")):
         for value in sorted(values):
             record = decode(value)
-            yield f"only the {where} has {kind_of(record)} {_identity(record)}"
+            if type(record) is not ConfigRecord or record not in dropped:
+                yield f"only the {where} has {kind_of(record)} {_identity(record)}"
     if stored.kraft_version != rebuilt.kraft_version:
         yield f"kraft.version {stored.kraft_version}, and {rebuilt.kraft_version} in the log"
     if _voters(stored, has_tags) != _voters(rebuilt, has_tags):
         yield "the voters"
-    if stored.hash != rebuilt.hash:
+    if stored.hash - stored.optional_hash != rebuilt.hash - rebuilt.optional_hash:
         yield f"image hash {stored.hash:#018x}, and {rebuilt.hash:#018x} for the log"
 
 
@@ -282,7 +304,7 @@ def _values(state: MetadataImage, has_tags: bool) -> Counter[bytes]:
     values = (value for group in snapshot.values_of(state) for value in group)
     if has_tags:
         return Counter(value for value in values if not _may_be_missing(decode(value)))
-    records = (with_sorted_end_points(decode(value)) for value in values)
+    records = (with_sorted_entity(with_sorted_end_points(decode(value))) for value in values)
     return Counter(
         encode(replace(record, tags=tuple(pair for pair in record.tags if pair[0] < ORIGIN)), state.metadata_version)
         for record in records
