@@ -53,6 +53,13 @@ class DamagedDirectoryError(StorageError):
     """A node must not start with its data directory, because records or votes may be missing. Nothing was changed."""
 
 
+class ReadError(StorageError):
+    """A file could not be read, or is corrupt. Nothing was lost by trying, so only the request that needed it fails.
+
+    A running node stops for this error only if it needs the bytes itself, as in replay.
+    """
+
+
 class ReplayError(YaktError):
     """Records do not fit the state that they are applied to.
 

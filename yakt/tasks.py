@@ -17,7 +17,7 @@ from typing import TypeVarTuple
 
 import trio
 
-from yakt.errors import ReplayError, StorageError
+from yakt.errors import ReadError, ReplayError, StorageError
 from yakt.ids import Instant
 from yakt.logger import logger
 from yakt.net.log_limiter import LogLimiter
@@ -54,7 +54,7 @@ def start_supervised(
 class ContainFailure:
     """Logs an error of its `with` block, at a limited rate, and continues after it.
 
-    StorageError and ReplayError propagate.
+    ReplayError propagates, and so does every StorageError except ReadError.
     """
 
     def __init__(self, name: str) -> None:
@@ -68,12 +68,16 @@ class ContainFailure:
             return False
         group = BaseExceptionGroup("", [raised])
         errors, cancellations = group.split(Exception)
-        if errors is None or group.subgroup((StorageError, ReplayError)) is not None:
+        if errors is None or group.subgroup(_is_fatal) is not None:
             return False
         _log_failure(self._name, errors)
         if cancellations is not None:
             raise cancellations from None
         return True
+
+
+def _is_fatal(error: BaseException) -> bool:
+    return isinstance(error, StorageError | ReplayError) and not isinstance(error, ReadError)
 
 
 def _log_failure(name: str, exc: Exception) -> None:
@@ -84,6 +88,6 @@ def _log_failure(name: str, exc: Exception) -> None:
     except LookupError:
         _log_limiter.set(limiter := LogLimiter())
     # An OSError says what is wrong with the machine. Anything else is probably a bug, whose report needs a traceback.
-    traceback = {} if isinstance(exc, OSError) else {"exc_info": exc}
+    traceback = {} if isinstance(exc, OSError | ReadError) else {"exc_info": exc}
     now, reason = Instant(trio.current_time()), f"{type(exc).__name__}: {exc}"
     limiter.log(logger.error, name, now, "a task has failed", task=name, reason=reason, **traceback)

@@ -44,6 +44,7 @@ MEANINGS = {
     "STALE_BROKER_EPOCH": "The broker has registered again, or was unregistered, since the epoch that was sent.",
     "STOPPING": "The node is stopping. Use another node.",
     "THROTTLING_QUOTA_EXCEEDED": "The client has used up its quota for creating and deleting partitions.",
+    "STORAGE_ERROR": "This node could not read one of its files. Try again, or ask another node.",
     "TIMEOUT": "There was no answer within `timeout=`, or the active controller was lost. With `applied=maybe`, "
     "check whether the "
     "write was applied, or repeat it with the same `request=`.",

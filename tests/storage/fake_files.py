@@ -13,7 +13,7 @@ from collections.abc import Callable, Sequence
 
 import attrs
 
-from yakt.storage.disk import Space
+from yakt.storage.disk import FileStatus, Space
 
 
 class PowerCut(Exception):  # noqa: N818 - an event
@@ -29,6 +29,7 @@ class _Node:
     content: bytearray = attrs.field(factory=bytearray)
     durable: bytearray = attrs.field(factory=bytearray)
     pending: list[_Write] = attrs.field(factory=list)
+    is_unreadable: bool = False
 
     def sync(self) -> None:
         for position, data in self.pending:
@@ -111,6 +112,15 @@ class FakeFiles:
         node = _Node(bytearray(content), bytearray(content))
         directory.names[last] = directory.durable[last] = node
 
+    def overwrite(self, name: str, content: bytes) -> None:
+        """Change a file in place, durably, so that those who have it open see the change."""
+        node = self._node(name)
+        node.content, node.durable, node.pending = bytearray(content), bytearray(content), []
+
+    def make_unreadable(self, name: str) -> None:
+        """Let every read of this file fail with EIO. A new file of the same name is readable."""
+        self._node(name).is_unreadable = True
+
     def names(self) -> list[str]:
         """The paths of all files."""
         return sorted(
@@ -132,6 +142,23 @@ class FakeFiles:
 
     def unlock(self) -> None:
         self._locked = False
+
+    def has_lost_lock(self, name: str) -> bool:
+        return not self._locked
+
+    def status(self, name: str) -> FileStatus:
+        node = self._node(name)
+        return FileStatus(len(node.content), node)
+
+    def identity(self, handle: int) -> object:
+        return self._handles[handle]
+
+    def read_uncached(self, name: str, position: int, count: int) -> bytes:
+        handle = self.open(name, False)
+        try:
+            return self.read(handle, position, count)
+        finally:
+            self.close(handle)
 
     def list(self, directory: str) -> Sequence[str]:
         found = self._directories.get(directory)
@@ -168,6 +195,8 @@ class FakeFiles:
     def read(self, handle: int, position: int, count: int) -> bytes:
         if (error := self.fail("read", self._names[handle])) is not None:
             raise error
+        if self._handles[handle].is_unreadable:
+            raise OSError(errno.EIO, "Input/output error")
         return bytes(self._handles[handle].content[position : position + count])
 
     def write(self, handle: int, position: int, pieces: Sequence[bytes]) -> int:
@@ -197,7 +226,7 @@ class FakeFiles:
         self._count("rename", old)
         directory, last = self._at(old)
         target = self._at(new)[1]
-        node = directory.names[last]
+        node = self._node(old)
 
         def move(names: dict[str, _Node]) -> None:
             names.pop(last, None)
@@ -217,6 +246,12 @@ class FakeFiles:
 
     def space(self) -> Space:
         return self.reported_space
+
+    def _node(self, name: str) -> _Node:
+        directory, last = self._at(name)
+        if last not in directory.names:
+            raise FileNotFoundError(errno.ENOENT, "No such file or directory")
+        return directory.names[last]
 
     def _at(self, name: str) -> tuple[_Directory, str]:
         directory, _, last = name.rpartition("/")

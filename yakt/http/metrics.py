@@ -219,6 +219,8 @@ class MetricsPage(Collector):
         yield CounterMetricFamily("yakt_decisions_failed", text, value=self._service.failed_decisions)
 
     def _disk(self) -> Iterator[Metric]:
+        text = "Number of damaged files that this node has repaired, while starting or running."
+        yield CounterMetricFamily("yakt_storage_repairs", text, value=self._service.repairs)
         view = self._measurements.fsync_seconds
         if view is not None:
             yield _histogram("yakt_fsync_seconds", "Histogram of log sync (fsync) times, in seconds.", view)

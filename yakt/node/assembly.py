@@ -28,12 +28,13 @@ from yakt.node.replica.driver import Driver
 from yakt.node.replica.environment import Disk, Environment
 from yakt.node.replica.loader import Loader
 from yakt.node.replica.voter_plans import VoterPlanner
+from yakt.node.scrubber import Scrubber
 from yakt.node.service import NodeService
-from yakt.node.snapshots import OwnStore, Snapshots, SnapshotSettings
+from yakt.node.snapshots import Snapshots, SnapshotSettings
 from yakt.node.timer import Timer
 from yakt.past.history import History
 from yakt.raft.core import ElectionState, LogState, RaftConfig, RaftCore
-from yakt.storage.store import Recovered
+from yakt.storage.store import Recovered, Store
 from yakt.wire.batch import seal_control
 
 FAILURE_S = 0.5
@@ -116,7 +117,7 @@ def build_driver(
 
 def build_service(
     driver: Driver,
-    store: OwnStore,
+    store: Store,
     settings: ControllerSettings,
     nursery: trio.Nursery,
     *,
@@ -131,12 +132,13 @@ def build_service(
     access: AccessRules | None = None,
 ) -> NodeService:
     """Create the service for a driver, and run the driver's timer in `nursery`. The caller starts the background tasks
-    of the snapshots and the history.
+    of the snapshots, the history and the scrubber.
 
     `link_trouble` returns why there is no connection to a node, and `disk_bytes` returns the total and free bytes of
     the file system. For `certificate_troubles` and `expect_peer`, see `LocalNode`. `in_thread` runs calls that block on
     the disk. Without `access`, every request is authorized.
     """
+    own_snapshots = Snapshots(store, driver, snapshots, in_thread, random)
     node = LocalNode(
         name=f"node {settings.node_id}",
         role="voter",
@@ -148,7 +150,8 @@ def build_service(
         driver=driver,
         store=store,
         history=History(store, driver.loader),
-        snapshots=Snapshots(store, driver, snapshots, in_thread, random),
+        snapshots=own_snapshots,
+        scrubber=Scrubber(store, own_snapshots),
         leadership=Leadership(driver),
         explainer=Explainer(
             driver=driver,
@@ -163,6 +166,12 @@ def build_service(
     keep_driving(driver, nursery)
     observers = Observers(driver)
     driver.on_commit, driver.on_leader_change = observers.release_all, node.leadership.wake
+
+    def drop_caches() -> None:
+        observers.behind.clear()
+        node.history.reload_index()
+
+    own_snapshots.on_rewritten = drop_caches
     nursery.start_soon(observers.run, node.leadership)
     return NodeService(node, nursery, observers, access)
 

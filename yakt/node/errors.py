@@ -1,6 +1,6 @@
 """The errors that only a node returns: no leader, a timeout, an unknown outcome, or an internal error."""
 
-from yakt.errors import RefusedError
+from yakt.errors import ReadError, RefusedError
 from yakt.logger import logger
 
 
@@ -8,8 +8,11 @@ def failed_to_answer(fault: Exception, request: object) -> RefusedError:
     """The error for a request whose handling raised an unexpected exception. Logs the traceback.
 
     Such an exception affects only one client. A failure that makes the log or the image unreliable stops the node
-    instead: see `Driver.fail`.
+    instead: see `Driver.fail`. A failed read is no bug, and gets a retryable error without a traceback.
     """
+    if isinstance(fault, ReadError):
+        hint = "try again in a few seconds, or ask another node; HEALTH shows damage that is not repaired yet"
+        return RefusedError("STORAGE_ERROR", fault.fault, kafka=56, retry=True, hint=hint)
     logger.error("a request could not be answered", request=type(request).__name__, exc_info=fault)
     message = f"this node failed to answer ({type(fault).__name__}: {fault}); its log has the details"
     return RefusedError("UNKNOWN_SERVER_ERROR", message, kafka=-1)

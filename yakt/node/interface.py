@@ -152,6 +152,11 @@ class MetadataService(Protocol):
         ...
 
     @property
+    def repairs(self) -> int:
+        """How many damaged files this node has repaired since its process started."""
+        ...
+
+    @property
     def failed_decisions(self) -> int:
         """How many decisions of this node have failed because of a bug in YAKt."""
         ...

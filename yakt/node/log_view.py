@@ -132,6 +132,11 @@ class LogView(ABC):
         return 0
 
     @property
+    def repairs(self) -> int:
+        """How many damaged files this node has repaired since its process started."""
+        return 0
+
+    @property
     def failed_decisions(self) -> int:
         """How many decisions of this node have failed because of a bug in YAKt."""
         return 0

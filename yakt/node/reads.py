@@ -112,6 +112,11 @@ class ReadService:
         return self.view.backlogs()
 
     @property
+    def repairs(self) -> int:
+        """See `MetadataService.repairs`."""
+        return self.view.repairs
+
+    @property
     def failed_decisions(self) -> int:
         """See `MetadataService.failed_decisions`."""
         return self.view.failed_decisions

@@ -7,6 +7,7 @@ from yakt.metadata.request import Options
 from yakt.node.log_view import LogView
 from yakt.node.replica.driver import Driver
 from yakt.node.replica.request_groups import ReadGroup
+from yakt.node.scrubber import Scrubber
 from yakt.raft.statistics import Statistics
 
 
@@ -15,6 +16,7 @@ class ReplicaView(LogView):
     """A view whose reads are confirmed by the leader."""
 
     driver: Driver
+    scrubber: Scrubber
 
     def submit_reads(self, group: ReadGroup, options: Options) -> None:
         if options.min_offset is not None:
@@ -41,6 +43,10 @@ class ReplicaView(LogView):
     @property
     def elections(self) -> int:
         return self.driver.elections
+
+    @property
+    def repairs(self) -> int:
+        return self.scrubber.repairs
 
     @property
     def is_live(self) -> bool:

@@ -11,7 +11,7 @@ from typing import Protocol, TypeAlias
 import trio
 
 from yakt import budget
-from yakt.errors import RefusedError, StorageError
+from yakt.errors import ReadError, RefusedError, StorageError
 from yakt.ids import Epoch, Offset, OffsetAndEpoch
 from yakt.image import snapshot
 from yakt.image.from_log import SnapshotImage, snapshot_name
@@ -61,6 +61,7 @@ class OwnStore(ServiceStore, Protocol):
     def newest_snapshot(self) -> SnapshotFile | None: ...
     @property
     def bytes_since_snapshot(self) -> int: ...
+    def is_snapshot_damaged(self, snapshot_id: OffsetAndEpoch) -> bool: ...
     def clean(self, now_ms: int) -> OffsetAndEpoch | None: ...
     def save_recovery_point(self) -> None: ...
 
@@ -91,7 +92,7 @@ class SnapshotsOnRequest:
         RefusedError.
         """
         snapshot_id = self._next_id()
-        size = dict(self.store.snapshots).get(snapshot_id)
+        size = self.store.snapshot_size(snapshot_id) if self._has(snapshot_id) else None
         if size is None and snapshot_id not in self._promised:
             if len(self._promised) >= PROMISED_MAX:
                 raise RefusedError(
@@ -117,7 +118,7 @@ class SnapshotsOnRequest:
         """Write a snapshot of what is applied now, unless there is one already; returns its row in SNAPSHOT LIST."""
         async with self._turn:
             snapshot_id = self._next_id()
-            if snapshot_id not in dict(self.store.snapshots):
+            if not self._has(snapshot_id):
                 with self._present.image.pin() as pinned:
                     await self._write(snapshot_id, pinned)
             size = dict(self.store.snapshots)[snapshot_id]
@@ -127,13 +128,21 @@ class SnapshotsOnRequest:
         while self._promised:
             snapshot_id, pinned = next(iter(self._promised.items()))
             async with self._turn:
-                if snapshot_id not in dict(self.store.snapshots):  # `take` may have written it meanwhile
+                if not self._has(snapshot_id):  # `take` may have written it meanwhile
                     await self._write(snapshot_id, pinned)
             self._promised.pop(snapshot_id).close()
             self._kept_promise.set()
             self._kept_promise = trio.Event()
 
+    def _has(self, snapshot_id: OffsetAndEpoch) -> bool:
+        """Whether this snapshot need not be written."""
+        return snapshot_id in dict(self.store.snapshots)
+
     def _next_id(self) -> OffsetAndEpoch:
+        """The id of the snapshot to write now. Raises RefusedError."""
+        return self.applied_id()
+
+    def applied_id(self) -> OffsetAndEpoch:
         """The id of a snapshot of what is applied now. Raises RefusedError while there can be none."""
         image = self._present.image
         if image.end_offset < self.store.start_offset:
@@ -222,6 +231,8 @@ class Snapshots(SnapshotsOnRequest):
         self.driver, self.settings, self.chance = driver, settings, chance
         self.disk_bytes: Callable[[], tuple[int, int] | None] = lambda: None
         """Returns the size of the file system and what is free, if that is known."""
+        self.on_rewritten: Callable[[], None] = lambda: None
+        """Called when a damaged snapshot was replaced. Its bytes may differ if another program had written it."""
         self._is_postponed = False
         self._trim_at = 0.0
         environment, newest = self.driver.environment, self.store.newest_snapshot
@@ -232,6 +243,9 @@ class Snapshots(SnapshotsOnRequest):
 
     def _mark_of(self, epoch: Epoch) -> int:
         return self.driver.core.mark_of(epoch)
+
+    def _has(self, snapshot_id: OffsetAndEpoch) -> bool:
+        return super()._has(snapshot_id) and not self.store.is_snapshot_damaged(snapshot_id)
 
     async def run(self) -> None:
         """Write snapshots when they are due or requested, trim the log, and save the recovery point; until
@@ -268,7 +282,7 @@ class Snapshots(SnapshotsOnRequest):
     def _next_id(self) -> OffsetAndEpoch:
         """Also refuse if the disk is too full, so that a snapshot for a backup cannot stop the node."""
         snapshot_id = super()._next_id()
-        if snapshot_id not in dict(self.store.snapshots) and not self._has_room():
+        if not self._has(snapshot_id) and not self._has_room():
             message = "the disk of this node has no room for another snapshot: free some space, or use another node"
             raise RefusedError("CONFLICT", message, hint="HEALTH")
         return snapshot_id
@@ -284,11 +298,16 @@ class Snapshots(SnapshotsOnRequest):
         return not self._is_postponed
 
     async def _write(self, snapshot_id: OffsetAndEpoch, pinned: PinnedImage) -> None:
+        is_rewrite = self.store.is_snapshot_damaged(snapshot_id)
         try:
             await super()._write(snapshot_id, pinned)
         except StorageError as exc:
-            self.driver.fail(exc)
+            if not isinstance(exc, ReadError):
+                self.driver.fail(exc)
             raise
+        if is_rewrite:
+            self._counts.pop(snapshot_id, None)
+            self.on_rewritten()
         self._last_at = self.driver.environment.now()
         self._stagger = 1 + self.chance() / 2
         self._trim_at = 0.0
@@ -300,7 +319,10 @@ class Snapshots(SnapshotsOnRequest):
         """Delete segments and snapshots past the retention limits, and tell the core the new log start offset."""
         if self.driver.loader.image.skipped:
             return  # a newer release can make sense of the records
-        oldest = self.store.clean(self.driver.environment.wall_ms())
+        self.note_trimmed(self.store.clean(self.driver.environment.wall_ms()))
+
+    def note_trimmed(self, oldest: OffsetAndEpoch | None) -> None:
+        """Tell the image and the core that the store has deleted everything before `oldest`; None if nothing."""
         self.driver.loader.image.forget_removals(self.store.start_offset)
         if oldest is not None:
             logger.info("log trimmed", start=self.store.start_offset, oldest_snapshot=oldest.offset)

@@ -17,7 +17,7 @@ import trio
 
 from yakt import budget
 from yakt.batch import SnapshotHeader
-from yakt.errors import RefusedError
+from yakt.errors import ReadError, RefusedError
 from yakt.ids import Offset, OffsetAndEpoch
 from yakt.image import from_log
 from yakt.image.from_log import SnapshotImage
@@ -110,7 +110,7 @@ class History:
         while True:
             before, until = self.end_offset, trio.current_time() + QUIET_S
             try:
-                with suppress(RefusedError):  # what was being indexed has been deleted
+                with suppress(RefusedError, ReadError):  # What was being indexed is deleted, or awaits its repair.
                     while is_quiet and trio.current_time() < until and await self.grow_index():
                         pass
             except Exception as exc:
@@ -119,7 +119,8 @@ class History:
                 )
                 until += RETRY_S
             try:
-                await self.save_index()
+                with suppress(ReadError):
+                    await self.save_index()
             except Exception as exc:
                 logger.warning(
                     "the history index could not be saved, so it will be rebuilt after a restart", reason=repr(exc)
@@ -127,6 +128,10 @@ class History:
                 until += RETRY_S
             await trio.sleep_until(until)
             is_quiet = self.end_offset - before < QUIET_RECORDS and not budget.is_anybody_waiting()
+
+    def reload_index(self) -> None:
+        """A snapshot was rewritten: load the index from its file again, which compares it with the snapshots."""
+        self._index = None
 
     async def grow_index(self) -> bool:
         """Index a little. Returns whether more may be left."""
@@ -162,8 +167,9 @@ class History:
         is_lenient = self.present.is_lenient
         if self._index is None or self._index[0]() is not self.present:
             self._index = ref(self.present), PastIndex(self._store, self._pause_in_turn, lenient=is_lenient)
-        await self._index[1].load()
-        return SelectedReader(self._store, self._index[1], is_lenient)
+        index = self._index[1]
+        await index.load()
+        return SelectedReader(self._store, index, is_lenient)
 
     async def _drop_unused(self) -> None:
         while True:

@@ -227,7 +227,9 @@ class PastIndex:
             return None
         data = self._own.read_bytes(Offset(start), min(4 * READ_BYTES, (end - start) * NO_OP_SIZE))
         count = pieces.count_no_ops(data)
-        return read_batch(data, (count - 1) * NO_OP_SIZE) if count >= pieces.PIECE_RECORDS else None
+        if count < pieces.PIECE_RECORDS:
+            return None
+        return self._own.read(Offset(start + count - 1), Offset(start + count), 1)[0]  # `data` is not checked.
 
     async def _index_snapshot(self, snapshot_id: OffsetAndEpoch) -> bool:
         """Index the next batches of a snapshot. Returns False if there are none."""

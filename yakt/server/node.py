@@ -150,6 +150,7 @@ async def _serve(
     start_links(nursery, environment.links, listeners.peer, local)
     start_supervised(nursery, "free space", watch_room, node.config.node.data, driver)
     start_supervised(nursery, "snapshots", local.snapshots.run)
+    nursery.start_soon(local.scrubber.run)
     start_supervised(nursery, "history", local.history.run)
     start_supervised(nursery, "old images", memory.free_unused, driver.loader)
     start_supervised(nursery, "garbage collection", memory.collect_garbage)
@@ -168,6 +169,7 @@ async def _serve(
     await node.stop.wait()
     logger.info("stopping")
     await hand_over(driver, local.leadership)
+    await local.scrubber.repair_before_stopping()
     if "http" in done:  # The HTTP listener closes its event streams cleanly; the other listeners are cancelled.
         with trio.move_on_after(STOP_S):
             await done["http"].wait()

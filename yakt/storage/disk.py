@@ -2,7 +2,7 @@
 
 A second fsync after a failed one may report success although the data was lost. So after such an error, every further
 operation raises StorageError, and the node must stop. Each OSError becomes a StorageError that names the file, the
-operation and the reason.
+operation and the reason. A failed read loses nothing: it raises ReadError, and puts the file on the list of damage.
 
 `FileSystem` is the interface to the operating system. `yakt.storage.files` implements it for real files, and
 `tests.storage.fake_files` for simulated ones that lose what was not synced. Names are relative to the data directory.
@@ -15,8 +15,9 @@ from typing import NamedTuple, Protocol, TypeVar, TypeVarTuple
 
 import attrs
 
-from yakt.errors import StorageError
+from yakt.errors import ReadError, StorageError
 from yakt.storage import format as fmt
+from yakt.storage.damage import DAMAGE_ERRNOS, DamageList, FileDamage
 
 T = TypeVar("T")
 Ts = TypeVarTuple("Ts")
@@ -31,8 +32,15 @@ class Space(NamedTuple):
     free_inodes: int = 0
 
 
+class FileStatus(NamedTuple):
+    """The size of a file, and a value that tells it apart from another file that was given the same name."""
+
+    size: int
+    identity: object
+
+
 class FileSystem(Protocol):
-    """File operations, which may raise OSError. Only `write` and `sync` are called from other threads."""
+    """File operations, which may raise OSError. Flushes and the scrubber call them from other threads."""
 
     def path(self, name: str) -> str:
         """The full path, for messages."""
@@ -41,6 +49,17 @@ class FileSystem(Protocol):
         """Lock the directory for this process until `unlock`. Returns None, or who holds the lock."""
 
     def unlock(self) -> None: ...
+
+    def has_lost_lock(self, name: str) -> bool:
+        """Whether `name` is known to be missing, or to be another file than the one that `lock` has locked."""
+
+    def status(self, name: str) -> FileStatus: ...
+
+    def identity(self, handle: int) -> object:
+        """The identity of an open file, as in `FileStatus`."""
+
+    def read_uncached(self, name: str, position: int, count: int) -> bytes:
+        """Open a file, and read from the device instead of the page cache. `position` is a multiple of 64 KiB."""
 
     def list(self, directory: str) -> Sequence[str]:
         """The names in a directory; none if it does not exist."""
@@ -134,7 +153,11 @@ class File:
 
     def read(self, position: int, count: int) -> bytes:
         """Return the bytes `[position, position + count)`, or fewer at the end of the file."""
-        return self.disk.attempt("read", self.name, self.disk.files.read, self.handle, position, count)
+        self.disk.check()
+        try:
+            return self.disk.files.read(self.handle, position, count)
+        except OSError as exc:
+            raise self.disk.unreadable("read", self.name, position, exc) from exc
 
     def sync(self) -> None:
         """Make all that was written durable. May be called from any thread. The file's name is not covered."""
@@ -143,6 +166,7 @@ class File:
     def truncate(self, size: int) -> None:
         """Shorten the file to `size` bytes, durably."""
         self.disk.attempt("truncate", self.name, self.disk.files.truncate, self.handle, size)
+        self.disk.damage.note_truncated(self.name)
         self.size = size
         self.sync()
 
@@ -155,11 +179,14 @@ class File:
 
 
 class FailStopDisk:
-    """One data directory. After the first failure, all methods raise StorageError."""
+    """One data directory. After the first failure other than a ReadError, all methods raise StorageError."""
 
     def __init__(self, files: FileSystem) -> None:
         self.files = files
         self.failure: StorageError | None = None
+        self.damage = DamageList()
+        self.small_files: dict[str, bytes] = {}
+        """The contents of each small file, as it was last loaded or stored. A repair writes them again."""
 
     def check(self) -> None:
         """Raise StorageError if an earlier operation has failed."""
@@ -176,11 +203,27 @@ class FailStopDisk:
 
     def failed(self, operation: str, name: str, error: OSError) -> StorageError:
         """Record a failure, and return the exception to raise."""
-        code = errno_codes.errorcode.get(error.errno or 0, str(error.errno))
-        advice = f"; {_ADVICE[error.errno]}" if error.errno in _ADVICE else ""
-        failure = StorageError(f"{self.path(name)}: {operation} failed: {error.strerror or error} ({code})", advice)
+        failure = StorageError(*self._describe(operation, name, error))
         self.failure = self.failure or failure
         return failure
+
+    def unreadable(self, operation: str, name: str, position: int, error: OSError) -> ReadError:
+        """Report a failed read, and return the exception to raise."""
+        if error.errno in DAMAGE_ERRNOS:
+            self.damage.report(FileDamage(name, DAMAGE_ERRNOS[error.errno], position))
+        fault, advice = self._describe(operation, name, error)
+        return ReadError(fault, "" if error.errno == errno_codes.ENOENT else advice)
+
+    def corrupt(self, damage: FileDamage) -> ReadError:
+        """Report that a read has returned wrong bytes, and return the exception to raise."""
+        self.damage.report(damage)
+        path = self.path(damage.name)
+        return ReadError(f"{path}: corrupted after the node started, at byte {damage.position}: {damage.reason}")
+
+    def _describe(self, operation: str, name: str, error: OSError) -> tuple[str, str]:
+        code = errno_codes.errorcode.get(error.errno or 0, str(error.errno))
+        advice = f"; {_ADVICE[error.errno]}" if error.errno in _ADVICE else ""
+        return f"{self.path(name)}: {operation} failed: {error.strerror or error} ({code})", advice
 
     def path(self, name: str) -> str:
         """The full path, for messages."""
@@ -220,6 +263,14 @@ class FailStopDisk:
         except OSError as exc:
             raise self.failed("open", name, exc) from exc
 
+    def open_to_read(self, name: str, size: int) -> File:
+        """Open a file that should have `size` bytes. Raises ReadError."""
+        self.check()
+        try:
+            return File(self, name, self.files.open(name, False), size)
+        except OSError as exc:
+            raise self.unreadable("open", name, 0, exc) from exc
+
     def load(self, name: str) -> bytes | None:
         """Return the contents of a small file; None if it does not exist."""
         directory, _, last = name.rpartition("/")
@@ -227,9 +278,12 @@ class FailStopDisk:
             return None
         file = self.open(name)
         try:
-            return file.read(0, file.size)
+            data = file.read(0, file.size)
         finally:
             file.close()
+        if name in fmt.REPLACED_FILES:
+            self.small_files[name] = data
+        return data
 
     def replace(self, name: str, data: bytes) -> None:
         """Replace the contents of a file, durably. After a crash, it has either the old or the new contents."""
@@ -242,14 +296,20 @@ class FailStopDisk:
             file.close()
         self.rename(temporary, name)
         self.sync_directory(name.rpartition("/")[0])
+        if name in fmt.REPLACED_FILES:
+            self.small_files[name] = data
 
-    def rename(self, old: str, new: str) -> None:
+    def rename(self, old: str, new: str, *, missing_ok: bool = False) -> None:
         """Rename a file, replacing any other. `sync_directory` makes it durable."""
-        self.attempt(f"rename to {new}", old, self.files.rename, old, new)
+        rename = _unless_missing(self.files.rename) if missing_ok else self.files.rename
+        self.attempt(f"rename to {new}", old, rename, old, new)
+        self.damage.note_removed(old)
+        self.damage.note_removed(new)
 
     def unlink(self, name: str) -> None:
-        """Delete a file. `sync_directory` makes it durable."""
-        self.attempt("unlink", name, self.files.unlink, name)
+        """Delete a file, unless somebody else already has. `sync_directory` makes it durable."""
+        self.attempt("unlink", name, _unless_missing(self.files.unlink), name)
+        self.damage.note_removed(name)
 
     def restrict(self, name: str, mode: int) -> str | None:
         """Set the permissions of a file or directory.
@@ -262,3 +322,11 @@ class FailStopDisk:
     def sync_directory(self, name: str) -> None:
         """Make new, renamed and deleted names in a directory durable."""
         self.attempt("fsync of the directory", name, self.files.sync_directory, name)
+
+
+def _unless_missing(action: Callable[[*Ts], None]) -> Callable[[*Ts], None]:
+    def run(*arguments: *Ts) -> None:
+        with contextlib.suppress(FileNotFoundError):
+            action(*arguments)
+
+    return run

@@ -11,7 +11,7 @@ from pathlib import Path
 
 import attrs
 
-from yakt.storage.disk import Space
+from yakt.storage.disk import FileStatus, Space
 from yakt.storage.files import OsFiles
 
 
@@ -54,6 +54,23 @@ class DryRunFiles:
 
     def unlock(self) -> None:
         """Do nothing, because a dry run takes no lock."""
+
+    def has_lost_lock(self, name: str) -> bool:
+        return False
+
+    def status(self, name: str) -> FileStatus:
+        contents = self._contents(name)
+        return FileStatus(contents.size, contents)
+
+    def identity(self, handle: int) -> object:
+        return self._open[handle]
+
+    def read_uncached(self, name: str, position: int, count: int) -> bytes:
+        handle = self.open(name, False)
+        try:
+            return self.read(handle, position, count)
+        finally:
+            self.close(handle)
 
     def list(self, directory: str) -> Sequence[str]:
         names = set(self._real.list(directory))

@@ -3,6 +3,7 @@
 import contextlib
 import errno
 import fcntl
+import mmap
 import os
 import shutil
 import stat
@@ -10,12 +11,14 @@ import sys
 from collections.abc import Sequence
 from pathlib import Path
 
-from yakt.storage.disk import Space
+from yakt.storage.disk import FileStatus, Space
 
 _NOT_CHANGEABLE = (errno.EPERM, errno.ENOTSUP, errno.EOPNOTSUPP, errno.ENOSYS)
 """The errors of a chmod on a file that belongs to another user, or on a file system without permissions."""
 _PIECES_MAX = 1024
 """The number of pieces that one pwritev accepts on Linux (IOV_MAX)."""
+_DIRECT_ALIGNMENT = 64 << 10
+"""O_DIRECT reads whole blocks of the device. This size is a multiple of every block size."""
 
 
 class OsFiles:
@@ -46,6 +49,40 @@ class OsFiles:
         if self._lock is not None:
             os.close(self._lock)
             self._lock = None
+
+    def has_lost_lock(self, name: str) -> bool:
+        try:
+            return self._lock is None or self.status(name).identity != self.identity(self._lock)
+        except OSError as exc:
+            return exc.errno in (errno.ENOENT, errno.ENOTDIR)
+
+    def status(self, name: str) -> FileStatus:
+        status = os.stat(self.root / name)
+        if stat.S_ISDIR(status.st_mode):
+            raise IsADirectoryError(errno.EISDIR, os.strerror(errno.EISDIR))
+        return FileStatus(status.st_size, (status.st_dev, status.st_ino))
+
+    def identity(self, handle: int) -> object:
+        status = os.fstat(handle)
+        return status.st_dev, status.st_ino
+
+    def read_uncached(self, name: str, position: int, count: int) -> bytes:
+        handle = os.open(self.root / name, os.O_RDONLY | os.O_CLOEXEC | os.O_NONBLOCK)
+        try:
+            if sys.platform == "darwin":
+                fcntl.fcntl(handle, fcntl.F_NOCACHE, 1)
+            else:
+                try:
+                    return _read_directly(handle, position, count)
+                except OSError as exc:
+                    if exc.errno != errno.EINVAL:
+                        raise
+                # The file system has no O_DIRECT. Asking it to drop the cached pages is the next best thing.
+                fcntl.fcntl(handle, fcntl.F_SETFL, 0)
+                os.posix_fadvise(handle, position, _whole_blocks(count), os.POSIX_FADV_DONTNEED)
+            return self.read(handle, position, count)
+        finally:
+            os.close(handle)
 
     def list(self, directory: str) -> Sequence[str]:
         try:
@@ -126,6 +163,16 @@ class OsFiles:
     def space(self) -> Space:
         usage, inodes = shutil.disk_usage(self.root), os.statvfs(self.root)
         return Space(usage.total, usage.free, inodes.f_files, inodes.f_favail)
+
+
+def _read_directly(handle: int, position: int, count: int) -> bytes:
+    fcntl.fcntl(handle, fcntl.F_SETFL, os.O_DIRECT)
+    with mmap.mmap(-1, _whole_blocks(count), mmap.MAP_PRIVATE) as buffer:  # O_DIRECT needs aligned memory.
+        return buffer[: min(count, os.preadv(handle, [buffer], position))]
+
+
+def _whole_blocks(count: int) -> int:
+    return count + -count % _DIRECT_ALIGNMENT
 
 
 def sync_file(handle: int, *, data_only: bool = False) -> None:

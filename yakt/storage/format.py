@@ -46,6 +46,11 @@ TOP_LEVEL_FILES = (
 BOOTSTRAP_SNAPSHOT_ID = OffsetAndEpoch(Epoch(0), Offset(0))
 """The checkpoint that `kafka-storage format` writes. It belongs to one node: it is not sent to others."""
 
+REPLACED_FILES = frozenset(
+    {META_PROPERTIES, VOTER_DIRECTORIES, VOTERS, LINEAGE, GIVEN_WAY, QUORUM_STATE, EPOCH_CHECKPOINT, PARTITION_METADATA}
+)
+"""The small files that are only ever replaced as a whole."""
+
 DELETED = ".deleted"
 PART = ".part"
 TEMPORARY = ".tmp"

@@ -8,17 +8,20 @@ changed the log since, without knowing of this file.
 from bisect import bisect_left
 from collections.abc import Sequence
 
-from yakt.errors import CodecError
+from yakt.errors import CodecError, ReadError
 from yakt.ids import Epoch, Offset, OffsetAndEpoch
 from yakt.storage import format as fmt
 from yakt.storage.disk import FailStopDisk
 
 
 def load_high_watermark(disk: FailStopDisk, notes: list[str]) -> OffsetAndEpoch | None:
-    """Return the stored high watermark; None if the file is missing or corrupt."""
-    data = disk.load(fmt.HIGH_WATERMARK)
+    """Return the stored high watermark; None if the file is missing, unreadable or corrupt."""
     try:
+        data = disk.load(fmt.HIGH_WATERMARK)
         return fmt.parse_high_watermark(data) if data else None
+    except ReadError as exc:
+        notes.append(f"{exc.fault}: the node will learn the high watermark from the leader again")
+        return None
     except CodecError as exc:
         notes.append(
             f"{disk.path(fmt.HIGH_WATERMARK)}: {exc}: the node will learn the high watermark from the leader again"
@@ -27,7 +30,7 @@ def load_high_watermark(disk: FailStopDisk, notes: list[str]) -> OffsetAndEpoch 
 
 
 class HighWatermarkFile:
-    """The open high watermark file. `offset` is the stored value, or 0."""
+    """The open high watermark file. `offset` is the stored value, or 0, and `contents` are the file's bytes."""
 
     def __init__(
         self, disk: FailStopDisk, epochs: Sequence[OffsetAndEpoch], end_offset: Offset, found: OffsetAndEpoch | None
@@ -36,19 +39,21 @@ class HighWatermarkFile:
 
         The stored value `found` is ignored if it does not match that log.
         """
-        self.offset = Offset(0)
+        point = OffsetAndEpoch(Epoch(0), Offset(0))
         if found is not None and found.offset <= end_offset and found == _point_at(epochs, found.offset):
-            self.offset = found.offset
-        self._file = disk.open(fmt.HIGH_WATERMARK, create=not self.offset)
+            point = found
+        self.offset, self.contents = point.offset, fmt.format_high_watermark(point)
+        self.file = disk.open(fmt.HIGH_WATERMARK, create=not self.offset)
         if not self.offset:
-            self._file.write(0, (fmt.format_high_watermark(OffsetAndEpoch(Epoch(0), Offset(0))),))
+            self.file.write(0, (self.contents,))
         if found is None:
             disk.sync_directory("")
 
     def save(self, epochs: Sequence[OffsetAndEpoch], offset: Offset) -> None:
         """All records below `offset` are committed, and durable in the log that has these epochs."""
         if offset > self.offset and (point := _point_at(epochs, offset)) is not None:
-            self._file.write(0, (fmt.format_high_watermark(point),))
+            self.contents = fmt.format_high_watermark(point)
+            self.file.write(0, (self.contents,))
             self.offset = offset
 
     def sync(self) -> None:
@@ -56,12 +61,12 @@ class HighWatermarkFile:
 
         The first byte, which never changes, is written again, so that the sync has to reach the disk.
         """
-        self._file.write(0, (b"0",))
-        self._file.sync()
+        self.file.write(0, (b"0",))
+        self.file.sync()
 
     def close(self) -> None:
         """Close the file."""
-        self._file.close()
+        self.file.close()
 
 
 def _point_at(epochs: Sequence[OffsetAndEpoch], offset: Offset) -> OffsetAndEpoch | None:

@@ -13,10 +13,11 @@ from yakt.storage.format import RecoveryPoint
 
 
 class RecoveryPointFile:
-    """The open file, and the slot in force."""
+    """The open file, its bytes, and the slot in force."""
 
-    def __init__(self, file: File, point: RecoveryPoint) -> None:
-        self._file = file
+    def __init__(self, file: File, contents: bytes, point: RecoveryPoint) -> None:
+        self.file = file
+        self.contents = contents
         self.point = point
 
     @classmethod
@@ -25,11 +26,12 @@ class RecoveryPointFile:
         if fmt.RECOVERY_POINT not in disk.list(""):
             return None
         file = disk.open(fmt.RECOVERY_POINT)
-        point = fmt.parse_recovery_point(file.read(0, 2 * fmt.SLOT_SIZE))
+        contents = file.read(0, 2 * fmt.SLOT_SIZE)
+        point = fmt.parse_recovery_point(contents)
         if point is None:
             # No crash causes this: the file was complete when it got its name, and a write changes only one slot.
             raise DamagedDirectoryError(f"{file.path}: both slots are corrupt")
-        return cls(file, point)
+        return cls(file, contents, point)
 
     @classmethod
     def create(cls, disk: FailStopDisk, flushed: Offset) -> "RecoveryPointFile":
@@ -37,17 +39,18 @@ class RecoveryPointFile:
         point = RecoveryPoint(0, flushed)
         temporary = fmt.RECOVERY_POINT + fmt.TEMPORARY
         file = disk.open(temporary, create=True)
-        file.append((fmt.format_recovery_point(point), b" " * (fmt.SLOT_SIZE - 1) + b"\n"))
+        contents = fmt.format_recovery_point(point) + b" " * (fmt.SLOT_SIZE - 1) + b"\n"
+        file.append((contents,))
         file.sync()
         disk.rename(temporary, fmt.RECOVERY_POINT)
         disk.sync_directory("")
         file.name = fmt.RECOVERY_POINT
-        return cls(file, point)
+        return cls(file, contents, point)
 
     @property
     def path(self) -> str:
         """The full path, for messages."""
-        return self._file.path
+        return self.file.path
 
     @property
     def flushed(self) -> Offset:
@@ -70,10 +73,12 @@ class RecoveryPointFile:
 
     def close(self) -> None:
         """Close the file."""
-        self._file.close()
+        self.file.close()
 
     def _write(self, point: RecoveryPoint, *, durable: bool) -> None:
-        self._file.write(point.position, (fmt.format_recovery_point(point),))
+        slot, at = fmt.format_recovery_point(point), point.position
+        self.file.write(at, (slot,))
+        self.contents = self.contents[:at] + slot + self.contents[at + len(slot) :]
         if durable:
-            self._file.sync()
+            self.file.sync()
         self.point = point

@@ -1,14 +1,16 @@
 """Reads the batches of a file, and finds out where and how it is corrupt."""
 
 import struct
-from collections.abc import Iterator
+from bisect import bisect_right
+from collections.abc import Iterator, Sequence
+from operator import attrgetter
 from typing import NamedTuple, Protocol
 
 import google_crc32c
 
 from yakt.batch import HEAD_SIZE, RecordBatch
 from yakt.errors import CodecError
-from yakt.ids import Offset
+from yakt.ids import Epoch, Offset, OffsetAndEpoch
 from yakt.wire import batch as wire
 
 _HEADER = struct.Struct(">qiiBIhi")
@@ -21,6 +23,7 @@ _SEARCH_WINDOW = 4 << 20
 _NO_PRODUCER = b"\xff" * 14
 """The fields producerId, producerEpoch and baseSequence, which have these values in all batches of a metadata log."""
 _NO_PRODUCER_AT = 43
+_OFFSET = attrgetter("offset")
 
 
 class Damage(Exception):  # noqa: N818 - not an error by itself
@@ -97,6 +100,20 @@ def walk(file: Readable, position: int = 0) -> Iterator[tuple[int, RecordBatch]]
             raise Damage(position, "the file has become shorter", incomplete=True)
         yield position, batch
         position += size
+
+
+def epoch_at(epochs: Sequence[OffsetAndEpoch], offset: int) -> Epoch | None:
+    """The epoch of the record at `offset`. `epochs` has each epoch with its first offset, ascending."""
+    index = bisect_right(epochs, offset, key=_OFFSET)
+    return epochs[index - 1].epoch if index else None
+
+
+def check_place(batch: RecordBatch, position: int, base_offset: int, epoch: Epoch | None) -> None:
+    """Raise Damage unless the batch at `position` has this base offset and epoch, which its CRC does not cover."""
+    if batch.base_offset != base_offset:
+        raise Damage(position, f"the base offset is {batch.base_offset}, not {base_offset}")
+    if batch.leader_epoch != epoch:
+        raise Damage(position, f"the leader epoch is {batch.leader_epoch}, not {epoch}")
 
 
 def finds_valid_batch(file: Readable, position: int, above: Offset) -> bool:

@@ -13,12 +13,13 @@ from collections.abc import Callable, Sequence
 import attrs
 
 from yakt.batch import LeaderChange, RecordBatch
-from yakt.errors import CodecError, StorageError
+from yakt.errors import CodecError, ReadError, StorageError
 from yakt.ids import Offset, OffsetAndEpoch
 from yakt.storage import format as fmt
+from yakt.storage.damage import FileDamage
 from yakt.storage.disk import FailStopDisk, File
 from yakt.storage.recovery_point import RecoveryPointFile
-from yakt.storage.scan import BatchHeader, Damage, read_headers
+from yakt.storage.scan import BatchHeader, Damage, check_place, epoch_at, read_headers
 from yakt.storage.tail import Tail
 from yakt.wire import batch as wire
 
@@ -49,10 +50,13 @@ class Segment:
             self._offsets.append(base_offset)
             self._positions.append(position)
 
-    def position_before(self, offset: Offset) -> int:
-        """The position of a batch at or before the one with `offset`, at most INDEX_STEP bytes and a batch away."""
+    def batch_before(self, offset: Offset) -> tuple[int, int]:
+        """The position and base offset of a batch at or before the one with `offset`.
+
+        That batch is at most INDEX_STEP bytes and a batch away.
+        """
         index = bisect_right(self._offsets, offset) - 1
-        return self._positions[index] if index >= 0 else 0
+        return (self._positions[index], self._offsets[index]) if index >= 0 else (0, self.base_offset)
 
     def cut_index(self, position: int) -> None:
         """Forget the positions from `position` on."""
@@ -91,6 +95,13 @@ class SegmentedLog:
     _flush: PendingFlush | None = None
     _to_close: list[File] = attrs.field(factory=list)
     _readers: list[Segment] = attrs.field(factory=list)
+    _trimmed_epochs: list[OffsetAndEpoch] = attrs.field(factory=list)
+    """The epochs of the batches before `start_offset` that the first segment still has. A start reads those too."""
+
+    @property
+    def stored_epochs(self) -> list[OffsetAndEpoch]:
+        """The epochs of all batches in the segment files, each with its first offset, ascending."""
+        return self._trimmed_epochs + self.epochs
 
     @property
     def size(self) -> int:
@@ -157,6 +168,25 @@ class SegmentedLog:
         self._close(old)
         return segment
 
+    def open_active_segment(self) -> None:
+        """Open the last segment before the first write, which would otherwise fail if the file is deleted by then."""
+        self._opened(self.segments[-1])
+
+    def leave_active_segment(self) -> None:
+        """Continue in a new file, because the active segment is damaged.
+
+        Unlike an ordinary roll, this keeps the old file open, because it may have lost its name. It also leaves
+        `flushed_offset` to the next flush, from which the core learns of it.
+        """
+        old = self.segments[-1]
+        if old.base_offset == self.end_offset:
+            self.disk.replace(old.name, b"")
+            self._close(old)
+            self._opened(old)
+        else:
+            self._opened(old).sync()
+            self._create(self.end_offset)
+
     def _create(self, base_offset: Offset) -> Segment:
         segment = Segment(base_offset)
         segment.file = self.disk.open(segment.name, create=True)
@@ -204,7 +234,7 @@ class SegmentedLog:
         if end_offset >= self.end_offset:
             return
         # This raises if no batch starts there, before anything has changed.
-        self._position_of(self._segment_of(end_offset), end_offset)
+        position = self._position_of(self._segment_of(end_offset), end_offset)
         self.tail.drop_from(end_offset)
         if self._flush is not None:
             self._flush.end_offset = min(self._flush.end_offset, end_offset)
@@ -212,21 +242,26 @@ class SegmentedLog:
         self._opened(self.segments[-1]).sync()
         self.flushed_offset = end_offset
         self.point.intend_truncate(end_offset)
-        self.cut_files(end_offset)
+        self.cut_files(end_offset, position)
         self.end_offset = end_offset
         self.epochs = [entry for entry in self.epochs if entry.offset < end_offset]
         self.save_epochs()
         self.point.save(self.flushed_offset, durable=True)
 
-    def cut_files(self, end_offset: Offset) -> None:
-        """Truncate the segment files.
+    def cut_files(self, end_offset: Offset, position: int | None = None) -> None:
+        """Truncate the segment files. `position` is that of the batch at `end_offset` in its segment, if it is known.
 
         Recovery calls this, too. Raises StorageError if no batch starts at `end_offset`.
         """
         while len(self.segments) > 1 and self.segments[-1].base_offset >= end_offset:
             self._drop(self.segments.pop())
         last = self.segments[-1]
-        position = self._position_of(last, end_offset) if end_offset > last.base_offset else 0
+        if end_offset <= last.base_offset:
+            position = 0
+        elif position is None:
+            position = self._position_of(last, end_offset)
+        elif position == 0:  # The batch was the first of a segment that is now deleted.
+            position = last.size
         if position < last.size:
             self._opened(last).truncate(position)
             last.size = position
@@ -244,7 +279,7 @@ class SegmentedLog:
         self.point.intend_restart(snapshot_id)
         self.restart_files(snapshot_id.offset)
         self.start_offset = self.end_offset = self.flushed_offset = snapshot_id.offset
-        self.epochs = [snapshot_id]
+        self.epochs, self._trimmed_epochs = [snapshot_id], []
         self.save_epochs()
         self.point.save(self.flushed_offset, durable=True)
 
@@ -257,7 +292,7 @@ class SegmentedLog:
     def trim(self, start_offset: Offset) -> None:
         """Let the log start at `start_offset`, the end of a durable snapshot, and delete the segments before it."""
         assert self.start_offset <= start_offset <= self.end_offset, f"trim to {start_offset}"
-        if start_offset == self.start_offset:
+        if start_offset == self.start_offset and self._segment_of(start_offset) is self.segments[0]:
             return
         self.start_offset = start_offset
         self.raise_first_epoch()
@@ -269,6 +304,9 @@ class SegmentedLog:
 
     def raise_first_epoch(self) -> None:
         """Remove the epochs that ended before the log start, and let the first one that is left start there."""
+        trimmed = [entry for entry in self.stored_epochs if entry.offset < self.start_offset]
+        first = bisect_right(trimmed, self.segments[0].base_offset, key=lambda entry: entry.offset)
+        self._trimmed_epochs = trimmed[max(0, first - 1) :]
         while len(self.epochs) > 1 and self.epochs[1].offset <= self.start_offset:
             self.epochs.pop(0)
         if self.epochs and self.epochs[0].offset < self.start_offset:
@@ -284,8 +322,8 @@ class SegmentedLog:
         """Return whole batches, of which the first contains `start_offset` and none starts at or after `end_offset`.
 
         There is at least one batch, and together they have at most `max_bytes` bytes if there are several. A read never
-        crosses the end of a segment. Raises StorageError if the files do not reach back to `start_offset`, or are
-        damaged.
+        crosses the end of a segment. Raises StorageError if the files do not reach back to `start_offset`, and
+        ReadError if they are damaged.
         """
         kept = self.tail.start_offset
         if kept is not None and start_offset >= kept:
@@ -294,26 +332,21 @@ class SegmentedLog:
         if start_offset >= end_offset:
             return []
         segment = self._segment_of(start_offset)
-        position = segment.position_before(start_offset)
-        file = self._opened(segment)
-        data = file.read(position, min(max_bytes + INDEX_STEP, segment.size - position))
-        try:
-            first, last = _range(data, position, start_offset, end_offset, max_bytes)
-            if first is None:  # A batch before the first wanted one is larger than what was read.
-                return self._read_slowly(segment, start_offset, end_offset, max_bytes)
-            return wire.split(data[first.position - position : last - position])
-        except (Damage, CodecError) as exc:
-            raise StorageError(f"{file.path}: corrupted after the node started, near byte {position}: {exc}") from exc
-
-    def _read_slowly(
-        self, segment: Segment, start_offset: Offset, end_offset: Offset, max_bytes: int
-    ) -> list[RecordBatch]:
-        file = self._opened(segment)
         head = self._head_of(segment, start_offset)
-        size = max(head.size, min(max_bytes, segment.size - head.position))
-        data = file.read(head.position, size)
-        _, last = _range(data, head.position, start_offset, end_offset, max_bytes)
-        return wire.split(data[: last - head.position])
+        size = min(max(head.size, max_bytes), segment.size - head.position)
+        data = self._opened(segment).read(head.position, size)
+        batches: list[RecordBatch] = []
+        epochs, at, offset = self.stored_epochs, 0, head.base_offset
+        try:
+            while offset < end_offset and (batch := wire.read_batch(data, at)) is not None:
+                check_place(batch, head.position + at, offset, epoch_at(epochs, offset))
+                batches.append(batch)
+                at, offset = at + batch.size, batch.end_offset
+            if not batches:
+                raise Damage(head.position, "the file ends within a batch")
+        except (Damage, CodecError) as exc:
+            raise self.disk.corrupt(FileDamage(segment.name, exc.reason, head.position + at, offset)) from exc
+        return batches
 
     def read_bytes(self, start_offset: Offset, max_bytes: int) -> bytes:
         """See `Store.read_bytes`."""
@@ -322,12 +355,20 @@ class SegmentedLog:
         return self._opened(segment).read(position, min(max_bytes, segment.size - position))
 
     def bytes_from(self, offset: Offset) -> int:
-        """The size of the log starting at the batch that contains `offset`."""
+        """The size of the log starting at the batch that contains `offset`; a little more if that is damaged."""
         if offset >= self.end_offset:
             return 0
         segment = self._segment_of(offset)
         later = sum(other.size for other in self.segments if other.base_offset > segment.base_offset)
-        return later + segment.size - self._head_of(segment, offset).position
+        try:
+            return later + segment.size - self._head_of(segment, offset).position
+        except ReadError:
+            return later + segment.size - segment.batch_before(offset)[0]
+
+    def segment_at(self, base_offset: Offset) -> Segment | None:
+        """The segment that starts at this offset, if there is one."""
+        segment = self._segment_of(max(base_offset, self.segments[0].base_offset))
+        return segment if segment.base_offset == base_offset else None
 
     def _segment_of(self, offset: Offset) -> Segment:
         index = bisect_right(self.segments, offset, key=lambda segment: segment.base_offset) - 1
@@ -337,7 +378,16 @@ class SegmentedLog:
         return self.segments[index]
 
     def _position_of(self, segment: Segment, offset: Offset) -> int:
-        """The position of the batch that starts at `offset`, or the size of the segment if that is its end."""
+        """The position of the batch that starts at `offset`, or the size of the segment if that is its end.
+
+        The batches in memory are used if they reach back far enough, so that a damaged segment can be truncated too.
+        """
+        kept = self.tail.start_offset
+        if kept is not None and kept <= offset:
+            end = next((one.base_offset for one in self.segments if one.base_offset > offset), self.end_offset)
+            batches = self.tail.read(offset, end, segment.size)
+            if batches and (batches[0].base_offset, batches[-1].end_offset) == (offset, end):
+                return segment.size - sum(batch.size for batch in batches)
         head = self._head_of(segment, offset, missing_ok=True)
         if head.base_offset != offset:
             path = self.disk.path(segment.name)
@@ -349,15 +399,16 @@ class SegmentedLog:
     def _head_of(self, segment: Segment, offset: Offset, *, missing_ok: bool = False) -> BatchHeader:
         """The position of the batch that contains `offset`.
 
-        With `missing_ok`, an empty header is returned if `offset` is past the end.
+        With `missing_ok`, an empty header is returned if `offset` is past the end. Raises ReadError.
         """
         file = self._opened(segment)
-        position = segment.position_before(offset)
-        end: int = segment.base_offset
+        position, end = segment.batch_before(offset)
         try:
             while position < segment.size:
                 before = position
                 for head in read_headers(file.read(position, INDEX_STEP), 0, position):
+                    if head.base_offset != end:
+                        raise Damage(position, f"the base offset is {head.base_offset}, not {end}")
                     if head.end_offset > offset:
                         return head
                     position, end = head.position + head.size, head.end_offset
@@ -365,9 +416,10 @@ class SegmentedLog:
                         return BatchHeader(position, end, end, 0)
                 if position == before:
                     raise Damage(position, "less than a batch's header")
+            if not missing_ok:
+                raise Damage(segment.size, f"the segment ends before offset {offset}")
         except Damage as exc:
-            raise StorageError(f"{file.path}: {exc}") from exc
-        assert missing_ok, f"{file.path}: offset {offset} is after the end, {end}"
+            raise self.disk.corrupt(FileDamage(segment.name, exc.reason, exc.position, end)) from exc
         return BatchHeader(position, max(end, offset), max(end, offset), 0)
 
     # --- handles ---
@@ -375,7 +427,7 @@ class SegmentedLog:
     def _opened(self, segment: Segment) -> File:
         file = segment.file
         if file is None:
-            file = segment.file = self.disk.open(segment.name)
+            file = segment.file = self.disk.open_to_read(segment.name, segment.size)
             if segment is not self.segments[-1]:
                 self._readers.append(segment)
                 if len(self._readers) > READERS_MAX:
@@ -386,10 +438,12 @@ class SegmentedLog:
         if segment in self._readers:
             self._readers.remove(segment)
         if segment.file is not None:
-            # The flush in progress may be using this file. The operating system must not give its handle to another
-            # file yet.
-            (self._to_close.append if self._flush is not None else File.close)(segment.file)
+            self.close_after_flush(segment.file)
             segment.file = None
+
+    def close_after_flush(self, file: File) -> None:
+        """Close a file that the flush in progress may be using. Its handle must not go to another file until then."""
+        (self._to_close.append if self._flush is not None else File.close)(file)
 
     def finish(self) -> None:
         """Make the log durable and record that. No flush may be in progress."""
@@ -407,24 +461,3 @@ class SegmentedLog:
                 segment.file = None
         self._readers.clear()
         self.point.close()
-
-
-def _range(
-    data: bytes, position: int, start_offset: Offset, end_offset: Offset, max_bytes: int
-) -> tuple[BatchHeader | None, int]:
-    """Return the first batch in `data` that contains `start_offset`, if it is complete, and the position where the last
-    wanted batch ends."""
-    first: BatchHeader | None = None
-    last = position
-    for head in read_headers(data, 0, position):
-        end = head.position + head.size
-        if head.end_offset <= start_offset:
-            continue
-        if end - position > len(data) or head.base_offset >= end_offset:
-            break
-        if first is None:
-            first = head
-        elif end - first.position > max_bytes:
-            break
-        last = end
-    return first, last

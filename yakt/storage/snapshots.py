@@ -11,11 +11,13 @@ from collections.abc import Callable, Iterator
 import msgspec
 
 from yakt.batch import ControlRecord, KRaftVersion, RecordBatch, SnapshotHeader, Voters
-from yakt.errors import CodecError, StorageError
+from yakt.errors import CodecError, ReadError, StorageError
 from yakt.ids import Epoch, OffsetAndEpoch
 from yakt.storage import format as fmt
+from yakt.storage.damage import FileDamage
 from yakt.storage.disk import FailStopDisk, File
 from yakt.storage.scan import Damage, Readable, walk
+from yakt.storage.snapshot_ranges import SnapshotRanges
 from yakt.wire.snapshot import check_snapshot
 
 DELETE_DELAY_MS = 60_000
@@ -84,6 +86,7 @@ class SnapshotFiles:
         self._known: dict[OffsetAndEpoch, SnapshotFile] = {}
         self._deleted: dict[OffsetAndEpoch, _Deleted] = {}
         self._served: dict[OffsetAndEpoch, File] = {}
+        self._ranges: dict[OffsetAndEpoch, SnapshotRanges] = {}
         self._is_download_checked = False
         self._download: tuple[OffsetAndEpoch, File] | None = None
         for name in disk.list(fmt.LOG_DIRECTORY):
@@ -94,6 +97,13 @@ class SnapshotFiles:
                 file = disk.open(path)
                 self._sizes[snapshot_id] = file.size
                 file.close()
+
+    def __contains__(self, snapshot_id: OffsetAndEpoch) -> bool:
+        return snapshot_id in self._sizes
+
+    def is_damaged(self, snapshot_id: OffsetAndEpoch) -> bool:
+        """Whether damage was found in this snapshot."""
+        return fmt.snapshot_name(snapshot_id) in self.disk.damage.unrepaired
 
     @property
     def ids(self) -> tuple[OffsetAndEpoch, ...]:
@@ -129,6 +139,7 @@ class SnapshotFiles:
                 path = f"{fmt.LOG_DIRECTORY}/{name}"
                 self.disk.rename(path, f"{path}.damaged")
                 self.disk.sync_directory(fmt.LOG_DIRECTORY)
+                self.disk.damage.repairs += 1
                 notes.append(f"{self.disk.path(path)}: renamed it to {name}.damaged; its records are still in the log")
 
     def check(self, snapshot_id: OffsetAndEpoch) -> SnapshotFile:
@@ -163,10 +174,21 @@ class SnapshotFiles:
         return snapshot
 
     def batches(self, snapshot_id: OffsetAndEpoch) -> Iterator[RecordBatch]:
-        """All batches of a snapshot, with its header and footer, each of them checked."""
-        file = self.disk.open(fmt.snapshot_name(snapshot_id))
+        """All batches of a snapshot, with its header and footer, each of them checked. Raises ReadError."""
+        return self._batches(snapshot_id, self._sizes.get(snapshot_id, 0))
+
+    def _batches(self, snapshot_id: OffsetAndEpoch, size: int) -> Iterator[RecordBatch]:
+        file, position = self.disk.open_to_read(fmt.snapshot_name(snapshot_id), size), 0
         try:
-            yield from checked_batches(file, snapshot_id)
+            for batch in checked_batches(file, snapshot_id):
+                yield batch
+                position += batch.size
+        except ReadError:
+            raise
+        except StorageError as exc:
+            self.disk.check()
+            self.disk.damage.report(FileDamage(file.name, "the snapshot is corrupt", position))
+            raise ReadError(exc.fault) from None
         finally:
             file.close()
 
@@ -175,17 +197,18 @@ class SnapshotFiles:
         one.
         """
         name = fmt.snapshot_name(fmt.BOOTSTRAP_SNAPSHOT_ID)
-        if name.rpartition("/")[2] not in self.disk.list(fmt.LOG_DIRECTORY):
+        if (data := self.disk.load(name)) is None:
             return ()
-        records = [record for batch in self.batches(fmt.BOOTSTRAP_SNAPSHOT_ID) for record in batch.control]
+        records = [record for batch in self._batches(fmt.BOOTSTRAP_SNAPSHOT_ID, len(data)) for record in batch.control]
+        self.disk.small_files[name] = data  # The next start may need this file too.
         return tuple(record for record in records if isinstance(record, KRaftVersion | Voters))
 
     # --- serving ---
 
     def read(self, snapshot_id: OffsetAndEpoch, position: int, max_bytes: int) -> bytes:
-        """Return bytes of a snapshot file.
+        """Return bytes of a snapshot file, after checking them.
 
-        Raises LookupError if there is none, or if it was deleted over a minute ago.
+        Raises LookupError if there is none, or if it was deleted over a minute ago, and ReadError if it is damaged.
         """
         file = self._served.pop(snapshot_id, None)
         if file is None:
@@ -194,13 +217,22 @@ class SnapshotFiles:
                 name += fmt.DELETED
             elif snapshot_id not in self._sizes:
                 raise LookupError(f"no snapshot {snapshot_id}")
-            file = self.disk.open(name)
+            file = self.disk.open_to_read(name, self.size_of(snapshot_id))
         self._served[snapshot_id] = file
         while len(self._served) > SERVED_MAX:
             self._served.pop(next(iter(self._served))).close()
         if snapshot_id in self._deleted:
             self._deleted[snapshot_id].was_read = True
-        return file.read(position, max_bytes)
+        ranges = self._ranges.setdefault(snapshot_id, SnapshotRanges(snapshot_id.epoch))
+        try:
+            return ranges.read(file, position, max_bytes)
+        except Damage as damage:
+            raise self.disk.corrupt(FileDamage(file.name, damage.reason, damage.position)) from None
+
+    def _stop_serving(self, snapshot_id: OffsetAndEpoch) -> None:
+        self._ranges.pop(snapshot_id, None)
+        if (file := self._served.pop(snapshot_id, None)) is not None:
+            file.close()
 
     def size_of(self, snapshot_id: OffsetAndEpoch) -> int:
         """The size in bytes of a snapshot that `read` can read. Raises LookupError."""
@@ -210,8 +242,8 @@ class SnapshotFiles:
     # --- making ---
 
     def begin(self, snapshot_id: OffsetAndEpoch) -> SnapshotWriter:
-        """Start to write a snapshot of this node's own state."""
-        assert snapshot_id not in self._sizes, f"snapshot {snapshot_id} exists already"
+        """Start to write a snapshot of this node's own state. It may replace a damaged one."""
+        assert snapshot_id not in self or self.is_damaged(snapshot_id), f"snapshot {snapshot_id} exists already"
         return SnapshotWriter(self, snapshot_id, self.disk.open(fmt.part_name(snapshot_id, "own"), create=True))
 
     def write_part(self, snapshot_id: OffsetAndEpoch, position: int, data: bytes) -> None:
@@ -248,18 +280,15 @@ class SnapshotFiles:
 
     def adopt(self, snapshot_id: OffsetAndEpoch, file: File) -> SnapshotFile:
         """Give a complete and durable `.part` file its final name, durably."""
-        size = file.size
+        size, first = file.size, next(checked_batches(file, snapshot_id))
         file.close()
         name = fmt.snapshot_name(snapshot_id)
         self.disk.restrict(file.name, _READ_ONLY)
         self.disk.rename(file.name, name)
         self.disk.sync_directory(fmt.LOG_DIRECTORY)
         self._sizes[snapshot_id] = size
-        self._known.pop(snapshot_id, None)
-        stale = self._served.pop(snapshot_id, None)
-        if stale is not None:
-            stale.close()
-        snapshot = self.find(snapshot_id)
+        self._stop_serving(snapshot_id)
+        snapshot = self._describe(snapshot_id, first)
         self.on_adopted(snapshot)
         return snapshot
 
@@ -276,7 +305,7 @@ class SnapshotFiles:
     def retire(self, snapshot_id: OffsetAndEpoch, now_ms: int) -> None:
         """Delete a snapshot, durably. It can still be read for a minute, or as long as it is being downloaded."""
         name = fmt.snapshot_name(snapshot_id)
-        self.disk.rename(name, name + fmt.DELETED)
+        self.disk.rename(name, name + fmt.DELETED, missing_ok=True)
         self.disk.sync_directory(fmt.LOG_DIRECTORY)
         was_read = snapshot_id in self._served
         self._deleted[snapshot_id] = _Deleted(self._sizes.pop(snapshot_id), now_ms + DELETE_DELAY_MS, was_read)
@@ -290,9 +319,7 @@ class SnapshotFiles:
                 deleted.due_ms = now_ms + DELETE_DELAY_MS
             elif now_ms >= deleted.due_ms:
                 del self._deleted[snapshot_id]
-                file = self._served.pop(snapshot_id, None)
-                if file is not None:
-                    file.close()
+                self._stop_serving(snapshot_id)
                 self.disk.unlink(fmt.snapshot_name(snapshot_id) + fmt.DELETED)
 
     def close(self) -> None:

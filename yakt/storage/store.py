@@ -6,7 +6,8 @@ install_snapshot and SnapshotWriter.finish return when their result is durable. 
 the offset that a later `finish_flush` returns.
 
 After the first failed write or sync, every method raises StorageError. The node must then stop and recover at its next
-start, because a second fsync may report success for data that was lost.
+start, because a second fsync may report success for data that was lost. A failed read raises ReadError instead, and
+puts the file on the list `Store.damage`, from which `yakt.storage.scrub` repairs it.
 """
 
 from collections.abc import Callable, Iterator, Mapping, Sequence
@@ -15,7 +16,7 @@ from pathlib import Path
 import msgspec
 
 from yakt.batch import ControlRecord, KRaftVersion, RecordBatch
-from yakt.errors import DamagedDirectoryError, StorageError
+from yakt.errors import DamagedDirectoryError, ReadError, StorageError
 from yakt.ids import ZERO_UUID, Epoch, NodeId, Offset, OffsetAndEpoch, ReplicaKey, Uuid
 from yakt.logger import logger
 from yakt.storage import format as fmt
@@ -28,6 +29,7 @@ from yakt.storage.format import QuorumState
 from yakt.storage.high_watermark import HighWatermarkFile, load_high_watermark
 from yakt.storage.membership import Membership
 from yakt.storage.recovery import RecoveredLog, recover_log
+from yakt.storage.scrub.files import StoreFiles
 from yakt.storage.segments import PendingFlush, SegmentedLog
 from yakt.storage.snapshots import SnapshotFile, SnapshotFiles, SnapshotWriter
 
@@ -252,6 +254,10 @@ class Store:
             committed_offset=self._committed,
             notes=(*notes, *recovered_log.notes),
         )
+        log.open_active_segment()
+        self.files = StoreFiles(disk, log, snapshots, self._high_watermark)
+        self.damage = disk.damage
+        self.damage.is_in_use = lambda name: self.files.expected(name) is not None
 
     # --- the log ---
 
@@ -313,7 +319,7 @@ class Store:
         """Return whole batches, of which the first contains `start_offset` and none starts at or after `end_offset`.
 
         There is at least one batch, and together they have at most `max_bytes` bytes if there are several. A read never
-        crosses the end of a segment. Raises StorageError if the file is damaged.
+        crosses the end of a segment. Raises ReadError if the file is damaged.
         """
         return self._log.read(start_offset, end_offset, max_bytes)
 
@@ -400,12 +406,16 @@ class Store:
         """The size of the log after the end of the newest snapshot, or of the whole log if there is none."""
         return self._since_snapshot + self._log.appended_bytes - self._appended_then
 
+    def is_snapshot_damaged(self, snapshot_id: OffsetAndEpoch) -> bool:
+        """Whether damage was found in this snapshot. If so, `begin_snapshot` accepts its id again."""
+        return self._snapshots.is_damaged(snapshot_id)
+
     def begin_snapshot(self, snapshot_id: OffsetAndEpoch) -> SnapshotWriter:
         """Start to write a snapshot of this node's own state."""
         return self._snapshots.begin(snapshot_id)
 
     def snapshot_batches(self, snapshot_id: OffsetAndEpoch) -> Iterator[RecordBatch]:
-        """All batches of a snapshot, with its header and footer. Raises StorageError where the file is damaged."""
+        """All batches of a snapshot, with its header and footer. Raises ReadError where the file is damaged."""
         return self._snapshots.batches(snapshot_id)
 
     def snapshot_control(self, snapshot_id: OffsetAndEpoch) -> tuple[ControlRecord, ...]:
@@ -413,7 +423,7 @@ class Store:
         return self._snapshots.find(snapshot_id).control
 
     def read_snapshot(self, snapshot_id: OffsetAndEpoch, position: int, max_bytes: int) -> bytes:
-        """Return bytes of a snapshot file.
+        """Return bytes of a snapshot file. Raises ReadError if a batch that they belong to is damaged.
 
         A deleted snapshot can still be read for a minute; then this raises LookupError.
         """
@@ -478,10 +488,13 @@ class Store:
         return used > min(RETAINED_SNAPSHOTS * self._newest.size, (used + limits.free_bytes()) // 3)
 
     def _is_too_old(self, oldest: OffsetAndEpoch, now_ms: int) -> bool:
-        return now_ms - self._snapshots.find(oldest).timestamp_ms > self._limits.retention_ms
+        try:
+            return now_ms - self._snapshots.find(oldest).timestamp_ms > self._limits.retention_ms
+        except ReadError:
+            return False
 
     def _on_snapshot(self, snapshot: SnapshotFile) -> None:
-        if self._newest is None or snapshot.id > self._newest.id:
+        if self._newest is None or snapshot.id >= self._newest.id:
             self._newest = snapshot
         if self._newest is snapshot and snapshot.id.offset <= self._log.end_offset:
             self._mark_snapshot()

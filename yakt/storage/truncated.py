@@ -4,6 +4,9 @@ Such records were never committed, unless the disks of other voters were lost or
 right after a power failure. Then these files may be the only copy.
 """
 
+from contextlib import suppress
+
+from yakt.errors import ReadError
 from yakt.ids import Offset
 from yakt.storage import format as fmt
 from yakt.storage.disk import FailStopDisk, File
@@ -19,15 +22,16 @@ def keep_aside(disk: FailStopDisk, log: SegmentedLog, start_offset: Offset, byte
     """Copy the log from `start_offset` on into a new file, durably, and return its path.
 
     The oldest of these files are deleted, so that all together have at most `bytes_max` bytes, or a single batch. One
-    file takes at most half of that: it has the first records.
+    file takes at most half of that: it has the first records. The copy also ends where the log is damaged.
     """
     pieces: list[bytes] = []
     size, at = 0, start_offset
-    while at < log.end_offset and size < bytes_max // 2:
-        for batch in log.read(at, log.end_offset, min(_READ_BYTES, bytes_max // 2 - size)):
-            if batch.base_offset < log.end_offset:
-                pieces += (wire.head(batch), batch.body)
-                size, at = size + batch.size, batch.end_offset
+    with suppress(ReadError):
+        while at < log.end_offset and size < bytes_max // 2:
+            for batch in log.read(at, log.end_offset, min(_READ_BYTES, bytes_max // 2 - size)):
+                if batch.base_offset < log.end_offset:
+                    pieces += (wire.head(batch), batch.body)
+                    size, at = size + batch.size, batch.end_offset
     return _keep(disk, b"".join(pieces), start_offset, bytes_max)
 
 

@@ -65,9 +65,13 @@ class SharedResponses:
     def drop_if_unused(self) -> None:
         """Empty the cache if it has not been used since the last call."""
         if not self._is_used:
-            self._kept.clear()
-            self.size = 0
+            self.clear()
         self._is_used = False
+
+    def clear(self) -> None:
+        """Empty the cache."""
+        self._kept.clear()
+        self.size = 0
 
     def _keep(self, key: Hashable, response: Message) -> SharedResult[Any]:
         assert isinstance(response, FetchResponse | FetchSnapshotResponse)

@@ -20,7 +20,7 @@ from typing import assert_never
 from msgspec.structs import replace
 
 from yakt.controller.active import ActiveController
-from yakt.errors import RefusedError
+from yakt.errors import ReadError, RefusedError
 from yakt.ids import NEVER, Epoch, Instant, NodeId, Offset, OffsetAndEpoch
 from yakt.metadata.answers import Result
 from yakt.metadata.commands import HeartbeatBroker
@@ -40,6 +40,7 @@ from yakt.raft import effects as do
 from yakt.raft import events
 from yakt.raft.core import RaftCore
 from yakt.raft.messages import (
+    Error,
     FetchRequest,
     FetchResponse,
     FetchSnapshotRequest,
@@ -384,14 +385,24 @@ class Driver:
                 assert_never(effect)
 
     def _with_bytes(self, message: Message) -> Message:
-        """Replace a range of the log or of a snapshot, as the core puts it into a message, with the bytes on disk."""
+        """Replace a range of the log or of a snapshot, as the core puts it into a message, with the bytes on disk.
+
+        If they cannot be read, the message becomes an error after which nodes and Kafka's brokers fetch again.
+        """
         if type(message) is FetchResponse and type(message.records) is LogRange:
             span = message.records
-            batches = self.disk.read(span.start_offset, span.end_offset, span.max_bytes)
-            return replace(message, records=batches)
+            try:
+                return replace(message, records=self.disk.read(span.start_offset, span.end_offset, span.max_bytes))
+            except ReadError:
+                return FetchResponse(message.leader_id, message.epoch, Error.BROKER_NOT_AVAILABLE)
         if type(message) is FetchSnapshotResponse and isinstance(message.data, SnapshotRange):
             piece = message.data
-            return replace(message, data=self.disk.read_snapshot(piece.snapshot_id, piece.position, piece.max_bytes))
+            try:
+                data = self.disk.read_snapshot(piece.snapshot_id, piece.position, piece.max_bytes)
+            except ReadError:  # This error restarts the download, so it cannot continue in a rewritten file.
+                error = Error.SNAPSHOT_NOT_FOUND
+                return FetchSnapshotResponse(error=error, leader_id=message.leader_id, epoch=message.epoch)
+            return replace(message, data=data)
         return message
 
     def _change_leader(self, leader_id: NodeId | None, epoch: Epoch) -> None:

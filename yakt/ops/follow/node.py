@@ -17,6 +17,7 @@ from yakt.node.figures import disk_bytes
 from yakt.node.log_view import READER_ID
 from yakt.node.quorum.explain import disk_troubles
 from yakt.node.reads import ReadService
+from yakt.node.scrubber import Scrubber
 from yakt.node.snapshots import Snapshots
 from yakt.ops.follow import directory
 from yakt.ops.follow.fetching import ContradictionError
@@ -107,6 +108,7 @@ async def _follow_one_lineage(
             link.attach(driver)
             snapshots = Snapshots(store, driver, log_settings(config), chance=random.random)
             snapshots.disk_bytes = lambda: disk_bytes(data)
+            scrubber = Scrubber(store, snapshots)
             view = FollowerView(
                 name=link.name,
                 role="observer",
@@ -118,13 +120,17 @@ async def _follow_one_lineage(
                 snapshots=snapshots,
                 is_min_isr_given=min_isr is not None,
                 driver=driver,
+                scrubber=scrubber,
                 link=link,
                 own_troubles=lambda: (
-                    disk_troubles(driver, store, disk_bytes(data)) + (keeper.troubles() if keeper else [])
+                    disk_troubles(driver, store, disk_bytes(data))
+                    + scrubber.troubles()
+                    + (keeper.troubles() if keeper else [])
                 ),
             )
             service = ReadService(view, nursery, access_rules(config) if config.access.required else None)
             driver.loader.on_applied = service.note_applied
+            snapshots.on_rewritten = view.history.reload_index
             keep_driving(driver, nursery)
 
             async def follow() -> None:
@@ -139,6 +145,7 @@ async def _follow_one_lineage(
             driver.start()
             start_supervised(nursery, "link to Kafka", follow)
             start_supervised(nursery, "snapshots", view.snapshots.run)
+            nursery.start_soon(scrubber.run)
             start_supervised(nursery, "earlier histories", _trim_histories, config, store)
             credentials = None if keeper is None else keeper.credentials
             await reading.serve(

@@ -1,0 +1,72 @@
+"""Chooses the next step of a repair. Pure. The package's docstring explains the rules.
+
+The node keeps running during a repair, so there is no list of steps: after each step, the caller asks again.
+"""
+
+from collections.abc import Sequence
+from typing import TypeAlias
+
+import msgspec
+
+from yakt.ids import Offset, OffsetAndEpoch
+
+
+class DirectoryState(msgspec.Struct, frozen=True, kw_only=True):
+    """What a repair depends on. Snapshots are in ascending order."""
+
+    start_offset: Offset
+    applied: OffsetAndEpoch | None
+    """The id that a snapshot of the image would have; None while none can be written."""
+    intact_snapshots: Sequence[OffsetAndEpoch] = ()
+    """The snapshots in which no damage has been found."""
+    damaged_snapshots: Sequence[OffsetAndEpoch] = ()
+    damaged_segment_ends: Sequence[Offset] = ()
+    """The end offset of each damaged segment other than the active one."""
+    is_active_segment_damaged: bool = False
+    damaged_small_files: Sequence[str] = ()
+
+
+class Roll(msgspec.Struct, frozen=True):
+    """Start a new active segment."""
+
+
+class Rewrite(msgspec.Struct, frozen=True):
+    """Write a small file again."""
+
+    name: str
+
+
+class WriteSnapshot(msgspec.Struct, frozen=True):
+    """Write a snapshot of the image. It replaces a damaged snapshot with the same id."""
+
+
+class Trim(msgspec.Struct, frozen=True):
+    """Check this snapshot. If it is intact, delete the snapshots and the log before it."""
+
+    snapshot_id: OffsetAndEpoch
+
+
+Step: TypeAlias = Roll | Rewrite | WriteSnapshot | Trim
+
+
+def next_step(state: DirectoryState) -> Step | None:
+    """Return the next step; None if nothing is damaged, or if nothing more can be done until records are applied."""
+    if state.is_active_segment_damaged:
+        return Roll()
+    if state.damaged_small_files:
+        return Rewrite(state.damaged_small_files[0])
+    if state.applied in state.damaged_snapshots:
+        return WriteSnapshot()
+    ends = [*state.damaged_segment_ends, *(snapshot.offset + 1 for snapshot in state.damaged_snapshots)]
+    if not ends:
+        return None
+    needed = max(state.start_offset, *ends)
+    for snapshot in state.intact_snapshots:
+        if snapshot.offset >= needed:
+            return Trim(snapshot)
+    if state.applied is None:
+        return None
+    if state.applied not in state.intact_snapshots:
+        return WriteSnapshot()
+    # The damaged segment ends with records that are not applied yet.
+    return Trim(state.applied) if state.applied.offset > state.start_offset else None
