@@ -93,7 +93,6 @@ from yakt.raft.messages import (
 from yakt.raft.pace import Pace
 from yakt.raft.quorum import (
     EPOCH_MAX,
-    EPOCH_MAX,
     ElectionState,
     Quorum,
     RaftConfig,
