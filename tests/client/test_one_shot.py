@@ -229,16 +229,6 @@ def test_a_watch_ends_when_nobody_reads_it(script: Callable[..., Script], closed
     assert run_with_output(closed_pipe, "watch", "since=1").returncode == 0
 
 
-def test_an_option_with_dashes_suggests_the_form_without(capsys: pytest.CaptureFixture[str]) -> None:
-    for words in (["--partitions", "3"], ["--partitions=3"]):
-        assert cli.main(["topic", "create", "x", *words]) == 2
-        assert "did you mean partitions=3?" in capsys.readouterr().err
-    assert cli.main(["topic", "create", "x", "--partitions"]) == 2
-    assert "did you mean partitions=VALUE?" in capsys.readouterr().err
-    assert cli.main(["status", "--jsn"]) == 2
-    assert "the options are --server HOST:PORT[,HOST:PORT…], --user USER and --json" in capsys.readouterr().err
-
-
 def test_text_of_users_sent_escape_sequences_to_the_terminal(
     script: Callable[..., Script], capsys: pytest.CaptureFixture[str]
 ) -> None:

@@ -18,7 +18,7 @@ from yakt.client.login import Login, ask_login
 from yakt.client.output import Output, complain, printable_line
 from yakt.client.servers import Routing, find_servers
 from yakt.client.tls import find_tls
-from yakt.line.requests import line_of_arguments
+from yakt.line.requests import line_of_arguments, looks_like_flag
 from yakt.metadata.printable import printable
 from yakt.net.address import Address
 
@@ -33,10 +33,6 @@ SILENCE_S = 3.0
 """After this time without a line, the node is asked whether it is still there."""
 PATIENCE_S = 5.0
 """How long to keep retrying: as long as a server itself waits for a leader."""
-_OPTIONS = (
-    "the options are --server HOST:PORT[,HOST:PORT…], --user USER and --json, and for TLS --ca FILE, --cert "
-    "FILE and --key FILE"
-)
 _NEEDS = {
     "--server": "an address, HOST:PORT",
     "--user": "the name of a user",
@@ -88,36 +84,22 @@ def _read(words: Sequence[str]) -> _Command:
             as_json = True
         elif (name := word.partition("=")[0]) in _NEEDS:
             options[name] = word.partition("=")[2] if "=" in word else next(rest, "")
-            if not options[name]:
+            if not options[name] or ("=" not in word and looks_like_flag(options[name])):
                 raise UsageError(f"{name} needs {_NEEDS[name]}")
         elif word == "--":
-            items += rest
-        elif word.startswith("-"):
-            raise UsageError(_unknown_option(word, next(rest, "")))
+            items += [word, *rest]
         else:
             items.append(word)
     if not items:
         raise UsageError("a command is missing; yakt help lists them")
+    if any(looks_like_flag(item) or item.lower() == "describe" for item in items):
+        from yakt.client.translation import translate_words
+
+        items = translate_words(items)
     items = [f"{PASSWORD}{json.dumps(_read_password())}" if item == PASSWORD else item for item in items]
     tls = find_tls(options.get("--ca"), options.get("--cert"), options.get("--key"))
     servers, login = find_servers(options.get("--server", "")), ask_login(options.get("--user", ""))
     return _Command(line_of_arguments(items), servers, as_json, tls, login)
-
-
-def _unknown_option(word: str, following: str) -> str:
-    """Build the message for an unknown option. Users often type `--partitions 3` for `partitions=3`."""
-    from yakt.line.registry import find_similar
-
-    key, equals, value = word.lstrip("-").partition("=")
-    if key == "password":
-        return (
-            "there is no option --password, because other users could see it in the list of processes; set "
-            "YAKT_PASSWORD to log in, or write password= without a value to be asked for a new one"
-        )
-    if not word.startswith("--") or not key or find_similar(key, ("json", "server", "cert", "user")):
-        return f"there is no option {word}; {_OPTIONS}"
-    value = value if equals else "" if following.startswith("-") or "=" in following else following
-    return f"there is no option {word}; did you mean {key}={value or 'VALUE'}? Command options are written without --"
 
 
 def _read_password() -> str:

@@ -25,7 +25,7 @@ from yakt.http.monitoring import Monitoring
 from yakt.http.problems import MEDIA_TYPE, headers_of, problem_of, status_of
 from yakt.http.request_input import read_origin, read_parameters, read_text
 from yakt.http.rest.aliases import ALIASES
-from yakt.http.rest.fields import Fields, parse_body
+from yakt.http.rest.fields import Fields, parse_body, refuse_dry_run_in_body
 from yakt.http.rest.replies import RouteReply, with_warnings
 from yakt.http.rest.routes import ROUTES, RouteInput, RouteSpec
 from yakt.http.rest.schemas import field_names
@@ -162,6 +162,8 @@ class Application:
                 fields = parse_body(await read_text(request), spec.record)
                 if spec.record is not None:
                     fields.check_names(field_names(spec.record))
+            else:
+                refuse_dry_run_in_body(await read_text(request))
             reply = await spec.handle(api_request, RouteInput(request.path_params, fields))
             return _json_response(with_warnings(reply, api_request.warnings))
 

@@ -5,6 +5,7 @@ import json
 from collections.abc import Iterable, Mapping
 
 from yakt.errors import RefusedError
+from yakt.line.mistaken_options import find_meant_option
 from yakt.line.replies import error_pairs
 from yakt.metadata.printable import printable
 
@@ -82,7 +83,10 @@ def unknown_name(name: str, known: Iterable[str], what: str = "field", advice: s
     folded = name[:64].lower()
     near = difflib.get_close_matches(folded, by_folded, n=1, cutoff=0.7)
     near = near or [one for one in by_folded if len(folded) > 1 and one.endswith(folded)]  # host for brokerHost
-    if near:
+    if find_meant_option(name) == "check":
+        advice = "for a dry run of a write, add ?check=true to the URL"
+        details |= {"did-you-mean": "check"} if "check" in known else {}
+    elif near:
         details["did-you-mean"] = by_folded[near[0]]
         advice = f"did you mean {by_folded[near[0]]}?"
     if advice:

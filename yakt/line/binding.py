@@ -16,6 +16,7 @@ from yakt.line.arguments import KeysError
 from yakt.line.common_options import ORIGIN_KEYS, PAGING, SHARED, keys_of, option_of
 from yakt.line.connection_commands import ConnectionCommand
 from yakt.line.declarations import COMMANDS
+from yakt.line.mistaken_options import find_meant_option
 from yakt.line.registry import WORD_SIZE_MAX, Argument, CommandSpec, FreeOptions, JointField, Option, find_similar
 from yakt.line.words import KEY
 from yakt.metadata.answers import Value
@@ -155,6 +156,8 @@ def read_options(
 def _unknown_option(spec: CommandSpec, key: str) -> RefusedError:
     details: dict[str, object] = {"key": key[:64]}
     meant = find_similar(key.lower(), keys_of(spec))
+    if spec.kind == "write" and find_meant_option(key) == "check":
+        meant = "check"
     if meant is None and spec.free is not None and spec.free.prefix and "." in key:
         meant = f"{spec.free.prefix}{key}"[: WORD_SIZE_MAX * 4]
     if meant is not None:

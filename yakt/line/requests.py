@@ -12,6 +12,12 @@ Argument: TypeAlias = "str | int | float | bool | datetime | Sequence[Argument] 
 
 _KEYED = re.compile(r"[A-Za-z][A-Za-z0-9._-]*=")
 _BARE = re.compile(r'[^\s\x00-\x20"{}\[\]\x7f-\x9f@#][^\s\x00-\x20"{}\[\]\x7f-\x9f]*')
+_FLAG = re.compile(r"[-\u2010-\u2015\u2212][^0-9]")
+
+
+def looks_like_flag(word: str) -> bool:
+    """Whether a word starts with a dash, and is not a negative number. Word processors turn `--` into other dashes."""
+    return _FLAG.match(word) is not None
 
 
 def format_line(command: str, words: Iterable[Argument] = (), pairs: Iterable[tuple[str, Argument]] = ()) -> str:

@@ -18,6 +18,7 @@ from yakt.client.servers import find_servers
 from yakt.client.shell.cluster import ShellConnection
 from yakt.client.shell.script import ScriptError, ScriptReader, plain_line
 from yakt.client.tls import add_tls_options, use_tls_options
+from yakt.client.translation import translate_line
 from yakt.errors import NotReachedError
 from yakt.line.grammar import is_safe_to_repeat
 from yakt.line.replies import ReplyLine
@@ -83,6 +84,11 @@ async def _ask(cluster: ShellConnection, nursery: trio.Nursery, line: str) -> in
     """Send a line, and return its exit status. If the server is lost and a retry is safe, send it once more to
     another.
     """
+    try:
+        line = translate_line(line)
+    except ValueError as exc:
+        _complain(exc)
+        return USAGE
     is_safe = is_safe_to_repeat(line)
     for is_last in (not is_safe, True):
         try:

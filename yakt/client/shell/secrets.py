@@ -20,8 +20,9 @@ _SECRET_NAME = re.compile(r"password|passphrase|secret|jaas|keystore\.key", re.I
 
 def holds_secret(line: str) -> bool:
     """Whether the line has a password, or a value that the cluster treats as sensitive."""
+    line = line.replace("--config=", "")
     folded = line.lower()
-    if any(option in folded for option in _SECRET_OPTIONS):
+    if "-password" in folded or any(option in folded for option in _SECRET_OPTIONS):
         return True
     keys = [key for key in _KEY.findall(line) if key not in _OPTIONS and is_secret(BROKER_CONFIG, key)]
     if _ABOUT_BROKERS.search(line):

@@ -1,6 +1,7 @@
 """The JSON fields of a body. Clients may put them into an envelope, and write numbers as text and "" for no value."""
 
 import json
+import re
 from collections.abc import Collection, Sequence
 
 import msgspec
@@ -8,6 +9,7 @@ import msgspec
 from yakt.errors import RefusedError
 from yakt.http.problems import bad_field, bad_value, unknown_name
 from yakt.line.arguments import parse_integer
+from yakt.line.mistaken_options import find_meant_option
 
 ENVELOPE_NAMES: dict[str | None, tuple[str, ...]] = {
     "RegisterBrokerRecord": ("RegisterBrokerRecord",),
@@ -146,6 +148,16 @@ def _explain(text: str) -> str:
 
 def _place_of(before: str) -> tuple[int, int]:
     return before.count("\n") + 1, len(before) - before.rfind("\n")
+
+
+def refuse_dry_run_in_body(body: bytes) -> None:
+    """Raise RefusedError (BAD_ARGUMENT) if a body that the route ignores asks for a dry run, as JSON or as a form.
+
+    Otherwise `curl -X DELETE -d check=true` would really delete. Such a body is short, so only its start is searched.
+    """
+    for name in re.findall(r'(?:^|[&{,])\s*"?([\w-]+)"?\s*[=:](?!\s*false)', body[:4096].decode(errors="replace")):
+        if find_meant_option(name) == "check":
+            raise bad_field(name[:64], "has no effect in the body: for a dry run, add ?check=true to the URL")
 
 
 def parse_body(body: bytes, record: str | None = None) -> Fields:

@@ -11,6 +11,7 @@ from yakt.client.lines import end_word
 from yakt.client.output import printable_line
 from yakt.client.replies import Reply
 from yakt.client.tls import find_tls
+from yakt.client.translation import translate_line
 from yakt.client.trio_client import open_client
 from yakt.client.trio_connection import TrioConnection
 from yakt.errors import YaktError
@@ -248,6 +249,10 @@ class DevRun:
             case DevCommand(verb="quit"):
                 self.stop.set()
             case ClusterLine(line=line):
+                try:
+                    line = translate_line(line)
+                except ValueError as exc:
+                    raise CommandError(str(exc)) from None
                 await self._ask_cluster(line)
 
     async def _ask_cluster(self, line: str) -> None:

@@ -7,7 +7,7 @@ from typing import Generic, TypeAlias, TypeVar
 import msgspec
 
 from yakt.errors import RefusedError
-from yakt.line.at_once import CHECKED, answer_at_once
+from yakt.line.at_once import CHECKS, answer_at_once
 from yakt.line.connection_commands import ConnectionCommand
 from yakt.line.grammar import ParsedLine
 from yakt.line.replies import ReplyFormat, format_end, format_reply, format_row
@@ -27,7 +27,7 @@ timeout.
 Owner = TypeVar("Owner")
 """What the requests belong to: a connection, which this module does not know."""
 
-_PARTICULAR = CHECKED | commands_that(lambda properties: properties.is_slow or properties.waits)
+_PARTICULAR = commands_that(lambda properties: properties.is_slow or properties.waits)
 """Commands that need more inspection than their class and their row count."""
 _ROWS = {command: properties.rows for command, properties in PROPERTIES.items() if properties.rows is not None}
 
@@ -112,14 +112,19 @@ def take_requests(submission: LineSubmission[Owner], lines: deque[ParsedLine]) -
     while lines and not is_full:
         line = lines[0]
         request = line.request
-        if type(request) is Request and request.options is DEFAULT_OPTIONS and type(request.command) not in _PARTICULAR:
-            if type(request.command) in _ROWS:  # without this case, pipelined reads take a fifth more time
-                rows = submission.rows + _ROWS[type(request.command)](request.command)
+        if (
+            type(request) is Request
+            and request.options is DEFAULT_OPTIONS
+            and (kind := type(request.command)) not in _PARTICULAR
+            and (kind not in CHECKS or CHECKS[kind](request.command) is None)
+        ):
+            if kind in _ROWS:  # without this case, pipelined reads take a fifth more time
+                rows = submission.rows + _ROWS[kind](request.command)
                 if tags and rows > ROWS_MAX:
                     break
                 submission.rows = rows
             requests.append(request)
-        elif (type(request) is not Request or type(request.command) in CHECKED) and (
+        elif (type(request) is not Request or type(request.command) in CHECKS) and (
             result := answer_at_once(request)
         ) is not None:
             submission.answer_here(len(tags), result)

@@ -1,0 +1,80 @@
+"""Translates a command as people type it, in `yakt` or in the shell, into the words of a protocol line. Pure."""
+
+import re
+from collections.abc import Sequence
+
+from yakt.client.flags import translate_flags
+from yakt.errors import RefusedError
+from yakt.line.arguments import shown
+from yakt.line.declarations import COMMANDS
+from yakt.line.grammar import parse, unknown_command
+from yakt.line.mistaken_options import refuse_option_as_config
+from yakt.line.registry import CommandSpec
+from yakt.line.requests import looks_like_flag
+from yakt.metadata.commands import SetConfigs
+from yakt.metadata.request import Request
+
+_WORD = re.compile(r'(?:"(?:[^"\\]|\\.)*"?|[^ \t"])+')
+"""A word of a line, with its quotes."""
+
+
+def translate_words(words: Sequence[str], *, in_shell: bool = False) -> list[str]:
+    """Translate the words of a command. Raises ValueError if they must not be sent.
+
+    An unknown command without flags stays as it is, because the node may be of a later release.
+    """
+    words = with_declared_name(words)
+    spec = find_spec(words)
+    if spec is None:
+        end = words.index("--") if "--" in words else len(words)
+        if any(map(looks_like_flag, words[:end])):
+            raise ValueError(_explain_unknown_command(words))
+        return words[:end] + words[end + 1 :]
+    count = len(spec.words)
+    return words[:count] + translate_flags(spec, words[count:], in_shell=in_shell)
+
+
+def translate_line(line: str) -> str:
+    """Translate a line of the shell. Raises ValueError if it must not be sent."""
+    words = _WORD.findall(line)
+    if line.lstrip().startswith("#"):
+        return line
+    tag = [words.pop(0)] if words and words[0].startswith("@") else []
+    if {"-h", "--help"}.isdisjoint(words):
+        translated = translate_words(words, in_shell=True)
+    else:
+        translated = ["HELP", *with_declared_name([word for word in words if word.isalpha()][:2])]
+    return line if translated == words else " ".join(tag + translated)
+
+
+def with_declared_name(words: Sequence[str]) -> list[str]:
+    """Replace `describe`, which Kafka's tools have, by `show`."""
+    if len(words) > 1 and words[1].lower() == "describe" and COMMANDS.starting_with((words[0].upper(), "SHOW")):
+        return [words[0], "show", *words[2:]]
+    return list(words)
+
+
+def find_spec(words: Sequence[str]) -> CommandSpec | None:
+    """The declaration of the command that these words start with."""
+    return COMMANDS.find(tuple(word.upper() for word in words[:2]))
+
+
+def refuse_mistaken_option(line: str) -> RefusedError | None:
+    """Refuse a mistyped option of CONFIG SET as a node does. A node of an earlier release would store it instead."""
+    parsed = parse(line.encode(errors="replace"))
+    match parsed and parsed.request:
+        case Request(command=SetConfigs() as command):
+            return refuse_option_as_config(command)
+    return None
+
+
+def _explain_unknown_command(words: Sequence[str]) -> str:
+    names = [word.partition("=")[0] for word in words[:2]]
+    if (spec := find_spec([name.lstrip("-") for name in names])) is not None:  # as in kafka-topics --list
+        return f"a command's name has no dashes; did you mean {spec.name.lower()}?"
+    if (flag := next(filter(looks_like_flag, names), None)) is not None:
+        return f"{shown(flag)} must come after the whole name of a command; help lists the commands"
+    refusal = unknown_command(tuple(name.upper() for name in names))
+    meant = refusal.details.get("did-you-mean")
+    advice = f"did you mean {meant}?" if meant else f"{refusal.hint} lists the commands"
+    return f"{refusal.message}; {advice}".lower()
