@@ -19,7 +19,7 @@ from yakt.image.image import MetadataImage
 from yakt.image.old_images import OldImages
 from yakt.image.unsupported_features import feature_levels, unsupported_features
 from yakt.logfiles.files import LogFileError, OpenFile, as_text
-from yakt.logfiles.findings import FileFinding
+from yakt.logfiles.findings import FileFinding, dropped_configs
 from yakt.logfiles.held_files import HeldFiles, hold_files
 from yakt.logfiles.store import HeldStore
 from yakt.metadata.moments import Time
@@ -133,6 +133,7 @@ def _replay(files: HeldFiles, store: HeldStore, report: Report, *, lenient: bool
         if not any(unsupported_features(feature_levels(image))):  # which would explain why the record is unknown
             raise LogFileError(f"{files.name}: the batch at offset {image.end_offset}: {exc}") from None
     findings = [_dated(finding, files, image) for finding in store.findings]
+    findings += dropped_configs(image)
     if image.transaction is not None:
         text = (
             f"the log ends inside a transaction of Kafka's controllers, whose {len(image.transaction)} records were "
