@@ -1,6 +1,7 @@
 """ACLs: added once, found and deleted by filters as Kafka's AclBindingFilter has them."""
 
 import itertools
+import random
 from typing import Any
 
 import pytest
@@ -8,6 +9,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from tests.controller.cluster import Cluster
+from yakt.controller.acl_selection import select_acls
 from yakt.errors import RefusedError
 from yakt.metadata import commands as c
 from yakt.metadata import queries as q
@@ -154,11 +156,39 @@ def test_a_deletion_by_many_filters_is_bounded(monkeypatch: pytest.MonkeyPatch) 
     cluster.do(c.AddAcls(tuple(acl(f"t{number}") for number in range(30))))
     everything = AclFilter()
     monkeypatch.setattr("yakt.controller.acls.ROWS_MAX", 50)
-    with pytest.raises(RefusedError, match="more than 50 ACLs"):
+    with pytest.raises(RefusedError, match="more than 50 ACLs") as refused:
         cluster.do(c.DeleteAcls((everything, everything)))
-    monkeypatch.setattr("yakt.controller.acls.COMPARISONS_MAX", 40)
-    with pytest.raises(RefusedError, match="2 filters for 30 ACLs are too many") as refused:
-        cluster.do(c.DeleteAcls((AclFilter(resource_name="t1"), AclFilter(resource_name="t2"))))
     assert refused.value.kafka == 44
     assert len(cluster.image.acls) == 30
     assert cluster.do(c.DeleteAcls((everything,)))["deleted"] == 30
+
+
+@pytest.mark.parametrize("pattern", [LITERAL, MATCH])
+def test_many_filters_delete_among_many_acls_with_linear_work(pattern):
+    cluster = Cluster()
+    cluster.do(c.AddAcls(tuple(acl(f"t{number}") for number in range(2100))))
+    filters = tuple(AclFilter(TOPIC, f"t{number}", pattern, "User:alice", "*", READ, ALLOW) for number in range(1000))
+    assert len(list(select_acls([row.record for row in cluster.image.acls.rows()], filters))) < 2 * (2100 + 1000)
+    rows = cluster.submit(c.DeleteAcls(filters)).result.rows
+    cluster.commit()
+    assert [(row.pairs["filter"], row.pairs["resource"]) for row in rows] == [(n, f"topic/t{n}") for n in range(1000)]
+    assert len(cluster.image.acls) == 1100
+
+
+def test_the_index_selects_what_each_filter_matches():
+    choose, resources = random.Random(1).choice, ("*", "*a", "a", "ab", "abc", "b")
+    parts = [
+        (TOPIC, GROUP),
+        resources,
+        (LITERAL, PREFIXED),
+        ("User:a", "User:*"),
+        ("*", "h"),
+        (READ, WRITE),
+        (DENY, ALLOW),
+    ]
+    existing = [r.AccessControlEntryRecord(n.to_bytes(16), *one) for n, one in enumerate(itertools.product(*parts))]
+    others = [(1,), (None, ""), (1, MATCH, MATCH), (None,), (None,), (1,), (1,)]
+    filters = [AclFilter(*(choose(one + more) for one, more in zip(parts, others, strict=True))) for _ in range(400)]
+    filters.append(AclFilter(id=existing[5].id))
+    expected = [(number, one.id) for number, wanted in enumerate(filters) for one in existing if wanted.matches(one)]
+    assert sorted((number, one.id) for number, one in filter(None, select_acls(existing, filters))) == expected

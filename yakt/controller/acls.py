@@ -1,17 +1,23 @@
 """Decides about ACLs (KIP-11). YAKt keeps them for Kafka's brokers, whose authorizers read them from the log."""
 
-from yakt.controller.decision import Decision, DecisionContext, make_uuid
+from typing import cast
+
+from yakt.controller import access_warnings
+from yakt.controller.acl_selection import select_acls
+from yakt.controller.decision import Decision, DecisionContext, Pieces, make_uuid
+from yakt.controller.warnings import add_warning
+from yakt.ids import Uuid
 from yakt.image import describe
 from yakt.image.state import State
 from yakt.metadata import errors
 from yakt.metadata.acls import Acl, check_acl, check_new_host
-from yakt.metadata.answers import Row
+from yakt.metadata.answers import Pairs, Row
 from yakt.metadata.commands import AddAcls, DeleteAcls
 from yakt.metadata.records import AccessControlEntryRecord, Record, RemoveAccessControlEntryRecord
 
-COMPARISONS_MAX = 200_000
-"""The limit on filters times ACLs in one deletion. This many take 0.1 s, during which no other client is served."""
-ROWS_MAX = 10_000
+PIECE_STEPS = 2000
+"""How many steps of `select_acls` a deletion takes before other work gets its turn."""
+ROWS_MAX = 50_000
 """Rows in the answer to a deletion, which has a row for each filter that selects an ACL."""
 
 
@@ -41,21 +47,29 @@ def add(state: State, command: AddAcls, context: DecisionContext) -> Decision:
 
 def delete(state: State, command: DeleteAcls, context: DecisionContext) -> Decision:
     """ACL DELETE, DeleteAcls: delete each ACL that any filter selects. The answer lists them filter by filter."""
-    records: dict[bytes, Record] = {}
+    pairs: Pairs = {}
     rows: list[Row] = []
-    existing = [row.record for row in state.acls.rows()]
-    if len(command.filters) * len(existing) > COMPARISONS_MAX:
-        raise errors.policy_violation(
-            f"{len(command.filters)} filters for {len(existing)} ACLs are too many for one operation; use fewer filters"
-        )
-    for number, wanted in enumerate(command.filters):
-        for record in existing:
-            if wanted.matches(record):
-                records[record.id] = RemoveAccessControlEntryRecord(record.id)
-                which = {"filter": number} if len(command.filters) > 1 else {}
-                rows.append(Row("acl", {**which, **describe.acl(record), "deleted": True}))
-                if len(rows) > ROWS_MAX:
-                    raise errors.policy_violation(
-                        f"the filters select more than {ROWS_MAX} ACLs, which are too many for one operation"
-                    )
-    return Decision([*records.values()], {"deleted": len(records)}, rows=rows)
+
+    def decide() -> Pieces:
+        records: dict[Uuid, Record] = {}
+        existing = [row.record for row in state.acls.rows()]
+        for step, found in enumerate(select_acls(existing, command.filters), 1):
+            if step % PIECE_STEPS == 0:
+                yield ()
+            if found is None:
+                continue
+            number, record = found
+            records[record.id] = RemoveAccessControlEntryRecord(record.id)
+            which = {"filter": number} if len(command.filters) > 1 else {}
+            rows.append(Row("acl", {**which, **describe.acl(record), "deleted": True}))
+            if len(rows) > ROWS_MAX:
+                raise errors.policy_violation(
+                    f"the filters select more than {ROWS_MAX} ACLs, which are too many for one operation"
+                )
+        rows.sort(key=lambda row: cast(int, row.pairs.get("filter", 0)))
+        pairs["deleted"] = len(records)
+        add_warning(pairs, access_warnings.delete_acls(state, context, records.keys()))
+        if records:
+            yield [*records.values()]
+
+    return Decision(decide(), pairs, rows=rows)

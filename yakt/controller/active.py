@@ -228,7 +228,7 @@ class ActiveController:
     def let_pass(self, request: Request, now: Instant) -> Answer:
         """Answer a request that `may_pass`, from the committed state. This node must still be confirmed as leader."""
         assert isinstance(request.command, HeartbeatBroker)
-        pairs = keep_alive(self.image, request.command, self._context, now)
+        pairs = keep_alive(self.image, request.command, request.origin, self._context, now)
         return Answer({"offset": self.image.end_offset - 1, **pairs})
 
     def _find_end(self, last_offset: int, command: object) -> int | None:

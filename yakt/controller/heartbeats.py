@@ -24,6 +24,7 @@ from yakt.metadata.by_hand import is_kafka_broker
 from yakt.metadata.commands import FenceBroker, HeartbeatBroker
 from yakt.metadata.features import CORDONED_LEVEL
 from yakt.metadata.records import BrokerRegistrationChangeRecord, Record
+from yakt.metadata.request import Origin
 from yakt.metadata.rows import BrokerRow, PartitionRow
 
 CAUGHT_UP = 2**63 - 1
@@ -109,7 +110,7 @@ def heartbeat(state: State, command: HeartbeatBroker, context: DecisionContext) 
 
     def renew_session() -> BrokerSession:
         renewed = context.sessions.renew(row.id, row.epoch, context.now, session_ms(row, context))
-        renewed.applied_offset = applied_offset
+        renewed.applied_offset, renewed.origin = applied_offset, context.origin
         return renewed
 
     cordoned = _newly_cordoned(state, command, row)
@@ -182,11 +183,12 @@ def is_routine(state: State, command: HeartbeatBroker, row: BrokerRow) -> bool:
     return not (command.fence or command.shutdown or command.offline) and _newly_cordoned(state, command, row) is None
 
 
-def keep_alive(state: State, command: HeartbeatBroker, context: DecisionContext, now: Instant) -> Pairs:
+def keep_alive(state: State, command: HeartbeatBroker, origin: Origin, context: DecisionContext, now: Instant) -> Pairs:
     """Renew the session for a heartbeat that `is_routine`, and return the answer that `heartbeat` would give."""
     row = find_broker(state, command.id)
     note_contact(state, command, context, now)
     session = context.sessions.renew(row.id, row.epoch, now, session_ms(row, context))
+    session.origin = origin
     session.applied_offset = CAUGHT_UP if command.at is None else command.at
     answer: Pairs = {"fenced": False, "caught_up": session.applied_offset >= row.registered_offset, "shutdown": False}
     add_warning(answer, of_heartbeat(row, command, context))

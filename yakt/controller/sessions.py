@@ -17,6 +17,7 @@ from collections.abc import Iterable
 import attrs
 
 from yakt.ids import Instant
+from yakt.metadata.request import Origin
 
 CHECK_INTERVAL_MAX_S = 1.0
 CHECK_INTERVAL_MIN_S = 0.02
@@ -39,6 +40,8 @@ class BrokerSession:
     length_s: float
     applied_offset: int = -1
     shutdown_offset: int | None = None
+    origin: Origin | None = None
+    """Who sent the last heartbeat."""
 
 
 class BrokerSessions:

@@ -9,26 +9,24 @@ It names no topic that the command does not name, since the sender may not be al
 from collections.abc import Callable, Iterable, Iterator
 from typing import Any
 
+from yakt.controller import access_warnings
 from yakt.controller.decision import Decision, DecisionContext, Pieces
 from yakt.controller.partition_jobs import LOOKUP_MAX
 from yakt.image.effective_configs import MIN_INSYNC_REPLICAS, is_unclean_election_allowed
-from yakt.image.lookups import find_broker, find_partition, find_topic, scram_credentials
+from yakt.image.lookups import find_broker, find_partition, find_topic
 from yakt.image.min_isr import Minimums
 from yakt.image.replay.topics import changed_partition
 from yakt.image.state import State
-from yakt.metadata import acls
 from yakt.metadata import commands as c
 from yakt.metadata.answers import Pairs
 from yakt.metadata.by_hand import is_by_hand, is_kafka_broker
 from yakt.metadata.features import KAFKA_4_4_LEVEL
 from yakt.metadata.records import (
     NO_LEADER,
-    AccessControlEntryRecord,
     ConfigRecord,
     FeatureLevelRecord,
     PartitionChangeRecord,
     Record,
-    RemoveAccessControlEntryRecord,
 )
 from yakt.metadata.rows import BrokerRow
 
@@ -358,7 +356,7 @@ def _alter_isr(state: State, command: c.AlterIsr, context: DecisionContext, deci
     yield from _harm(state, context, decision)
 
 
-# --- features and security --------------------------------------------------------------------------------------------
+# --- features ---------------------------------------------------------------------------------------------------------
 
 
 def _set_features(state: State, _: c.SetFeatures, context: DecisionContext, decision: Decision) -> Iterator[str]:
@@ -381,52 +379,6 @@ def _set_features(state: State, _: c.SetFeatures, context: DecisionContext, deci
         )
 
 
-def _is_about_brokers(acl: AccessControlEntryRecord) -> bool:
-    """Whether the ACL allows or denies what brokers need to send heartbeats and to replicate."""
-    return acl.resource_type == acls.CLUSTER_TYPE and acl.operation in (acls.ALL, acls.OPERATIONS["CLUSTER_ACTION"])
-
-
-def _add_acls(_state: State, _command: c.AddAcls, _context: DecisionContext, decision: Decision) -> Iterator[str]:
-    added = (record for record in _records(decision) if isinstance(record, AccessControlEntryRecord))
-    denials = [acl for acl in added if acl.permission_type != acls.ALLOW and acl.principal == acls.EVERYBODY]
-    everywhere = [acl for acl in denials if acl.host == acls.WILDCARD or acl.host.endswith("/0")]
-    if everywhere:
-        yield (
-            "A DENY for User:* overrides every ALLOW, including those for individual users: only super users "
-            "are exempt."
-        )
-    if any(map(_is_about_brokers, everywhere)):
-        yield "Brokers that are not super users lose CLUSTER_ACTION, and are fenced."
-    elif any(map(_is_about_brokers, denials)):
-        yield "If a broker that is not a super user connects from that host, it loses CLUSTER_ACTION, and is fenced."
-
-
-def _delete_acls(state: State, _command: c.DeleteAcls, _context: DecisionContext, decision: Decision) -> Iterator[str]:
-    deleted = {record.id for record in _records(decision) if isinstance(record, RemoveAccessControlEntryRecord)}
-    existing = (row.record for row in state.acls.rows())
-    grants = [acl for acl in existing if acl.permission_type == acls.ALLOW and _is_about_brokers(acl)]
-    kept = {acl.principal for acl in grants if acl.id not in deleted}
-    lost = [acl for acl in grants if acl.principal not in kept and acls.EVERYBODY not in kept]
-    # Administrators also have ALL on the cluster, so such an ACL is assumed to be the brokers' only if no other
-    # remains.
-    if state.broker_ids() and any(acl.operation != acls.ALL or not kept for acl in lost):
-        yield (
-            "This takes CLUSTER_ACTION on the cluster away from a principal. Brokers that log in as that principal "
-            "are fenced, unless it is a super user."
-        )
-
-
-def _delete_scram(
-    state: State, command: c.DeleteScramCredentials, context: DecisionContext, decision: Decision
-) -> Iterator[str]:
-    is_own = context.origin.principal == f"User:{command.user}"
-    if is_own and len(_records(decision)) == len(scram_credentials(state, command.user)):
-        yield (
-            "This deletes your own last password: you cannot log in with a password until another "
-            "administrator sets one."
-        )
-
-
 WARN: dict[type, Warn] = {
     c.RegisterBroker: _register,
     c.HeartbeatBroker: _heartbeat,
@@ -444,8 +396,8 @@ WARN: dict[type, Warn] = {
     c.ElectLeader: _harm_only,
     c.AlterIsr: _alter_isr,
     c.SetFeatures: _set_features,
-    c.AddAcls: _add_acls,
-    c.DeleteAcls: _delete_acls,
-    c.DeleteScramCredentials: _delete_scram,
+    c.AddAcls: access_warnings.add_acls,
+    c.SetScramCredential: access_warnings.set_scram,
+    c.DeleteScramCredentials: access_warnings.delete_scram,
 }
-"""By the class of the command. Commands about configs and voters have their warnings where they are decided."""
+"""By the class of the command. ACL DELETE and commands about configs and voters warn where they are decided."""

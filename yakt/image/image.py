@@ -31,12 +31,12 @@ from yakt.image.row_records import (
     hash_record_row,
     hash_topic,
 )
+from yakt.image.scram_table import ScramTable
 from yakt.image.shared_values import SharedValues
 from yakt.image.state import State
-from yakt.image.tables import Change, CopiedRows, CountingTable, Journal, PinnedRows, RowHash, Table
+from yakt.image.tables import Change, CopiedRows, Journal, PinnedRows, RowHash, Table
 from yakt.metadata import records as r
 from yakt.metadata.records import Record
-from yakt.metadata.rows import ScramRow
 from yakt.metadata.tags import ImageHashTag, image_hash_of, origin_tag_of, remembered_request
 from yakt.wire.interpreter import encode_tags
 
@@ -114,7 +114,7 @@ class MetadataImage(State):
         self.next_producer_id = table("producer ids", hash_next_producer_id)
         self.acls = self.acl_table = AclTable(journal, hash_record_row)
         self.acl_ids = table("acl id")
-        self.scram = self.scram_table = CountingTable[tuple[str, int], ScramRow]("scram", journal, hash_record_row)
+        self.scram = self.scram_table = ScramTable(journal, hash_record_row)
         self.tokens = table("token", hash_record_row, watched=True)
         self.producers = table("producer", watched=True)
         self.zk_migration = table("migration")  # not hashed: the snapshots of Kafka 4 and of earlier releases lack it

@@ -338,20 +338,6 @@ class Table(Rows[K, R]):
         return map(self.items.__getitem__, self.sorted_keys())
 
 
-class CountingTable(Table[K, R]):
-    """A table that counts its `changes`, so that a caller can tell whether anything in it has changed."""
-
-    __slots__ = ("changes",)
-
-    def __init__(self, noun: str, journal: Journal, hash_of: RowHash) -> None:
-        super().__init__(noun, journal, hash_of=hash_of, watched=True)
-        self.changes = 0
-
-    def apply(self, changes: Iterable[Change]) -> None:
-        super().apply(changes)
-        self.changes += 1
-
-
 def _offset_of(row: Any) -> int:
     """The offset of a row's last change. A resource's configs are a tuple of values, each with its own offset."""
     if type(row) is tuple:

@@ -4,7 +4,9 @@ Kafka's controllers answer SECURITY_DISABLED unless they have an authorizer. YAK
 brokers that have one.
 """
 
+from bisect import bisect_left
 from collections.abc import Mapping, Sequence
+from typing import cast
 
 from yakt.errors import RefusedError
 from yakt.kafka.error_codes import ErrorCode
@@ -54,13 +56,18 @@ def delete_acls(request: wire.DeleteAclsRequest, context: RequestContext) -> Pla
             if isinstance(result, RefusedError):
                 responses.append(wire.DeleteAclsFilterResult(error_of(result), message_of(result)))
                 continue
-            # Rows of a command with a single filter do not have its number.
-            rows = [row for row in result.rows if row.pairs.get("filter", 0) == number]
+            start, end = (bisect_left(result.rows, one, key=_filter_number) for one in (number, number + 1))
+            rows = result.rows[start:end]
             responses.append(wire.DeleteAclsFilterResult(matching_acls=tuple(map(_deleted, rows))))
             number += 1
         return wire.DeleteAclsResponse(filter_results=tuple(responses))
 
     return Plan(filters, respond, combine=DeleteAcls)
+
+
+def _filter_number(row: Row) -> int:
+    """The filter that selected a deleted ACL. Rows of a command with a single filter do not have its number."""
+    return cast(int, row.pairs.get("filter", 0))
 
 
 def _filter(asked: wire.DeleteAclsFilter | wire.DescribeAclsRequest) -> AclFilter:

@@ -15,6 +15,7 @@ from yakt.ids import NodeId, Offset
 from yakt.image.access import NOBODY, UNRESTRICTED, Viewer
 from yakt.kafka import api_versions, apis, envelope, fetch
 from yakt.kafka.authorization import Authorizer, authorize
+from yakt.kafka.broker_login import BrokerLogin
 from yakt.kafka.codec import Header, encode_body, encode_response
 from yakt.kafka.error_codes import ErrorCode
 from yakt.kafka.handlers import HANDLERS
@@ -91,6 +92,9 @@ class Dispatcher:
         self._warn = warn
         self._certificate_principal = certificate_principal
         self.login = SaslLogin(service, address) if settings.has_sasl else None
+        self._broker_login = broker_login = BrokerLogin()
+        if self.login is not None:
+            self.login.outlasts_change = lambda: broker_login.outlasts_change(service.image)
         self.has_given_up: Callable[[], bool] | None = None
         """Whether the client has hung up, if the connection can tell."""
         self.received_at = trio.current_time()
@@ -128,6 +132,8 @@ class Dispatcher:
             await self._service.read_barrier()
             denied = self._denial(header)
         if denied is None:
+            if self.login is not None:
+                self._broker_login.note_request(header.api, body, self._service.image, self.login.credential_keys)
             response = await self._answer(header, body)
             # The permission or the login may have ended while a read waited.
             if header.api not in _READS_THAT_WAIT or (denied := self._denial(header)) is None:

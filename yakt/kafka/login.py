@@ -3,7 +3,7 @@ SaslServerAuthenticator.
 
 A SaslHandshake names the mechanism. Then come the client's tokens, each in a SaslAuthenticate: one for PLAIN, two for
 SCRAM. A client that is logged in may re-authenticate (KIP-368), but only as the same principal. Unlike in Kafka, a
-login ends when the password changes or the user is deleted.
+login ends when the password changes or the user is deleted. `broker_login` has the exception for brokers.
 """
 
 from collections.abc import Awaitable, Callable
@@ -59,6 +59,10 @@ class SaslLogin:
         """Why the connection has to be closed after the response."""
         self.interrupt: Callable[[], None] = _nothing
         """Called when the login was revoked, so that the connection waits for no other request."""
+        self.credential_keys: list[tuple[str, int]] = []
+        """The user and mechanism of the credential that the client has proved. With PLAIN, it can be any of several."""
+        self.outlasts_change: Callable[[], bool] = lambda: False
+        """Called when the user's credentials have changed. The login continues if this returns True."""
         self._close_login: Callable[[], None] = _nothing
 
     def close(self) -> None:
@@ -112,7 +116,7 @@ class SaslLogin:
             await self._service.authenticate(user, password, self._address)
         except RefusedError as exc:
             raise _in_kafkas_words(exc, "Authentication failed: Invalid username or password") from None
-        self._accept(user)
+        self._accept(user, *SCRAM_MECHANISMS)
         return b""
 
     async def _challenge(self, mechanism: int, token: bytes) -> bytes:
@@ -132,19 +136,26 @@ class SaslLogin:
             why = f"Authentication failed during {during} due to invalid credentials with SASL mechanism {mechanism}"
             raise _in_kafkas_words(exc, why) from None
         assert answer is not None
-        self._accept(exchange.first.user)
+        self._accept(exchange.first.user, exchange.credential.mechanism)
         return answer
 
-    def _accept(self, user: str) -> None:
+    def _accept(self, user: str, *mechanisms: int) -> None:
         principal = f"User:{user}"
         if self.principal not in ("", principal):
             why = f"Cannot change principals during re-authentication from {self.principal}: {principal}"
             raise refusal(ErrorCode.SASL_AUTHENTICATION_FAILED, why)
-        self.principal, self.credentials = principal, self._service.login_of(user)
-        self._close_login()
-        self._close_login = self._service.open_login(user, self._end)
+        self.principal, self.credential_keys = principal, [(user, mechanism) for mechanism in mechanisms]
+        self._open(user)
 
-    def _end(self) -> None:
+    def _open(self, user: str) -> None:
+        self.credentials = self._service.login_of(user)
+        self._close_login()
+        self._close_login = self._service.open_login(user, partial(self._review, user))
+
+    def _review(self, user: str) -> None:
+        if self.outlasts_change():
+            self._open(user)
+            return
         self.principal = ""
         self.failure = LOGGED_OUT
         self.interrupt()

@@ -27,3 +27,6 @@ class ControllerSettings:
     """Kafka's unclean.leader.election.interval.ms."""
     preferred_election_interval_s: float = 300.0
     """Kafka's leader.imbalance.check.interval.seconds. Infinity stands for auto.leader.rebalance.enable=false."""
+    requires_login: bool = False
+    super_users: frozenset[str] = frozenset()
+    """With `requires_login`, brokers that are not super users need an ACL. Only warnings depend on these two."""

@@ -81,6 +81,8 @@ def controller_settings(config: Config) -> ControllerSettings:
         unclean_leader_election=config.controller.unclean_leader_election,
         tiered_storage=config.controller.tiered_storage,
         topic_deletion=config.controller.topic_deletion,
+        requires_login=config.access.required,
+        super_users=config.super_users,
         preferred_election_interval_s=(
             config.controller.leader_rebalance_interval_ms / 1000
             if config.controller.auto_leader_rebalance

@@ -1,4 +1,5 @@
 """Tracks who is logged in with a password. A login ends when the password changes, or when the user is deleted.
+A broker's connection may then open a new login at once: see `yakt.kafka.broker_login`.
 
 Tracking adds no cost to commands: after each applied batch, two comparisons show that no credential has changed.
 """
@@ -10,9 +11,8 @@ import attrs
 
 from yakt.image.image import MetadataImage
 from yakt.image.lookups import scram_credentials
-from yakt.image.tables import CountingTable
+from yakt.image.scram_table import ScramTable
 from yakt.metadata.records import UserScramCredentialRecord
-from yakt.metadata.rows import ScramRow
 
 
 class ImageSource(Protocol):
@@ -36,7 +36,7 @@ class Logins:
     def __init__(self, metadata: ImageSource) -> None:
         self._metadata = metadata
         self._users: dict[str, _User] = {}
-        self._reviewed: CountingTable[tuple[str, int], ScramRow] | None = None
+        self._reviewed: ScramTable | None = None
         self._reviewed_changes = 0
 
     def open(self, user: str, end: Callable[[], None]) -> Callable[[], None]:

@@ -1,0 +1,123 @@
+"""Warnings of changes to ACLs and passwords that lock brokers or the sender out. `warnings` has the common rules."""
+
+from collections.abc import Iterator, Sequence
+from collections.abc import Set as AbstractSet
+
+from yakt.controller.decision import Decision, DecisionContext
+from yakt.ids import Uuid
+from yakt.image.lookups import scram_credentials
+from yakt.image.state import State
+from yakt.metadata import acls
+from yakt.metadata import commands as c
+from yakt.metadata.by_hand import is_kafka_broker
+from yakt.metadata.records import AccessControlEntryRecord
+from yakt.metadata.request import Origin
+
+_CLUSTER_ACTION = acls.OPERATIONS["CLUSTER_ACTION"]
+
+
+def _broker_origins(state: State, context: DecisionContext) -> Iterator[Origin | None]:
+    """Who sends the heartbeats of each Kafka broker that has a session; None until this leader has had one."""
+    for row in state.brokers.rows():
+        session = context.sessions.get(row.id, row.epoch)
+        if session is not None and is_kafka_broker(row, context.settings.cluster_id):
+            yield session.origin
+
+
+# --- ACLs -------------------------------------------------------------------------------------------------------------
+
+
+def _is_about_brokers(acl: AccessControlEntryRecord) -> bool:
+    """Whether the ACL allows or denies what brokers need to send heartbeats and to replicate."""
+    return acl.resource_type == acls.CLUSTER_TYPE and acl.operation in (acls.ALL, _CLUSTER_ACTION)
+
+
+def _cluster_acls(state: State) -> list[AccessControlEntryRecord]:
+    return [row.record for _, row in state.acls.each() if row.record.resource_type == acls.CLUSTER_TYPE]
+
+
+def _locked_out(state: State, context: DecisionContext, after: Sequence[AccessControlEntryRecord]) -> Iterator[str]:
+    """Warn if the ACLs that the cluster will have do not admit a broker that is running now.
+
+    That includes the first ACL of a cluster whose brokers were only admitted by `allow_without_acl`.
+    """
+    settings = context.settings
+    if not settings.requires_login or not after:
+        return
+    origins = (one for one in _broker_origins(state, context) if one and one.principal not in settings.super_users)
+    for principal, host in {(one.principal, acls.host_of(one.address)) for one in origins}:
+        if not acls.Rights(after, principal, host).allow(_CLUSTER_ACTION, acls.CLUSTER_TYPE, acls.CLUSTER_NAME):
+            yield "This leaves running brokers without CLUSTER_ACTION on the cluster: they are fenced, and may exit."
+            return
+
+
+def add_acls(state: State, _command: c.AddAcls, context: DecisionContext, decision: Decision) -> Iterator[str]:
+    """The warning of ACL ADD."""
+    added = [record for record in decision.records if isinstance(record, AccessControlEntryRecord)]
+    denials = [acl for acl in added if acl.permission_type != acls.ALLOW and acl.principal == acls.EVERYBODY]
+    everywhere = [acl for acl in denials if acl.host == acls.WILDCARD or acl.host.endswith("/0")]
+    if everywhere:
+        yield (
+            "A DENY for User:* overrides every ALLOW, including those for individual users: only super users "
+            "are exempt."
+        )
+    if any(map(_is_about_brokers, everywhere)):
+        yield "Brokers that are not super users lose CLUSTER_ACTION, and are fenced."
+    elif any(map(_is_about_brokers, denials)):
+        yield "If a broker that is not a super user connects from that host, it loses CLUSTER_ACTION, and is fenced."
+    elif on_cluster := [acl for acl in added if acl.resource_type == acls.CLUSTER_TYPE]:
+        yield from _locked_out(state, context, _cluster_acls(state) + on_cluster)
+
+
+def delete_acls(state: State, context: DecisionContext, deleted: AbstractSet[Uuid]) -> Iterator[str]:
+    """The warning of ACL DELETE, for the ids of the ACLs that it has selected."""
+    existing = _cluster_acls(state)
+    grants = [acl for acl in existing if acl.permission_type == acls.ALLOW and _is_about_brokers(acl)]
+    kept = {acl.principal for acl in grants if acl.id not in deleted}
+    lost = [acl for acl in grants if acl.principal not in kept and acls.EVERYBODY not in kept]
+    # Administrators also have ALL on the cluster, so such an ACL is assumed to be the brokers' only if no other
+    # remains.
+    if state.broker_ids() and any(acl.operation != acls.ALL or not kept for acl in lost):
+        yield (
+            "This takes CLUSTER_ACTION on the cluster away from a principal. Brokers that log in as that principal "
+            "are fenced, unless it is a super user."
+        )
+    elif any(acl.id in deleted for acl in grants):
+        yield from _locked_out(state, context, [acl for acl in existing if acl.id not in deleted])
+
+
+# --- passwords --------------------------------------------------------------------------------------------------------
+
+
+def _may_be_brokers_user(state: State, context: DecisionContext, user: str) -> bool:
+    """Whether running brokers may log in as this user, at the nodes or at one another."""
+    principal = f"User:{user}"
+    grant = acls.Acl(
+        acls.CLUSTER_TYPE, acls.CLUSTER_NAME, acls.LITERAL, principal, acls.WILDCARD, _CLUSTER_ACTION, acls.ALLOW
+    )
+    is_granted = state.acl_ids.get(grant) is not None
+    return any(is_granted or one is None or one.principal == principal for one in _broker_origins(state, context))
+
+
+def set_scram(state: State, command: c.SetScramCredential, context: DecisionContext, _: Decision) -> Iterator[str]:
+    """The warning of SCRAM SET."""
+    is_replaced = state.scram.get((command.user, command.mechanism)) is not None
+    if is_replaced and _may_be_brokers_user(state, context, command.user):
+        yield (
+            "Brokers that log in with this credential keep their open connections, but cannot reconnect with the old "
+            "password, and are fenced if the active controller changes. Restart them with the new password now."
+        )
+
+
+def delete_scram(
+    state: State, command: c.DeleteScramCredentials, context: DecisionContext, decision: Decision
+) -> Iterator[str]:
+    """The warning of SCRAM DELETE."""
+    is_own = context.origin.principal == f"User:{command.user}"
+    if is_own and decision.pairs["deleted"] == len(scram_credentials(state, command.user)):
+        yield (
+            "This deletes your own last password: you cannot log in with a password until another "
+            "administrator sets one."
+        )
+    if _may_be_brokers_user(state, context, command.user):
+        yield "Brokers that still log in with a deleted credential are disconnected from the nodes, and then fenced."
