@@ -135,6 +135,7 @@ UNREGISTER_CONTROLLER = _api(94, "UnregisterController", 0, 0, 0, cluster, is_fo
 METADATA = Api(3, "Metadata", 0, 13, 9, replicas)
 ALTER_REPLICA_LOG_DIRS = Api(34, "AlterReplicaLogDirs", 1, 2, 2, replicas)
 DESCRIBE_LOG_DIRS = Api(35, "DescribeLogDirs", 1, 5, 2, replicas)
+DESCRIBE_TOPIC_PARTITIONS = Api(75, "DescribeTopicPartitions", 0, 0, 0, replicas)
 
 BEFORE_LOGIN = (API_VERSIONS, SASL_HANDSHAKE, SASL_AUTHENTICATE)
 """The APIs that a client may use before it has authenticated."""

@@ -16,6 +16,7 @@ from yakt.ids import Uuid
 from yakt.kafka import apis as forwarded
 from yakt.kafka.apis import Api
 from yakt.kafka.messages import brokers, cluster, configs, fetch, security, topics, voters
+from yakt.kafka.messages.replicas import DescribeTopicPartitionsRequest, TopicRequest
 from yakt.lab.broker import apis
 from yakt.lab.broker.messages import descriptions, groups, logs, offsets, transactions
 from yakt.lab.broker.permissions import CLUSTER, GROUP, TOPIC, TRANSACTIONAL_ID
@@ -137,8 +138,8 @@ SCENARIOS = (
     Scenario(apis.METADATA, descriptions.MetadataRequest(None), {TOPIC: "ok hidden"}, "ok listed", variant="all",
              shows=_has("topics", "name", "t")),
     Scenario(apis.DESCRIBE_TOPIC_PARTITIONS,
-             descriptions.DescribeTopicPartitionsRequest((descriptions.TopicRequest("t"),)), _PER_TOPIC),
-    Scenario(apis.DESCRIBE_TOPIC_PARTITIONS, descriptions.DescribeTopicPartitionsRequest(), {TOPIC: "ok hidden"},
+             DescribeTopicPartitionsRequest((TopicRequest("t"),)), _PER_TOPIC),
+    Scenario(apis.DESCRIBE_TOPIC_PARTITIONS, DescribeTopicPartitionsRequest(), {TOPIC: "ok hidden"},
              "ok listed", variant="all", shows=_has("topics", "name", "t")),
     Scenario(apis.PRODUCE, _produce(), _PER_PARTITION),
     Scenario(apis.PRODUCE, _produce("missing"), _PER_PARTITION, "partition:3", 9, "missing", "missing"),

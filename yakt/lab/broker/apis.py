@@ -39,7 +39,7 @@ END_TXN = _offer(Api(26, "EndTxn", 0, 5, 3, transactions))
 WRITE_TXN_MARKERS = _offer(Api(27, "WriteTxnMarkers", 1, 2, 1, transactions))
 TXN_OFFSET_COMMIT = _offer(Api(28, "TxnOffsetCommit", 0, 5, 3, offsets))
 DESCRIBE_ACLS = _offer(controller.DESCRIBE_ACLS)
-DESCRIBE_CONFIGS = _offer(controller.DESCRIBE_CONFIGS)
+DESCRIBE_CONFIGS = _offer(attrs.evolve(controller.DESCRIBE_CONFIGS, elements_max=controller.ELEMENTS_MAX))
 DESCRIBE_LOG_DIRS = _offer(controller.DESCRIBE_LOG_DIRS)
 SASL_AUTHENTICATE = _offer(controller.SASL_AUTHENTICATE)
 DELETE_GROUPS = _offer(Api(42, "DeleteGroups", 0, 2, 2, groups))
@@ -53,7 +53,7 @@ LIST_TRANSACTIONS = _offer(Api(66, "ListTransactions", 0, 2, 0, transactions))
 CONSUMER_GROUP_HEARTBEAT = _offer(Api(68, "ConsumerGroupHeartbeat", 0, 1, 0, groups))
 CONSUMER_GROUP_DESCRIBE = _offer(Api(69, "ConsumerGroupDescribe", 0, 1, 0, groups))
 LIST_CONFIG_RESOURCES = _offer(Api(74, "ListConfigResources", 0, 1, 0, descriptions))
-DESCRIBE_TOPIC_PARTITIONS = _offer(Api(75, "DescribeTopicPartitions", 0, 0, 0, descriptions))
+DESCRIBE_TOPIC_PARTITIONS = _offer(controller.DESCRIBE_TOPIC_PARTITIONS)
 
 TRANSACTION_VERSION = "transaction.version"
 FEATURES = {"group.version": 1, TRANSACTION_VERSION: 1}

@@ -20,6 +20,7 @@ SENDABLE = (
     attrs.evolve(apis.METADATA, min_version=4),  # Earlier versions cannot forbid the creation of topics.
     apis.DESCRIBE_CLUSTER,
     apis.DESCRIBE_QUORUM,
+    apis.DESCRIBE_TOPIC_PARTITIONS,
     apis.DESCRIBE_LOG_DIRS,
     apis.ALTER_REPLICA_LOG_DIRS,
     apis.DESCRIBE_CONFIGS,
@@ -64,12 +65,13 @@ class BrokerLinks:
         settings: ClientSettings,
         cluster_id: str | None = None,
         patience_s: float = PATIENCE_S,
+        client_id: str = "yakt-reassign",
     ) -> None:
         self.cluster_id = cluster_id
         self._bootstrap = tuple(bootstrap)
         self._settings = attrs.evolve(
             settings,
-            client_id="yakt-reassign",
+            client_id=client_id,
             sendable=SENDABLE,
             role="broker",
             silence_s=SILENCE_S,
@@ -85,6 +87,11 @@ class BrokerLinks:
         self._connections: dict[Address, Connection] = {}
         self._locks: dict[Address, trio.Lock] = {}
 
+    @property
+    def addresses(self) -> list[Address]:
+        """The addresses at which a broker may answer, starting with the one that answered last."""
+        return list(dict.fromkeys((self._current, *self._addresses.values(), *self._bootstrap)))
+
     def close(self) -> None:
         """End all connections."""
         while self._connections:
@@ -98,7 +105,7 @@ class BrokerLinks:
         errors = []
         for address in self._bootstrap:
             try:
-                await self._ask_at(address, METADATA, _ONLY_BROKERS)
+                await self.ask_at(address, METADATA, ONLY_BROKERS)
             except KafkaError as exc:
                 errors.append(exc)
             else:
@@ -107,7 +114,7 @@ class BrokerLinks:
         for error in errors:
             if isinstance(error, KafkaRefusalError):
                 raise error
-        raise Unreachable(f"no broker was reached: {_some([str(error) for error in errors])}")
+        raise Unreachable(f"no broker was reached: {some_reasons([str(error) for error in errors])}")
 
     async def ask_any(self, api: Api, request: Any, trouble_of: Callable[[Any], str | None]) -> Any:
         """The response of the first broker that can answer. The request must be safe to repeat. Raises ContactLost.
@@ -118,9 +125,9 @@ class BrokerLinks:
         pause_s = PAUSE_MIN_S
         deadline = trio.current_time() + self._patience_s
         while True:
-            for address in dict.fromkeys((self._current, *self._addresses.values(), *self._bootstrap)):
+            for address in self.addresses:
                 try:
-                    response = await self._ask_at(address, api, request)
+                    response = await self.ask_at(address, api, request)
                 except KafkaError as exc:
                     reasons[address] = str(exc)
                 else:
@@ -130,7 +137,8 @@ class BrokerLinks:
                     reasons[address] = f"{address} answers {trouble}"
                 if trio.current_time() >= deadline:
                     raise ContactLost(
-                        f"no broker has answered {api.name} for {self._patience_s:g} s: {_some([*reasons.values()])}"
+                        f"no broker has answered {api.name} for {self._patience_s:g} s: "
+                        f"{some_reasons([*reasons.values()])}"
                     )
             await trio.sleep(pause_s)
             pause_s = min(2 * pause_s, PAUSE_MAX_S)
@@ -149,9 +157,10 @@ class BrokerLinks:
         address = self._addresses.get(broker_id)
         if address is None:
             raise KafkaError(f"broker {broker_id} is fenced or not registered")
-        return await self._ask_at(address, api, request)
+        return await self.ask_at(address, api, request)
 
-    async def _ask_at(self, address: Address, api: Api, request: Any) -> Any:
+    async def ask_at(self, address: Address, api: Api, request: Any) -> Any:
+        """The response of the broker at this address. The request must be safe to repeat. Raises KafkaError."""
         async with self._locks.setdefault(address, trio.Lock()):
             # A kept connection may have been closed since its last use, because the broker has restarted or found it
             # idle. That fails at once and says nothing about the broker now, so a new connection gets a second try.
@@ -179,7 +188,7 @@ class BrokerLinks:
     async def _open(self, address: Address) -> Connection:
         connection = await open_connection(address, self._settings)
         try:
-            found = (await connection.ask(METADATA, _ONLY_BROKERS)).cluster_id
+            found = (await connection.ask(METADATA, ONLY_BROKERS)).cluster_id
             if self.cluster_id is None:
                 self.cluster_id = found
             elif found != self.cluster_id:
@@ -193,9 +202,10 @@ class BrokerLinks:
         return connection
 
 
-_ONLY_BROKERS = MetadataRequest((), allow_auto_topic_creation=False)
+ONLY_BROKERS = MetadataRequest((), allow_auto_topic_creation=False)
 
 
-def _some(reasons: Sequence[str]) -> str:
+def some_reasons(reasons: Sequence[str]) -> str:
+    """The first few reasons as one text, with the number of the others."""
     more = len(reasons) - REASONS_MAX
     return "; ".join(reasons[:REASONS_MAX]) + (f"; and {more} more" if more > 0 else "")

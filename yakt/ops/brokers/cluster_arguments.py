@@ -62,12 +62,19 @@ def add_cluster_arguments(parser: argparse.ArgumentParser) -> None:
 @asynccontextmanager
 async def open_admin(arguments: argparse.Namespace) -> AsyncIterator[Admin]:
     """An Admin that has reached a broker. Raises Unreachable, UsageError, or another YaktError for a refusal."""
+    async with open_links(arguments, "yakt-reassign") as links:
+        yield Admin(links)
+
+
+@asynccontextmanager
+async def open_links(arguments: argparse.Namespace, client_id: str) -> AsyncIterator[BrokerLinks]:
+    """Like `open_admin`, for callers that send their own requests. Brokers log the `client_id`."""
     path = arguments.command_config
     settings = ClientSettings() if path is None else load_client_settings(path)
     if arguments.bootstrap_server:
-        links = BrokerLinks(arguments.bootstrap_server, settings)
+        links = BrokerLinks(arguments.bootstrap_server, settings, client_id=client_id)
     else:
-        links = _links_from_node(arguments, settings)  # This blocks, but there is nothing else to do meanwhile.
+        links = _links_from_node(arguments, settings, client_id)  # This blocks, but no other task runs yet.
     with closing(links):
         try:
             await links.connect()
@@ -77,7 +84,7 @@ async def open_admin(arguments: argparse.Namespace) -> AsyncIterator[Admin]:
             raise Unreachable(
                 f"{exc}. These are the brokers' first listeners; --bootstrap-server names others"
             ) from None
-        yield Admin(links)
+        yield links
 
 
 @contextmanager
@@ -112,7 +119,7 @@ def all_rows(client: BlockingClient, command: str, **keys: Any) -> Iterator[Repl
             return
 
 
-def _links_from_node(arguments: argparse.Namespace, settings: ClientSettings) -> BrokerLinks:
+def _links_from_node(arguments: argparse.Namespace, settings: ClientSettings, client_id: str) -> BrokerLinks:
     """Find the brokers through a node, which lists the first listener of each broker."""
     with open_node(arguments) as client:
         cluster_id = client.ask("STATUS").optional("cluster", str)
@@ -120,4 +127,4 @@ def _links_from_node(arguments: argparse.Namespace, settings: ClientSettings) ->
     if not rows:
         raise Unreachable("no broker was reached, because none is alive: yakt broker list shows them")
     addresses = [Address(row.value("host", str), row.value("port", int)) for row in rows]
-    return BrokerLinks(addresses, settings, cluster_id)
+    return BrokerLinks(addresses, settings, cluster_id, client_id=client_id)

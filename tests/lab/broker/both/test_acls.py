@@ -20,6 +20,7 @@ from yakt.config.settings import Config
 from yakt.kafka import apis as forwarded
 from yakt.kafka.error_codes import ErrorCode as E
 from yakt.kafka.messages import cluster, connections, security, topics
+from yakt.kafka.messages.replicas import DescribeTopicPartitionsRequest, TopicRequest
 from yakt.lab.broker import apis
 from yakt.lab.broker.authorizer import CLASS_NAME, STANDARD_AUTHORIZER, SUPER_USERS
 from yakt.lab.broker.messages import descriptions, groups, logs
@@ -254,7 +255,7 @@ def test_authorized_operations(parties: Parties) -> None:
     def operations(wire: Wire) -> list[set[str]]:
         asked = descriptions.MetadataRequest((descriptions.MetadataRequestTopic(name="t"),), False, True, True)
         metadata = wire.ask(apis.METADATA, asked, 10)
-        page = descriptions.DescribeTopicPartitionsRequest((descriptions.TopicRequest("t"),))
+        page = DescribeTopicPartitionsRequest((TopicRequest("t"),))
         pairs = (
             (
                 metadata.topics[0].topic_authorized_operations,

@@ -16,6 +16,7 @@ from tests.lab.broker.wire import Wire, eventually
 from yakt.kafka import apis as controller_apis
 from yakt.kafka.error_codes import ErrorCode as E
 from yakt.kafka.messages import cluster, configs, connections, fetch, topics
+from yakt.kafka.messages.replicas import DescribeTopicPartitionsRequest, TopicRequest
 from yakt.lab.broker import apis
 from yakt.lab.broker.messages import descriptions, groups, logs, offsets
 
@@ -64,11 +65,9 @@ def test_partitions_come_in_pages(stage: Stage, leader: Wire) -> None:
     stage.wait(["page-a", "page-b"], lambda _: True)
     pages, cursor = [], None
     for limit in (1, 1, 5):
-        names = (descriptions.TopicRequest("page-b"), descriptions.TopicRequest("page-a"))
+        names = (TopicRequest("page-b"), TopicRequest("page-a"))
         names = tuple(one for one in names if cursor is None or one.name >= cursor.topic_name)
-        page = leader.ask(
-            apis.DESCRIBE_TOPIC_PARTITIONS, descriptions.DescribeTopicPartitionsRequest(names, limit, cursor)
-        )
+        page = leader.ask(apis.DESCRIBE_TOPIC_PARTITIONS, DescribeTopicPartitionsRequest(names, limit, cursor))
         pages.append([(one.name, part.partition_index) for one in page.topics for part in one.partitions])
         assert page.topics[0].partitions[0].eligible_leader_replicas == ()
         cursor = page.next_cursor

@@ -11,12 +11,12 @@ from yakt.kafka.apis import CREATE_TOPICS
 from yakt.kafka.cluster import BROKERS, CONTROLLERS
 from yakt.kafka.error_codes import ErrorCode
 from yakt.kafka.messages import cluster, connections, topics
+from yakt.kafka.messages import replicas as wire
 from yakt.kafka.plan import attempt
 from yakt.lab.broker import apis
 from yakt.lab.broker.call import CONTROLLER_S, Call
 from yakt.lab.broker.config import BrokerConfig
 from yakt.lab.broker.coordinator import INTERNAL_TOPICS, OFFSETS_TOPIC, TRANSACTIONS_TOPIC
-from yakt.lab.broker.messages import descriptions as wire
 from yakt.lab.broker.permissions import AUTO_CREATION, CLUSTER, NOT_ASKED, TOPIC, authorized_operations
 from yakt.metadata.records import NO_LEADER
 from yakt.metadata.rows import PartitionRow, TopicRow

@@ -1,4 +1,4 @@
-"""DescribeTopicPartitions, DescribeClientQuotas, DescribeUserScramCredentials and ListConfigResources.
+"""DescribeClientQuotas, DescribeUserScramCredentials and ListConfigResources.
 
 The messages of Metadata can be imported from here too.
 """
@@ -7,7 +7,6 @@ from typing import Annotated
 
 import msgspec
 
-from yakt.ids import ZERO_UUID, Uuid
 from yakt.kafka.messages.replicas import MetadataRequest as MetadataRequest
 from yakt.kafka.messages.replicas import MetadataRequestTopic as MetadataRequestTopic
 from yakt.kafka.messages.replicas import MetadataResponse as MetadataResponse
@@ -15,48 +14,6 @@ from yakt.kafka.messages.replicas import MetadataResponseBroker as MetadataRespo
 from yakt.kafka.messages.replicas import MetadataResponsePartition as MetadataResponsePartition
 from yakt.kafka.messages.replicas import MetadataResponseTopic as MetadataResponseTopic
 from yakt.wire.schema import Int8, Int16, Int32, wire
-
-
-class TopicRequest(msgspec.Struct, frozen=True, gc=False):
-    name: str = ""
-
-
-class Cursor(msgspec.Struct, frozen=True, gc=False):
-    topic_name: str = ""
-    partition_index: Int32 = 0
-
-
-class DescribeTopicPartitionsRequest(msgspec.Struct, frozen=True, gc=False):
-    topics: tuple[TopicRequest, ...] = ()
-    response_partition_limit: Int32 = 2000
-    cursor: Cursor | None = None
-
-
-class DescribeTopicPartitionsResponsePartition(msgspec.Struct, frozen=True, gc=False):
-    error_code: Int16 = 0
-    partition_index: Int32 = 0
-    leader_id: Int32 = 0
-    leader_epoch: Int32 = -1
-    replica_nodes: tuple[Int32, ...] = ()
-    isr_nodes: tuple[Int32, ...] = ()
-    eligible_leader_replicas: tuple[Int32, ...] | None = None
-    last_known_elr: tuple[Int32, ...] | None = None
-    offline_replicas: tuple[Int32, ...] = ()
-
-
-class DescribeTopicPartitionsResponseTopic(msgspec.Struct, frozen=True, gc=False):
-    error_code: Int16 = 0
-    name: str | None = None
-    topic_id: Uuid = ZERO_UUID
-    is_internal: bool = False
-    partitions: tuple[DescribeTopicPartitionsResponsePartition, ...] = ()
-    topic_authorized_operations: Int32 = -2147483648
-
-
-class DescribeTopicPartitionsResponse(msgspec.Struct, frozen=True, gc=False):
-    throttle_time_ms: Int32 = 0
-    topics: tuple[DescribeTopicPartitionsResponseTopic, ...] = ()
-    next_cursor: Cursor | None = None
 
 
 class QuotaComponent(msgspec.Struct, frozen=True, gc=False):
