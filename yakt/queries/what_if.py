@@ -1,8 +1,9 @@
 """WHATIF: what would happen to the partitions and the quorum if some brokers were down.
 
-The controller's own rules decide (`partition_change.broker_removal`). A controller fences one broker after the
-other, even if they all fail at once, and so does this module, in order of id. No partition depends on another, so
-one pass over all partitions serves any number of outages, and the state is only read.
+The outcome for each partition comes from the function that the controller uses when it fences a broker
+(`partition_change.broker_removal`). A controller fences brokers one at a time even if they all fail at once, so this
+module does the same, in order of id. Partitions are independent of each other. One pass over them can therefore
+evaluate any number of outages, without changing the state.
 
 `safe=true` is a promise, so it is given only with a complete state, a quorum that is known to survive, and a known
 min ISR wherever that matters.
@@ -46,7 +47,7 @@ UNKNOWN_MIN_ISR = (
     "files do not set it"
 )
 PIECE = 50
-"""How many partitions are looked at between two pauses: about a millisecond of work."""
+"""The number of partitions that `work_out` evaluates before it yields. This takes about a millisecond."""
 
 
 class Harm(msgspec.Struct, frozen=True, gc=False):
@@ -63,7 +64,7 @@ class Harm(msgspec.Struct, frozen=True, gc=False):
 class Outage:
     """A set of brokers that are down together, and the consequences.
 
-    `name` is the id of the broker, or the name of the rack, that it stands for in WHATIF EACH.
+    In WHATIF EACH, `name` is the broker id or the rack name that labels the row of this outage.
     """
 
     def __init__(self, brokers: Iterable[int], name: int | str = "") -> None:
@@ -79,7 +80,9 @@ class Outage:
 
 
 class Forecast:
-    """The answer to one question about one state, for all pages and all viewers. It is complete after `work_out`.
+    """The result of one WHATIF on one state. Call `work_out` to compute it.
+
+    A forecast depends neither on the page nor on the permissions of the user, so it can be cached.
 
     Raises RefusedError: UNKNOWN_BROKER, or BAD_ARGUMENT for a rack that no broker is in, or if there is no broker.
     """
@@ -89,7 +92,7 @@ class Forecast:
         self._excepted = frozenset(question.except_topics)
         self.outages = _outages(state, question)
         self.harms: list[Harm] = []
-        """By topic and number; only for WHATIF DOWN."""
+        """The affected partitions, sorted by topic and number. WHATIF EACH only counts, and leaves this empty."""
         self.left_out = 0
         """The number of partitions that an outage would affect, but that the question excludes."""
         self.left_out_topics: set[str] = set()
@@ -103,9 +106,10 @@ class Forecast:
         settings: ControllerSettings,
         completions: Sequence[Completion] = (Completion.ADDED_OR_ALL,),
     ) -> Iterator[None]:
-        """Go through all partitions, and yield now and then. `topics` are the sorted names of all topics.
+        """Evaluate all partitions, and yield after every `PIECE` of them, so that the caller can do other work.
 
-        `completions` are the rules that the controller may have: the one that does the most harm counts.
+        `topics` are the sorted names of all topics. `completions` are the possible rules for completing a
+        reassignment (see `completions_of`). If they give different outcomes, the forecast has the worst one.
         """
         outage_of = {broker_id: outage for outage in self.outages for broker_id in outage.brokers}
         fencings = [_Fencing(state, settings, self.outages, completion) for completion in completions]
@@ -150,7 +154,7 @@ class Forecast:
         return not is_given and len(after.isr) < len(after.replicas) and minimums.in_log(after) is None
 
     def _is_left_out(self, before: PartitionRow, away: int, min_isr: int) -> bool:
-        # Once a replica is missing already, waiting for it would help, however few there are.
+        # If a replica is out of sync, the harm is not unavoidable: the operator can wait until it has caught up.
         is_unavoidable = away == 1 and len(before.isr) == len(before.replicas) == min_isr
         return before.topic in self._excepted or (is_unavoidable and self._question.except_unavoidable)
 
@@ -191,7 +195,7 @@ class _Fencing:
         }
 
     def after(self, row: PartitionRow, away: Iterable[int]) -> PartitionRow:
-        """The partition once these of its replicas are fenced."""
+        """The state of the partition after the brokers in `away` have been fenced."""
         self._shared.trim()
         for broker_id in sorted(away):
             if broker_id in row.isr and (change := self._removals[broker_id](row)) is not None:
@@ -202,7 +206,10 @@ class _Fencing:
 def after_loss(
     state: State, settings: ControllerSettings, row: PartitionRow, broker_id: int, voters: Collection[int]
 ) -> tuple[PartitionRow, Effect | None]:
-    """One partition after one broker is fenced, and the harm to it, as WHATIF DOWN has them. For EXPLAIN."""
+    """Predict the state of one partition after one broker is fenced, and the effect on it.
+
+    EXPLAIN uses this function, so that it always agrees with WHATIF DOWN.
+    """
     minimums, outages = Minimums(state, settings.min_insync_replicas), [Outage((broker_id,))]
     outcomes = [
         _Fencing(state, settings, outages, rule).after(row, (broker_id,)) for rule in completions_of(state, voters)
@@ -212,7 +219,11 @@ def after_loss(
 
 
 def completions_of(state: State, voters: Collection[int]) -> tuple[Completion, ...]:
-    """The rules that the controller which fences the brokers may have, by what the voters have registered."""
+    """The rules by which the active controller might decide that a reassignment is complete.
+
+    The rule depends on the controller's Kafka release, and any voter may be active during the outage. A voter's release
+    is inferred from the highest metadata.version in its registration. If it is unknown, all rules are possible.
+    """
     found: set[Completion] = set()
     for row in [state.controllers.get(voter) for voter in voters] or [None]:
         most = None if row is None else supported_levels(row.record.features, METADATA_VERSION).most
@@ -283,9 +294,12 @@ def _racks(state: State) -> dict[str, list[int]]:
 
 
 class Circumstances(msgspec.Struct, frozen=True):
-    """What an answer needs besides the forecast. `skipped` counts the records that the state lacks, and `doubts` say
-    why else it may not be that of the cluster: with either, nothing is safe. `knows_min_isr`: the settings have
-    the minimum of the brokers' files, and not just Kafka's default."""
+    """The inputs of a verdict other than the forecast.
+
+    `skipped` counts the records that could not be replayed. `doubts` are other reasons why the state may differ from
+    the cluster's. If there is either, no outage is safe. `knows_min_isr` is true if the min.insync.replicas in the
+    brokers' properties files is known, and false if Kafka's default was assumed.
+    """
 
     offset: int
     quorum: Outlook
@@ -294,13 +308,14 @@ class Circumstances(msgspec.Struct, frozen=True):
     knows_min_isr: bool = True
 
     def at_risk(self, outage: Outage) -> int:
-        """The number of partitions that may be affected, given what is known about their min ISR."""
+        """The number of partitions whose outcome depends on a min.insync.replicas that is unknown."""
         return 0 if self.knows_min_isr else outage.at_risk
 
 
 def answer(forecast: Forecast, question: Question, known: Circumstances, viewer: Viewer) -> Answer:
-    """One page. Like those of SUMMARY, the counts include topics that the viewer may not see; the rows do not.
+    """Build one page of the reply from a complete forecast.
 
+    The rows omit topics that the viewer may not describe. The counts include those topics, as the counts of SUMMARY do.
     Raises RefusedError (BAD_ARGUMENT) for a wrong `after=`.
     """
     if isinstance(question, WhatIfDown):
@@ -336,14 +351,18 @@ def _leaves_out(question: Question) -> bool:
     return bool(question.except_topics) or question.except_unavoidable
 
 
-def _verdict(outage: Outage, known: Circumstances) -> Pairs:
-    quorum = known.quorum.fate(outage.brokers)
+def is_safe(outage: Outage, known: Circumstances) -> bool:
+    """Whether the outage harms no partition, the quorum survives it, and everything that this depends on is known."""
     is_known = not known.skipped and not known.doubts and not known.at_risk(outage)
+    return not outage.effects and known.quorum.fate(outage.brokers) == "kept" and is_known
+
+
+def _verdict(outage: Outage, known: Circumstances) -> Pairs:
     return {
-        "safe": not outage.effects and quorum == "kept" and is_known,
+        "safe": is_safe(outage, known),
         **{effect: outage.effects[effect] for effect in EFFECTS},
         "moved": outage.moved,
-        "quorum": quorum,
+        "quorum": known.quorum.fate(outage.brokers),
     }
 
 
