@@ -2,6 +2,7 @@
 
 from yakt.controller.decision import Decision, DecisionContext
 from yakt.controller.partition_change import ElectionType, PartitionTarget, build, default_directory, election_type
+from yakt.controller.replaced_disks import emptied_replicas
 from yakt.controller.topics import active_members, check_assignment, check_new_assignment, replication_of
 from yakt.errors import RefusedError
 from yakt.image.effective_configs import is_unclean_election_allowed
@@ -129,7 +130,8 @@ def cancel(state: State, command: CancelReassignment, context: DecisionContext) 
                 f"{_list(replicas)} is in sync",
                 topic=row.topic,
             )
-        isr = replicas[:1]
+        emptied = emptied_replicas(row)
+        isr = (next((one for one in replicas if one not in emptied), replicas[0]),)
     target = PartitionTarget(isr=isr, replicas=replicas, removing=(), adding=())
     return _change(state, row, target, election_type(state, context.settings, row.topic))
 

@@ -127,7 +127,9 @@ def _change(
             if key not in after:
                 records.append(ConfigRecord(resource_type, name, key, None))
     if sets_least and given.get(MIN_INSYNC_REPLICAS) != before.get(MIN_INSYNC_REPLICAS):
-        records += eligible_leaders.records_after_change(state, resource)
+        elr_records, elr_warnings = eligible_leaders.records_after_change(state, resource)
+        records += elr_records
+        warnings += elr_warnings
     if not config_warnings.RISKY_KEYS.isdisjoint(given):
         warnings = config_warnings.risks(state, resource, given, before) + warnings
     if resource_type == TOPIC_CONFIG:

@@ -7,14 +7,17 @@ without it, or when its broker fails in a way that may have cost it records.
 """
 
 from yakt.image.effective_configs import MIN_INSYNC_REPLICAS
+from yakt.image.partition_table import HAS_ELR
 from yakt.image.state import State
 from yakt.metadata import errors
 from yakt.metadata.config_keys import JAVA_BLANKS, TOPIC_KEYS
 from yakt.metadata.features import ELR_VERSION
-from yakt.metadata.records import ClearElrRecord, ConfigRecord, Record
+from yakt.metadata.records import NO_LEADER, ClearElrRecord, ConfigRecord, PartitionChangeRecord, Record
 from yakt.metadata.rows import BROKER_CONFIG, TOPIC_CONFIG, ConfigKey, PartitionRow
 
 _KEY = TOPIC_KEYS[MIN_INSYNC_REPLICAS]
+KEPT_MAX = 5000
+"""How many records a change of min.insync.replicas may spend on keeping ELRs: half the limit of one operation."""
 
 
 def is_enabled(state: State) -> bool:
@@ -91,7 +94,7 @@ def check_config(state: State, resource: ConfigKey, value: str | None) -> None:
             "Set it for all brokers (broker/), or for a topic."
         )
     elif value is None:
-        why = "Cluster-level min.insync.replicas cannot be removed while ELR is enabled. Set it to 1 instead."
+        why = "Cluster-level min.insync.replicas cannot be removed while ELR is enabled. Set another value instead."
     elif wrong := _KEY.check(value):
         why = f"Invalid value {value[:100]} for configuration {MIN_INSYNC_REPLICAS}: {wrong}"
     else:
@@ -99,9 +102,33 @@ def check_config(state: State, resource: ConfigKey, value: str | None) -> None:
     raise errors.invalid_config(MIN_INSYNC_REPLICAS, why)
 
 
-def records_after_change(state: State, resource: ConfigKey) -> list[ClearElrRecord]:
-    """Clear the ELR after a change of min.insync.replicas, because eligibility under the old value no longer holds."""
+def records_after_change(state: State, resource: ConfigKey) -> tuple[list[Record], list[str]]:
+    """The records that must follow a change of min.insync.replicas, and the warnings about them.
+
+    Under the new value, a leader may acknowledge writes that the eligible replicas lack, so the ELR is cleared. An
+    offline partition keeps its ELR, unlike in Kafka: nothing is written to it, and it needs the ELR to get a leader.
+    A ClearElrRecord makes no exceptions. So either the partitions with a leader are cleared one by one, or the offline
+    ones are restored after that record, whichever takes fewer records.
+    """
     if not is_enabled(state):
-        return []
-    resource_type, name = resource
-    return [ClearElrRecord(name if resource_type == TOPIC_CONFIG else "")]
+        return [], []
+    topic = resource[1] if resource[0] == TOPIC_CONFIG else ""
+    rows = [row for row in state.partitions.having(HAS_ELR) if topic in ("", row.topic)]
+    led = [row for row in rows if row.leader != NO_LEADER]
+    offline = [row for row in rows if row.leader == NO_LEADER]
+    if len(led) < min(len(offline), KEPT_MAX):
+        return [_set_elr(row, (), ()) for row in led], []
+    restored = [_set_elr(row, row.elr, row.last_known_elr) for row in offline[:KEPT_MAX]]
+    warnings = []
+    if forgotten := len(offline) - len(restored):
+        warnings.append(
+            f"this clears the eligible leader replicas of {forgotten} of the offline partitions, which then need an "
+            "unclean election even if their brokers return"
+        )
+    return [ClearElrRecord(topic), *restored], warnings
+
+
+def _set_elr(row: PartitionRow, elr: tuple[int, ...], last_known_elr: tuple[int, ...]) -> PartitionChangeRecord:
+    return PartitionChangeRecord(
+        row.partition, row.topic_id, eligible_leader_replicas=elr, last_known_elr=last_known_elr
+    )

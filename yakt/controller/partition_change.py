@@ -9,10 +9,11 @@ import msgspec
 
 from yakt.controller import eligible_leaders
 from yakt.controller.partition_jobs import LOOKUP_MAX, PIECE_PARTITIONS
+from yakt.controller.replaced_disks import emptied_replicas
 from yakt.ids import Uuid
 from yakt.image.effective_configs import is_unclean_election_allowed
 from yakt.image.state import State
-from yakt.metadata.directories import MIGRATING, UNASSIGNED
+from yakt.metadata.directories import LOST, MIGRATING, UNASSIGNED
 from yakt.metadata.records import NO_LEADER, NO_LEADER_CHANGE, PartitionChangeRecord
 from yakt.metadata.rows import RECOVERING, BrokerRow, PartitionRow
 from yakt.metadata.settings import ControllerSettings
@@ -59,10 +60,17 @@ class PartitionTarget(msgspec.Struct, frozen=True, gc=False):
     """New directories by broker."""
     recovery: int | None = None
     leader: int | None = None
+    emptied: int | None = None
+    """A broker whose replica has lost its disk (see `replaced_disks`). `isr` and `directories` must agree with that."""
 
 
 ANY_LEADER = PartitionTarget()
 """Leaves the partition as it is, but for its leader."""
+
+
+def without(members: tuple[int, ...], broker_id: int) -> tuple[int, ...]:
+    """The other members, in their order."""
+    return tuple([member for member in members if member != broker_id])
 
 
 def default_directory(broker: BrokerRow | None) -> Uuid:
@@ -113,6 +121,11 @@ class PartitionChangeBuilder:
             replicas = row.replicas if target.replicas is None else target.replicas
             directories = _directories(self._state, row, replicas, target.directories or {})
         isr = row.isr if target.isr is None else target.isr
+        has_lost_directory = LOST in directories
+        if has_lost_directory and target.isr is not None:
+            # The ISR of an offline partition proves nothing, because its last member stays in it whatever happens.
+            in_sync = {*isr} - {*row.isr} if row.leader == NO_LEADER else {*isr}
+            directories = self._unmarked(replicas, directories, in_sync.difference(target.directories or ()))
         has_elr, last_known_elr = self._has_elr, row.last_known_elr
         elr: tuple[int, ...] = ()
         if has_elr:
@@ -123,16 +136,24 @@ class PartitionChangeBuilder:
                 elr = eligible_leaders.find(row, replicas, isr, self._failed)
         elif not row.isr:
             elr = row.elr  # the feature was turned off while nobody led, and nothing has been written since
-        last_leader = last_known_elr[0] if has_elr and len(last_known_elr) == 1 else NO_LEADER
+        if target.emptied is not None:
+            elr, last_known_elr = without(elr, target.emptied), without(last_known_elr, target.emptied)
+        last_leader = last_known_elr[0] if (has_elr or not row.isr) and len(last_known_elr) == 1 else NO_LEADER
         leader, is_unclean = self._elect(
             target.leader, row.leader, replicas, directories, isr or elr, election, last_leader
         )
+        if has_lost_directory and election is ElectionType.UNCLEAN:
+            emptied_leader = self._elect_emptied(row, target, replicas)
+            if emptied_leader != NO_LEADER:
+                leader, is_unclean = emptied_leader, True
+                directories = self._unmarked(replicas, directories, (leader,))
         recovery = row.recovery if target.recovery is None else target.recovery
         if is_unclean:
             isr, elr, recovery = (leader,), (), RECOVERING
         elif leader in elr:
-            isr, elr = (leader,), tuple([member for member in elr if member != leader])
-        elif not isr and not has_elr:
+            # If the leader may acknowledge writes alone, the other eligible replicas are about to miss some.
+            isr, elr = (leader,), without(elr, leader) if has_elr and self._least > 1 else ()
+        elif not isr and not has_elr and target.emptied is None:
             isr = row.isr  # the last replica that was in sync stays in the ISR, so that it can lead again
         if leader != NO_LEADER:
             last_known_elr = ()
@@ -194,6 +215,28 @@ class PartitionChangeBuilder:
         if election is ElectionType.UNCLEAN and available:
             return available[0], True
         return NO_LEADER, False
+
+    def _elect_emptied(self, row: PartitionRow, target: PartitionTarget, replicas: tuple[int, ...]) -> int:
+        """The emptied replica that an unclean election chooses, or -1.
+
+        Such a replica is chosen only if the operator names it, or if no replica has kept its disk. The replica that is
+        being emptied right now comes last, because the others may have copied some records from it.
+        """
+        emptied = emptied_replicas(row) + ([] if target.emptied is None else [target.emptied])
+        if target.leader is not None:
+            emptied = [one for one in emptied if one == target.leader]
+        elif not set(replicas) <= set(emptied):
+            return NO_LEADER
+        return next((one for one in emptied if one in replicas and self._is_available(one, UNASSIGNED)), NO_LEADER)
+
+    def _unmarked(
+        self, replicas: tuple[int, ...], directories: tuple[Uuid, ...], in_sync: Container[int]
+    ) -> tuple[Uuid, ...]:
+        """The directories without the mark LOST on the replicas that are in sync."""
+        return tuple(
+            default_directory(self._state.brokers.get(member)) if directory == LOST and member in in_sync else directory
+            for member, directory in zip(replicas, directories, strict=True)
+        )
 
     def _is_available(self, broker_id: int, directory: Uuid) -> bool:
         if broker_id == self._not_active or broker_id in self._fenced_before:

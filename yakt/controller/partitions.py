@@ -7,13 +7,16 @@ from yakt.controller.partition_change import (
     PartitionTarget,
     build,
     election_type,
+    without,
 )
+from yakt.controller.replaced_disks import emptied_replicas, is_emptied_by
 from yakt.errors import RefusedError
 from yakt.image.lookups import find_partition
 from yakt.image.state import State
 from yakt.metadata import errors
 from yakt.metadata.answers import Pairs
 from yakt.metadata.commands import AlterIsr, AlterPartitions, AssignDirectories, ElectLeader, IsrChange
+from yakt.metadata.directories import LOST
 from yakt.metadata.records import NO_LEADER, NO_LEADER_CHANGE, PartitionChangeRecord, Record
 from yakt.metadata.rows import RECOVERED, RECOVERING, BrokerRow, PartitionRow
 
@@ -217,16 +220,28 @@ def elect(state: State, command: ElectLeader, context: DecisionContext) -> Decis
     record = build(state, row, PartitionTarget(leader=command.to), election)
     if record is None or record.leader in (NO_LEADER, NO_LEADER_CHANGE) or command.to not in (None, record.leader):
         raise _no_candidate(state, row, command)
-    return Decision([record], {"leader": record.leader})
+    pairs: Pairs = {"leader": record.leader}
+    if record.leader in emptied_replicas(row):
+        pairs["warning"] = (
+            f"The disk of broker {record.leader} was replaced, so its replica may be empty. In that case the other "
+            f"replicas delete all their records of {row.name}."
+        )
+    return Decision([record], pairs)
 
 
 def _no_candidate(state: State, row: PartitionRow, command: ElectLeader) -> RefusedError:
     """Why the election that the command asks for is not possible."""
     details: dict[str, object] = {"topic": row.topic, "partition": row.partition}
     hint = f"EXPLAIN {row.name}"
+    emptied = emptied_replicas(row)
     if command.to is None:
         if command.unclean:
             code, kafka, why = "ELIGIBLE_LEADERS_NOT_AVAILABLE", 83, f"no replica of {row.name} is available to lead"
+            if 0 < len(emptied) < len(row.replicas):
+                why += (
+                    f": the disks of the replicas {_list(emptied)} were replaced, so start a broker that has kept its "
+                    f"disk, or accept the loss of all records with PARTITION LEADER {row.name} to=ID unclean=true"
+                )
         else:
             code, kafka, why = "PREFERRED_LEADER_NOT_AVAILABLE", 80, "The preferred leader was not available."
         return RefusedError(code, why, kafka=kafka, retry=True, hint=hint, details=details)
@@ -236,6 +251,11 @@ def _no_candidate(state: State, row: PartitionRow, command: ElectLeader) -> Refu
         why = f"broker {command.to} has no replica of {row.name}"
     elif broker is None or not broker.active:
         why = f"broker {command.to} cannot lead: it is {'not registered' if broker is None else broker.status}"
+    elif command.to in emptied:
+        why = (
+            f"broker {command.to} is out of sync, and its disk was replaced: if it led, all records could be lost; "
+            "unclean=true accepts that loss"
+        )
     elif command.to in row.isr or command.unclean:
         why = f"broker {command.to} cannot lead: the log directory that holds {row.name} is offline"
     else:
@@ -250,7 +270,10 @@ def _no_candidate(state: State, row: PartitionRow, command: ElectLeader) -> Refu
 
 
 def assign_directories(state: State, command: AssignDirectories, context: DecisionContext) -> Decision:
-    """AssignReplicasToDirs: note where a broker holds its replicas. In an offline directory they are out of sync."""
+    """AssignReplicasToDirs: note where a broker holds its replicas. In an offline directory they are out of sync.
+
+    A replica that comes from a directory which the broker no longer has is emptied; see `replaced_disks`.
+    """
     broker = _find_sender(state, command.broker, command.epoch)
     records: list[Record] = []
     codes: list[int] = []
@@ -270,8 +293,12 @@ def assign_directories(state: State, command: AssignDirectories, context: Decisi
         else:
             codes.append(0)
             seen.add(row.key)
-            isr = row.isr if broker.is_online(directory) else tuple(one for one in row.isr if one != broker.id)
-            target = PartitionTarget(isr=isr, directories={broker.id: directory})
+            others = without(row.isr, broker.id)
+            if is_emptied_by(row, broker, directory):
+                target = PartitionTarget(isr=others, directories={broker.id: LOST}, emptied=broker.id)
+            else:
+                isr = row.isr if broker.is_online(directory) else others
+                target = PartitionTarget(isr=isr, directories={broker.id: directory})
             record = builder.build(row, target, election_type(state, context.settings, topic.name))
             if record is not None:
                 records.append(record)

@@ -12,6 +12,7 @@ from yakt.controller.decision import Decision, DecisionContext, Pieces, make_uui
 from yakt.controller.heartbeats import CAUGHT_UP
 from yakt.controller.partition_change import lead_leaderless, leaderless_on, remove_broker_everywhere
 from yakt.controller.partition_jobs import PIECE_PARTITIONS, JobKind
+from yakt.controller.replaced_disks import assign_to_missing_directory
 from yakt.ids import Uuid, format_uuid
 from yakt.image.lookups import find_broker
 from yakt.image.row_records import broker_record
@@ -226,7 +227,11 @@ def register_kafka(state: State, command: RegisterKafkaBroker, context: Decision
         command.rack,
         log_dirs=command.log_dirs,
     )
-    return _register(state, record, RegistrationTag(0), command.previous_epoch, context)
+    decision = _register(state, record, RegistrationTag(0), command.previous_epoch, context)
+    before = state.brokers.get(command.id)
+    if before is not None and before.incarnation != command.incarnation:
+        decision.records = chain(assign_to_missing_directory(state, before, command.log_dirs), decision.pieces)
+    return decision
 
 
 # --- both -------------------------------------------------------------------------------------------------------------

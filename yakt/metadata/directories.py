@@ -9,7 +9,7 @@ MIGRATING = ZERO_UUID
 UNASSIGNED = Uuid(bytes(15) + b"\x01")
 """The directory of a replica whose broker has several, and has not yet said which one holds it."""
 LOST = Uuid(bytes(15) + b"\x02")
-"""The directory of a replica whose directory has failed."""
+"""The directory of a replica whose directory has failed, or whose disk was replaced and that is not in sync yet."""
 RESERVED_COUNT = 100
 """Uuids below this number are reserved (Kafka's DirectoryId)."""
 

@@ -4,6 +4,7 @@ from collections.abc import Iterable
 from typing import Any
 
 from yakt.image.describe import config_value, quota_value
+from yakt.controller.replaced_disks import emptied_replicas
 from yakt.image.tables import Change
 from yakt.metadata import acls
 from yakt.metadata.records import (
@@ -123,6 +124,8 @@ def _partition(change: Change) -> str:
             elif row.leader not in old.isr and not _has_caught_up(old, row):
                 was = ", which was out of sync"
             said.append(f"{name} is now led by broker {row.leader}{was}{why}")
+    elif emptied := [one for one in emptied_replicas(row) if one not in emptied_replicas(old)]:
+        said.append(f"the replica of {name} on {brokers(emptied)} has lost its disk, and must be copied again")
     elif old.isr != row.isr:
         said += _isr(change, old, row)
     if (row.adding, row.removing) != (old.adding, old.removing):

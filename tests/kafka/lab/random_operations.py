@@ -4,6 +4,9 @@
 
 Kafka's part is RandomOperations.java, which runs the classes of Kafka's controller in a JVM, without log and network.
 
+YAKt keeps the ELR of offline partitions when min.insync.replicas changes. That is turned off here, because it would end
+most comparisons early.
+
 Long runs meet differences that are meant to be:
 
 - To see whether enough replicas are in sync, Kafka takes the number of replicas of partition 0 for all partitions of a
@@ -25,11 +28,13 @@ from collections.abc import Iterable, Iterator
 from contextlib import closing
 from pathlib import Path
 from typing import Any
+from unittest.mock import patch
 
 import attrs
 import msgspec
 
 from tests.controller.cluster import SETTINGS, Cluster
+from yakt.controller import eligible_leaders
 from yakt.errors import RefusedError
 from yakt.ids import ZERO_UUID, Uuid
 from yakt.lab.dev.releases import TRIED, Release, find_release
@@ -103,6 +108,7 @@ def steps(release: Release, directory: Path, seed: int, count: int) -> Iterator[
             process.kill()
 
 
+@patch.object(eligible_leaders, "KEPT_MAX", 0)
 def compare(told: Iterable[Step]) -> Comparison:
     """Do the same with YAKt's controller until something differs."""
     settings = attrs.evolve(

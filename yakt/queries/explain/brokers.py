@@ -3,14 +3,16 @@
 import heapq
 from collections.abc import Iterator, Sequence
 
+from yakt.controller.replaced_disks import emptied_replicas
 from yakt.image.image import MetadataImage
 from yakt.metadata import errors
 from yakt.metadata.printable import printable
+from yakt.metadata.records import NO_LEADER
 from yakt.metadata.rows import BrokerRow, PartitionRow
 from yakt.queries.explain.advice import Advice, Finding, Lookup, duration
 from yakt.queries.explain.context import ExplainContext, RefusedBroker
 from yakt.queries.explain.reassigning import balancing, draining
-from yakt.queries.explain.replicas import lost_epoch, may_be_revived_by_hand, registering, unfencing
+from yakt.queries.explain.replicas import DIRECTORY_OFFLINE, lost_epoch, may_be_revived_by_hand, registering, troubles, unfencing
 
 NAMES_MAX = 5
 """The maximum number of partitions that are named. The others are only counted."""
@@ -22,8 +24,8 @@ _REMEDIES = {
     ),
     "INCONSISTENT_CLUSTER_ID": "Its directories were formatted for another cluster, or it was given the addresses of "
     "the wrong controllers. Compare cluster.id in its meta.properties with STATUS.",
-    "INVALID_REGISTRATION": "Check its log.dirs. A directory that was copied from another broker must be emptied and "
-    "formatted again.",
+    "INVALID_REGISTRATION": "Check its log.dirs. A directory that was copied from another broker must be moved "
+    "away, and replaced by an empty, formatted one. Keep it until the other broker runs with its own copy.",
     "CLUSTER_AUTHORIZATION_FAILED": "Allow its principal CLUSTER_ACTION on the cluster, or make it a super user.",
 }
 """What to do about a refused registration, by the code of the refusal."""
@@ -155,14 +157,21 @@ def _replicas(state: MetadataImage, context: ExplainContext, broker_id: int) -> 
         yield Finding(f"Offline until this broker leads them: {_names(context, waiting)}.")
     if behind:
         yield Finding(f"Its replicas of these partitions are out of sync: {_names(context, behind)}.")
-    if (broker := state.brokers.get(broker_id)) is not None:
-        affected = {row.key: row for row in (*waiting, *behind) if broker_id in row.replicas}.values()
-        if failed := [row for row in affected if not broker.is_online(row.directory_on(broker_id))]:
+    affected = {row.key: row for row in (*waiting, *behind) if broker_id in row.replicas}.values()
+    if failed := [row for row in affected if DIRECTORY_OFFLINE in troubles(state, row, broker_id)]:
+        yield Finding(f"The log directories of these replicas are offline: {_names(context, failed)}.")
+        if any(row.leader == NO_LEADER for row in failed):
             yield Finding(
-                f"The log directories of these replicas are offline: {_names(context, failed)}. Repair or replace the "
-                "disk, and restart the broker."
+                "The disk may have the only copy of some records, so repair it if you can, and restart the broker. "
+                "Before you replace it instead, elect a surviving replica for each offline partition."
             )
-    if worst := _first_names(context, waiting) or _first_names(context, behind):
+        else:
+            yield Finding("Repair or replace the disk, and restart the broker.")
+    if stuck := [row for row in behind if row.leader == NO_LEADER and broker_id in emptied_replicas(row)]:
+        yield Finding(
+            f"Its disk was replaced, and these partitions have no leader to copy from: {_names(context, stuck)}."
+        )
+    if worst := _first_names(context, waiting) or _first_names(context, stuck) or _first_names(context, behind):
         yield Lookup(f"EXPLAIN {worst[0]}")
 
 

@@ -2,6 +2,7 @@
 
 from collections.abc import Iterator, Sequence
 
+from yakt.controller.replaced_disks import emptied_replicas
 from yakt.image.effective_configs import is_unclean_election_allowed
 from yakt.image.image import MetadataImage
 from yakt.metadata.records import NO_LEADER
@@ -24,11 +25,17 @@ from yakt.queries.isr_history import Departure
 def unclean_candidates(state: MetadataImage, row: PartitionRow) -> list[int]:
     """The replicas that only an unclean election could make the leader of an offline partition, in their order.
 
-    A broker that was registered by hand in the place of a process is left out, because it could serve no client.
+    A broker that was registered by hand in the place of a process is left out, because it could serve no client. So
+    is a replica whose disk was replaced.
     """
     if row.leader != NO_LEADER:
         return []
-    available = (one for one in row.replicas if one not in row.isr + row.elr and is_available(state, row, one))
+    excluded = (*row.isr, *row.elr, *emptied_replicas(row))
+    return _serving(state, row, [one for one in row.replicas if one not in excluded])
+
+
+def _serving(state: MetadataImage, row: PartitionRow, members: Sequence[int]) -> list[int]:
+    available = (one for one in members if is_available(state, row, one))
     return [one for one in available if not was_registered_by_hand(state, one) or may_be_revived_by_hand(state, one)]
 
 
@@ -57,15 +64,64 @@ def explain_offline(state: MetadataImage, context: ExplainContext, row: Partitio
             f"Broker {row.last_known_elr[0]} led last. It leads again when it is back, and the other replicas drop the "
             "records that it has lost."
         )
-    for member in row.isr or row.elr or row.last_known_elr:
+    awaited = row.isr or row.elr or row.last_known_elr
+    for member in awaited:
         yield from _recovery(state, context, row, member)
     if len(row.isr) == 1 and len(row.replicas) > 1:
         yield unflushed(row.isr[0])
-    alive = unclean_candidates(state, row)
+    alive, emptied = unclean_candidates(state, row), emptied_replicas(row)
+    kept = [one for one in row.replicas if one not in emptied]
+    if len(kept) > len(awaited) > 0 and not all(was_registered_by_hand(state, one) for one in awaited):
+        yield Finding(
+            "If a disk is lost for good, elect a surviving replica before you start its broker with an empty disk."
+        )
+    if emptied and kept:
+        yield Finding(
+            f"The disk of {'each of ' * (len(emptied) > 1)}{brokers(emptied)} was replaced. Such a replica is not "
+            "elected unless you name it, because the other replicas would delete the records that it lacks."
+        )
     if context.sees_configs(row.topic) and is_unclean_election_allowed(state, context.settings, row.topic):
-        yield _automatic_election(context, alive)
+        yield _automatic_election(context, alive, "any other replica" if emptied and kept else "any replica")
     if alive:
         yield from _unclean_election(context, row, alive)
+    elif absent := [one for one in kept if one not in awaited]:
+        yield Finding(
+            f"{brokers(absent).capitalize()} may still have records of {row.name}. For an unclean election, bring "
+            f"{'it' if len(absent) == 1 else 'them'} back with the same disks, and ask again."
+        )
+    if emptied:
+        yield from _electing_emptied(context, row, _serving(state, row, emptied), kept)
+
+
+def _electing_emptied(
+    context: ExplainContext, row: PartitionRow, alive: Sequence[int], kept: Sequence[int]
+) -> Iterator[Advice]:
+    """The last resort: a leader whose disk was replaced. `alive` are such replicas, and `kept` are all others.
+
+    The command is offered for pasting only if no replica has kept its disk.
+    """
+    if kept:
+        if context.takes_writes and context.at is None:
+            yield Finding(
+                "Elect a replica on a new disk only if you have restored its files, or if the data of "
+                f"{brokers(kept)} is gone too. That can lose all records: "
+                f"PARTITION LEADER {row.name} to=ID unclean=true."
+            )
+        return
+    yield Finding(
+        "The disks of all replicas were replaced. A replica has records only if it had started to copy them, or if "
+        f"you have restored its files. Compare them with kafka-log-dirs.sh --describe --topic-list {row.topic}, and "
+        "elect the largest."
+    )
+    if not alive:
+        yield Finding(f"Start {brokers(row.replicas)}, and ask again.")
+        return
+    yield Suggestion(
+        command=f"PARTITION LEADER {row.name} to={alive[0]} unclean=true",
+        purpose="If no other replica is larger:",
+        risk=f"If broker {alive[0]} leads, the records that it lacks are lost for good, which may be all of them.",
+        tool=election_tool(row, "unclean"),
+    )
 
 
 def unflushed(member: int) -> Finding:
@@ -111,13 +167,13 @@ def _recovery(state: MetadataImage, context: ExplainContext, row: PartitionRow, 
         yield Finding(f"Broker {member} is available again, and the controller is about to elect it.")
 
 
-def _automatic_election(context: ExplainContext, alive: Sequence[int]) -> Finding:
+def _automatic_election(context: ExplainContext, alive: Sequence[int], which: str) -> Finding:
     """Describe the automatic unclean election: the controller elects the first live replica, but only at its periodic
     check or when a broker changes.
     """
     setting = "unclean.leader.election.enable is on for this topic"
     if not alive:
-        return Finding(f"{setting}: any replica leads as soon as its broker is alive, even if it lacks records.")
+        return Finding(f"{setting}: {which} leads as soon as its broker is alive, even if it lacks records.")
     return Finding(
         f"{setting}, but the controller checks for such elections only every "
         f"{duration(context.settings.unclean_election_interval_s)}. It will then elect broker {alive[0]}, "

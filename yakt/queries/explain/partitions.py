@@ -4,6 +4,7 @@ from collections.abc import Iterator, Sequence
 
 from msgspec.structs import replace
 
+from yakt.controller.replaced_disks import emptied_replicas
 from yakt.controller.topics import is_refused_as_cordoned
 from yakt.image.effective_configs import MIN_INSYNC_REPLICAS
 from yakt.image.image import MetadataImage
@@ -109,6 +110,8 @@ def _replica(state: MetadataImage, row: PartitionRow, member: int) -> Finding:
     sync = "in sync" if member in row.isr else "out of sync"
     if member in row.elr:
         sync += ", can lead without data loss" + (" unless it has crashed" if found else "")
+    elif member in emptied_replicas(row):
+        sync += ", its disk was replaced"
     return Finding(f"Broker {member}{shown}: {condition}, {sync}.")
 
 

@@ -2,6 +2,7 @@
 
 from collections.abc import Iterator, Sequence
 
+from yakt.controller.replaced_disks import emptied_replicas
 from yakt.image.image import MetadataImage
 from yakt.metadata.by_hand import is_by_hand
 from yakt.metadata.printable import as_word
@@ -20,7 +21,7 @@ def troubles(state: MetadataImage, row: PartitionRow, member: int) -> list[str]:
     found = [] if broker.active else ["it is fenced" if broker.fenced else "it is shutting down"]
     if member not in row.replicas:
         found.append("it is without a replica")
-    elif not broker.is_online(row.directory_on(member)):
+    elif not broker.is_online(row.directory_on(member)) and member not in emptied_replicas(row):
         found.append(DIRECTORY_OFFLINE)
     return found
 

@@ -1,0 +1,82 @@
+"""Real brokers lose their disks, and an operator does what the manual and EXPLAIN say."""
+
+import shutil
+
+import pytest
+
+from tests.kafka.lab.cluster import running_cluster
+from tests.kafka.lab.records import Records
+from tests.kafka.lab.releases import BEFORE_RELEASE, NEWEST, OLDEST
+from tests.kafka.real.test_advice import type_the_only_write, wait_for_isr
+from tests.lab.broker.wire import eventually
+from yakt.ids import format_uuid
+from yakt.logfiles.state import load_image
+
+pytestmark = [pytest.mark.processes, pytest.mark.slow]
+
+
+def replace_disks(cluster, broker_id):
+    for directory in cluster.broker(broker_id).data:
+        shutil.rmtree(directory)
+
+
+def wait_until_said(cluster, topic, words):
+    cluster.wait(f"EXPLAIN {topic}:0", lambda rows: any(words in row["text"] for row in rows))
+
+
+def leader_of(cluster, topic):
+    return cluster.ask(f"TOPIC SHOW {topic}").rows[0].pairs["leader"]
+
+
+def has_actual_directories(cluster, broker_id):
+    """Whether the metadata names the directory in which each of the broker's replicas really is."""
+    image = load_image(cluster.processes.node(cluster.leader()).config.node.data)
+    return all(
+        format_uuid(row.directory_on(broker_id)) in (directory / "meta.properties").read_text()
+        for row in image.partitions.of_broker(broker_id)
+        for directory in cluster.broker(broker_id).data
+        if (directory / f"{row.topic}-{row.partition}").exists()
+    )
+
+
+@pytest.mark.parametrize(
+    ("release", "has_elr", "log_dirs"),
+    [
+        (NEWEST, False, 2),
+        pytest.param(NEWEST, True, 1, marks=BEFORE_RELEASE),
+        pytest.param(OLDEST, False, 2, marks=BEFORE_RELEASE),
+    ],
+)
+def test_the_records_survive_the_disk_of_the_last_in_sync_replica(kafka_tools, tmp_path, release, has_elr, log_dirs):
+    with running_cluster([release] * 2, tmp_path, kafka_tools, has_brokers_up=False) as cluster:
+        if has_elr:
+            cluster.ask("FEATURE SET metadata.version=25 eligible.leader.replicas.version=1")
+        cluster.broker(11).log_dirs = log_dirs
+        cluster.start(11, 12)
+        records = Records(cluster)
+        for topic in ("waits", "unclean", "abandoned"):
+            cluster.ask(f"TOPIC CREATE {topic} assignment=[[11,12]] config.min.insync.replicas=2")
+        cluster.ask("CONFIG SET topic/unclean unclean.leader.election.enable=true")
+        cluster.ask("TOPIC CREATE single assignment=[[11]]")
+        records.produce("waits", "unclean")
+        for broker_id in (12, 11):
+            cluster.kill(broker_id)
+            cluster.ask(f"BROKER FENCE {broker_id}")
+        replace_disks(cluster, 11)
+
+        cluster.start(11)
+        for topic in ("waits", "unclean", "abandoned"):
+            wait_until_said(cluster, topic, "The disk of broker 11 was replaced")
+            assert leader_of(cluster, topic) in (None, -1)
+        assert "may be empty" in cluster.ask("PARTITION LEADER abandoned:0 to=11 unclean=true").pairs["warning"]
+
+        cluster.start(12)
+        assert type_the_only_write(cluster, "waits:0") == "Type: PARTITION LEADER waits:0 to=12 unclean=true"
+        for topic in ("waits", "unclean"):
+            wait_for_isr(cluster, topic, 11, 12)
+            cluster.ask(f"PARTITION LEADER {topic}:0 to=11")
+            records.wait_for_leader(topic, 11)
+        records.produce("waits", "unclean", "abandoned", "single")
+        for topic, acknowledged in records.acknowledged.items():
+            assert records.read(topic) == acknowledged
+        eventually(lambda: has_actual_directories(cluster, 11))

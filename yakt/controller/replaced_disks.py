@@ -1,0 +1,83 @@
+"""Keeps a replica whose disk was replaced from becoming the leader before it has copied the partition again.
+
+A broker that starts with a new disk creates empty logs for the replicas that the old disk had. If such a replica became
+the leader, its followers would truncate their logs to match it, and the partition would lose all its records. Kafka's
+controller lets that happen if the replica was the last one in the ISR.
+
+The controller recognizes the case by the directory ids (KIP-858). A new disk has a new id, so the replica is at first
+in a directory that its broker has not registered, where it cannot lead. Then the broker reports another directory with
+AssignReplicasToDirs. Instead of that directory, the controller records the reserved id LOST, and removes the replica
+from the ISR, the ELR and the last known ELR. Such a replica is called *emptied*. The mark is in one of Kafka's own
+fields, so it survives snapshots, restores and changes of the controller, and no controller elects a replica that has
+it. The broker copies the leader's log regardless.
+
+The mark is removed when the replica joins the ISR or is elected. The replica then gets the directory that a new replica
+would get. A broker compares each changed directory with the actual one, and reports the actual one if they differ.
+"""
+
+from collections.abc import Iterator
+
+from yakt.controller.partition_jobs import PIECE_PARTITIONS
+from yakt.ids import Uuid
+from yakt.image.state import State
+from yakt.metadata.directories import LOST, MIGRATING, UNASSIGNED
+from yakt.metadata.records import NO_LEADER, PartitionChangeRecord
+from yakt.metadata.rows import BrokerRow, PartitionRow
+
+
+def emptied_replicas(row: PartitionRow) -> list[int]:
+    """The replicas that have lost their disks, and have not been in sync since."""
+    if len(row.replicas) == 1 or LOST not in row.directories:
+        return []
+    trusted = _trusted(row)
+    return [one for one in row.replicas if row.directory_on(one) == LOST and one not in trusted]
+
+
+def is_emptied_by(row: PartitionRow, broker: BrokerRow, directory: Uuid) -> bool:
+    """Whether a replica must count as emptied once its broker has reported it in this directory.
+
+    A partition's only replica never does, because no other copy could be saved. Nor does a replica that has caught up
+    with its leader before the report arrived.
+    """
+    if len(row.replicas) == 1 or (row.leader != NO_LEADER and broker.id in row.isr):
+        return False
+    before = row.directory_on(broker.id)
+    if directory in (before, LOST):
+        return False
+    return not broker.is_online(before)
+
+
+def assign_to_missing_directory(
+    state: State, before: BrokerRow, directories: tuple[Uuid, ...]
+) -> Iterator[list[PartitionChangeRecord]]:
+    """Handle the replicas with unknown directories when a broker registers without one of its earlier directories.
+
+    A replica's directory is unknown until the broker has reported it, for example after an upgrade from a
+    metadata.version without directory ids. Such a replica counts as available, although it may have been on the missing
+    disk. Assigning it to that disk makes it wait for the broker's report like any other. The records come in pieces,
+    with an empty piece between two.
+    """
+    missing = next((one for one in before.directories if one not in directories), None)
+    if missing is None:
+        return
+    has_new_disk = not set(directories) <= set(before.directories)
+    keys = sorted(state.partitions.keys_of(before.id))
+    for start in range(0, len(keys), PIECE_PARTITIONS):
+        if start:
+            yield []
+        changes = []
+        for row in map(state.partitions.get, keys[start : start + PIECE_PARTITIONS]):
+            if row is None or before.id not in row.replicas or len(row.replicas) == 1:
+                continue
+            # Without a new disk, the directory may merely have failed. The broker then creates no log that is assigned
+            # to it, so a replica that was added while the broker was down has to stay unassigned.
+            if row.directory_on(before.id) in (UNASSIGNED, MIGRATING) and (has_new_disk or before.id in _trusted(row)):
+                assigned = tuple(missing if one == before.id else row.directory_on(one) for one in row.replicas)
+                changes.append(PartitionChangeRecord(row.partition, row.topic_id, directories=assigned))
+        if changes:
+            yield changes
+
+
+def _trusted(row: PartitionRow) -> tuple[int, ...]:
+    """The replicas that can become the leader even if unclean elections are disabled."""
+    return row.isr + row.elr + row.last_known_elr
