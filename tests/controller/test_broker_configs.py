@@ -165,8 +165,48 @@ def test_stored_unusable_values_load_and_the_commands_of_their_reasons_repair_th
     with pytest.raises(RefusedError):
         do(cluster, "CONFIG SET broker/ log.retention.ms=60d")
     for reason in reasons:
-        do(cluster, re.search(r"type (CONFIG .*)", reason.text)[1])
+        do(cluster, re.search(r"type (CONFIG .*)", reason.text)[1].replace("VALUE", "3"))
     assert unusable_configs(cluster.image) == []
+
+
+@pytest.mark.parametrize(
+    ("stored", "advised"),
+    [
+        ({"log.retention.ms": "0"}, "log.retention.ms=-1"),
+        ({"log.retention.ms": "5", "log.local.retention.ms": "6"}, "log.retention.ms=-1"),
+        ({"log.cleanup.policy": "compakt"}, "log.cleanup.policy=VALUE"),
+        ({"min.insync.replicas": "three"}, "min.insync.replicas=VALUE"),
+    ],
+)
+def test_health_advises_no_default_that_could_cost_records_and_the_deletion_gets_a_warning(cluster, stored, advised):
+    store(cluster, "", stored)
+    [reason] = unusable_configs(cluster.image)
+    assert reason.text.endswith(f"type CONFIG SET broker/ {advised}")
+    assert "can delete records" in do(cluster, f"CONFIG DELETE broker/ {advised.partition('=')[0]}")["warning"]
+
+
+@pytest.mark.parametrize(
+    ("earlier", "change", "is_warned"),
+    [
+        (["/ num.replica.fetchers=2"], "SET broker/ num.replica.fetchers=4", True),
+        (["/ num.replica.fetchers=2"], "SET broker/7 num.replica.fetchers=4", True),
+        (["/ num.io.threads=4"], "SET broker/ num.io.threads=2", True),
+        (["/ num.replica.fetchers=4"], "SET broker/ num.replica.fetchers=2", True),
+        (["/ num.replica.fetchers=4"], "DELETE broker/ num.replica.fetchers", True),
+        (["/ num.io.threads=4", "/7 num.io.threads=16"], "DELETE broker/7 num.io.threads", True),
+        (["/ num.network.threads=2"], "SET broker/ listener.name.a.num.network.threads=6", True),
+        (["/7 listener.security.protocol.map=A:SSL"], "DELETE broker/7 listener.security.protocol.map", True),
+        (["/ max.connections.per.ip=0"], "DELETE broker/ max.connections.per.ip.overrides", True),
+        (["/ log.retention.ms=-1", "/7 log.local.retention.ms=-1"], "DELETE broker/ log.retention.ms", True),
+        (["/ num.replica.fetchers=2"], "DELETE broker/ num.replica.fetchers", False),
+        (["/ num.io.threads=12"], "SET broker/ num.io.threads=16", False),
+        ([], "DELETE broker/7 num.io.threads listeners", False),
+    ],
+)
+def test_a_change_after_which_a_broker_may_apply_no_config_gets_a_warning(cluster, earlier, change, is_warned):
+    for setting in earlier:
+        do(cluster, f"CONFIG SET broker{setting}")
+    assert ("ignores all of its dynamic configs" in do(cluster, f"CONFIG {change}").get("warning", "")) == is_warned
 
 
 def test_the_configs_of_an_unregistered_broker_can_be_deleted(cluster):

@@ -81,7 +81,7 @@ def test_the_warning_is_shown_before_anything_is_written(cluster):
     assert cluster.image.end_offset == end
 
 
-def test_an_unusable_stored_value_counts_as_absent(cluster):
+def test_an_unusable_stored_value_is_not_taken_for_the_one_in_force(cluster):
     cluster.write(ConfigRecord(BROKER_CONFIG, "", "log.retention.ms", "60d"))
     assert "from 7 days" in warning_of(cluster, "SET topic/t retention.ms=1000")
-    assert warning_of(cluster, "DELETE broker/ log.retention.ms") is None
+    assert warning_of(cluster, "DELETE broker/ log.retention.ms").startswith("running brokers may still use an earlier")

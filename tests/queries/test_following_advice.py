@@ -7,6 +7,7 @@ import pytest
 
 from tests.controller.cluster import SETTINGS
 from tests.queries.troubled_cluster import PROCESSES, TroubledCluster
+from yakt.controller.replaced_disks import emptied_replicas
 from yakt.errors import RefusedError
 from yakt.line import grammar
 from yakt.metadata import commands as c
@@ -51,6 +52,8 @@ def follow(cluster, row, suggestion):
     command = parse(suggestion.command)
     candidates = unclean_candidates(cluster.image, row) if isinstance(command, c.ElectLeader) else ()
     least_loss = min((cluster.lacking(row, one) for one in candidates), default=0)
+    if isinstance(command, c.ElectLeader) and command.to in emptied_replicas(row):
+        least_loss = min(cluster.lacking(row, one) for one in row.replicas)
     # A slow leader leaves the ISR as soon as another broker leads. Nothing in the log tells that it is slow.
     was_writable = {
         one.key for one in cluster.rows() if one.leader not in cluster.brokers.lagging and cluster.produce(one)

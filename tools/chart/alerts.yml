@@ -221,6 +221,7 @@ groups:
           summary: "{{ $labels.job }}: {{ $value }} brokers are fenced."
           description: >-
             They are down, unreachable or still starting. `yakt broker list fenced=true` lists them; see `yakt explain broker/ID`.
-            Start them. To decommission one, reassign its replicas: `yakt partition list broker=ID` lists them, and
+            Start them, but if partitions are offline, read `yakt explain TOPIC:PARTITION` first.
+            To decommission one, reassign its replicas: `yakt partition list broker=ID` lists them, and
             `yakt partition reassign TOPIC:PARTITION replicas=[12,13,14]` names other brokers for one. Unregister the broker
             only when it has no replicas left.

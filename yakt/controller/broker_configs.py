@@ -7,8 +7,6 @@ from collections.abc import Iterator, Mapping
 from functools import lru_cache
 from itertools import islice
 
-from yakt.controller import eligible_leaders
-from yakt.image.effective_configs import MIN_INSYNC_REPLICAS
 from yakt.image.state import State
 from yakt.metadata import errors
 from yakt.metadata.broker_configs import (
@@ -49,6 +47,13 @@ _NEEDS_THE_BROKER = (
 )
 """Keys for which only the broker can tell whether a value applies, because that depends on its file or its classes."""
 _ALL_ARE_LOST = "a broker that cannot apply it ignores all of its dynamic configs, including retention"
+_KEEPS_RECORDS = {
+    "log.retention.ms": "-1",
+    "log.retention.bytes": "-1",
+    "log.local.retention.ms": "-2",
+    "log.local.retention.bytes": "-2",
+}
+"""The values with which these configs delete nothing."""
 
 
 def check_change(
@@ -63,8 +68,8 @@ def check_change(
     warnings: list[str] = []
     for key, value in given.items():
         if value is None:
-            continue
-        if ignored := _warn_of_key(key, is_for_all=not name, may_spell=len(given) <= _SPELLED_KEYS_MAX):
+            warnings += _warn_of_deletion(state, name, key, before)
+        elif ignored := _warn_of_key(key, is_for_all=not name, may_spell=len(given) <= _SPELLED_KEYS_MAX):
             warnings.append(ignored)
         elif has_placeholder(value, after):
             if why_unusable(key, value):
@@ -74,6 +79,10 @@ def check_change(
     old, new = {**defaults, **before}, {**defaults, **after}
     warnings += filter(None, (_warn_of_threads(key, old, new) for key in given))
     warnings += (f"{doubt}: {_ALL_ARE_LOST}" for doubt in _depends_on_files(given, new))
+    if not name and "log.retention.ms" in before and "log.retention.ms" not in after:
+        for broker_id in state.broker_ids():
+            own = state.configs_set(BROKER_CONFIG, str(broker_id))
+            warnings += (f"at broker {broker_id}, {doubt}: {_ALL_ARE_LOST}" for doubt in _beyond_default_retention(own))
     if not RELATED_KEYS.isdisjoint(given):
         for conflict in _conflicts_after(state, name, new):
             keys = [key for key in (conflict.key, conflict.other_key) if key in given]
@@ -135,17 +144,53 @@ def _is_only_warned(state: State, key: str) -> bool:
     return name in NEW_IN_4_4 and state.metadata_version < KAFKA_4_4_LEVEL
 
 
+def _warn_of_deletion(state: State, name: str, key: str, before: Mapping[str, str]) -> Iterator[str]:
+    """The warnings for deleting a config whose replacement, or whose value in force, only the brokers know."""
+    if key not in before or why_ignored(key, is_for_all=not name):
+        return
+    if _affects_records(key) and any(key == found for _, found, _ in _unusable_of(state, name)):
+        yield (
+            f"running brokers may still use an earlier value of {key[:200]}, and now change to their default, which "
+            "can delete records or lower durability: set the value that you want instead"
+        )
+    elif key.endswith(_NEEDS_THE_BROKER) and find_key(key)[0] is not None:
+        yield f"only a broker can check the deletion of {key[:200]}, and {_ALL_ARE_LOST}"
+
+
+def _affects_records(key: str) -> bool:
+    """Whether a config decides how brokers store records, or for how long."""
+    return key.startswith("log.") or key in BROKER_SYNONYMS.values()
+
+
 def _warn_of_threads(key: str, old: Mapping[str, str], new: Mapping[str, str]) -> str | None:
-    """The warning for a thread pool that changes too much at once. The broker's file may differ from the default."""
-    known, _ = find_key(key)
-    if known is None or known.threads is None or (size := number(new, key)) is None:
+    """The warning for a thread pool that a broker may have to resize by more than a factor of two, which it refuses.
+
+    A running broker goes from the old size to the new one. A broker that starts skips the steps in between: it goes to
+    the new size from the one in its file, or in its last metadata snapshot (KAFKA-20890). Kafka's default stands for
+    the size in the file.
+    """
+    known, is_for_listener = find_key(key)
+    if known is None or known.threads is None or (key not in old and key not in new):
         return None
-    stored = number(old, key)
-    was = stored or known.threads
-    if was // 2 <= size <= was * 2:
+    general = key.split(".", 3)[-1] if is_for_listener else key
+    stored = number(old, key) or number(old, general)
+    was, size = stored or known.threads, number(new, key) or number(new, general) or known.threads
+    rule = f"{key[:200]} can at most be halved or doubled at once"
+    if not _is_one_step(was, size):
+        origin = f"it goes from {was} to {size}" if stored else f"Kafka's default is {was}"
+        unless = "" if key in new else " unless the brokers' files have another size"
+        return f"{rule}, and {origin}{unless}: {_ALL_ARE_LOST}"
+    if _is_one_step(known.threads, size) and _is_one_step(was, known.threads):
         return None
-    origin = "it was" if stored else "Kafka's default is"
-    return f"{key[:200]} can at most be halved or doubled at once, and {origin} {was}: {_ALL_ARE_LOST}"
+    return (
+        f"{rule}, but a broker that restarts goes straight to {size} from the size in its file (by default "
+        f"{known.threads}) or in its last snapshot, and {_ALL_ARE_LOST}: put this size and the retention in the "
+        "brokers' files before you restart one"
+    )
+
+
+def _is_one_step(was: int, size: int) -> bool:
+    return was // 2 <= size <= was * 2
 
 
 def _depends_on_files(given: Mapping[str, str | None], configs: Mapping[str, str]) -> Iterator[str]:
@@ -154,9 +199,15 @@ def _depends_on_files(given: Mapping[str, str | None], configs: Mapping[str, str
         most = DYNAMIC_KEYS[key].usual_max if key in DYNAMIC_KEYS else None
         if most is not None and (number(configs, key) or 0) > most:
             yield f"{key} can be at most {most} unless the brokers' files allow more"
-    if "max.connections.per.ip" in given and number(configs, "max.connections.per.ip") == 0:
+    drops_overrides = not given.get("max.connections.per.ip.overrides", "unchanged")
+    if ("max.connections.per.ip" in given or drops_overrides) and number(configs, "max.connections.per.ip") == 0:
         yield "max.connections.per.ip=0 needs max.connections.per.ip.overrides, and locks out all other hosts"
-    if not RELATED_KEYS.isdisjoint(given) and "log.retention.ms" not in configs:
+    if not RELATED_KEYS.isdisjoint(given):
+        yield from _beyond_default_retention(configs)
+
+
+def _beyond_default_retention(configs: Mapping[str, str]) -> Iterator[str]:
+    if "log.retention.ms" not in configs:
         with_default = {**configs, "log.retention.ms": TOPIC_KEYS["retention.ms"].default}
         for conflict in conflicts(with_default):
             if conflict.other_key == "log.retention.ms":
@@ -184,38 +235,47 @@ def unusable_configs(state: State) -> list[Reason]:
     Earlier releases and Kafka's controllers have stored such values. A reason does not show the value, because HEALTH
     needs no permission to read configs.
     """
+    found = (one for name in ("", *map(str, state.broker_ids())) for one in _unusable_of(state, name))
     return [
         Reason(
             ReasonCode.BROKER_CONFIG_UNUSABLE,
-            f"brokers cannot use {key[:200]} of broker/{name} ({why}), and fall back to defaults, which "
-            f"may delete records early: set a valid value, or type {_repair(state, name, key)}",
+            f"brokers cannot use {key[:200]} of broker/{name} ({why}), and may fall back to defaults, which can delete "
+            "records early. A repair also applies the stored configs that this value has blocked, so check them first "
+            f"with CONFIG GET broker/{name}. {_repair(name, key)}",
         )
-        for name, key, why in islice(_unusable(state), REASONS_MAX)
+        for name, key, why in islice(found, REASONS_MAX)
     ]
 
 
-def _unusable(state: State) -> Iterator[tuple[str, str, str]]:
-    """The broker, the key and the fault of each unusable value."""
-    defaults = state.configs_set(BROKER_CONFIG, "")
-    for name in ("", *map(str, state.broker_ids())):
-        configs = state.configs_set(BROKER_CONFIG, name)
-        for key, value in configs.items():
-            wrong = _why_unusable_here(state, key, value)
-            if wrong and not why_ignored(key, is_for_all=not name) and not has_placeholder(value, configs):
-                yield name, key, wrong
-        if not RELATED_KEYS.isdisjoint(configs):
-            for conflict in conflicts(defaults | configs):
-                if conflict.key in configs:
-                    yield name, conflict.key, conflict.why
-                elif conflict.other_key in configs:
-                    # Deleting the broker's own retention could shorten it, so the cluster-wide default is deleted
-                    # instead.
-                    yield "", conflict.key, f"{conflict.why} at broker {name}"
+def _unusable_of(state: State, name: str) -> Iterator[tuple[str, str, str]]:
+    """The unusable values of one broker, or of all (""): the broker and the key to change, and the fault."""
+    configs = state.configs_set(BROKER_CONFIG, name)
+    for key, value in configs.items():
+        wrong = _why_unusable_here(state, key, value)
+        if wrong and not why_ignored(key, is_for_all=not name) and not has_placeholder(value, configs):
+            yield name, key, wrong
+    if not RELATED_KEYS.isdisjoint(configs):
+        for conflict in conflicts(state.configs_set(BROKER_CONFIG, "") | configs):
+            if conflict.key in configs or conflict.other_key in configs:
+                # The second key is the limit that is too low. Changing the first one instead would put that limit into
+                # force, and it may be a retention that the brokers have refused so far.
+                yield name, conflict.other_key, conflict.why
 
 
-def _repair(state: State, name: str, key: str) -> str:
-    if key == MIN_INSYNC_REPLICAS and eligible_leaders.is_enabled(state):
-        # The config cannot be deleted, and 1 could be lower than the value in the brokers' files.
-        return f"CONFIG SET broker/ {key}=2"
-    word = key if re.fullmatch(r"[\w.-]+", key, re.ASCII) else json.dumps(key)
-    return f"CONFIG DELETE broker/{name} {word[:1100]}"
+def _repair(name: str, key: str) -> str:
+    """The advice for an unusable value. Running brokers may still use the previous value, which the state does not
+    have, so a deletion is advised only where the default can do no harm to records.
+    """
+    word = (key if re.fullmatch(r"[\w.-]+", key, re.ASCII) else json.dumps(key))[:1100]
+    known, _ = find_key(key)
+    if key in _KEEPS_RECORDS:
+        return (
+            "Do not delete the config: set the value that you want. To remove this limit for now, which can fill the "
+            f"disks, type CONFIG SET broker/{name} {key}={_KEEPS_RECORDS[key]}"
+        )
+    if _affects_records(key) or key.endswith(_NEEDS_THE_BROKER) or (known is not None and known.threads):
+        return (
+            f"Do not delete the config. Choose a valid value, such as the previous one in HISTORY broker/{name}, and "
+            f"type CONFIG SET broker/{name} {word}=VALUE"
+        )
+    return f"Set a valid value, or type CONFIG DELETE broker/{name} {word}"

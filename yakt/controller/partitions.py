@@ -294,7 +294,7 @@ def assign_directories(state: State, command: AssignDirectories, context: Decisi
             codes.append(0)
             seen.add(row.key)
             others = without(row.isr, broker.id)
-            if is_emptied_by(row, broker, directory):
+            if is_emptied_by(row, broker, directory, context.settings.cluster_id):
                 target = PartitionTarget(isr=others, directories={broker.id: LOST}, emptied=broker.id)
             else:
                 isr = row.isr if broker.is_online(directory) else others

@@ -20,7 +20,7 @@ from collections.abc import Iterator
 from yakt.controller.partition_jobs import PIECE_PARTITIONS
 from yakt.ids import Uuid
 from yakt.image.state import State
-from yakt.metadata.directories import LOST, MIGRATING, UNASSIGNED
+from yakt.metadata.directories import LOST, MIGRATING, UNASSIGNED, directory_of_broker
 from yakt.metadata.records import NO_LEADER, PartitionChangeRecord
 from yakt.metadata.rows import BrokerRow, PartitionRow
 
@@ -33,18 +33,18 @@ def emptied_replicas(row: PartitionRow) -> list[int]:
     return [one for one in row.replicas if row.directory_on(one) == LOST and one not in trusted]
 
 
-def is_emptied_by(row: PartitionRow, broker: BrokerRow, directory: Uuid) -> bool:
+def is_emptied_by(row: PartitionRow, broker: BrokerRow, directory: Uuid, cluster_id: str) -> bool:
     """Whether a replica must count as emptied once its broker has reported it in this directory.
 
     A partition's only replica never does, because no other copy could be saved. Nor does a replica that has caught up
-    with its leader before the report arrived.
+    with its leader before the report arrived, or one whose broker was registered with BROKER REGISTER and had no disk.
     """
     if len(row.replicas) == 1 or (row.leader != NO_LEADER and broker.id in row.isr):
         return False
     before = row.directory_on(broker.id)
     if directory in (before, LOST):
         return False
-    return not broker.is_online(before)
+    return not broker.is_online(before) and before != directory_of_broker(cluster_id, broker.id)
 
 
 def assign_to_missing_directory(

@@ -7,11 +7,13 @@ import trio
 
 from yakt import budget
 from yakt.controller.active import ActiveController
+from yakt.errors import RefusedError
 from yakt.ids import NodeId
 from yakt.image.access import Viewer
 from yakt.image.image import MetadataImage
 from yakt.metadata.answers import Pairs, Result
 from yakt.metadata.entities import Entity, TopicPartition
+from yakt.metadata.queries import ListFeatures
 from yakt.metadata.reasons import Reason
 from yakt.metadata.request import Request
 from yakt.node.figure_history import FigureHistory
@@ -23,6 +25,7 @@ from yakt.node.replica.request_groups import WriteGroup
 from yakt.node.replica_view import ReplicaView
 from yakt.queries.explain import is_simulated
 from yakt.queries.isr_history import IsrHistory
+from yakt.queries.newer_features import upgrade_advice
 
 _SEARCH_S = 3.0
 """An empty node that has found no leader after this many seconds reports itself as a voter, if its configuration says
@@ -117,4 +120,8 @@ class LocalNode(ReplicaView):
         self.driver.submit_writes(group)
 
     def fit_hints(self, requests: Sequence[Request], results: Sequence[Result]) -> None:
-        """Leave the hints unchanged, because a node of the quorum accepts every command."""
+        """Add the hint of FEATURE LIST. Other hints stay, because a node of the quorum accepts every command."""
+        for request, result in zip(requests, results, strict=True):
+            if type(request.command) is ListFeatures and not isinstance(result, RefusedError):
+                min_isr = self.settings.min_insync_replicas if self.knows_min_isr() else None
+                result.pairs.update(upgrade_advice(self.present.image, self.voter_ids() or (), min_isr))

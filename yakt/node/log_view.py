@@ -256,8 +256,6 @@ class LogView(ABC):
 
     def fit_hints(self, requests: Sequence[Request], results: Sequence[Result]) -> None:
         """Replace or remove hints in the results that suggest a command which this read-only node would refuse."""
-        for request, result in zip(requests, results, strict=True):
+        for result in results:
             if isinstance(result, RefusedError):
                 result.hint = _READS_INSTEAD.get(result.code, result.hint)
-            elif isinstance(request.command, ListFeatures):
-                result.pairs.pop("hint", None)

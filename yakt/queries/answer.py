@@ -19,7 +19,6 @@ from yakt.metadata.queries import Query
 from yakt.metadata.rows import BROKER_CONFIG, TOPIC_CONFIG, BrokerRow, TopicRow
 from yakt.queries import changes, lookups, security
 from yakt.queries.min_isr import count_below_min_isr
-from yakt.queries.newer_features import newer_levels
 from yakt.queries.pages import keys_after, number_key, one_row, page, with_offset
 from yakt.queries.partition_list import list_partitions, names_of
 
@@ -176,11 +175,7 @@ def _features(image: MetadataImage, _query: q.ListFeatures) -> Answer:
     levels = {**dict.fromkeys(SUPPORTED, 0), **{row.name: row.level for row in image.features.rows()}}
     levels[KRAFT_VERSION] = image.kraft_version
     rows = [Row("feature", describe.feature_level(*one)) for one in sorted(levels.items())]
-    pairs: Pairs = {"count": len(rows), "offset": image.end_offset}
-    newer = newer_levels(image)
-    if newer:
-        pairs["hint"] = " ".join(["FEATURE SET", *(f"{name}={level}" for name, level in newer.items())])
-    return Answer(pairs, rows)
+    return Answer({"count": len(rows), "offset": image.end_offset}, rows)
 
 
 def _controllers(image: MetadataImage, _query: q.ListControllers) -> Answer:

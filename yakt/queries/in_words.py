@@ -3,8 +3,8 @@
 from collections.abc import Iterable
 from typing import Any
 
-from yakt.image.describe import config_value, quota_value
 from yakt.controller.replaced_disks import emptied_replicas
+from yakt.image.describe import config_value, quota_value
 from yakt.image.tables import Change
 from yakt.metadata import acls
 from yakt.metadata.records import (

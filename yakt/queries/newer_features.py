@@ -1,28 +1,55 @@
 """Finds the features that could be upgraded, since a cluster keeps its levels until somebody asks for others."""
 
-from collections.abc import Sequence
+from collections.abc import Container, Sequence
 
+from yakt.image.effective_configs import MIN_INSYNC_REPLICAS
 from yakt.image.state import State
-from yakt.metadata.features import KRAFT_VERSION, SUPPORTED, supported_levels
+from yakt.metadata.answers import Pairs
+from yakt.metadata.broker_configs import number
+from yakt.metadata.features import ELR_VERSION, KRAFT_VERSION, SUPPORTED, supported_levels
 from yakt.metadata.records import BrokerFeature, ControllerFeature
+from yakt.metadata.rows import BROKER_CONFIG
 
 
-def newer_levels(state: State) -> dict[str, int]:
-    """The highest level of each feature that all brokers and controllers support, where it is above the present one.
+def upgrade_advice(state: State, voters: Container[int], min_isr: int | None) -> Pairs:
+    """The `hint` of FEATURE LIST, and a `warning` if it leaves out ELR.
+
+    `min_isr` is min.insync.replicas in the brokers' files, or None if that is unknown.
+    """
+    levels = _newer_levels(state, voters)
+    pairs: Pairs = {}
+    if ELR_VERSION in levels and _may_lower_min_isr(state, min_isr):
+        del levels[ELR_VERSION]
+        pairs["warning"] = (
+            f"{ELR_VERSION}=1 is not suggested yet. It replaces each broker's own {MIN_INSYNC_REPLICAS} with one value "
+            "for the cluster, so fewer replicas might acknowledge a write. First run CONFIG SET broker/ "
+            f"{MIN_INSYNC_REPLICAS}=N with the highest value in the brokers' files and dynamic configs (1 if they have "
+            "none), and then FEATURE LIST again."
+        )
+    if levels:
+        pairs["hint"] = " ".join(["FEATURE SET", *(f"{name}={level}" for name, level in levels.items())])
+    return pairs
+
+
+def _may_lower_min_isr(state: State, min_isr: int | None) -> bool:
+    """Whether a broker may now use a higher min.insync.replicas than the cluster would have with ELR."""
+    defaults = state.configs_set(BROKER_CONFIG, "")
+    after = number(defaults, MIN_INSYNC_REPLICAS) if MIN_INSYNC_REPLICAS in defaults else min_isr
+    own = (number(state.configs_set(BROKER_CONFIG, str(one)), MIN_INSYNC_REPLICAS) for one in state.broker_ids())
+    return after is None or any(value > after for value in filter(None, own))
+
+
+def _newer_levels(state: State, voters: Container[int]) -> dict[str, int]:
+    """The highest level of each feature that all brokers and voters support, where it is above the present one.
 
     Empty without brokers, as nobody knows which ones will come. kraft.version is left out: it is about how brokers find
     the nodes.
     """
     if not len(state.brokers):
         return {}
-    voters = None if state.voters is None else {voter.id for voter in state.voters.voters}
     registered: list[Sequence[BrokerFeature | ControllerFeature]] = [
         *(row.features for row in state.brokers.rows()),
-        *(
-            row.record.features
-            for row in state.controllers.rows()
-            if voters is None or row.record.controller_id in voters
-        ),
+        *(row.record.features for row in state.controllers.rows() if row.record.controller_id in voters),
     ]
     found = {}
     for name, ours in SUPPORTED.items():

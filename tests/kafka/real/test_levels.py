@@ -48,6 +48,7 @@ def test_a_cluster_goes_from_level_to_level(kafka_tools: Callable[[str], Tools],
         assert versions(snapshot, "PARTITION_RECORD") == {2}
         assert versions(snapshot, "REGISTER_BROKER_RECORD") == {3}
 
+        cluster.ask("CONFIG SET broker/ min.insync.replicas=1")
         cluster.ask(str(cluster.ask("FEATURE LIST").pairs["hint"]))
         listed = cluster.ask("FEATURE LIST")
         assert "hint" not in listed.pairs

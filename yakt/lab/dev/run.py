@@ -158,6 +158,9 @@ class DevRun:
         """
         try:
             async with open_client(self._servers, timeout=REPLY_S) as client:
+                if "warning" in (await client.ask("FEATURE LIST")).pairs:
+                    # ELR is suggested only once the minimum is known. The files of these brokers do not set it.
+                    await client.ask_line("CONFIG SET broker/ min.insync.replicas=1")
                 command = (await client.ask("FEATURE LIST")).pairs.get("hint")
                 if command is not None:
                     self.report(f"new features that all brokers support are turned on: {command}")

@@ -65,10 +65,12 @@ FEATURES = (
         text="List the features with their levels, and the levels that YAKt supports.",
         command=ListFeatures,
         rows=("feature",),
-        reply=("count", "offset", "hint"),
+        reply=("count", "offset", "warning", "hint"),
         notes=(
             "If all brokers and nodes support higher levels, `hint` is the command that sets them. After "
             "that, brokers of earlier releases cannot join.",
+            "The hint leaves out eligible leader replicas while enabling them could lower a broker's "
+            "min.insync.replicas. `warning` then says what to set first.",
         ),
     ),
     CommandSpec(

@@ -29,7 +29,8 @@ def _second_restore(me: NodeId) -> Reason:
         f"or is still running there with more voters. To prevent split brain, node {me} no longer leads. To join the "
         "others, stop this node, move its data directory away, list all voters in its `voters` setting, start it, "
         f"and run QUORUM ENSURE id={me}. To keep this node's data instead, stop all nodes, delete yakt.given-way in "
-        "its data directory, and start only this node",
+        "its data directory, and start only this node. Either way, the writes that only the other side acknowledged "
+        "are lost",
     )
 
 

@@ -12,7 +12,14 @@ from yakt.metadata.rows import BrokerRow, PartitionRow
 from yakt.queries.explain.advice import Advice, Finding, Lookup, duration
 from yakt.queries.explain.context import ExplainContext, RefusedBroker
 from yakt.queries.explain.reassigning import balancing, draining
-from yakt.queries.explain.replicas import DIRECTORY_OFFLINE, lost_epoch, may_be_revived_by_hand, registering, troubles, unfencing
+from yakt.queries.explain.replicas import (
+    DIRECTORY_OFFLINE,
+    lost_epoch,
+    may_be_revived_by_hand,
+    registering,
+    troubles,
+    unfencing,
+)
 
 NAMES_MAX = 5
 """The maximum number of partitions that are named. The others are only counted."""
