@@ -145,7 +145,7 @@ class BrokerLinks:
 
     async def offers(self, api: Api) -> bool:
         """Whether the broker that `ask_any` uses knows this API. Raises ContactLost."""
-        await self.ask_any(METADATA, _ONLY_BROKERS, lambda _: None)
+        await self.ask_any(METADATA, ONLY_BROKERS, lambda _: None)
         return self._connections[self._current].offers(api)
 
     def last_version_of(self, api: Api) -> int:
