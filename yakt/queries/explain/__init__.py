@@ -12,10 +12,11 @@ from yakt.image.image import MetadataImage
 from yakt.metadata.entities import Entity, TopicPartition
 from yakt.queries.explain.advice import duration, format_advice, type_
 from yakt.queries.explain.brokers import explain_broker
-from yakt.queries.explain.context import ExplainContext, OutsideContext, is_simulated
+from yakt.queries.explain.context import BrokersContext, ExplainContext, OutsideContext, is_simulated
 from yakt.queries.explain.partitions import explain_partition
 
 __all__ = [
+    "BrokersContext",
     "ExplainContext",
     "OutsideContext",
     "broker",

@@ -84,15 +84,17 @@ def _registered(
     if row.fenced:
         yield Finding(f"{name} is fenced: it leads no partition.")
         if row.offset == row.registered_offset:
-            yield Finding(f"It registered {changed}, and no heartbeat has unfenced it since.")
+            since = f"It registered {changed}, and no heartbeat has unfenced it since."
         else:
-            yield Finding(f"It was fenced {changed}.")
+            since = f"It was fenced {changed}."
     elif row.shutting_down:
         yield Finding(f"{name} is in controlled shutdown: it may stop once it leads no partition.")
-        yield Finding(f"The shutdown started {changed}.")
+        since = f"The shutdown started {changed}."
     else:
         yield Finding(f"{name} is alive: it can lead partitions and be in sync.")
-        yield Finding(f"It last changed {changed}.")
+        since = f"It last changed {changed}."
+    if context.has_log:
+        yield Finding(since)
     yield from refusal
     if row.fenced and not refusal:
         yield from unfencing(state, context, row)
@@ -105,7 +107,8 @@ def _registered(
         yield from _moving_replicas(state, context, row)
     if not row.fenced:
         yield Lookup(f"PARTITION LIST broker={row.id}")
-    yield Lookup(f"HISTORY broker/{row.id} say=true")
+    if context.has_log:
+        yield Lookup(f"HISTORY broker/{row.id} say=true")
 
 
 def _moving_replicas(state: MetadataImage, context: ExplainContext, row: BrokerRow) -> Iterator[Advice]:

@@ -52,6 +52,7 @@ class ExplainContext(msgspec.Struct, frozen=True, kw_only=True):
     """The context of a node of the quorum."""
 
     takes_writes: ClassVar[bool] = True
+    has_log: ClassVar[bool] = True
 
     settings: ControllerSettings
     sessions: Sessions | None
@@ -93,6 +94,12 @@ class OutsideContext(ExplainContext, frozen=True, kw_only=True):
     """The context of `yakt open` and `yakt follow`, which know no sessions and take no writes."""
 
     takes_writes: ClassVar[bool] = False
+
+
+class BrokersContext(OutsideContext, frozen=True, kw_only=True):
+    """The context of `--bootstrap-server`. Brokers report the present state, but not when or why it has changed."""
+
+    has_log: ClassVar[bool] = False
 
 
 def is_simulated(broker: BrokerRow, settings: ControllerSettings) -> bool:

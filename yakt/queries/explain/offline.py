@@ -174,9 +174,9 @@ def _automatic_election(context: ExplainContext, alive: Sequence[int], which: st
     setting = "unclean.leader.election.enable is on for this topic"
     if not alive:
         return Finding(f"{setting}: {which} leads as soon as its broker is alive, even if it lacks records.")
+    when = f"every {duration(context.settings.unclean_election_interval_s)}" if context.has_log else "periodically"
     return Finding(
-        f"{setting}, but the controller checks for such elections only every "
-        f"{duration(context.settings.unclean_election_interval_s)}. It will then elect broker {alive[0]}, "
+        f"{setting}, but the controller checks for such elections only {when}. It will then elect broker {alive[0]}, "
         "the first replica that is alive, even if it lacks records."
     )
 
@@ -226,7 +226,9 @@ def _unclean_election(context: ExplainContext, row: PartitionRow, alive: Sequenc
 def _unknown_loss(context: ExplainContext, row: PartitionRow, alive: Sequence[int]) -> Iterator[Advice]:
     it = "it" if len(alive) == 1 else "any of them"
     why = "The log that this node has kept does not show"
-    if context.isr_history is None:
+    if not context.has_log:
+        why = "Unlike yakt follow, the brokers do not report"
+    elif context.isr_history is None:
         why = "The log could not be read in time (a larger timeout= helps) to find out"
     yield Finding(
         f"{why} when {it} was last in sync with the data that it has now. So it is unknown how many "

@@ -87,8 +87,9 @@ def _existing(state: MetadataImage, context: ExplainContext, row: PartitionRow) 
         yield Finding(
             "Its leader was elected while it was out of sync, and has not finished its recovery: records may be lost."
         )
-    yield Finding(f"It last changed {context.describe_offset(row.offset)}.")
-    yield Lookup(f"HISTORY {row.name} say=true")
+    if context.has_log:
+        yield Finding(f"It last changed {context.describe_offset(row.offset)}.")
+        yield Lookup(f"HISTORY {row.name} say=true")
 
 
 def _replica(state: MetadataImage, row: PartitionRow, member: int) -> Finding:
