@@ -122,6 +122,21 @@ tests:
           - { labels: '{alertname="YaktOverloaded", work="connections"}', value: 1 }
           - { labels: '{alertname="YaktDecisionsFail"}', value: 1 }
 
+  - name: one node repairs a file while it runs, one at its start, and one did so long ago
+    interval: 1m
+    input_series:
+      - { series: 'yakt_storage_repairs_total{job="yakt", instance="a"}', values: '0x80 1x20' }
+      - { series: 'yakt_storage_repairs_total{job="yakt", instance="b"}', values: '_x80 1x20' }
+      - { series: 'process_start_time_seconds{job="yakt", instance="b"}', values: '_x80 4790x20' }
+      - { series: 'yakt_storage_repairs_total{job="yakt", instance="c"}', values: '1x100' }
+      - { series: 'process_start_time_seconds{job="yakt", instance="c"}', values: '0x100' }
+    promql_expr_test:
+      - expr: count by (instance) (ALERTS{alertstate="firing", alertname="YaktDiskDamage"})
+        eval_time: 90m
+        exp_samples:
+          - { labels: '{instance="a"}', value: 1 }
+          - { labels: '{instance="b"}', value: 1 }
+
   - name: a clone runs beside a follower for five minutes, and another cluster has another problem
     interval: 30s
     input_series:

@@ -123,6 +123,18 @@ groups:
             The leader's machine, disk or network stalls for longer than `fetch_timeout_ms`. `journalctl -u yakt -g because=` says
             why. Move other workloads off these machines, or raise `fetch_timeout_ms` and `election_timeout_ms` on all nodes.
 
+      # After a repair at startup, the counter is above zero from its first sample on, which `increase` does not see.
+      - alert: YaktDiskDamage
+        expr: >-
+          increase(yakt_storage_repairs_total[1h]) > 0
+          or (yakt_storage_repairs_total > 0 and on (job, instance) time() - process_start_time_seconds < 3600)
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.job }}: node {{ $labels.instance }} has repaired damaged files, so check its disk."
+          description: >-
+            On its machine, `journalctl -u yakt -g damage` names the files. Check the kernel log for disk errors, and look
+            for a cleanup job that deletes *.log. Replace the disk if this recurs.
+
       - alert: YaktDiskNearlyFull
         expr: yakt_disk_free_bytes / yakt_disk_size_bytes < 0.1
         for: 5m

@@ -40,6 +40,7 @@ _STATUS: Mapping[str, int] = {
     "NO_LEADER": 503,
     "NOT_CONTROLLER": 503,
     "STOPPING": 503,
+    "STORAGE_ERROR": 503,
     "TIMEOUT": 504,
     "UNKNOWN_SERVER_ERROR": 500,
 }
