@@ -169,6 +169,38 @@ def test_reassignments_are_shown_while_they_are_in_progress(cluster: Nodes, show
     cluster.leader().lines("TOPIC DELETE drained", "BROKER UNREGISTER 17")
 
 
+def test_throttles_are_folded_shown_with_the_moves_and_a_problem_afterwards(cluster: Nodes, show: Any) -> None:
+    page, leader = show(cluster[0]), cluster.leader()
+    rates = "leader.replication.throttled.rate=52428800 follower.replication.throttled.rate=52428800"
+    said = leader.lines(
+        "BROKER REGISTER 18 host=b18 port=9092 session=3600000 alive=true",
+        "TOPIC CREATE slow assignment=[[11]] config.retention.ms=604800000 config.segment.bytes=1500000000",
+        f"CONFIG SET broker/11 {rates}",
+        f"CONFIG SET broker/18 {rates}",
+        "PARTITION REASSIGN slow:0 replicas=[18]",
+        "CONFIG SET topic/slow follower.replication.throttled.replicas=0:18",
+    )
+    assert {line["_"] for line in said} == {"ok"}, said
+    for shown in (page, show(cluster[0])):  # from the stream, and from the history
+        expect(shown.locator("#moves")).to_contain_text("Replication is throttled to 50 MiB/s on brokers 11, 18.")
+        entry = shown.locator("#feed .feed-list > li").filter(has_text="throttle")
+        expect(entry).to_contain_text("5 changes since")
+        expect(entry).to_contain_text("of broker/11 is now 52428800 (50 MiB/s)")
+        expect(shown.locator("#problems")).not_to_contain_text("throttle")
+    page.locator("#topics").get_by_role("link", name="slow").click()
+    expect(page.get_by_role("dialog")).to_contain_text("retention.ms = 604800000 (7 days)")
+    expect(page.get_by_role("dialog")).to_contain_text("segment.bytes = 1500000000 (about 1.4 GiB)")
+    page.keyboard.press("Escape")
+
+    leader.lines("PARTITION CANCEL slow:0")
+    expect(page.locator("#problems")).to_contain_text("A replication throttle is set without a reassignment")
+    for broker in (11, 18):
+        advice = page.locator("#problems code").filter(has_text=f"broker/{broker}").inner_text()
+        assert leader.lines(advice)[-1]["_"] == "ok"
+    expect(page.locator("#problems")).not_to_contain_text("throttle")
+    leader.lines("TOPIC DELETE slow", "BROKER UNREGISTER 18")
+
+
 def test_a_link_to_the_page_cannot_run_a_command(cluster: Nodes, show: Any) -> None:
     assert cluster.leader().lines("TOPIC CREATE linked")[-1]["_"] == "ok"
     page = show(cluster[0], "/#broker/11%0ATOPIC%20DELETE%20linked%0A%23")

@@ -174,7 +174,10 @@ PERMISSIONS: Mapping[type, Permission] = {
         lambda query: () if query.topic is None else (on_topic("DESCRIBE", query.topic),),
         has_own_rows=True,
     ),
-    q.ListBrokers: _DESCRIBE,
+    q.ListBrokers: Permission(
+        "DESCRIBE on cluster/, and with throttled=true also DESCRIBE_CONFIGS",
+        lambda query: (on_cluster("DESCRIBE"), *([on_cluster("DESCRIBE_CONFIGS")] if query.throttled else [])),
+    ),
     q.ShowBroker: _DESCRIBE,
     q.ListFeatures: _KNOWN,  # Kafka's ApiVersions also shows them to everybody
     q.ListControllers: _DESCRIBE,

@@ -25,7 +25,8 @@ class ShowSummary(msgspec.Struct, frozen=True, gc=False):
 class ListBrokers(msgspec.Struct, frozen=True, gc=False):
     """BROKER LIST. The glob `match` is compared with id, host and rack.
 
-    `counts` adds to each row how many partitions the broker leads and holds.
+    `counts` adds to each row how many partitions the broker leads and holds. `throttled` selects the brokers that have
+    a replication throttle, and adds its rates.
     """
 
     fenced: bool | None = None
@@ -34,6 +35,7 @@ class ListBrokers(msgspec.Struct, frozen=True, gc=False):
     full: bool = False
     match: str | None = None
     counts: bool = False
+    throttled: bool = False
 
 
 class ShowBroker(msgspec.Struct, frozen=True, gc=False):

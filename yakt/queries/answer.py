@@ -3,7 +3,6 @@
 import fnmatch
 import re
 from collections.abc import Callable, Mapping
-from functools import partial
 from typing import Any
 
 from yakt.image import describe
@@ -21,6 +20,7 @@ from yakt.queries import changes, lookups, security
 from yakt.queries.min_isr import count_below_min_isr
 from yakt.queries.pages import keys_after, number_key, one_row, page, with_offset
 from yakt.queries.partition_list import list_partitions, names_of
+from yakt.queries.throttles import throttles_of
 
 
 def answer(image: MetadataImage, query: Query, viewer: Viewer = UNRESTRICTED, min_isr: int = 1) -> Answer:
@@ -136,13 +136,16 @@ def _brokers(image: MetadataImage, query: q.ListBrokers) -> Answer:
     matches = _matcher(query.match)
 
     def is_wanted(row: BrokerRow) -> bool:
-        if query.fenced not in (None, row.fenced):
+        if query.fenced not in (None, row.fenced) or (query.throttled and not throttles_of(image, row.id)):
             return False
         hosts = [point.host for point in row.end_points[:1]]
         return query.match is None or any(matches(word) for word in (str(row.id), *hosts, row.rack or ""))
 
+    def describe_broker(row: BrokerRow) -> Pairs:
+        pairs = _describe_broker(image, query.counts, row)
+        return pairs | throttles_of(image, row.id) if query.throttled else pairs
+
     wanted = (row for row in rows if row is not None and is_wanted(row))
-    describe_broker = partial(_describe_broker, image, query.counts)
     return page(image, "broker", wanted, query.limit, describe_broker, lambda row: str(row.id), full=query.full)
 
 

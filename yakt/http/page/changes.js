@@ -1,6 +1,7 @@
 // Describes lists of changes: the feed, and the history of one thing. Pure.
 
 import { h } from "./dom.js";
+import { foldThrottles } from "./groups.js";
 import { momentLink } from "./parts.js";
 import { clock, day, many, moment, number } from "./words.js";
 
@@ -10,28 +11,33 @@ import { clock, day, many, moment, number } from "./words.js";
  * Without `namesClients`, the client that asked is only a tooltip: it is the same on most lines.
  */
 export function changeList(groups, { isCut, past, namesClients }) {
-  return h("ol", { class: "feed-list", reversed: true, key: "changes" }, groups.map(({ head, changed, count, last }, place) => {
+  return h("ol", { class: "feed-list", reversed: true, key: "changes" }, groups.map(({ head, changed, count, last, since }, place) => {
     const time = h("time", { datetime: new Date(head.time).toISOString() }, clock(head.time));
     const isNewDay = day(head.time) !== day(groups[place - 1]?.head.time ?? Date.now());
     const listed = changed.filter((event) => event.kind === "partition").length;
     const least = isCut && place === groups.length - 1 ? "at least " : "";
+    const isFolded = head.isThrottle && count > 0;
     const who = [head.who, namesClients && head.client].filter(Boolean).join(", ");
-    return h("li", { key: `${head.kind} ${head.name} ${head.offset}`, class: past !== null && last >= past ? "later" : null },
+    return h("li", { key: isFolded ? `throttles ${since} ${head.who}` : `${head.kind} ${head.name} ${head.offset}`, class: past !== null && last >= past ? "later" : null },
       isNewDay && h("p", { class: "day" }, day(head.time)),
       head.kind === "quorum" ? h("span", { class: "when" }, time) : momentLink(last + 1, time, { class: "when", title: `Show the cluster just after this change: ${moment(head.time)}, offset ${number(last + 1)}` }),
-      h("div", { class: head.kind, title: head.client }, sentence(head),
+      h("div", { class: head.kind, title: head.client }, isFolded ? "replication throttles were changed" : sentence(head),
         who && h("small", {}, ` (${who})`),
-        changed.length > 0 && h("details", {}, h("summary", {}, `${least}${many(count, "partition")}${changed.length > listed ? ` and ${many(changed.length - listed, "config")}` : ""} also changed`),
+        isFolded ? throttleChanges([head, ...changed], count + 1, since) : changed.length > 0 && h("details", {}, h("summary", {}, `${least}${many(count, "partition")}${changed.length > listed ? ` and ${many(changed.length - listed, "config")}` : ""} also changed`),
           h("ul", {}, changed.map((event) => h("li", { key: `${event.name} ${event.offset}` }, sentence(event)))),
           count > listed && h("p", {}, `and ${number(count - listed)} more`))));
   }));
 }
 
+const throttleChanges = (events, count, since) => h("details", {}, h("summary", {}, `${many(count, "change")} since ${clock(since)}`),
+  h("ul", {}, events.map((event) => h("li", { key: event.offset }, `${clock(event.time)} `, sentence(event)))),
+  count > events.length && h("p", {}, `and ${number(count - events.length)} more`));
+
 const sentence = ({ about, say }) => (about ? h("a", { href: `#${about.kind}${about.name === undefined ? "" : `/${encodeURIComponent(about.name)}`}` }, say) : say);
 
 export function feedView({ feed, pastFeed, past }) {
   const shown = past === null ? feed : pastFeed;
-  if (shown.groups.length) return changeList(shown.groups, { isCut: shown.isCut, past: null });
+  if (shown.groups.length) return changeList(foldThrottles(shown.groups), { isCut: shown.isCut, past: null });
   const nothing = past === null ? "The log has no changes." : "The log has no changes before this moment.";
   return h("p", { class: "empty" }, shown.isLoading ? "Loading…" : (shown.error ?? nothing));
 }

@@ -6,6 +6,7 @@ import { h } from "./dom.js";
 import { lossView, restartView } from "./forecast.js";
 import { groupsOf } from "./groups.js";
 import { link, pagerOf, partitionTable, sign, tile, topicCondition } from "./parts.js";
+import { unitNote } from "./units.js";
 import { pastView } from "./views.js";
 import { brokerStatus, condition, many, number } from "./words.js";
 
@@ -75,7 +76,7 @@ function topicFacts(state) {
   const row = opened.row?.rows?.[0];
   if (!row) return [];
   const configs = opened.configs?.rows ?? [];
-  return [facts([["Status", topicCondition(state, row)], ["Partitions", number(row.partitions)], ["Replication factor", row.replication], ["Id", h("span", { class: "mono" }, row.id)], ["Configs", configs.length ? configs.map((one) => h("div", {}, h("span", { class: "mono" }, `${one.key} = ${one.value}`))) : "no overrides"]])];
+  return [facts([["Status", topicCondition(state, row)], ["Partitions", number(row.partitions)], ["Replication factor", row.replication], ["Id", h("span", { class: "mono" }, row.id)], ["Configs", configs.length ? configs.map((one) => h("div", {}, h("span", { class: "mono" }, `${one.key} = ${one.value}`), unitNote(one.key, one.value))) : "no overrides"]])];
 }
 
 function brokerFacts({ opened }) {

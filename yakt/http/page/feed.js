@@ -1,6 +1,6 @@
 // The feed: the last changes in the log, then the node's stream of events. All changes of one operation make one group.
 
-import { EVENTS_MAX, eventOf, groupsOf, withEvent } from "./groups.js";
+import { EVENTS_MAX, eventOf, foldThrottles, groupsOf, withEvent } from "./groups.js";
 import { askOne } from "./lines.js";
 import { changed, state } from "./state.js";
 
@@ -41,7 +41,7 @@ export function openStream() {
 async function readEarlier(end) {
   newest = end - 1;
   const earlier = groupsOf(await askOne(`HISTORY cluster say=true limit=${PAST_EVENTS} at=${end} read=local timeout=60000`));
-  state.feed = { ...earlier, groups: [...state.feed.groups, ...earlier.groups].slice(0, GROUPS_MAX) };
+  state.feed = { ...earlier, groups: foldThrottles([...state.feed.groups, ...earlier.groups]).slice(0, GROUPS_MAX) };
   changed();
 }
 
@@ -68,7 +68,7 @@ export function add(event) {
 /** Show what came while the feed was paused. */
 export function showWaiting() {
   if (!waiting.length) return;
-  const groups = waiting.reduce(withEvent, state.feed.groups);
+  const groups = foldThrottles(waiting.reduce(withEvent, state.feed.groups));
   state.feed = { ...state.feed, groups: groups.slice(0, GROUPS_MAX), isCut: state.feed.isCut && groups.length <= GROUPS_MAX };
   waiting = [];
   changed();

@@ -1,6 +1,10 @@
 // Puts all that one operation changed into one group of events. Pure.
 
+import { unitNote } from "./units.js";
+
 export const EVENTS_MAX = 100; // that one group keeps; further ones are only counted
+const THROTTLE = /^(leader|follower)\.replication\.throttled\.(rate|replicas)$/;
+const THROTTLE_PAUSE_MS = 3_600_000; // after a longer pause, throttle changes get an entry of their own
 
 /**
  * The groups, newest first, with one more event. A group has a `head`, the event that tells what happened, and the partitions
@@ -9,7 +13,7 @@ export const EVENTS_MAX = 100; // that one group keeps; further ones are only co
  */
 export function withEvent(groups, event) {
   const [group, ...older] = groups;
-  if (!group || event.offset !== group.last + 1 || event.time !== group.head.time) return [groupOf(event), ...groups];
+  if (!group || group.head.isThrottle || event.offset !== group.last + 1 || event.time !== group.head.time) return [groupOf(event), ...groups];
   const isAgain = [group.head, ...group.changed].some((one) => one.name === event.name);
   if (event.kind === "partition") return isAgain ? [groupOf(event), ...groups] : [grown(group, event), ...older];
   if (event.kind === "config" && group.head.kind === "topic" && event.about?.name === group.head.about.name) {
@@ -23,6 +27,23 @@ export function withEvent(groups, event) {
   const own = { ...group, changed: group.changed.slice(0, group.earlier), count: group.earlier };
   const count = group.count - group.earlier;
   return [{ ...groupOf(event), changed: group.changed.slice(group.earlier), count, earlier: count }, own, ...older];
+}
+
+/**
+ * The groups, newest first, with one user's throttle changes folded into the newest of them. A reassignment changes its throttles
+ * with every move, which would hide all other changes. A folded group has the earlier changes in `changed`, and their number in `count`.
+ */
+export function foldThrottles(groups) {
+  const folded = [];
+  let newer = null;
+  for (const group of groups) {
+    const since = group.since ?? group.head.time;
+    if (!group.head.isThrottle) folded.push(group);
+    else if (newer?.head.who === group.head.who && newer.since - group.head.time <= THROTTLE_PAUSE_MS)
+      Object.assign(newer, { since, count: newer.count + 1 + group.count, changed: [...newer.changed, group.head, ...group.changed].slice(0, EVENTS_MAX) });
+    else folded.push((newer = { ...group, since }));
+  }
+  return folded;
 }
 
 const groupOf = (event) => ({ head: event, changed: [], count: 0, earlier: 0, last: event.offset });
@@ -39,7 +60,8 @@ export function eventOf(row) {
   const about = subject(row);
   const user = row._ === "acl" ? row.by_principal : row.principal;
   const who = [row.by && `by ${row.by}`, user, row.reason && `“${row.reason}”`].filter(Boolean).join(", ");
-  return { kind: row._, name: `${row._} ${about?.name ?? row.offset}`, offset: row.offset, time: row.time, say: row.say, about, who, client: row.client && `client ${row.client}`, isFenced: row.fenced === true };
+  const key = (row._ === "config" && row.key) || "";
+  return { kind: row._, name: `${row._} ${about?.name ?? row.offset}`, offset: row.offset, time: row.time, say: row.say + unitNote(key, row.value), about, who, client: row.client && `client ${row.client}`, isFenced: row.fenced === true, isThrottle: THROTTLE.test(key) };
 }
 
 /** What the dialog shows for this change, if anything. */

@@ -23,6 +23,7 @@ function wanted(when) {
     [`PARTITION LIST under-replicated=true limit=${PROBLEMS} ${when}`, (reply) => (state.problems.under = reply)],
     [`BROKER LIST fenced=true counts=true limit=${PROBLEMS} ${when}`, (reply) => (state.problems.fenced = reply)],
     [`PARTITION LIST reassigning=true limit=${MOVES} ${when}`, (reply) => (state.moves = reply.ok ? reply.rows : [])],
+    [`BROKER LIST throttled=true limit=${TILES} ${when}`, (reply) => (state.throttled = reply.ok ? reply.rows : null)],
     [`BROKER LIST counts=true limit=${TILES} ${when}`, (reply) => (state.tiles = reply.ok ? reply.rows : state.tiles)],
     [
       `BROKER LIST counts=true limit=${PAGE} ${brokers.fenced ? "fenced=true " : ""}${paging(brokers)}${when}`,

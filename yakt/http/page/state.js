@@ -17,6 +17,7 @@ export const state = {
   isFeedPaused: false,
   problems: { leaderless: null, below: null, under: null, fenced: null },
   moves: [], // the first of the partitions that are being reassigned
+  throttled: null, // the brokers that have a replication throttle; null if this user may not read their configs
   tiles: null, // every broker, for the tiles and as the causes of problems
   brokers: { rows: null, search: "", after: [], next: null, fenced: false },
   topics: { rows: null, search: "", after: [], next: null, problems: false },

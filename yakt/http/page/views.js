@@ -4,6 +4,7 @@ import { byWorstCondition, causes, isLagging } from "./causes.js";
 import { h, icon } from "./dom.js";
 import { TILES } from "./lists.js";
 import { link, momentLink, pager, partitionTable, sign, table, tile, topicCondition } from "./parts.js";
+import { leftoverAdvice, throttleSentence } from "./throttles.js";
 import { brokerStatus, duration, fault, isSilent, many, moment, number, partitionCount, present, replacement, sentence, silence, verdict } from "./words.js";
 
 const BROKERS_MAX = 6; // described under Problems; the others are only named
@@ -100,6 +101,8 @@ export function problemsView(state) {
     if (group.count > 0) say(label, "bad", `${partitionCount(group)} ${label}: ${effect}`, group.rows.length > 0 && partitionLinks(group, ROWS_MAX));
   if (summary.deleted_partitions > 0)
     say("deleted", "warn", `${many(summary.deleted_partitions, "partition")} deleted`, "Kafka clients cannot write to deleted partitions. The “Topics” section shows the affected topics.");
+  if (state.throttled?.length && !state.moves.length && !summary.reassigning)
+    say("throttle", "warn", `A replication throttle ${tense(state)} set without a reassignment`, throttleSentence(state.throttled), isNow && leftoverAdvice(state.throttled, canWrite(state)));
   if (!list.length && !others.length)
     return h("p", { class: "empty" }, sign("ok", isNow ? "This node sees no problems." : "The metadata showed no problems."));
   return [h("ul", { class: "problem-list", key: "list" }, list), others.length > 0 && partitionTable(others.slice(0, ROWS_MAX), "others", "Partitions with problems that are not caused by a failed broker")];
@@ -123,15 +126,16 @@ function foldedPartitions({ id, partitions }) {
 // --- reassignments
 
 /** The controller knows which replicas a move waits for, but not how many bytes are left. */
-export function movesView({ moves, summary }) {
+export function movesView({ moves, summary, throttled }) {
   if (!moves.length) return [];
   const total = Math.max(summary?.reassigning ?? 0, moves.length);
   const caption = `${many(total, "partition")} being reassigned.${total > moves.length ? ` The first ${moves.length} are shown.` : ""}`;
-  return table("moves", caption, ["Partition", "From", "To", "Waiting for"], moves.map((row) => {
+  const throttle = throttled && h("p", { class: "ask", key: "throttle" }, throttled.length ? throttleSentence(throttled) : "No broker has a replication throttle.");
+  return [throttle, table("moves", caption, ["Partition", "From", "To", "Waiting for"], moves.map((row) => {
     const name = `${row.topic}:${row.partition}`;
     const without = (ids) => row.replicas.filter((id) => !ids.includes(id));
     return [name, [link("partition", name), without(row.adding).join(", "), without(row.removing).join(", "), awaited(row, without(row.removing))]];
-  }));
+  }))];
 }
 
 function awaited({ leader, isr }, target) {

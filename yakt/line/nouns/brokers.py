@@ -142,6 +142,12 @@ BROKERS = (
         options=(
             Option(key="fenced", type=Boolean(), text="true: only fenced brokers; false: only unfenced brokers"),
             Option(key="match", type=Text(1024), text="only brokers whose id, host or rack matches this pattern"),
+            Option(
+                key="throttled",
+                type=Boolean(),
+                text="true: only brokers with a replication throttle, with its rates in bytes per second as "
+                "leader_throttle= and follower_throttle=, and where it is set as throttle_entity=",
+            ),
             _COUNTS,
             FULL,
         ),
