@@ -10,6 +10,8 @@ from tests.kafka.lab.compare_release import differences, report
 from tests.kafka.lab.intended_differences import INTENDED
 from tests.kafka.lab.releases import NEWEST
 from tests.support.releases import SOURCES, check_out
+from yakt.lab.broker.config_types import CONFIG_TYPES
+from yakt.metadata.rows import ENTITY_KINDS
 
 pytestmark = [pytest.mark.processes, pytest.mark.slow]
 
@@ -26,6 +28,16 @@ def yakt(kafka):
 
 def test_the_tables_have_all_that_the_newest_release_has(kafka, yakt):
     assert report(differences(kafka, yakt)) == []
+
+
+def test_simulated_brokers_report_the_types_that_kafka_declares(kafka):
+    wrong = {
+        name: theirs["type"]
+        for resource_type, types in CONFIG_TYPES.items()
+        for name, theirs in kafka["configs"][ENTITY_KINDS[resource_type]].items()
+        if name in types and types[name].name != theirs["type"]
+    }
+    assert wrong == {}
 
 
 def test_each_intended_difference_still_exists(kafka, yakt):

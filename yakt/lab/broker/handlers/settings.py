@@ -11,6 +11,7 @@ from yakt.kafka.messages import configs as config_wire
 from yakt.kafka.messages import security
 from yakt.kafka.plan import attempt
 from yakt.lab.broker.call import Call
+from yakt.lab.broker.config_types import CONFIG_TYPES, ConfigType
 from yakt.lab.broker.handlers.fetch import log_directory
 from yakt.lab.broker.messages import descriptions as wire
 from yakt.lab.broker.options import listener_settings
@@ -26,10 +27,10 @@ QUOTA_ENTITIES = ("user", "client-id", "ip")
 
 def describe_configs(request: config_wire.DescribeConfigsRequest, call: Call) -> config_wire.DescribeConfigsResponse:
     """As a node answers, but a broker also shows what a real one has in its properties, and the defaults of topics."""
-    everything = tuple(msgspec.structs.replace(one, configuration_keys=None) for one in request.resources)
-    keys = {(one.resource_type, one.resource_name): one.configuration_keys for one in request.resources}
+    keys = {(one.resource_type, one.resource_name): one.configuration_keys or None for one in request.resources}
+    asked = tuple(config_wire.DescribeConfigsResource(*resource, wanted) for resource, wanted in keys.items())
     results = []
-    for result in configs.describe_configs(config_wire.DescribeConfigsRequest(everything), call.context()).results:
+    for result in configs.describe_configs(config_wire.DescribeConfigsRequest(asked), call.context()).results:
         resource = result.resource_type, result.resource_name
         if result.error_code == ErrorCode.UNKNOWN_TOPIC_OR_PARTITION and (why := attempt(check_name, resource[1])):
             results.append(config_wire.DescribeConfigsResult(ErrorCode.INVALID_TOPIC_EXCEPTION, why.message, *resource))
@@ -49,6 +50,8 @@ def describe_configs(request: config_wire.DescribeConfigsRequest, call: Call) ->
                 found[key] = config_wire.DescribedConfig(key, value, config_source=source)
         wanted = keys[resource] or found
         shown = [config for name, config in sorted(found.items()) if name in wanted]
+        types = CONFIG_TYPES.get(result.resource_type, {})
+        shown = [msgspec.structs.replace(one, config_type=types.get(one.name, ConfigType.UNKNOWN)) for one in shown]
         if request.include_synonyms:
             shown = [_with_synonym(config) for config in shown]
         results.append(msgspec.structs.replace(result, configs=tuple(shown)))
