@@ -6,6 +6,7 @@ import secrets
 import sys
 from collections.abc import Sequence
 
+from yakt.client.connection_options import add_connection_option
 from yakt.client.exit_status import NOT_REACHED, REFUSED, USAGE
 from yakt.client.servers import find_servers
 from yakt.errors import ConfigError, NotReachedError, RefusedError
@@ -67,12 +68,7 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
         help="the random seed; runs with the same seed make the same choices (default: a new seed)",
     )
     parser.add_argument("--keep", action="store_true", help="leave brokers and topics registered at the end")
-    parser.add_argument(
-        "--server",
-        default="",
-        metavar="HOST:PORT[,…]",
-        help="the servers to connect to (default: $YAKT_SERVER, or else 127.0.0.1:7201 to 7203)",
-    )
+    add_connection_option(parser, "--server")
     parser.add_argument("--json", action="store_true", help="print events or the answer as JSON, one object per line")
 
 

@@ -7,11 +7,12 @@ import signal
 import sys
 from pathlib import Path
 
+from yakt.client.connection_options import add_connection_options
 from yakt.client.exit_status import DONE, NOT_REACHED, TROUBLE, USAGE
 from yakt.client.login import ask_login
 from yakt.client.output import complain
 from yakt.client.servers import find_servers
-from yakt.client.tls import add_tls_options, use_tls_options
+from yakt.client.tls import use_tls_options
 from yakt.errors import NotReachedError, RefusedError
 from yakt.logfiles.files import LogFileError
 from yakt.logfiles.streams import input_path, is_stream, output_path
@@ -37,18 +38,7 @@ yakt help snapshot create explains them."""
         "file",
         help="the file to create; a directory, in which the file gets Kafka's snapshot name; or - for standard output",
     )
-    saving.add_argument(
-        "--server",
-        default="",
-        metavar="HOST:PORT[,…]",
-        help="the servers to connect to (default: $YAKT_SERVER, or else 127.0.0.1:7201 to 7203)",
-    )
-    saving.add_argument(
-        "--user",
-        default="",
-        help="log in as this user (default: $YAKT_USER); the password is read from $YAKT_PASSWORD, or prompted for",
-    )
-    add_tls_options(saving)
+    add_connection_options(saving)
     saving.add_argument("--overwrite", action="store_true", help="replace the file if it exists")
     saving.add_argument(
         "--local",
