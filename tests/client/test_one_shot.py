@@ -146,7 +146,13 @@ def test_no_server_answers(capsys: pytest.CaptureFixture[str], monkeypatch: pyte
 
 @pytest.mark.parametrize(
     "words",
-    [["topic", "list", "--server"], ["topic", "--nope"], ["ping", "--server", "x"], ["--json"], ["ping", "--server=,"]],
+    [
+        ["topic", "list", "--server"],
+        ["topic", "--nope"],
+        ["ping", "--server", "x:y"],
+        ["--json"],
+        ["ping", "--server=,"],
+    ],
 )
 def test_usage(words: list[str], capsys: pytest.CaptureFixture[str]) -> None:
     assert cli.main(words) == 2
@@ -235,3 +241,28 @@ def test_text_of_users_sent_escape_sequences_to_the_terminal(
     script("  fenced by ann: \x1b[31mdisk full\x1b[0m\nzk_version\t3.9\nOK\n")
     assert cli.main(["explain", "broker/1"]) == 0
     assert capsys.readouterr().out == "fenced by ann: \\u001b[31mdisk full\\u001b[0m\nzk_version\t3.9\nOK\n"
+
+
+def test_a_list_continues_at_its_page_after_a_lost_connection(script, capsys):
+    server = script("- topic name=a\nOK count=1 offset=5 next=a\n", "- topic name=b\nOK count=1 offset=6\n")
+    assert cli.main(["topic", "list"]) == 0
+    assert capsys.readouterr().out == "- topic name=a\n- topic name=b\nOK count=2 offset=5\n"
+    assert server.heard == ["topic list", 'topic list after="a"']
+
+
+def test_a_list_whose_server_is_lost_between_pages_is_a_failure(script, capsys, monkeypatch):
+    script("- topic name=a\nOK count=1 offset=5 next=a\n", "ERR BAD_SYNTAX\n")
+    monkeypatch.setattr("yakt.client.one_shot.PATIENCE_S", 0)
+    assert cli.main(["topic", "list"]) == 3
+    out, err = capsys.readouterr()
+    assert out == "- topic name=a\n"
+    assert "the list is incomplete" in err
+
+
+@pytest.mark.parametrize(
+    ("word", "reply", "status"), [("ruok", "imok", 0), ("ruok", "not ready\n", 5), ("hello", "OK\n", 0)]
+)
+def test_the_commands_of_a_connection_work_too(word, reply, status, script, capsys):
+    script(reply)
+    assert cli.main([word]) == status
+    assert capsys.readouterr().out == reply.strip() + "\n"

@@ -12,9 +12,9 @@ import attrs
 
 from tests.docs.error_codes import MEANINGS
 from yakt.cli import SUBCOMMANDS, load_subcommand
-from yakt.client import exit_status, one_shot
+from yakt.client import exit_status
+from yakt.client.connection_options import CONNECTION_OPTIONS, FORMAT_OPTIONS
 from yakt.client.servers import DEFAULT_SERVERS
-from yakt.client.shell.command import make_parser
 from yakt.config import file
 from yakt.config.example import format_example
 from yakt.config.settings import Between, Form
@@ -134,6 +134,8 @@ VARIABLES = {
     "YAKT_CA": "The file with the CAs that clients trust, like `--ca`. Setting it enables TLS.",
     "YAKT_CERT": "The file with the client's certificate, like `--cert`.",
     "YAKT_KEY": "The file with the client's private key, like `--key`.",
+    "YAKT_RAW": "If it is `1`, a terminal gets the lines of the protocol instead of tables, like `--raw`.",
+    "TERM": "If it is `dumb` or not set, `yakt` prints the lines of the protocol also at a terminal.",
     "YAKT_NODE_ID": "The id of a node whose configuration has none.",
     "YAKT_KAFKA": "Where `yakt dev --brokers` keeps the releases of Kafka that it downloads.",
     "XDG_CACHE_HOME": "Without `YAKT_KAFKA`, they are kept in `yakt/kafka` below it. The default is `~/.cache`.",
@@ -180,10 +182,11 @@ def _meaning(action: argparse.Action) -> str:
 
 
 def cli() -> str:
-    options = [(f"`{name}`", f"followed by {needed}") for name, needed in one_shot._NEEDS.items()]
+    options = [(f"`{flag} {option.form}`", option.text) for flag, option in CONNECTION_OPTIONS.items()]
+    options += [(f"`{flag}`", text) for flag, text in FORMAT_OPTIONS.items()]
     return _page(
         "The command line",
-        "In a checkout, `yakt` is `tools/yakt`, and `yakt-shell` is `tools/yakt-shell`.\n"
+        "In a checkout, `yakt` is `tools/yakt`. The program `yakt-shell` is the same as `yakt shell`.\n"
         "`yakt COMMAND --help` explains a command, and `yakt --version` prints the release.",
         _table(
             ("command", "what it does"), [(f"[{name}](#yakt-{name})", one.summary) for name, one in SUBCOMMANDS.items()]
@@ -195,9 +198,8 @@ def cli() -> str:
         "## A line for the cluster",
         "Any other words are sent to a node as a line of the line protocol: `yakt topic create orders partitions=6`.\n"
         "`yakt help` lists these commands, and [lines.md](lines.md) introduces them.",
-        _table(("option", "meaning"), [*options, ("`--json`", "print the reply as JSON objects, one per line")]),
+        _table(("option", "meaning"), options),
         *(part for name, one in SUBCOMMANDS.items() for part in _sections(load_subcommand(name, one)[1])),
-        *_sections(make_parser()),
     )
 
 

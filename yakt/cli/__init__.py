@@ -14,7 +14,8 @@ from collections.abc import Callable, Mapping, Sequence
 from typing import TYPE_CHECKING, NamedTuple, Protocol, cast
 
 from yakt import __version__
-from yakt.client.exit_status import DONE, REFUSED, TROUBLE, USAGE
+from yakt.client.connection_options import FORMAT_OPTIONS
+from yakt.client.exit_status import DONE, NOT_REACHED, REFUSED, TROUBLE, USAGE
 from yakt.client.output import OUTPUT_ERRORS, complain, drop_output, escape_unknown_characters
 from yakt.errors import ConfigError, YaktError
 
@@ -41,7 +42,11 @@ class Subcommand(NamedTuple):
     summary: str
 
 
+_QUERY = "Query a running cluster"
 _GROUPS: Mapping[str, Mapping[str, Subcommand]] = {
+    _QUERY: {
+        "shell": Subcommand("yakt.client.shell.command", "type commands at a prompt, with history and completion"),
+    },
     "Set up and run a node": {
         "example-config": Subcommand("yakt.ops.setup.example_config", "write example configuration files"),
         "check-config": Subcommand("yakt.ops.setup.check_config", "check configuration files"),
@@ -54,7 +59,7 @@ _GROUPS: Mapping[str, Mapping[str, Subcommand]] = {
     },
     "Move replicas between brokers": {
         "reassign": Subcommand(
-            "yakt.ops.reassign.command", "decommission, add or rebalance the brokers of any Kafka cluster"
+            "yakt.ops.reassign.command", "decommission, add or rebalance the brokers of a Kafka cluster"
         ),
     },
     "Back up and repair": {
@@ -90,6 +95,7 @@ _QUESTIONS = {
 """The line protocol commands that `yakt --help` lists."""
 
 
+_WITH_VERBS = ("reassign", "snapshot")
 _SNAPSHOT_ID = re.compile(r"[0-9]+(-[0-9]+)?")
 
 
@@ -111,26 +117,34 @@ def _run(words: Sequence[str]) -> int:
     if words[0] in ("-V", "--version"):
         print(f"yakt {__version__}")
         return DONE
-    words = _snapshot_first(words)
+    if words[0] == "help" and len(words) > 1 and words[1] in SUBCOMMANDS and not is_for_server(words[1:]):
+        if words[1] in ("log", "snapshot") and words[2:3] in ([], ["verify"]):  # the protocol has these names too
+            _run_line(words)
+            print()
+        words = [*words[1:], "--help"]
+    words = subcommand_first(words)
     subcommand = SUBCOMMANDS.get(words[0])
     if subcommand is None or is_for_server(words):
         near = difflib.get_close_matches(words[0], SUBCOMMANDS, n=1, cutoff=0.8)
-        if subcommand is None and near:
+        if subcommand is None and near and words[0] != "hello":  # a line of the protocol, but close to "shell"
             print(f"yakt: there is no command {words[0]}; did you mean {near[0]}?", file=sys.stderr)
             return USAGE
         return _run_line(words)
     return _run_subcommand(words[0], subcommand, words[1:])
 
 
-def _snapshot_first(words: Sequence[str]) -> Sequence[str]:
-    """Move options from before `snapshot save` to behind it. Before a line of the protocol they may stay."""
+def subcommand_first(words: Sequence[str]) -> list[str]:
+    """Move options from before a subcommand to behind its name, and behind its verb if it has one, as in
+    `reassign plan`. Before a line of the protocol they may stay.
+    """
     place = 0
     while place < len(words) and words[place].startswith("--") and words[place] != "--":
-        place += 1 if words[place] == "--json" or "=" in words[place] else 2
-    command = words[place : place + 2]
-    if len(command) < 2 or command[0] != "snapshot" or command[1] not in ("save", "verify", "restore"):
-        return words
-    return words if is_for_server(words[place:]) else [*command, *words[:place], *words[place + 2 :]]
+        place += 1 if words[place] in FORMAT_OPTIONS or "=" in words[place] else 2
+    rest = words[place:]
+    if not rest or rest[0] not in SUBCOMMANDS or is_for_server(rest):
+        return list(words)
+    count = 2 if rest[0] in _WITH_VERBS else 1
+    return [*rest[:count], *words[:place], *rest[count:]]
 
 
 def _run_line(words: Sequence[str]) -> int:
@@ -141,7 +155,13 @@ def _run_line(words: Sequence[str]) -> int:
 
 def _run_subcommand(name: str, subcommand: Subcommand, words: Sequence[str]) -> int:
     module, parser = load_subcommand(name, subcommand)
-    return module.run(parser.parse_args(words))
+    arguments = parser.parse_args(words)
+    status = module.run(arguments)
+    if status == NOT_REACHED and name != "shell" and getattr(arguments, "server", ""):  # the shell does this itself
+        from yakt.client.wrong_port import report_wrong_ports
+
+        report_wrong_ports(vars(arguments))
+    return status
 
 
 def load_subcommand(name: str, subcommand: Subcommand) -> tuple[SubcommandModule, "argparse.ArgumentParser"]:
@@ -157,14 +177,25 @@ def load_subcommand(name: str, subcommand: Subcommand) -> tuple[SubcommandModule
 def is_for_server(words: Sequence[str]) -> bool:
     """Whether these words start with the name of a subcommand, but are a line of the line protocol.
 
-    `log from=0` and `snapshot verify ID` ask a server; `log PATH` and `snapshot verify FILE` read files.
+    `log from=0`, `log --from 0` and `snapshot verify ID` ask a server; `log PATH` and `snapshot verify FILE` read
+    files.
     """
     name, second, third = (*(word.lower() for word in words[:3]), "", "")[:3]
     if name == "snapshot":
         return second in ("create", "list", "read") or (
             second == "verify" and _SNAPSHOT_ID.fullmatch(third) is not None
         )
-    return name == "log" and second.startswith("from=")
+    if name != "log":
+        return False
+    rest = iter(words[1:])
+    for word in rest:
+        if word.lower().startswith("from="):
+            return True
+        if not word.startswith(("--", "limit=")) or word in ("--verify", "--"):
+            return False  # a path, or a flag that only files have
+        if "=" not in word and word not in FORMAT_OPTIONS:
+            next(rest, "")
+    return any(word.partition("=")[0] == "--from" for word in words)
 
 
 def _guard(work: Callable[[], int]) -> int:
@@ -204,8 +235,8 @@ def _die_of(number: signal.Signals) -> None:
 
 
 def _overview() -> str:
-    groups = {"Query a running cluster": _QUESTIONS}
-    groups |= {title: {name: one.summary for name, one in group.items()} for title, group in _GROUPS.items()}
+    groups = {title: {name: one.summary for name, one in group.items()} for title, group in _GROUPS.items()}
+    groups[_QUERY] = _QUESTIONS | groups[_QUERY]
     width = max(len(name) for group in groups.values() for name in group)
     lines = []
     for title, group in groups.items():
@@ -218,10 +249,11 @@ def _overview() -> str:
             "",
             *lines,
             "Any other command is sent to a server as a line of the line protocol, for instance",
-            "  yakt topic create orders partitions=6",
+            "  yakt topic create orders --partitions 6 --config retention.ms=7d --dry-run",
             "  yakt status --json",
             "--server HOST:PORT[,…] or $YAKT_SERVER names the servers; by default, they are 127.0.0.1:7201 to 7203.",
             "--user USER or $YAKT_USER logs in; the password is $YAKT_PASSWORD, or is prompted for.",
+            "A terminal gets tables. --raw or YAKT_RAW=1 prints the lines of the protocol, as a pipe gets them.",
             "",
             "yakt COMMAND --help explains a command; yakt --version prints the release.",
             "",

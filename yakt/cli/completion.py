@@ -8,9 +8,11 @@ import argparse
 import os
 from collections.abc import Iterator, Sequence
 
-from yakt.cli import SUBCOMMANDS, is_for_server, load_subcommand
+from yakt.cli import SUBCOMMANDS, is_for_server, load_subcommand, subcommand_first
 from yakt.client.blocking_client import BlockingClient
+from yakt.client.command_words import split_options
 from yakt.client.completion import complete_line
+from yakt.client.connection_options import CONNECTION_OPTIONS, FORMAT_OPTIONS
 from yakt.client.exit_status import DONE
 from yakt.errors import YaktError
 from yakt.line.completion import Suggestion
@@ -18,8 +20,6 @@ from yakt.metadata.answers import Row
 
 ANSWER_S = 0.5
 """How long to wait for the names that the cluster knows."""
-VALUED = ("--server", "--ca", "--cert", "--key", "--user")
-"""Options with a value that any line can have."""
 
 BASH = """\
 # Completion of yakt in bash. Save it as ~/.local/share/bash-completion/completions/yakt, or run
@@ -83,6 +83,8 @@ def complete_arguments(text: str) -> list[Suggestion]:
     if not words:
         first = [*SUBCOMMANDS, "help", *(one.text.lower() for one in complete_line(last.upper(), _no_names))]
         return [Suggestion(f"{word.strip()} ", len(last)) for word in dict.fromkeys(first) if word.startswith(last)]
+    if words[0].startswith("--") and (name := subcommand_first(words)[0]) in SUBCOMMANDS:
+        words = words[words.index(name) :]
     if words[0] == "open" and len(words) > 1 and not last.startswith("-") and words[-1] not in ("--line", "--http"):
         command = [word for word in words[2:] if not word.startswith("-")]
         if not command:
@@ -95,20 +97,25 @@ def complete_arguments(text: str) -> list[Suggestion]:
         if words == ["snapshot"]:  # some of its commands ask a server
             found += [one.text.strip().lower() for one in complete_line(f"SNAPSHOT {last.upper()}", _no_names)]
         return [Suggestion(f"{word} ", len(last)) for word in dict.fromkeys(found) if word.startswith(last)]
-    if last.startswith("-"):
-        return [Suggestion(f"{word} ", len(last)) for word in ("--json", *VALUED) if word.startswith(last)]
-    if words[-1] in VALUED:
+    try:
+        return _complete_for_server(words, last)
+    except ValueError:  # a connection option is wrong, or its value is being typed
         return []
-    options: dict[str, str] = {}
-    items: list[str] = []
-    rest = iter(words)
-    for word in rest:
-        name, equals, value = word.partition("=")
-        if name in VALUED:
-            options[name] = value if equals else next(rest)
-        elif not word.startswith("-"):
-            items.append(word)
-    servers, ca, cert, key, user = map(options.get, VALUED)
+
+
+def _complete_for_server(words: Sequence[str], last: str) -> list[Suggestion]:
+    """Complete a line of the protocol, with the names that the cluster knows. Raises ValueError."""
+    items, options = split_options(words)
+    if last.startswith("-") and "=" not in last:
+        own = [
+            Suggestion(f"{flag} ", len(last))
+            for flag in (*FORMAT_OPTIONS, *CONNECTION_OPTIONS)
+            if flag.startswith(last)
+        ]
+        return complete_line(" ".join([*items, last]), _no_names) + own
+    if not items:
+        return complete_arguments(last)
+    servers, user, ca, cert, key = map(options.get, CONNECTION_OPTIONS)
     if not os.environ.get("YAKT_PASSWORD"):
         user = ""  # completion cannot prompt for a password
     with BlockingClient(servers, timeout=ANSWER_S, ca=ca, cert=cert, key=key, user=user) as client:

@@ -12,16 +12,17 @@ import os
 import secrets
 import threading
 import time
-from collections.abc import Generator, Sequence
+from collections.abc import Generator, Iterator, Sequence
 from typing import TYPE_CHECKING, Self
 
 from yakt.client.blocking_connection import BlockingConnection
 from yakt.client.login import Login, choose_login
-from yakt.client.replies import Event, Reply, ReplyReader, Result
+from yakt.client.replies import Event, Reply, ReplyReader, ReplyRow, Result
 from yakt.client.requests import (
     ANSWER_S,
     LOGIN_S,
     ClientRequest,
+    check_list,
     check_login,
     command_request,
     hello_line,
@@ -115,6 +116,27 @@ class BlockingClient:
         Raises as `ask` does, and ValueError for more than one line.
         """
         return self._ask(typed_request(line), timeout)
+
+    def pages(self, command: str, *words: Argument, timeout: float | None = None, **keys: Argument) -> Iterator[Reply]:
+        """Each page of a list, such as TOPIC LIST. `limit=` is the size of a page, and `timeout` applies to each.
+
+        Every page shows the state at its own `offset`. A watch from the first page's offset misses no change.
+        Raises as `ask` does, and ValueError for a command that is not a list.
+        """
+        check_list(command)
+        while True:
+            reply = self.ask(command, *words, timeout=timeout, **keys)
+            keys["after"] = reply.optional("next", str)
+            yield reply
+            if keys["after"] is None:
+                return
+
+    def all_rows(
+        self, command: str, *words: Argument, timeout: float | None = None, **keys: Argument
+    ) -> Iterator[ReplyRow]:
+        """The rows of all pages of a list. Only one page is in memory at a time; see `pages`."""
+        for page in self.pages(command, *words, timeout=timeout, **keys):
+            yield from page.rows
 
     def watch(
         self, *, since: Since = None, kind: str | None = None, match: str | None = None, say: bool = False

@@ -4,10 +4,13 @@ import re
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from typing import TypeAlias
 
+from yakt.client.flags import CONFIG, flags_of, is_switch, takes_configs, translate_flags
+from yakt.client.translation import with_declared_name
 from yakt.line.arguments import PartitionName
 from yakt.line.completion import Suggestion, complete
 from yakt.line.declarations import COMMANDS
 from yakt.line.registry import CommandSpec
+from yakt.line.requests import looks_like_flag
 from yakt.metadata.answers import Row
 from yakt.metadata.config_keys import CLIENT_METRICS_KEYS, GROUP_KEYS, TOPIC_KEYS
 
@@ -28,6 +31,34 @@ _CONFIG_KEYS: Mapping[str, Sequence[str]] = {
 
 def complete_line(text: str, ask: Ask) -> list[Suggestion]:
     """Suggest completions for the last word of `text`, which may be empty. A complete word ends with a space."""
+    words, last = _split(text)
+    words = with_declared_name(words)
+    spec = _find_command(words)
+    if spec is None or text.count('"') % 2:
+        return _complete_plain(text, ask)
+    flags = flags_of(spec)
+    if last.startswith("-") and "=" not in last:
+        hints = {flag: option.text for flag, option in flags.items()}
+        hints |= {CONFIG: "a config, KEY=VALUE"} if takes_configs(spec) else {}
+        return [Suggestion(f"{flag} ", len(last), hint) for flag, hint in hints.items() if flag.startswith(last)]
+    flag, value = "", last
+    if looks_like_flag(last):
+        flag, _, value = last.partition("=")
+    elif words[-1] == CONFIG or (words[-1] in flags and not is_switch(flags[words[-1]])):
+        flag = words.pop()
+    count = len(spec.words)
+    try:
+        words[count:] = translate_flags(spec, words[count:])
+    except ValueError:
+        return []
+    if flag == CONFIG and takes_configs(spec):
+        entity = words[count] if spec.name == "CONFIG SET" and len(words) > count else "topic/"
+        return [Suggestion(key, len(value)) for key in _configs("CONFIG SET", entity, ask) if key.startswith(value)]
+    return _complete_plain(" ".join([*words, f"{flags[flag].key}={value}" if flag in flags else last]), ask)
+
+
+def _complete_plain(text: str, ask: Ask) -> list[Suggestion]:
+    """As `complete_line`, for a line without flags."""
     words, last = _split(text)
     is_command = _find_command(words) is None or words[0].upper() == "HELP"
     if words and is_command and text.islower():  # commands in the case in which they are typed

@@ -7,7 +7,8 @@ A flag that the command does not declare is never passed on in any form, because
 import re
 from collections.abc import Iterator, Mapping, Sequence
 
-from yakt.line.arguments import Boolean, shown
+from yakt.client.connection_options import CONNECTION_OPTIONS, FORMAT_OPTIONS
+from yakt.line.arguments import Boolean, OffsetOrTime, shown
 from yakt.line.common_options import keys_of, option_of
 from yakt.line.mistaken_options import find_meant_option
 from yakt.line.registry import CommandSpec, Option, find_similar
@@ -20,7 +21,7 @@ ALIASES: Mapping[str, Sequence[str]] = {
 }
 """The names that Kafka's tools and others have for some options."""
 CONFIG = "--config"
-_OWN_FLAGS = ("--server", "--user", "--ca", "--cert", "--key", "--json", "--help")
+_OWN_FLAGS = (*CONNECTION_OPTIONS, *FORMAT_OPTIONS, "--help")
 """The flags of the program itself. They take precedence, so the option `user=` has no flag."""
 _NO_PASSWORD = (
     "there is no option --password, because other users could see it in the list of processes; set "
@@ -60,6 +61,7 @@ def translate_flags(spec: CommandSpec, words: Sequence[str], *, in_shell: bool =
     """
     flags = flags_of(spec)
     required = sum(argument.required for argument in spec.arguments)
+    takes_negative = in_shell or any(isinstance(argument.type, OffsetOrTime) for argument in spec.arguments)
     items: list[str] = []
     rest = iter(words)
     for word in rest:
@@ -67,7 +69,7 @@ def translate_flags(spec: CommandSpec, words: Sequence[str], *, in_shell: bool =
         option = flags.get(name.replace("_", "-"))
         if word == "--":
             items += rest
-        elif not looks_like_flag(word):
+        elif not looks_like_flag(word) and (takes_negative or not word.startswith("-")):
             items.append(word)
         elif option is not None:
             if not equals:

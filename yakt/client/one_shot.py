@@ -1,122 +1,104 @@
 """One line of the protocol from the command line: `yakt topic create orders partitions=6 --server 127.0.0.1:7201`.
 
-This module knows no command: the server does. Only when no server can be reached, or an outcome is unknown, is the
-grammar asked what the line means, so that a command starts in tens of milliseconds.
+`command_words` reads the arguments, this module finds a server that answers, and `printing` prints the reply. The
+grammar takes a tenth of a second to import. So a plain command asks it what the line means only when no server can be
+reached or an outcome is unknown, and otherwise starts in tens of milliseconds.
 """
 
-import json
-import re
-import sys
 import time
-from collections.abc import Sequence
+from collections.abc import Iterable, Sequence
 from typing import TYPE_CHECKING, NamedTuple
 
 from yakt.client.blocking_connection import BlockingConnection
-from yakt.client.exit_status import DONE, NOT_REACHED, TROUBLE, UNKNOWN, USAGE, VERDICTS, status_of_end
-from yakt.client.lines import end_word
+from yakt.client.command_words import TypedCommand, read_command, split_options
+from yakt.client.exit_status import DONE, NOT_REACHED, TROUBLE, UNKNOWN, USAGE
+from yakt.client.lines import LINE_SIZE_MAX, end_word
 from yakt.client.login import Login, ask_login
-from yakt.client.output import Output, complain, printable_line
+from yakt.client.output import complain, printable_line
+from yakt.client.printing import Printer, print_replies
 from yakt.client.servers import Routing, find_servers
 from yakt.client.tls import find_tls
-from yakt.line.requests import line_of_arguments, looks_like_flag
 from yakt.metadata.printable import printable
 from yakt.net.address import Address
 
 if TYPE_CHECKING:
     import ssl
 
-PASSWORD = "password="
-"""Without a value, the password is asked for."""
+    from yakt.client.wrong_port import WrongPort
+
 PAUSE_S = 0.1
 """The pause before the servers are asked again, after one has said that a retry may succeed."""
 SILENCE_S = 3.0
 """After this time without a line, the node is asked whether it is still there."""
 PATIENCE_S = 5.0
 """How long to keep retrying: as long as a server itself waits for a leader."""
-_NEEDS = {
-    "--server": "an address, HOST:PORT",
-    "--user": "the name of a user",
-    "--ca": "a file with the trusted certificate authorities",
-    "--cert": "a file with your certificate",
-    "--key": "a file with the key of your certificate",
-}
-
-
-class UsageError(Exception):
-    """The command-line arguments are invalid."""
+WRITE_OPTIONS = ("request", "timeout", "check", "if-offset", "forward", "by", "reason")
+"""A line of CONFIG SET with only these keys and dotted ones has no mistyped option, and needs no grammar."""
+ZOOKEEPER_WORDS = ("ruok", "srvr", "stat", "isro", "mntr")
+"""The replies to these commands have no `OK`, but end with the connection."""
 
 
 class _Command(NamedTuple):
-    line: str
+    typed: TypedCommand
     servers: tuple[Address, ...]
-    as_json: bool
-    tls: "ssl.SSLContext | None" = None
-    login: Login | None = None
+    tls: "ssl.SSLContext | None"
+    login: Login | None
+    program: Sequence[str] | None
 
 
-def run(words: Sequence[str]) -> int:
+def run(words: Sequence[str], program: Sequence[str] | None = None) -> int:
     """Send the line that these words make to the first server that answers, and print the reply. Returns the exit
     status.
+
+    Advice to run another command starts with the words of `program`. By default it repeats the connection options.
     """
-    if words[0].lower() == "help" or not {"-h", "--help"}.isdisjoint(words):
-        return _help([word for word in words if not word.startswith("-") and word.lower() != "help"])
     try:
-        command = _read(words)
-    except (UsageError, ValueError) as exc:
-        complain(f"yakt: {exc}")
+        if words[0].lower() == "help" or not {"-h", "--help"}.isdisjoint(words):
+            from yakt.client.command_help import print_help
+
+            items, _ = split_options(words)
+            return print_help([item for item in items if not item.startswith("-") and item.lower() != "help"])
+        command = _read(words, program)
+    except ValueError as exc:
+        complain(f"yakt: {printable(str(exc))}")
         return USAGE
-    output = Output()
-    status = _ask(command, output)
-    if output.failure is not None:
-        complain(f"yakt: the reply could not be written: {output.failure.strerror}")
-        return status or TROUBLE
-    return status
+    if _may_have_mistaken_option(command.typed.line):
+        from yakt.client.translation import refuse_mistaken_option
+
+        if (refused := refuse_mistaken_option(command.typed.line)) is not None:
+            return print_replies(command.typed, lambda _line: refused[1])
+    return _ask(command, Printer(command.typed))
 
 
-def _read(words: Sequence[str]) -> _Command:
-    """Parse the arguments. Raises UsageError, or ValueError for an invalid address."""
-    items: list[str] = []
-    options: dict[str, str] = {}
-    as_json = False
-    rest = iter(words)
-    for word in rest:
-        if word == "--json":
-            as_json = True
-        elif (name := word.partition("=")[0]) in _NEEDS:
-            options[name] = word.partition("=")[2] if "=" in word else next(rest, "")
-            if not options[name] or ("=" not in word and looks_like_flag(options[name])):
-                raise UsageError(f"{name} needs {_NEEDS[name]}")
-        elif word == "--":
-            items += [word, *rest]
-        else:
-            items.append(word)
-    if not items:
-        raise UsageError("a command is missing; yakt help lists them")
-    if any(looks_like_flag(item) or item.lower() == "describe" for item in items):
-        from yakt.client.translation import translate_words
-
-        items = translate_words(items)
-    items = [f"{PASSWORD}{json.dumps(_read_password())}" if item == PASSWORD else item for item in items]
+def _read(words: Sequence[str], program: Sequence[str] | None) -> _Command:
+    """Parse the arguments. Raises ValueError."""
+    typed = read_command(words)
+    options = typed.options
     tls = find_tls(options.get("--ca"), options.get("--cert"), options.get("--key"))
-    servers, login = find_servers(options.get("--server", "")), ask_login(options.get("--user", ""))
-    return _Command(line_of_arguments(items), servers, as_json, tls, login)
+    servers = find_servers(options.get("--server", ""))
+    try:
+        login = ask_login(options.get("--user", ""))
+    except ValueError as exc:
+        if "--user" in options and typed.line.lower().startswith(("quota ", "scram list")):
+            raise ValueError(f"{exc}. --user is your own login; to select a user, write user=NAME") from None
+        raise
+    return _Command(typed, servers, tls, login, program)
 
 
-def _read_password() -> str:
-    """Prompt for the password, or read it from standard input, to keep it out of shell history and process lists."""
-    if sys.stdin.isatty():
-        import getpass
-
-        return getpass.getpass("password: ")
-    return sys.stdin.readline().removeprefix("\ufeff").rstrip("\r\n")
+def _may_have_mistaken_option(line: str) -> bool:
+    if not line.lower().startswith("config set ") or "broker/" not in line:
+        return False
+    keys = [word.partition("=")[0] for word in line.split() if "=" in word]
+    return any("." not in key and key not in WRITE_OPTIONS for key in keys)
 
 
-def _ask(command: _Command, output: Output) -> int:
+def _ask(command: _Command, printer: Printer) -> int:
     """Ask the servers in turn until one answers, and return the exit status."""
     deadline = time.monotonic() + PATIENCE_S
     routing = Routing(command.servers)
     problems: dict[Address, str] = {}
     refusal: bytes | None = None
+    rounds = 0
     while True:
         is_worthwhile = False
         for server in routing.in_turn():
@@ -127,36 +109,65 @@ def _ask(command: _Command, output: Output) -> int:
                 routing.failed(server)
                 continue
             with connection:
-                end = _relay(connection, command, output)
+                end = _relay(connection, command, printer)
             if end is None:
                 problems[server] = "connection lost before the reply"
-                if not _is_safe_to_repeat(command.line):
-                    complain(
-                        f"yakt: the connection to {server} was lost before the reply; the command may have been "
-                        "carried out"
-                    )
-                    return UNKNOWN
-                if output.has_written:
-                    complain(f"yakt: the connection to {server} was lost before the end of its reply")
-                    return NOT_REACHED
+                if (status := _after_loss(server, command, printer)) is not None:
+                    return status
             elif _is_to_be_repeated(command, end):
                 refusal = end
             else:
-                return _finish(command, end, output)
+                return printer.finish(end) if end_word(end) else _finish_word(end, printer)
             routing.failed(server)
             is_worthwhile = True
+        rounds += 1
         if not is_worthwhile or time.monotonic() > deadline:
             break
+        if rounds == 2 and sum(one.is_certain for one in _wrong_ports(problems, command)) == len(command.servers):
+            break  # waiting cannot help
         time.sleep(PAUSE_S)
-    if refusal is not None:
-        return _finish(command, refusal, output)
-    fault = _usage_fault(command.line)
-    if fault is not None:
-        complain(fault)
+    return _give_up(command, printer, problems) if refusal is None else printer.finish(refusal)
+
+
+def _after_loss(server: Address, command: _Command, printer: Printer) -> int | None:
+    """Report a lost connection and return the exit status, or return None if the request can be sent again."""
+    from yakt.line.grammar import is_safe_to_repeat
+
+    printer.flush()
+    if not is_safe_to_repeat(command.typed.line):
+        for wrong in _wrong_ports([server], command):
+            complain(f"yakt: {wrong.text}")
+            if wrong.is_certain:
+                return NOT_REACHED
+        complain(f"yakt: the connection to {server} was lost before the reply; the command may have been carried out")
+        return UNKNOWN
+    if printer.is_within_page:
+        complain(f"yakt: the connection to {server} was lost before the end of its reply")
+        return NOT_REACHED
+    return None
+
+
+def _give_up(command: _Command, printer: Printer, problems: dict[Address, str]) -> int:
+    """Say why no server has answered, unless the line is wrong anyway. Returns the exit status."""
+    from yakt.line.grammar import usage_fault
+
+    if (fault := usage_fault(command.typed.line)) is not None:
+        if printer.renderer is None:
+            complain(fault)
+        else:
+            printer.renderer.show_text(fault.encode())
         return USAGE
     told = "; ".join(f"{server}: {problem}" for server, problem in problems.items())
-    complain(f"yakt: no server answers ({told})")
+    complain(f"yakt: no server answers ({told}){'; the list is incomplete' if printer.pages.is_continued else ''}")
+    for wrong in _wrong_ports([server for server, problem in problems.items() if problem != "timed out"], command):
+        complain(f"yakt: {wrong.text}")
     return NOT_REACHED
+
+
+def _wrong_ports(servers: Iterable[Address], command: _Command) -> "list[WrongPort]":
+    from yakt.client.wrong_port import diagnose_port
+
+    return [wrong for server in servers if (wrong := diagnose_port(server, command.tls)) is not None]
 
 
 def _connect(server: Address, command: _Command) -> BlockingConnection:
@@ -164,103 +175,117 @@ def _connect(server: Address, command: _Command) -> BlockingConnection:
     connection = BlockingConnection(server, tls=command.tls)
     if command.tls is not None:
         try:
-            connection.send("PING")
-            connection.receive_lines(time.monotonic() + SILENCE_S)
+            connection.send("PING", "")
+            _refuse_http(connection.receive_lines(time.monotonic() + SILENCE_S))
         except BaseException:
             connection.close()
             raise
     return connection
 
 
-def _relay(connection: BlockingConnection, command: _Command, output: Output) -> bytes | None:
-    """Print the lines of the reply as they come, but for the last, which is returned; None if the server was lost.
+def _relay(connection: BlockingConnection, command: _Command, printer: Printer) -> bytes | None:
+    """Print the rows of all pages as they come, and return the rest of the reply; None if the server was lost."""
+    greeting = ["HELLO 1 format=json"] if command.typed.as_json else []
+    if command.login is not None:
+        greeting.append(command.login.line)
+    try:
+        if command.typed.line.lower() in ZOOKEEPER_WORDS:
+            return _ask_word(connection, command, greeting)
+        while (end := printer.end_page(_relay_page(connection, command, printer, greeting))) is None:
+            greeting = []
+    except OSError:
+        return None
+    if printer.renderer is not None and printer.renderer.follow_up is not None and end_word(end) == "ok":
+        printer.renderer.show_follow_up(_ask_briefly(connection, printer.renderer.follow_up), _usage(command))
+    return end
+
+
+def _relay_page(connection: BlockingConnection, command: _Command, printer: Printer, greeting: list[str]) -> bytes:
+    """Ask for one page, print its rows, and return its last line. Raises OSError.
 
     A watch has no last line. It ends when nobody reads its events any more.
     """
-    is_watch = re.match(r"(@\S+ )?watch\b", command.line, re.IGNORECASE) is not None
-    greeting = ["HELLO 1 format=json"] if command.as_json else []
-    if command.login is not None:
-        greeting.append(command.login.line)
+    is_watch = command.typed.line.lower().split()[:1] == ["watch"]
     due = len(greeting)
+    connection.send(*greeting, printer.pages.line, "")
+    while printer.output.is_open or not is_watch:
+        rows: list[bytes] = []
+        for line in _receive(connection, command):
+            word = end_word(line)
+            if word == "err" or (word == "ok" and not due and not is_watch):  # an error may be that of the login
+                printer.print_rows(rows)
+                return line
+            if due:
+                due -= 1
+            else:
+                rows.append(line)
+        printer.print_rows(rows)
+    return b"OK"
+
+
+def _ask_word(connection: BlockingConnection, command: _Command, greeting: list[str]) -> bytes:
+    """Return the whole reply to one of ZooKeeper's words, or an `ERR` line. Raises OSError."""
+    connection.send(*greeting, command.typed.line, deadline=time.monotonic() + PATIENCE_S + SILENCE_S)
+    with connection.socket.makefile("rb") as stream:
+        lines = stream.read(LINE_SIZE_MAX).splitlines()
+    for line in lines:
+        if end_word(line) == "err":
+            return line
+    if len(lines) <= len(greeting):
+        raise ConnectionResetError
+    return b"\n".join(_refuse_http(lines)[len(greeting) :])
+
+
+def _finish_word(reply: bytes, printer: Printer) -> int:
+    """Print the reply to one of ZooKeeper's words. RUOK and ISRO are checks, with the exit status of HEALTH."""
+    printer.output.write("".join(f"{printable_line(line)}\n" for line in reply.splitlines()))
+    return TROUBLE if reply == b"ro" or reply.startswith(b"not ready") or printer.output.failure else DONE
+
+
+def _ask_briefly(connection: BlockingConnection, line: str) -> bytes | None:
+    """Return the reply to a request that has no rows, or None if it does not come."""
     try:
-        connection.send(*greeting, command.line)
-        while output.is_open or not is_watch:
-            for line in _receive(connection, command):
-                word = end_word(line)
-                if due:
-                    due -= 1
-                    if word == "err":
-                        return line  # the login failed, so the reply to the command is of no use
-                elif word == "err" or (word == "ok" and not is_watch):
-                    return line
-                else:
-                    output.write(f"{printable_line(line.removeprefix(b'  '))}\n")  # spaces mark text for people
+        connection.send(line)
+        return connection.receive_lines(time.monotonic() + SILENCE_S)[-1]
     except OSError:
         return None
-    return b"OK"
+
+
+def _usage(command: _Command) -> str:
+    """How to type another command, at `{}`, so that it reaches the same cluster."""
+    import shlex
+
+    if command.program is not None:
+        return printable(f"{shlex.join(command.program)} {{}}")
+    options = [word for pair in command.typed.options.items() for word in pair]
+    return printable(f"yakt {{}} {shlex.join(options)}".rstrip())
 
 
 def _receive(connection: BlockingConnection, command: _Command) -> list[bytes]:
     """Wait for lines. A node that is silent, and does not answer a PING either, hangs: that raises TimeoutError."""
     while True:
         try:
-            return connection.receive_lines(time.monotonic() + SILENCE_S)
+            return _refuse_http(connection.receive_lines(time.monotonic() + SILENCE_S))
         except TimeoutError:
             with BlockingConnection(connection.address, tls=command.tls) as other:
                 other.send("PING")
                 other.receive_lines(time.monotonic() + SILENCE_S)
 
 
+def _refuse_http(lines: list[bytes]) -> list[bytes]:
+    """Raise ConnectionError for the reply of an HTTP port. Such a port waits for a blank line before it answers, which
+    is why one follows each request. A line port ignores it.
+    """
+    if lines[0].startswith(b"HTTP/"):
+        raise ConnectionError("the reply is HTTP")
+    return lines
+
+
 def _is_to_be_repeated(command: _Command, end: bytes) -> bool:
     """Whether a node refused because it has just lost its leadership; nothing was applied, and others may accept it."""
-    if b"NOT_LEADER" not in end or "forward=false" in command.line:
+    if b"NOT_LEADER" not in end or "forward=false" in command.typed.line:
         return False
     from yakt.client.replies import parse_line
 
     pairs = parse_line(end).pairs
     return pairs.get("retry") is True and pairs.get("applied") != "maybe"
-
-
-def _finish(command: _Command, end: bytes, output: Output) -> int:
-    """Print the last line of the reply, and return the corresponding exit status."""
-    text = printable_line(end)
-    if end_word(end) == "ok" or command.as_json:
-        output.write(f"{text}\n")
-    else:
-        complain(text)
-    if end_word(end) == "ok" and not any(key in text for key in (*VERDICTS, "warning")):
-        return DONE  # the common case, which avoids the time to import the parser
-    from yakt.client.replies import parse_line
-
-    line = parse_line(end)
-    if line.kind == "ok" and "warning" in line.pairs:  # standard output often goes to a program, or nowhere
-        complain(f"yakt: warning: {printable(str(line.pairs['warning']))}")
-    return status_of_end(line)
-
-
-# The grammar takes a tenth of a second to import, so it is asked only where it is needed.
-
-
-def _help(words: Sequence[str]) -> int:
-    """Print what HELP says of a command in this release; no server is asked."""
-    from yakt.line.help import help_lines
-
-    lines = help_lines(words)
-    if not lines:
-        complain(_usage_fault(" ".join(words)) or "")
-        return USAGE
-    Output().write("".join(f"{line}\n" for line in lines))
-    return DONE
-
-
-def _usage_fault(line: str) -> str | None:
-    """What is wrong with the line, as far as this release knows."""
-    from yakt.line.grammar import usage_fault
-
-    return usage_fault(line)
-
-
-def _is_safe_to_repeat(line: str) -> bool:
-    from yakt.line.grammar import is_safe_to_repeat
-
-    return is_safe_to_repeat(line)

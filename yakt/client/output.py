@@ -7,6 +7,7 @@ import contextlib
 import errno
 import io
 import os
+import re
 import sys
 
 from yakt.metadata.printable import printable
@@ -21,13 +22,11 @@ class Output:
     def __init__(self) -> None:
         self.is_open = sys.stdout is not None
         """Whether output still reaches a reader."""
-        self.has_written = False
         self.failure: OSError | None = None
         """The error that made a write fail. None if there was none, or if the reader just closed the pipe."""
 
     def write(self, text: str) -> None:
         """Write and flush."""
-        self.has_written = True
         if not self.is_open:
             return
         try:
@@ -38,6 +37,9 @@ class Output:
             if not isinstance(exc, BrokenPipeError):
                 self.failure = exc
             drop_output()
+
+    def flush(self) -> None:
+        """Do nothing, because `write` has flushed. With this method, the object can stand in for a file."""
 
 
 class Progress:
@@ -67,6 +69,21 @@ def printable_line(line: bytes) -> str:
     columns.
     """
     return "\t".join(map(printable, line.decode("utf-8", "replace").split("\t")))
+
+
+def wrap_line(text: str, width: int) -> str:
+    """Break a line of help or of an explanation between words. Its continuation is indented, to the second column if
+    the line has two. A command that is offered for pasting stays in one line.
+    """
+    if len(text) <= width or text.lstrip().startswith(("Type: ", "e.g. ")):
+        return text
+    import textwrap
+
+    columns = re.match(r" *\S.{0,30}?  +", text)
+    indent = columns.end() if columns else len(text) - len(text.lstrip()) + 2
+    return textwrap.fill(
+        text, width, subsequent_indent=" " * min(indent, width // 2), break_long_words=False, break_on_hyphens=False
+    )
 
 
 def escape_unknown_characters() -> None:

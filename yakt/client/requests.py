@@ -70,6 +70,13 @@ def _answer_s(spec: CommandSpec, keys: Mapping[str, Argument]) -> float:
     return ANSWER_S + (waits_ms + spec.works_ms) / 1000
 
 
+def check_list(command: str) -> None:
+    """Raise ValueError if the command has a `next=` that is not continued with `after=`, or has no rows to read."""
+    spec = find_command(command)
+    if not spec.rows or spec.kind == "write" or (not spec.paged and (spec.option("from") or "next" in spec.reply)):
+        raise ValueError(f"{spec.name} is not a list: send it with ask(); nothing was sent")
+
+
 def typed_request(line: str) -> ClientRequest:
     """The request for a line as a person types it, which is sent as it is. Raises ValueError for more than one line."""
     if "\n" in line or "\r" in line.removesuffix("\r"):

@@ -8,6 +8,7 @@ from collections.abc import Sequence
 
 from yakt.net.address import Address
 
+DEFAULT_PORT = 7201
 DEFAULT_SERVERS = "127.0.0.1:7201,127.0.0.1:7202,127.0.0.1:7203"
 """The line ports of `yakt dev` and of the files in conf/."""
 
@@ -20,12 +21,25 @@ def parse_addresses(text: str) -> tuple[Address, ...]:
     return addresses
 
 
+def parse_servers(text: str) -> tuple[Address, ...]:
+    """The addresses of line ports, in which a host alone stands for its DEFAULT_PORT. Raises ValueError."""
+    parts = [part.strip() for part in text.split(",") if part.strip()]
+    for part in parts:
+        if part.lstrip(":").isdecimal() and not part.startswith("::"):
+            raise ValueError(f'"{part}" has no host: write HOST:PORT, as in localhost:{part.lstrip(":")}')
+        if part.startswith(("http://", "https://")):
+            raise ValueError(f'"{part}" is a URL: write HOST:PORT with the line port of a node, such as {DEFAULT_PORT}')
+    return parse_addresses(
+        ",".join(part if ":" in part.rpartition("]")[2] else f"{part}:{DEFAULT_PORT}" for part in parts)
+    )
+
+
 def find_servers(option: str) -> tuple[Address, ...]:
     """Return the servers of `--server`, otherwise of `$YAKT_SERVER`, otherwise DEFAULT_SERVERS. Raises ValueError."""
     for name, text in (("--server", option), ("$YAKT_SERVER", os.environ.get("YAKT_SERVER", ""))):
         if text:
             try:
-                return parse_addresses(text)
+                return parse_servers(text)
             except ValueError as exc:
                 raise ValueError(f"{name}: {exc}") from None
     return parse_addresses(DEFAULT_SERVERS)
@@ -35,7 +49,7 @@ def choose_servers(servers: str | Sequence[Address] | None) -> Sequence[Address]
     """The servers that a program names, as text or addresses; None stands for those of the command line."""
     if servers is None:
         return find_servers("")
-    return parse_addresses(servers) if isinstance(servers, str) else servers
+    return parse_servers(servers) if isinstance(servers, str) else servers
 
 
 class Routing:

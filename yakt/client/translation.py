@@ -1,13 +1,15 @@
-"""Translates a command as people type it, in `yakt` or in the shell, into the words of a protocol line. Pure."""
+"""Translates a command as people type it, in `yakt` or in the shell, into the words of a protocol line."""
 
 import re
+import time
 from collections.abc import Sequence
 
 from yakt.client.flags import translate_flags
+from yakt.client.typed_values import convert_values
 from yakt.errors import RefusedError
 from yakt.line.arguments import shown
 from yakt.line.declarations import COMMANDS
-from yakt.line.grammar import parse, unknown_command
+from yakt.line.grammar import ParsedLine, parse, unknown_command
 from yakt.line.mistaken_options import refuse_option_as_config
 from yakt.line.registry import CommandSpec
 from yakt.line.requests import looks_like_flag
@@ -31,7 +33,8 @@ def translate_words(words: Sequence[str], *, in_shell: bool = False) -> list[str
             raise ValueError(_explain_unknown_command(words))
         return words[:end] + words[end + 1 :]
     count = len(spec.words)
-    return words[:count] + translate_flags(spec, words[count:], in_shell=in_shell)
+    items = translate_flags(spec, words[count:], in_shell=in_shell)
+    return [*words[:count], *convert_values(spec, items, time.time_ns() // 1_000_000)]
 
 
 def translate_line(line: str) -> str:
@@ -59,12 +62,15 @@ def find_spec(words: Sequence[str]) -> CommandSpec | None:
     return COMMANDS.find(tuple(word.upper() for word in words[:2]))
 
 
-def refuse_mistaken_option(line: str) -> RefusedError | None:
-    """Refuse a mistyped option of CONFIG SET as a node does. A node of an earlier release would store it instead."""
-    parsed = parse(line.encode(errors="replace"))
-    match parsed and parsed.request:
-        case Request(command=SetConfigs() as command):
-            return refuse_option_as_config(command)
+def refuse_mistaken_option(line: str) -> tuple[str, RefusedError] | None:
+    """Refuse a mistyped option of CONFIG SET as a node does, because a node of an earlier release would store it.
+
+    Returns the line's tag and the refusal.
+    """
+    match parse(line.encode(errors="replace")):
+        case ParsedLine(tag=tag, request=Request(command=SetConfigs() as command)):
+            if (refusal := refuse_option_as_config(command)) is not None:
+                return tag, refusal
     return None
 
 

@@ -11,14 +11,14 @@ watch has a connection of its own.
 
 import secrets
 from collections.abc import AsyncGenerator, AsyncIterator, Sequence
-from contextlib import asynccontextmanager
+from contextlib import aclosing, asynccontextmanager
 from typing import TYPE_CHECKING
 
 import trio
 
 from yakt.client.login import Login, choose_login
-from yakt.client.replies import Event, Reply, Result
-from yakt.client.requests import ClientRequest, command_request, hello_line, typed_request
+from yakt.client.replies import Event, Reply, ReplyRow, Result
+from yakt.client.requests import ClientRequest, check_list, command_request, hello_line, typed_request
 from yakt.client.routing import PAUSE_MAX_S, PAUSE_MIN_S, Attempts
 from yakt.client.servers import Routing, choose_servers
 from yakt.client.tls import File, find_tls
@@ -117,6 +117,31 @@ class Client:
         Raises as `ask` does, and ValueError for more than one line.
         """
         return await self._ask(typed_request(line), timeout)
+
+    async def pages(
+        self, command: str, *words: Argument, timeout: float | None = None, **keys: Argument
+    ) -> AsyncGenerator[Reply, None]:
+        """Each page of a list, such as TOPIC LIST. `limit=` is the size of a page, and `timeout` applies to each.
+
+        Every page shows the state at its own `offset`. A watch from the first page's offset misses no change.
+        Raises as `ask` does, and ValueError for a command that is not a list.
+        """
+        check_list(command)
+        while True:
+            reply = await self.ask(command, *words, timeout=timeout, **keys)
+            keys["after"] = reply.optional("next", str)
+            yield reply
+            if keys["after"] is None:
+                return
+
+    async def all_rows(
+        self, command: str, *words: Argument, timeout: float | None = None, **keys: Argument
+    ) -> AsyncGenerator[ReplyRow, None]:
+        """The rows of all pages of a list. Only one page is in memory at a time; see `pages`."""
+        async with aclosing(self.pages(command, *words, timeout=timeout, **keys)) as pages:
+            async for page in pages:
+                for row in page.rows:
+                    yield row
 
     async def watch(
         self, *, since: Since = None, kind: str | None = None, match: str | None = None, say: bool = False

@@ -70,7 +70,7 @@ def test_a_script_without_a_server() -> None:
     done = pipe("PING\nPING\n", "--server", "127.0.0.1:1")
     assert (done.returncode, done.stdout) == (3, "")
     assert done.stderr == "yakt-shell: no server answers (127.0.0.1:1: Connection refused)\n"
-    assert pipe("PING\n", "--server", "nonsense").returncode == 2
+    assert pipe("PING\n", "--server", "no:port").returncode == 2
 
 
 class Terminal:

@@ -216,7 +216,7 @@ async def test_a_swarm_whose_output_is_closed_leaves_no_brokers_behind(swarms: S
         ("0", 1, "yakt swarm: COUNT 0 is not from 1 to 10000"),
         ("3 --heartbeat 5 --session 6", 1, "yakt swarm: --session must be at least twice --heartbeat"),
         ("3 --name Blue", 1, "yakt swarm: --name Blue: a name has up to 24"),
-        ("3 --server x", 1, "yakt swarm: --server: "),
+        ("3 --server x:y", 1, "yakt swarm: --server: "),
     ],
 )
 def test_errors(

@@ -198,7 +198,7 @@ def test_without_a_leader_nothing_is_saved_unless_that_is_enough(
 def test_no_server(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
     assert cli.main(["snapshot", "save", str(tmp_path / "monday"), "--server", "127.0.0.1:1"]) == 3
     assert capsys.readouterr().err.startswith("yakt: no server answers (127.0.0.1:1: ")
-    assert cli.main(["snapshot", "save", str(tmp_path / "monday"), "--server", "nowhere"]) == 2
+    assert cli.main(["snapshot", "save", str(tmp_path / "monday"), "--server", "no:port"]) == 2
 
 
 @pytest.mark.processes

@@ -12,6 +12,7 @@ from yakt.client.requests import hello_line
 from yakt.client.servers import Routing
 from yakt.client.tls import find_tls
 from yakt.client.trio_connection import TrioConnection
+from yakt.client.wrong_port import diagnose_port
 from yakt.errors import NotReachedError, RefusedError, RemoteProtocolError
 from yakt.line.replies import ReplyLine
 from yakt.net.address import Address
@@ -83,7 +84,11 @@ class ShellConnection:
             self._connection = connection
             nursery.start_soon(self._receive, connection)
             return
-        raise NotReachedError(f"no server answers ({'; '.join(problems)})")
+        advice = ""
+        for server in self._routing.servers:
+            if wrong := await trio.to_thread.run_sync(diagnose_port, server, self._tls, abandon_on_cancel=True):
+                advice += f". {wrong.text}"
+        raise NotReachedError(f"no server answers ({'; '.join(problems)}){advice}")
 
     async def ask(self, line: str) -> ReplyLine:
         """Send a line that is neither blank nor a comment; the last line of its reply.

@@ -1,4 +1,4 @@
-"""`yakt-shell`: a prompt at a terminal; with a pipe on standard input, its lines one by one and then an exit status."""
+"""`yakt shell`: a prompt at a terminal; with a pipe on standard input, its lines one by one and then an exit status."""
 
 import argparse
 import importlib.util
@@ -11,17 +11,18 @@ from contextlib import aclosing, suppress
 
 import trio
 
-from yakt.client.exit_status import DONE, NOT_REACHED, REFUSED, TROUBLE, UNKNOWN, USAGE, status_of_end
+from yakt.client.connection_options import FORMAT_OPTIONS, add_connection_options
+from yakt.client.exit_status import DONE, NOT_REACHED, REFUSED, TROUBLE, USAGE
 from yakt.client.login import Login, ask_login
 from yakt.client.output import Output, complain, escape_unknown_characters
+from yakt.client.printing import wants_raw_lines
 from yakt.client.servers import find_servers
 from yakt.client.shell.cluster import ShellConnection
+from yakt.client.shell.replies import ShellReplies
 from yakt.client.shell.script import ScriptError, ScriptReader, plain_line
-from yakt.client.tls import add_tls_options, use_tls_options
-from yakt.client.translation import translate_line
+from yakt.client.tls import use_tls_options
 from yakt.errors import NotReachedError
-from yakt.line.grammar import is_safe_to_repeat
-from yakt.line.replies import ReplyLine
+from yakt.line.replies import ReplyFormat, ReplyLine
 from yakt.metadata.printable import printable
 from yakt.net.address import Address
 
@@ -29,32 +30,24 @@ PROMPT_PACKAGES = ("prompt_toolkit", "rich")
 """Installed with the extra `shell`; lines from a pipe need neither."""
 
 
-def make_parser() -> argparse.ArgumentParser:
-    """The arguments of `yakt-shell`."""
-    parser = argparse.ArgumentParser(
-        prog="yakt-shell",
-        description="Run commands on a cluster interactively. If standard input is a pipe, run its lines and exit.",
-    )
-    parser.add_argument(
-        "--server",
-        default="",
-        metavar="HOST:PORT[,…]",
-        help="the servers to connect to (default: those of $YAKT_SERVER, otherwise 127.0.0.1:7201 to 7203)",
-    )
-    add_tls_options(parser)
-    parser.add_argument(
-        "--user",
-        default="",
-        help="log in as this user (default: $YAKT_USER); the password is $YAKT_PASSWORD, or is prompted for",
-    )
-    parser.add_argument("--json", action="store_true", help="print replies as JSON objects, one per line")
-    return parser
+def add_arguments(parser: argparse.ArgumentParser) -> None:
+    """Declare the arguments of `yakt shell`."""
+    parser.description = "Run commands on a cluster interactively. If standard input is a pipe, run its lines and exit."
+    add_connection_options(parser)
+    for flag, text in FORMAT_OPTIONS.items():
+        parser.add_argument(flag, action="store_true", help=text)
 
 
 def main(argv: Sequence[str] | None = None) -> int:
-    """Run the shell, and return the exit status."""
+    """Run the shell as the program `yakt-shell`, and return the exit status."""
     escape_unknown_characters()
-    arguments = make_parser().parse_args(argv)
+    parser = argparse.ArgumentParser(prog="yakt-shell")
+    add_arguments(parser)
+    return run(parser.parse_args(argv))
+
+
+def run(arguments: argparse.Namespace) -> int:
+    """Run the shell, and return the exit status."""
     try:
         servers = find_servers(arguments.server)
         use_tls_options(arguments)
@@ -68,7 +61,10 @@ def main(argv: Sequence[str] | None = None) -> int:
         _complain(f"the prompt needs more packages: {sys.executable} -m pip install {' '.join(missing)}")
         return REFUSED
     signal.signal(signal.SIGINT, signal.SIG_DFL)  # until there is a prompt, Ctrl-C ends the shell without a traceback
-    return trio.run(_run_script if is_piped else _run_prompt, servers, arguments.json, login)
+    form: ReplyFormat = "json" if arguments.json else "kv"
+    if is_piped:
+        return trio.run(_run_script, servers, form, login)
+    return trio.run(_run_prompt, servers, form if arguments.json or arguments.raw or wants_raw_lines() else None, login)
 
 
 def _complain(message: object) -> None:
@@ -80,35 +76,10 @@ def _has_reply(line: str) -> bool:
     return bool(line.strip()) and not line.lstrip().startswith("#")
 
 
-async def _ask(cluster: ShellConnection, nursery: trio.Nursery, line: str) -> int:
-    """Send a line, and return its exit status. If the server is lost and a retry is safe, send it once more to
-    another.
-    """
-    try:
-        line = translate_line(line)
-    except ValueError as exc:
-        _complain(exc)
-        return USAGE
-    is_safe = is_safe_to_repeat(line)
-    for is_last in (not is_safe, True):
-        try:
-            if not cluster.is_connected:
-                await cluster.connect(nursery)
-            return status_of_end(await cluster.ask(line))
-        except NotReachedError as exc:
-            _complain(exc)
-            return NOT_REACHED
-        except OSError as exc:
-            if is_last:
-                _complain(exc)
-                break
-    return NOT_REACHED if is_safe else UNKNOWN
-
-
 # --- a pipe or a file -------------------------------------------------------------------------------------------------
 
 
-async def _run_script(servers: Sequence[Address], as_json: bool, login: Login | None) -> int:
+async def _run_script(servers: Sequence[Address], form: ReplyFormat, login: Login | None) -> int:
     """Send every line, even after a failure. Returns the exit status of the first line that failed."""
     status = DONE
     output = Output()
@@ -119,7 +90,8 @@ async def _run_script(servers: Sequence[Address], as_json: bool, login: Login | 
         if reply.kind == "ok" and "warning" in reply.pairs:
             _complain(f"line {number}: warning: {printable(str(reply.pairs['warning']))}")
 
-    cluster = ShellConnection(servers, "json" if as_json else "kv", show, login=login)
+    replies = ShellReplies(form, show)
+    cluster = ShellConnection(servers, form, replies.take, login=login)
     async with trio.open_nursery() as nursery, aclosing(_read_script()) as script:
         async for number, text in script:
             try:
@@ -130,7 +102,7 @@ async def _run_script(servers: Sequence[Address], as_json: bool, login: Login | 
                 continue
             if not _has_reply(line):
                 continue
-            line_status = await _ask(cluster, nursery, line)
+            line_status = await replies.ask(cluster, nursery, line)
             status = status or line_status
             if line_status == NOT_REACHED or line.strip().upper() in ("QUIT", "EXIT"):
                 break
@@ -158,8 +130,8 @@ async def _read_script() -> AsyncGenerator[tuple[int, str], None]:
 # --- a terminal -------------------------------------------------------------------------------------------------------
 
 
-async def _run_prompt(servers: Sequence[Address], as_json: bool, login: Login | None) -> int:
-    """Read lines at a prompt until the end of input, QUIT or EXIT."""
+async def _run_prompt(servers: Sequence[Address], form: ReplyFormat | None, login: Login | None) -> int:
+    """Read lines at a prompt until the end of input, QUIT or EXIT. Without `form`, replies are rendered."""
     from prompt_toolkit.patch_stdout import patch_stdout  # PROMPT_PACKAGES are slow to import
     from rich.console import Console
 
@@ -173,7 +145,7 @@ async def _run_prompt(servers: Sequence[Address], as_json: bool, login: Login | 
         renderer = Renderer(console)
 
         def show(text: str, line: ReplyLine) -> None:
-            if as_json:
+            if form is not None:
                 print(text, flush=True)
             else:
                 renderer.show(line)
@@ -181,7 +153,8 @@ async def _run_prompt(servers: Sequence[Address], as_json: bool, login: Login | 
         def tell_lost() -> None:
             console.print("[yellow]The connection was lost. The next line goes to a server that answers.[/yellow]")
 
-        cluster = ShellConnection(servers, "json", show, tell_lost, login)
+        replies = ShellReplies(form or "json", show, None if form else renderer)
+        cluster = ShellConnection(servers, form or "json", replies.take, tell_lost, login)
         async with trio.open_nursery() as nursery:
             try:
                 await cluster.connect(nursery)
@@ -210,7 +183,7 @@ async def _run_prompt(servers: Sequence[Address], as_json: bool, login: Login | 
                 if line.strip().lower() in ("quit", "exit"):
                     break
                 if _has_reply(line):
-                    await _ask_interruptibly(cluster, nursery, line)
+                    await _ask_interruptibly(replies, cluster, nursery, line)
             await cluster.close()
             nursery.cancel_scope.cancel()
     return DONE
@@ -230,8 +203,8 @@ def _restore_terminal_when_killed() -> None:
         signal.signal(number, end)
 
 
-async def _ask_interruptibly(cluster: ShellConnection, nursery: trio.Nursery, line: str) -> None:
-    """As `_ask`. Ctrl-C stops waiting and closes the connection, because the reply may still come."""
+async def _ask_interruptibly(replies: ShellReplies, cluster: ShellConnection, nursery: trio.Nursery, line: str) -> None:
+    """As `replies.ask`. Ctrl-C stops waiting and closes the connection, because the reply may still come."""
     with trio.CancelScope() as scope, trio.open_signal_receiver(signal.SIGINT) as signals:
         async with trio.open_nursery() as waiting:
 
@@ -240,7 +213,7 @@ async def _ask_interruptibly(cluster: ShellConnection, nursery: trio.Nursery, li
                     scope.cancel()
 
             waiting.start_soon(cancel_on_interrupt)
-            await _ask(cluster, nursery, line)
+            await replies.ask(cluster, nursery, line)
             waiting.cancel_scope.cancel()
     if scope.cancelled_caught:
         await cluster.close()

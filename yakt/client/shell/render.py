@@ -1,175 +1,184 @@
-"""Shows replies to people: rows as tables, or as blocks where a table is too wide; errors with their hints."""
+"""Shows replies to people, in the shell and for `yakt` at a terminal: tables, sentences, and errors with their hints.
 
-import json
-import time
-from collections.abc import Iterator, Mapping, Sequence
+Text is printed with `Console.out`, which knows neither markup nor emoji codes, after `printable` has escaped it.
+"""
 
-from rich.cells import cell_len
 from rich.console import Console
-from rich.markup import escape
-from rich.table import Table
 
+from yakt.client.output import printable_line, wrap_line
+from yakt.client.pages import has_option
+from yakt.client.replies import parse_line
+from yakt.client.shell.tables import key_lines, lay_out, local_time, shown_pairs
+from yakt.errors import RemoteProtocolError
 from yakt.line.replies import ReplyLine, format_value
-from yakt.metadata.answers import Value
+from yakt.metadata.answers import Pairs
 from yakt.metadata.printable import printable
 
-ROWS_MAX = 200
-"""The maximum number of rows in one table. Additional rows go into another table."""
-_DETAILS = ("uuid", "directory", "changes", "request", "address")
-"""Columns that are dropped from a table that is too wide. The block view of a single record shows them all."""
-_GAP = 2
-"""Spaces between the columns of a table."""
+ROWS_MAX = 1000
+"""The maximum number of rows that are laid out together. The heading is repeated only if the columns change."""
+_KEYS_IN_LINES = ("STATUS ", "SUMMARY ", "QUORUM FIGURES ")
+"""The commands whose `OK` line is the answer itself."""
+_KEYS_IN_LINES_IF_WIDE = ("QUORUM SHOW ", "TIMELINE ", "FEATURE LIST ")
+_SINGLE_RECORD = ("BROKER SHOW ", "PRODUCER SHOW ")
+"""These commands show every value, as a block if necessary."""
+_COUNT_OFFLINE = "SUMMARY read=local"
+"""The read is local, so that it cannot delay HEALTH when there is no active controller."""
 
 
 class Renderer:
-    """Takes a reply line by line. Rows of one kind are shown together as soon as another line comes."""
+    """Takes a reply line by line. Rows of one kind are shown together as soon as another line comes.
 
-    def __init__(self, console: Console) -> None:
+    Errors go to `errors`, if it is given. `keeps_ok_line` is for output that a script may read through a terminal: the
+    `OK` line then has no colour, and keeps its warning.
+    """
+
+    def __init__(self, console: Console, errors: Console | None = None, *, keeps_ok_line: bool = False) -> None:
         self._console = console
+        self._errors = errors or console
+        self._keeps_ok_line = keeps_ok_line
+        self._command = ""
         self._rows: list[ReplyLine] = []
+        self._heading = ""
+        self._hidden: list[str] = []
+
+    def begin(self, line: str) -> str:
+        """Prepare for the reply to a request. Returns the line to send, which asks for sentences where they exist."""
+        self._command = "".join(f"{word.upper()} " for word in line.split()[:3] if not word.startswith("@"))
+        if self._command.startswith(("HISTORY ", "BLAME ")) and not has_option(line, "say"):
+            return f"{line} say=true"
+        return line
+
+    @property
+    def follow_up(self) -> str | None:
+        """A request whose reply `show_follow_up` needs before the `OK`. HEALTH itself only checks the quorum."""
+        return _COUNT_OFFLINE if self._command.startswith("HEALTH ") else None
+
+    def show_follow_up(self, end: bytes | None, usage: str = "{}") -> None:
+        """Mention offline partitions. `end` is None without a reply. `usage` shows how to type a command, at `{}`."""
+        count = None if end is None else parse_line(end).pairs.get("leaderless")
+        if not isinstance(count, int):
+            self._print(f"Offline partitions could not be counted: {usage.replace('{}', 'summary', 1)}", "yellow")
+        elif count:
+            subject = "1 partition is" if count == 1 else f"{count:,} partitions are"
+            self._print(f"{subject} offline: {usage.replace('{}', 'partition list leaderless=true', 1)}", "yellow")
+
+    def show_text(self, text: bytes) -> None:
+        """Show a line as the node sent it. One that cannot be parsed is only escaped."""
+        try:
+            self.show(parse_line(text))
+        except RemoteProtocolError:
+            self._print(printable_line(text))
 
     def show(self, line: ReplyLine) -> None:
         """Show one line of a reply, or an event."""
-        if line.kind == "data":
+        if line.kind == "data" and "say" not in line.pairs:
             if self._rows and (self._rows[0].name != line.name or len(self._rows) >= ROWS_MAX):
                 self._show_rows()
             self._rows.append(line)
             return
-        self._show_rows()
+        self.flush()
         match line.kind:
+            case "data":
+                self._print_wrapped(_describe_change(line))
             case "text":
-                self._print(_escape(str(line.pairs["text"])))
+                self._print_wrapped(str(line.pairs["text"]))
             case "event":
                 self._show_event(line)
             case "ok":
-                self._print(f"[green]OK[/green]{_pairs(line, without='warning')}")
-                if "warning" in line.pairs:
-                    self._print(f"[bold yellow]Warning:[/bold yellow] {_escape(str(line.pairs['warning']))}")
+                self._show_ok(line.pairs)
             case "err":
                 self._show_error(line)
 
-    def _print(self, markup: str) -> None:
-        self._console.print(markup, highlight=False, soft_wrap=True)
+    def flush(self) -> None:
+        """End the current table."""
+        self._show_rows()
+        if self._hidden:
+            self._print_wrapped(f"The terminal is too narrow for {', '.join(self._hidden)}.", "dim")
+        self._heading, self._hidden = "", []
+
+    def _print(self, text: str, style: str | None = None, end: str = "\n") -> None:
+        self._console.out(text, style=style, end=end, highlight=False)
+
+    def _print_wrapped(self, text: str, style: str | None = None) -> None:
+        self._print(wrap_line(printable(text), self._console.width), style)
+
+    def _show_rows(self) -> None:
+        rows, self._rows = self._rows, []
+        if not rows:
+            return
+        is_single_record = len(rows) == 1 and (not self._command or self._command.startswith(_SINGLE_RECORD))
+        table = lay_out(rows, self._console.width, may_narrow=not is_single_record)
+        if table is None:
+            self._heading = ""
+            for row in rows:
+                self._print(printable(row.name), "bold")
+                self._print("\n".join(key_lines(shown_pairs(row), self._console.width, "  ")))
+            return
+        if table.heading != self._heading:
+            self._print(f"\n{table.heading}" if self._heading else table.heading, "bold")
+            self._heading = table.heading
+        self._print("\n".join(table.lines))
+        self._hidden += [key for key in table.hidden if key not in self._hidden]
+
+    def _show_ok(self, pairs: Pairs) -> None:
+        reasons = pairs.get("reasons")
+        for reason in reasons if isinstance(reasons, list) else ():
+            self._print_wrapped(str(reason), "yellow")
+        if pairs.get("check") is True:
+            self._print("This was a dry run: nothing was written.", "dim")
+        text = f"OK{_format_pairs(pairs)}"
+        is_wide = len(text) > self._console.width
+        if self._command.startswith(_KEYS_IN_LINES + (_KEYS_IN_LINES_IF_WIDE if is_wide else ())):
+            gap = "" if self._command.startswith(_KEYS_IN_LINES) else "\n"
+            self._print(gap + "\n".join(key_lines(pairs, self._console.width)))
+        elif self._keeps_ok_line:
+            self._print(text)
+        else:
+            self._print("OK", "green", end="")
+            self._print(_format_pairs(pairs, without="warning"))
+            if "warning" in pairs:
+                self._print("Warning: ", "bold yellow", end="")
+                self._print(printable(str(pairs["warning"])))
 
     def _show_event(self, event: ReplyLine) -> None:
         tag = f"@{event.tag} " if event.tag else ""
         say = event.pairs.get("say")
-        if say is None:
-            self._print(f"[cyan]{tag}* [/cyan]{escape(event.name)}{_pairs(event)}")
-        else:
-            self._print(f"[cyan]{tag}* {event.pairs.get('offset', '')}: [/cyan]{_escape(str(say))}")
+        self._print(f"{tag}* " if say is None else f"{tag}* {event.pairs.get('offset', '')}: ", "cyan", end="")
+        self._print(printable(event.name + _format_pairs(event.pairs) if say is None else str(say)))
 
     def _show_error(self, error: ReplyLine) -> None:
         pairs = error.pairs
-        self._print(f"[red]{escape(error.name)}[/red] {_escape(str(pairs.get('msg', error.name)))}")
-        near = pairs.get("near") or pairs.get("did-you-mean")
-        if near:
-            names = near if isinstance(near, list) else [near]
-            self._print(f"  did you mean {_escape(', '.join(map(str, names)))}?")
+        code = f"ERR {error.name}" if self._keeps_ok_line else error.name
+        self._errors.out(printable(code), style=None if self._keeps_ok_line else "red", end=" ", highlight=False)
+        lines = [str(pairs.get("msg", error.name))]
+        if near := pairs.get("near") or pairs.get("did-you-mean"):
+            is_option = error.name == "BAD_ARGUMENT" and "near" not in pairs  # without its =, it would be an argument
+            names = map(str, near) if isinstance(near, list) else [f"{near}=" if is_option else str(near)]
+            lines.append(f"  did you mean {', '.join(names)}?")
+        if error.name == "NOT_LEADER" and pairs.get("address"):
+            lines.append(f"  the active controller is at {pairs['address']}")
         if pairs.get("hint") is not None:
-            self._print(f"  try: {_escape(str(pairs['hint']))}")
+            lines.append(f"  try: {pairs['hint']}")
+        self._errors.out("\n".join(map(printable, lines)), highlight=False)
         if pairs.get("applied") == "maybe":
-            self._print("  [yellow]The command may have been carried out.[/yellow]")
-
-    # --- rows ---------------------------------------------------------------------------------------------------------
-
-    def _show_rows(self) -> None:
-        if not self._rows:
-            return
-        rows, self._rows = self._rows, []
-        keys = [
-            key
-            for key in dict.fromkeys(key for row in rows for key in row.pairs)
-            if any(_is_shown(row.pairs.get(key)) for row in rows)
-        ]
-        columns = {key: [_cell(key, row.pairs[key]) if key in row.pairs else "" for row in rows] for key in keys}
-        hidden = []
-        for key in _DETAILS if len(rows) > 1 else ():
-            if key in columns and _width(columns) > self._console.width:
-                hidden.append(key)
-                del columns[key]
-        if _width(columns) <= self._console.width:
-            self._console.print(_table(rows, columns), highlight=False)
-            if hidden:
-                self._print(f"[dim]The terminal is too narrow for {', '.join(hidden)}.[/dim]")
-            return
-        for row in rows:
-            for text in _block(row):
-                self._print(text)
+            self._errors.out("  The command may have been carried out.", style="yellow", highlight=False)
 
 
-def _width(columns: Mapping[str, Sequence[str]]) -> int:
-    """The width of a table with these columns."""
-    widths = [max(map(cell_len, (key, *cells))) for key, cells in columns.items()]
-    return sum(widths) + _GAP * (len(widths) - 1)
+def _describe_change(row: ReplyLine) -> str:
+    """A row of HISTORY or BLAME as one line: when, what, by whom and why."""
+    pairs = row.pairs
+    # Anybody can claim a name with by=, so the login is always shown too. An ACL has a principal of its own.
+    login = pairs.get("by_principal" if row.name == "acl" else "principal")
+    who = " as ".join(str(name) for name in (pairs.get("by"), login) if name) or pairs.get("client")
+    origin = ": ".join(str(part) for part in (who and f"by {who}", pairs.get("reason")) if part)
+    time_ms = pairs.get("time")
+    when = local_time(time_ms, with_ms=False) if isinstance(time_ms, int) else "at an unknown time"
+    return f"{when}  {pairs['say']}" + (f" ({origin})" if origin else "")
 
 
-def _table(rows: Sequence[ReplyLine], columns: Mapping[str, Sequence[str]]) -> Table:
-    table = Table(box=None, pad_edge=False, padding=(0, _GAP, 0, 0), header_style="bold")
-    for key in columns:
-        values = [row.pairs.get(key) for row in rows]
-        is_numeric = all(value is None or type(value) in (int, float) for value in values) and key != "time"
-        table.add_column(key, no_wrap=True, justify="right" if is_numeric else "left")
-    for cells in zip(*columns.values(), strict=True):
-        table.add_row(*map(escape, cells))
-    return table
-
-
-def _block(row: ReplyLine) -> Iterator[str]:
-    """One record: its kind, then a line for each value that it has."""
-    yield f"[bold]{escape(row.name)}[/bold]"
-    shown = {key: value for key, value in row.pairs.items() if _is_shown(value)}
-    width = max(map(len, shown), default=0)
-    for key, value in shown.items():
-        yield f"  {key:{width}}  {escape(_cell(key, value))}"
-
-
-def _is_shown(value: Value) -> bool:
-    """Whether a value says something: null, "" and empty lists do not."""
-    return value is not None and value not in ("", [], {})
-
-
-def _escape(text: str) -> str:
-    """Text for rich in which neither markup nor control characters have an effect."""
-    return escape(printable(text))
-
-
-def _cell(key: str, value: Value) -> str:
-    """A value as it is shown. It is escaped here, before anything measures or cuts it."""
-    match value:
-        case str():
-            return printable(value)
-        case None:
-            return "-"
-        case bool():
-            return "true" if value else "false"
-        case int() if key == "time":
-            return _local_time(value)
-        case list():
-            return ",".join(
-                _cell("", item) if not isinstance(item, list | dict) else json.dumps(item) for item in value
-            )
-        case dict():
-            return printable(json.dumps(value, ensure_ascii=False))
-        case _:
-            return str(value)
-
-
-def _local_time(time_ms: int) -> str:
-    """A point in time, which the protocol has in milliseconds since 1970, by the clock of this machine."""
-    try:
-        local = time.localtime(time_ms // 1000)
-        zone = time.strftime("%z", local) if local.tm_gmtoff else ""  # A time that is typed without one is in UTC.
-        return f"{time.strftime('%Y-%m-%d %H:%M:%S', local)}.{time_ms % 1000:03}{zone}"
-    except (OverflowError, ValueError, OSError):
-        return str(time_ms)
-
-
-def _pairs(line: ReplyLine, without: str = "") -> str:
-    words = []
-    for key, value in line.pairs.items():
-        if key == without:
-            continue
-        text = _local_time(value) if key == "time" and type(value) is int else format_value(value)
-        words.append(f" {key}={text}")
-    return escape("".join(words))
+def _format_pairs(pairs: Pairs, without: str = "") -> str:
+    return "".join(
+        f" {key}={local_time(value) if key == 'time' and type(value) is int else format_value(value)}"
+        for key, value in pairs.items()
+        if key != without
+    )

@@ -21,6 +21,7 @@ import msgspec
 import trio
 
 from yakt.client import one_shot
+from yakt.client.connection_options import CONNECTION_OPTIONS, FORMAT_OPTIONS
 from yakt.client.exit_status import DONE, USAGE
 from yakt.client.output import Progress, complain
 from yakt.config.arguments import parsed_by
@@ -41,7 +42,6 @@ PROGRESS_S = 0.3
 """Seconds before a load starts to show its progress, and between progress updates."""
 CLUSTER_VARIABLES = ("YAKT_USER", "YAKT_CA", "YAKT_CERT", "YAKT_KEY")
 """These environment variables configure the login to a running cluster, and do not apply to files."""
-CLUSTER_OPTIONS = ("--server", "--user", "--ca", "--cert", "--key")
 _ADDRESS = parsed_by(Address.parse)
 
 
@@ -73,7 +73,8 @@ Nothing in PATH is written or locked, so the server that owns it may be running.
 
 
 def _add_options(parser: argparse.ArgumentParser) -> None:
-    parser.add_argument("--json", action="store_true", help="print replies as JSON, one object per line")
+    for flag, text in FORMAT_OPTIONS.items():
+        parser.add_argument(flag, action="store_true", help=text)
     parser.add_argument("--line", type=_ADDRESS, metavar="HOST:PORT", help="serve the line protocol at this address")
     parser.add_argument(
         "--http", type=_ADDRESS, metavar="HOST:PORT", help="serve HTTP and the live page at this address"
@@ -97,7 +98,7 @@ def run(arguments: argparse.Namespace) -> int:
             with _plain_errors():
                 trio.run(_serve, arguments.path, arguments.line or reading.ANY_PORT, arguments.http, closing)
             return DONE
-        ask = _client(words, as_json=arguments.json)
+        ask = _client(words, arguments)
         opened = _load(arguments.path, closing)
         for finding in (*opened.findings, *doubts_about(opened.image)):
             complain(f"yakt: warning: {printable(finding.text)}")
@@ -114,14 +115,14 @@ def _usage_fault(words: Sequence[str], *, serves: bool) -> str | None:
             f"{' '.join(words)}"
         )
     for word in words:
-        if (option := word.partition("=")[0]) in CLUSTER_OPTIONS:
+        if (option := word.partition("=")[0]) in CONNECTION_OPTIONS:
             return f"{option} is for a running cluster, but yakt open reads files: omit it"
     return None
 
 
-def _client(words: Sequence[str], *, as_json: bool) -> Callable[[str], int]:
+def _client(words: Sequence[str], arguments: argparse.Namespace) -> Callable[[str], int]:
     """A function that sends these words, or the shell's input, to a node's address, and returns the exit status."""
-    options = ["--json"] if as_json else []
+    options = [flag for flag in FORMAT_OPTIONS if getattr(arguments, flag.removeprefix("--"))]
     if not words:
         from yakt.client.shell import command as shell
 
@@ -133,7 +134,8 @@ def _client(words: Sequence[str], *, as_json: bool) -> Callable[[str], int]:
         backup.add_arguments(parser)
         saving = parser.parse_args(["save", *words[2:], *options])
         return lambda server: backup.run(argparse.Namespace(**{**vars(saving), "server": server}))
-    return lambda server: one_shot.run([words[0], "--server", server, *options, *words[1:]])
+    program = ["yakt", "open", str(arguments.path)]
+    return lambda server: one_shot.run([words[0], "--server", server, *options, *words[1:]], program)
 
 
 def _load(path: Path, closing: ExitStack) -> StateOfFiles:

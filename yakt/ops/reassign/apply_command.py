@@ -2,11 +2,11 @@
 
 import argparse
 import re
-from decimal import Decimal
 from typing import Any, NamedTuple
 
 import trio
 
+from yakt.client.units import parse_size
 from yakt.config.arguments import parsed_by
 from yakt.ops.brokers.admin import Admin
 from yakt.ops.reassign.executor.applying import Application
@@ -19,7 +19,6 @@ RATE_MIN = 1000
 """Kafka's documentation names 1 KB/s as the lowest rate that its throttles enforce accurately."""
 PER_BROKER_MAX = 100
 _RATE = re.compile(r"([0-9]{1,19}(?:\.[0-9]{1,9})?) ?([A-Za-z]*)(?:/s)?")
-_UNITS = {"b": 1, "kb": 10**3, "mb": 10**6, "gb": 10**9, "kib": 2**10, "mib": 2**20, "gib": 2**30}
 
 
 class Rate(NamedTuple):
@@ -40,9 +39,7 @@ def parse_rate(text: str) -> Rate:
     number, unit = found.groups()
     if not unit:
         raise ValueError(f"{text!r} has no unit: {advice}")
-    if unit.lower() not in _UNITS or (unit[0].isupper() and unit.endswith("b")):  # Mb usually means megabits.
-        raise ValueError(f"{text!r} has an unknown or ambiguous unit: {advice}")
-    rate = int(Decimal(number) * _UNITS[unit.lower()])
+    rate = parse_size(number + unit)
     if not RATE_MIN <= rate < 2**63:
         raise ValueError(f"{text!r} is out of range: give a rate of at least 1KB, or none for no throttle")
     return Rate(rate, number + unit)

@@ -1,0 +1,74 @@
+"""Joins the pages of a list into one reply, for `yakt` and the shell. Pure, and imports little.
+
+Rows never pass through this module, so a list of any length is streamed. Only the line that ends a page is read.
+"""
+
+import json
+import re
+
+_ONE_PAGE = r"(@\S+\s+)?(diff|whatif|history\s+cluster/?)(\s|$)"
+"""These commands are not continued. Each page of DIFF and WHATIF repeats the whole computation, the verdict of WHATIF
+may change between pages, and the history of the cluster is the whole log."""
+_QUOTED = r'"(?:[^"\\]|\\.)*"'
+
+
+def has_option(line: str, *keys: str) -> bool:
+    """Whether a request line has an option with one of these keys."""
+    return any(word.startswith(f"{key}=") for word in re.sub(_QUOTED, "", line).split() for key in keys)
+
+
+class Pages:
+    """The pages of the reply to one line. `line` is the request for the page that is due.
+
+    After the last page, `note` tells the user about missing rows, or is empty.
+    """
+
+    def __init__(self, line: str) -> None:
+        self.line = self._first_line = line
+        self.note = ""
+        self._count = 0
+        self._first_offset: object = None
+
+    @property
+    def is_continued(self) -> bool:
+        """Whether a page has already been shown."""
+        return self.line != self._first_line
+
+    def take_end(self, end: bytes) -> bytes | None:
+        """Take the `OK` or `ERR` line of a page. Returns the line that ends the whole reply, or None if `line` must be
+        sent for another page.
+        """
+        if not self.is_continued and b" next=" not in end and b'"next":' not in end:
+            return end  # the common case, which avoids the time to import the parser
+        if has_option(self._first_line, "limit", "after"):
+            return end
+        from yakt.client.replies import parse_line
+        from yakt.line.replies import format_end
+        from yakt.metadata.answers import Answer
+
+        parsed, self.note = parse_line(end), ""
+        count, following = parsed.pairs.get("count"), parsed.pairs.get("next")
+        if parsed.kind != "ok" or not isinstance(count, int):  # FETCH and SNAPSHOT READ have no count
+            self.note = f"the list is incomplete: it stops after {self._count:,} rows" if self.is_continued else ""
+            return end
+        if isinstance(following, int):  # LOG; the key of a list is always a string
+            self.note = f"the log has more records: repeat the command with from={following}"
+            return end
+        if following is not None and re.match(_ONE_PAGE, self.line.strip(), re.IGNORECASE):
+            from yakt.metadata.printable import as_word
+
+            self.note = (
+                f"rows are missing after the first {count:,}: add limit=10000, "
+                f"or after={as_word(str(following))} for the next page"
+            )
+            return end
+        if not self.is_continued:
+            self._first_offset = parsed.pairs.get("offset")
+        self._count += count
+        if following is not None:
+            self.line = f"{self._first_line} after={json.dumps(following)}"
+            return None
+        pairs = {**parsed.pairs, "count": self._count}
+        if isinstance(self._first_offset, int):
+            pairs["offset"] = self._first_offset
+        return format_end(Answer(pairs), parsed.tag, "json" if end.startswith(b"{") else "kv").rstrip("\n").encode()

@@ -1,0 +1,116 @@
+"""Prints the reply to a `yakt` command: as the node's lines for programs, and as tables for people at a terminal.
+
+The renderer takes a tenth of a second to import, so a command in a pipe does not import it.
+"""
+
+import os
+import sys
+from collections.abc import Callable, Sequence
+from typing import TYPE_CHECKING
+
+from yakt.client.command_words import TypedCommand
+from yakt.client.exit_status import DONE, TROUBLE, VERDICTS, status_of_end
+from yakt.client.lines import end_word
+from yakt.client.output import Output, complain, printable_line
+from yakt.client.pages import Pages
+from yakt.metadata.printable import printable
+
+if TYPE_CHECKING:
+    from yakt.client.shell.render import Renderer
+    from yakt.line.replies import ReplyFormat
+    from yakt.metadata.answers import Result
+
+
+def wants_raw_lines() -> bool:
+    """Whether `$YAKT_RAW` asks for the lines of the protocol."""
+    return os.environ.get("YAKT_RAW", "").lower() not in ("", "0", "false")
+
+
+class Printer:
+    """Prints one reply, which may have several pages. `pages.line` is the request to send.
+
+    `renderer` is None unless a person reads the output.
+    """
+
+    def __init__(self, command: TypedCommand) -> None:
+        self.output = Output()
+        self._as_json = command.as_json
+        self.renderer = None if command.as_json or command.is_raw else _open_renderer(self.output)
+        self.pages = Pages(command.line if self.renderer is None else self.renderer.begin(command.line))
+        self.is_within_page = False
+        """Whether rows of the current page have been printed, so that asking again would repeat them."""
+
+    def print_rows(self, lines: Sequence[bytes]) -> None:
+        """Print lines that do not end the reply."""
+        if not lines:
+            return
+        self.is_within_page = True
+        if self.renderer is None:  # two spaces mark text for people
+            self.output.write("".join([f"{printable_line(line.removeprefix(b'  '))}\n" for line in lines]))
+        else:
+            for line in lines:
+                self.renderer.show_text(line)
+
+    def end_page(self, end: bytes) -> bytes | None:
+        """See `Pages.take_end`. No more pages are needed once the reader has closed the pipe."""
+        self.is_within_page = False
+        return self.pages.take_end(end) if self.output.is_open else end
+
+    def flush(self) -> None:
+        """Print the rows that wait for the rest of their table."""
+        if self.renderer is not None:
+            self.renderer.flush()
+
+    def finish(self, end: bytes) -> int:
+        """Print the last line of the reply, and return the exit status."""
+        text, is_ok = printable_line(end), end_word(end) == "ok"
+        self.flush()
+        if self.pages.note:
+            complain(f"yakt: {self.pages.note}")
+        if self.renderer is not None:
+            self.renderer.show_text(end)
+        elif is_ok or self._as_json:
+            self.output.write(f"{text}\n")
+        else:
+            complain(text)
+        status = DONE
+        if not is_ok or any(key in text for key in (*VERDICTS, "warning")):  # otherwise the parser is not imported
+            from yakt.client.replies import parse_line
+
+            line = parse_line(end)
+            if is_ok and "warning" in line.pairs:  # standard output often goes to a program, or nowhere
+                complain(f"yakt: warning: {printable(str(line.pairs['warning']))}")
+            status = status_of_end(line)
+        if self.output.failure is not None:
+            complain(f"yakt: the reply could not be written: {self.output.failure.strerror}")
+            return status or TROUBLE
+        return status
+
+
+def print_replies(command: TypedCommand, answer: "Callable[[str], Result]") -> int:
+    """Print a reply that this process computes, exactly as one from a node, and return the exit status.
+
+    `answer` is called with the request line of each page.
+    """
+    from yakt.line.replies import format_reply
+
+    form: ReplyFormat = "json" if command.as_json else "kv"
+    printer = Printer(command)
+    while True:
+        *rows, page_end = format_reply(answer(printer.pages.line), form=form).encode().splitlines()
+        printer.print_rows(rows)
+        if (end := printer.end_page(page_end)) is not None:
+            return printer.finish(end)
+
+
+def _open_renderer(output: Output) -> "Renderer | None":
+    if sys.stdout is None or not sys.stdout.isatty() or os.environ.get("TERM", "") in ("", "dumb") or wants_raw_lines():
+        return None
+    try:
+        from rich.console import Console
+
+        from yakt.client.shell.render import Renderer
+    except ImportError:  # rich comes with the extra `shell`
+        return None
+    console = Console(file=output, force_terminal=True)  # type: ignore[arg-type]  # rich only writes and flushes
+    return Renderer(console, errors=Console(stderr=True), keeps_ok_line=True)
