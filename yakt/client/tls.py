@@ -76,14 +76,8 @@ def choose_for_process(ca: File = None, cert: File = None, key: File = None) -> 
     find_tls()
 
 
-def add_tls_options(parser: "argparse.ArgumentParser") -> None:
-    """Declare `--ca`, `--cert` and `--key`."""
-    for name, what in (("ca", "the trusted certificate authorities"), ("cert", "your certificate"), ("key", "its key")):
-        parser.add_argument(f"--{name}", metavar="FILE", help=f"{what}, for TLS (default: $YAKT_{name.upper()})")
-
-
 def use_tls_options(arguments: "argparse.Namespace") -> None:
-    """Have all connections of this process use the files of these options. Raises ValueError as `find_tls` does."""
+    """Have all connections of this process use the files of `--ca`, `--cert` and `--key`. Raises ValueError."""
     choose_for_process(
         arguments.ca or os.environ.get("YAKT_CA"),
         arguments.cert or os.environ.get("YAKT_CERT"),

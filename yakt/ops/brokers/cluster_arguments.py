@@ -7,11 +7,11 @@ from pathlib import Path
 from typing import Any
 
 from yakt.client.blocking_client import BlockingClient
+from yakt.client.connection_options import add_connection_options
 from yakt.client.exit_status import USAGE
 from yakt.client.login import ask_login
 from yakt.client.replies import ReplyRow
 from yakt.client.servers import find_servers, parse_addresses
-from yakt.client.tls import add_tls_options
 from yakt.config.arguments import parsed_by
 from yakt.errors import NotReachedError, YaktError
 from yakt.kafka.client import ClientSettings
@@ -37,26 +37,13 @@ def add_cluster_arguments(parser: argparse.ArgumentParser) -> None:
         metavar="HOST:PORT[,…]",
         help="the brokers to connect to; any Kafka cluster works, with or without YAKt",
     )
-    either.add_argument(
-        "--server",
-        default="",
-        metavar="HOST:PORT[,…]",
-        help="without --bootstrap-server, the nodes or the yakt follow to connect to (default: $YAKT_SERVER, or else "
-        "127.0.0.1:7201 to 7203)",
-    )
+    add_connection_options(parser, either)
     parser.add_argument(
         "--command-config",
         type=Path,
         metavar="FILE",
         help="a client properties file as for Kafka's tools, with the TLS and SASL settings for the brokers",
     )
-    parser.add_argument(
-        "--user",
-        default="",
-        help="log in to --server as this user (default: $YAKT_USER); the password is read from $YAKT_PASSWORD, or "
-        "prompted for",
-    )
-    add_tls_options(parser)
 
 
 @asynccontextmanager
@@ -110,13 +97,8 @@ def open_node(arguments: argparse.Namespace) -> Iterator[BlockingClient]:
 
 
 def all_rows(client: BlockingClient, command: str, **keys: Any) -> Iterator[ReplyRow]:
-    """The rows of all pages of a list."""
-    while True:
-        reply = client.ask(command, limit=ROWS_MAX, **keys)
-        yield from reply.rows
-        keys["after"] = reply.pairs.get("next")
-        if keys["after"] is None:
-            return
+    """The rows of a list, in pages of the largest size."""
+    return client.all_rows(command, limit=ROWS_MAX, **keys)
 
 
 def _links_from_node(arguments: argparse.Namespace, settings: ClientSettings, client_id: str) -> BrokerLinks:
