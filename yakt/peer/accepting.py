@@ -3,6 +3,7 @@
 from collections import Counter
 from collections.abc import Iterator
 from contextlib import AsyncExitStack, contextmanager
+from functools import partial
 
 import trio
 
@@ -16,11 +17,13 @@ from yakt.peer.connection import (
 )
 from yakt.peer.direct import keep_alive, remote_address
 from yakt.peer.hello import check_hello
-from yakt.peer.local_end import LocalEnd, describe
+from yakt.peer.local_end import HelloEnd, LocalEnd, describe
 from yakt.peer.messages import (
+    Identity,
     Refusal,
     Welcome,
 )
+from yakt.peer.repair_connection import RepairServer, asks_for_repair
 from yakt.raft.trust.rules import votes_in_repair
 
 HANDSHAKES_MAX = 64
@@ -49,67 +52,83 @@ class AwaitedHellos:
                 del self._by_host[host]
 
 
-async def serve_accepted(end: LocalEnd, hellos: AwaitedHellos, stream: trio.abc.Stream) -> None:
+async def serve_accepted(
+    end: LocalEnd, hellos: AwaitedHellos, repairs: RepairServer | None, stream: trio.abc.Stream
+) -> None:
     """Exchange hellos on an accepted connection, and serve it if it comes from a member."""
     host, address = remote_address(stream)
     keep_alive(stream)
     async with AsyncExitStack() as closing:
         closing.push_async_exit(stream)
         try:
-            with hellos.one_more(host):
-                connection = await _greet(end, stream, closing)
+            with hellos.one_more(host), trio.fail_after(end.limits.hello_timeout_s):
+                stream, hello = await receive_checked_hello(end, stream, closing)
+                if repairs is not None and asks_for_repair(hello):
+                    await repairs.welcome(end, stream, hello)
+                    serve = partial(repairs.serve, stream)
+                else:
+                    serve = partial(_serve_member, end, await _greet(end, stream, hello), host)
         except trio.TooSlowError:
-            _refuse(end, host, address, f"no hello within {end.limits.hello_timeout_s:g} s")
+            log_refusal(end, host, address, f"no hello within {end.limits.hello_timeout_s:g} s")
         except (trio.BrokenResourceError, RemoteProtocolError) as exc:
-            _refuse(end, host, address, describe(exc))
+            log_refusal(end, host, address, describe(exc))
         else:
-            end.look_for_duplicate(connection, host)
-            try:
-                why = await connection.run()
-            finally:
-                member = end.members.get(connection.node)
-                if member is not None and member.accepted is connection:
-                    member.accepted = None
-                end.members.forget_observers()
-            end.log(logger.info, f"left {connection.node}", "peer disconnected", peer=connection.node, reason=why)
+            await serve()
 
 
-async def _greet(end: LocalEnd, stream: trio.abc.Stream, closing: AsyncExitStack) -> PeerConnection:
-    """Exchange hellos as the accepting node.
+async def _serve_member(end: LocalEnd, connection: PeerConnection, host: str) -> None:
+    end.look_for_duplicate(connection, host)
+    try:
+        why = await connection.run()
+    finally:
+        member = end.members.get(connection.node)
+        if member is not None and member.accepted is connection:
+            member.accepted = None
+        end.members.forget_observers()
+    end.log(logger.info, f"left {connection.node}", "peer disconnected", peer=connection.node, reason=why)
 
-    Raises RemoteProtocolError if the other node is refused. That node is told the reason, unless its certificate is
-    wrong. `closing` closes the connection.
+
+async def receive_checked_hello(
+    end: HelloEnd, stream: trio.abc.Stream, closing: AsyncExitStack
+) -> tuple[trio.abc.Stream, Identity]:
+    """Do the TLS handshake, if any, and read the hello. Returns the stream to go on with, which `closing` closes.
+
+    Raises RemoteProtocolError if the certificate is not valid for the node in the hello.
     """
+    if end.security is not None:
+        stream = await end.security.accept(stream)
+        closing.push_async_exit(stream)
+    hello = await receive_hello(stream)
+    if end.security is not None:
+        end.members.check_certificate(end.security, stream, hello.node_id)
+    return stream, hello
+
+
+async def _greet(end: LocalEnd, stream: trio.abc.Stream, hello: Identity) -> PeerConnection:
+    """Answer a hello. Raises RemoteProtocolError if the other node is refused, after telling it the reason."""
     recognizes = False
-    with trio.fail_after(end.limits.hello_timeout_s):
-        if end.security is not None:
-            stream = await end.security.accept(stream)
-            closing.push_async_exit(stream)
-        hello = await receive_hello(stream)
-        member = end.members.get(hello.node_id)
-        if end.security is not None:
-            end.members.check_certificate(end.security, stream, hello.node_id)
-        has_place = member is not None or end.members.has_place
-        connected = None if member is None else member.counted
-        me = end.hello()
-        verdict = check_hello(me, hello, connected, has_place=has_place)
-        if verdict.refusal is Refusal.HISTORY:
-            end.meet_stranger(hello)
-        if verdict.refusal is Refusal.NONE:
-            member = end.members.setdefault(hello.node_id, KnownNode())
-            recognizes = end.meet(member, hello)
-        await send_hello(
-            stream,
-            Welcome(
-                refusal=verdict.refusal,
-                message=verdict.message,
-                protocol=verdict.protocol,
-                recognized_as_voter=recognizes,
-                identity=me,
-                others=() if verdict.refusal is not Refusal.NONE else end.members.addresses_for(hello.node_id),
-                duplicates=end.duplicates.addresses_for(hello, trio.current_time()),
-            ),
-        )
+    member = end.members.get(hello.node_id)
+    has_place = member is not None or end.members.has_place
+    connected = None if member is None else member.counted
+    me = end.hello()
+    verdict = check_hello(me, hello, connected, has_place=has_place)
+    if verdict.refusal is Refusal.HISTORY:
+        end.meet_stranger(hello)
+    if verdict.refusal is Refusal.NONE:
+        member = end.members.setdefault(hello.node_id, KnownNode())
+        recognizes = end.meet(member, hello)
+    await send_hello(
+        stream,
+        Welcome(
+            refusal=verdict.refusal,
+            message=verdict.message,
+            protocol=verdict.protocol,
+            recognized_as_voter=recognizes,
+            identity=me,
+            others=() if verdict.refusal is not Refusal.NONE else end.members.addresses_for(hello.node_id),
+            duplicates=end.duplicates.addresses_for(hello, trio.current_time()),
+        ),
+    )
     if member is None or verdict.refusal is not Refusal.NONE:
         raise RemoteProtocolError(verdict.message)
     end.check_still_true(me)
@@ -129,5 +148,6 @@ async def _greet(end: LocalEnd, stream: trio.abc.Stream, closing: AsyncExitStack
     return connection
 
 
-def _refuse(end: LocalEnd, host: str, address: str, why: str) -> None:
+def log_refusal(end: HelloEnd, host: str, address: str, why: str) -> None:
+    """Log a refused connection, at a limited rate for each host."""
     end.log(logger.warning, host, "peer connection refused", address=address, reason=why)

@@ -67,14 +67,20 @@ class KnownNode:
         return said or self.logged_address
 
     def next_dial(self, failures: int) -> Dial:
-        """Return how to dial the peer next. Its known addresses are tried in turn, since it may have moved.
+        """Return how to dial the peer next. Its known addresses are tried in turn, since it may have moved."""
+        ways = self.dials
+        return ways[failures % len(ways)]
+
+    @property
+    def dials(self) -> list[Dial]:
+        """A way to dial each known address of the peer.
 
         The address from the peer's own hello is used only while the peer is connected to this node.
         """
         said = self.known.peer if self.known is not None and self.accepted is not None else ""
         ways = [] if self.configured is None else [self.configured]
         ways += [dial_text(text) for text in dict.fromkeys((self.logged_address, said, self.told_address)) if text]
-        return ways[failures % len(ways)]
+        return ways
 
     @property
     def counted(self) -> ReplicaKey | None:

@@ -240,18 +240,19 @@ async def receive_welcome(stream: trio.abc.Stream) -> Welcome:
 
 async def _receive_first_frame(stream: trio.abc.Stream) -> bytes:
     """Read the first frame and not a byte more: what follows it is read by `PeerConnection`."""
-    size = int.from_bytes(await _receive_exactly(stream, 4), "big", signed=True)
+    size = int.from_bytes(await receive_exactly(stream, 4), "big", signed=True)
     if not 0 < size <= codec.HELLO_SIZE_MAX:
         raise RemoteProtocolError(f"the first frame has {size} bytes, a hello at most {codec.HELLO_SIZE_MAX}")
-    return await _receive_exactly(stream, size)
+    return await receive_exactly(stream, size)
 
 
-async def _receive_exactly(stream: trio.abc.Stream, size: int) -> bytes:
+async def receive_exactly(stream: trio.abc.Stream, size: int, what: str = "the hello") -> bytes:
+    """Read `size` bytes. Raises NoHelloError, whose message names `what`, if the stream ends before."""
     received = bytearray()
     while len(received) < size:
         data = await stream.receive_some(size - len(received))
         if not data:
-            raise NoHelloError(f"the connection was closed {'inside' if received else 'before'} the hello")
+            raise NoHelloError(f"the connection was closed {'inside' if received else 'before'} {what}")
         received += data
     return bytes(received)
 

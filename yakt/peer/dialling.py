@@ -14,7 +14,7 @@ from yakt.peer.connection import (
 from yakt.peer.dial import Dial
 from yakt.peer.direct import keep_alive
 from yakt.peer.hello import check_welcome, is_stranger
-from yakt.peer.local_end import LocalEnd, describe
+from yakt.peer.local_end import HelloEnd, LocalEnd, describe
 from yakt.peer.messages import (
     Welcome,
 )
@@ -66,7 +66,7 @@ async def _dial_once(end: LocalEnd, node: NodeId, member: KnownNode, dial: Dial)
     stream: trio.abc.Stream | None = None
     member.was_refused = False
     try:
-        stream, welcome = await _reach(end, node, member, dial)
+        stream, welcome = await reach(end, node, dial)
         if is_stranger(end.hello(), welcome.identity):
             end.meet_stranger(welcome.identity)
         protocol = check_welcome(end.hello(), welcome, node)
@@ -82,24 +82,24 @@ async def _dial_once(end: LocalEnd, node: NodeId, member: KnownNode, dial: Dial)
             await trio.aclose_forcefully(stream)
 
 
-async def _reach(end: LocalEnd, node: NodeId, member: KnownNode, dial: Dial) -> tuple[trio.abc.Stream, Welcome]:
+async def reach(end: HelloEnd, node: NodeId, dial: Dial) -> tuple[trio.abc.Stream, Welcome]:
     """Connect and exchange hellos. If TLS is optional and fails, try again without TLS."""
     if end.security is not None:
         stream = await dial()
         try:
-            return await _introduce(end, stream, node, member, end.security)
+            return await _introduce(end, stream, node, end.security)
         except (trio.BrokenResourceError, RemoteProtocolError) as exc:
             if not end.security.is_optional:
                 raise
             why = describe(exc)
-        stream, welcome = await _introduce(end, await dial(), node, member, None)
+        stream, welcome = await _introduce(end, await dial(), node, None)
         end.log(logger.warning, f"plain {node}", "peer reached without TLS", peer=node, reason=why)
         return stream, welcome
-    return await _introduce(end, await dial(), node, member, None)
+    return await _introduce(end, await dial(), node, None)
 
 
 async def _introduce(
-    end: LocalEnd, stream: trio.abc.Stream, node: NodeId, member: KnownNode, security: PeerSecurity | None
+    end: HelloEnd, stream: trio.abc.Stream, node: NodeId, security: PeerSecurity | None
 ) -> tuple[trio.abc.Stream, Welcome]:
     """Exchange hellos on a connection that was dialled. It is closed if that fails."""
     try:

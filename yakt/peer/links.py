@@ -14,6 +14,7 @@ Which data directory belongs to a voter's id is known to the core; `PeerEvents.p
 
 `addresses.py` knows where the nodes are, `dialling.py` and `accepting.py` make the connections, and `local_end.py` has
 what those two share. `duplicates.py` notices when two processes take turns as one node.
+`repair_connection.py` serves the peers whose log is damaged.
 """
 
 from collections.abc import Callable, Mapping, Sequence
@@ -40,6 +41,7 @@ from yakt.peer.messages import (
     ForwardRequest,
     Identity,
 )
+from yakt.peer.repair_connection import RepairServer
 from yakt.peer.security import PeerSecurity
 from yakt.raft.messages import Message, PeerState, Request
 from yakt.tasks import ContainFailure
@@ -74,13 +76,23 @@ class Links:
         limits: ConnectionLimits = DEFAULT_LIMITS,
         security: PeerSecurity | None = None,
         standing: Callable[[], PeerState | None] = lambda: None,
+        repairs: RepairServer | None = None,
     ) -> None:
         """Without `security`, the links are not encrypted, and any node of the cluster may connect.
 
-        `standing` returns the part of this node's hello that changes.
+        `standing` returns the part of this node's hello that changes. Without `repairs`, damaged peers are refused.
         """
         self.members = KnownNodes(me.node_id, members)
-        self._end = LocalEnd(me, self.members, events, random, limits, security, standing)
+        self._end = LocalEnd(
+            me=me,
+            members=self.members,
+            events=events,
+            random=random,
+            limits=limits,
+            security=security,
+            standing=standing,
+        )
+        self._repairs = repairs
         self._reported_duplicates: dict[NodeId, tuple[Reason, float]] = {}
 
     def send(self, to: NodeId, message: Message, correlation: int) -> bool:
@@ -157,14 +169,16 @@ class Links:
                 self.members.dial_if_named(node, member)
             nursery.start_soon(_prepare_codecs)
             nursery.start_soon(watch_duplicates, self._end, self._reported_duplicates)
-            serve = partial(_serve_contained, self._end, AwaitedHellos())
+            serve = partial(_serve_contained, self._end, AwaitedHellos(), self._repairs)
             await trio.serve_listeners(serve, list(listeners), handler_nursery=nursery)
 
 
-async def _serve_contained(end: LocalEnd, hellos: AwaitedHellos, stream: trio.abc.Stream) -> None:
+async def _serve_contained(
+    end: LocalEnd, hellos: AwaitedHellos, repairs: RepairServer | None, stream: trio.abc.Stream
+) -> None:
     """Anybody can connect, so a failure of one accepted connection must not close the links to the other nodes."""
     with ContainFailure("peer connection"):
-        await serve_accepted(end, hellos, stream)
+        await serve_accepted(end, hellos, repairs, stream)
 
 
 async def _prepare_codecs() -> None:

@@ -65,18 +65,15 @@ class PeerEvents(Protocol):
 
 
 @attrs.define(eq=False)
-class LocalEnd:
-    """What dialling and accepting share. The fields are the arguments of `Links`."""
+class HelloEnd:
+    """What a node needs to exchange hellos. A node that waits for a repair has no more than this."""
 
     me: Identity
     members: KnownNodes
-    events: PeerEvents
-    random: Callable[[], float]
     limits: ConnectionLimits
     security: PeerSecurity | None
     _standing: Callable[[], PeerState | None]
     _log_limiter: LogLimiter = attrs.Factory(LogLimiter)
-    duplicates: DuplicateDetector = attrs.Factory(lambda self: DuplicateDetector(self.me.key), takes_self=True)
 
     def hello(self) -> Identity:
         return attrs.evolve(self.me, standing=self._standing())
@@ -86,6 +83,19 @@ class LocalEnd:
         then, now = (None if said is None else said.lineage_id for said in (hello.standing, self._standing()))
         if (then or ZERO_UUID) != (now or ZERO_UUID):
             raise RemoteProtocolError("the two nodes have to exchange new hellos")
+
+    def log(self, log: Callable[..., object], about: str, event: str, **details: object) -> None:
+        """Log a line about a peer or host, unless there was one a moment ago."""
+        self._log_limiter.log(log, about, Instant(trio.current_time()), event, **details)
+
+
+@attrs.define(eq=False, kw_only=True)
+class LocalEnd(HelloEnd):
+    """What dialling and accepting share. The fields are the arguments of `Links`."""
+
+    events: PeerEvents
+    random: Callable[[], float]
+    duplicates: DuplicateDetector = attrs.Factory(lambda self: DuplicateDetector(self.me.key), takes_self=True)
 
     def meet(self, member: KnownNode, peer: Identity) -> bool:
         """Remember a member's hello; returns whether the member is recognized as a voter."""
@@ -142,10 +152,6 @@ class LocalEnd:
         if lines != len(response.results):
             raise RemoteProtocolError(f"{len(response.results)} results came for {lines} forwarded lines")
         self.events.forward_answered(source, response, correlation)
-
-    def log(self, log: Callable[..., object], about: str, event: str, **details: object) -> None:
-        """Log a line about a peer or host, unless there was one a moment ago."""
-        self._log_limiter.log(log, about, Instant(trio.current_time()), event, **details)
 
 
 def describe(exc: Exception) -> str:

@@ -11,7 +11,7 @@ import trio
 
 from yakt.config.exposure import port_warnings
 from yakt.config.settings import Config
-from yakt.errors import ConfigError, DamagedDirectoryError, YaktError
+from yakt.errors import ConfigError, YaktError
 from yakt.logger import logger
 from yakt.node.assembly import log_elections
 from yakt.node.interface import Traffic
@@ -23,20 +23,20 @@ from yakt.raft import events
 from yakt.server import memory, service_manager
 from yakt.server.certificates import CertificateKeeper, load_credentials
 from yakt.server.client_listeners import client_listeners, start_listeners
-from yakt.server.damaged_directory import with_advice
 from yakt.server.environment import ServerEnvironment
 from yakt.server.first_password import set_first_password
 from yakt.server.http_packages import missing_packages_problem
 from yakt.server.listeners import OpenListener
 from yakt.server.moving_in import check_movable
 from yakt.server.own_file import OwnFile
-from yakt.server.parts import Listeners, assemble, identity_of, new_uuid, open_listeners
+from yakt.server.parts import Listeners, assemble, identity_of, open_listeners
 from yakt.server.peer_links import renew_hello, start_links
+from yakt.server.repairing import open_or_repair
 from yakt.server.room import watch_room
 from yakt.server.running_node import RunningNode
-from yakt.server.settings import FOUNDING_WAIT_S, log_limits
+from yakt.server.settings import FOUNDING_WAIT_S
 from yakt.server.signals import handle_signals, until
-from yakt.storage.store import Store, open_store
+from yakt.storage.store import Store
 from yakt.tasks import start_supervised
 
 STOP_S = 3.0
@@ -52,19 +52,15 @@ async def run(config: Config, *, stop: trio.Event | None = None, file: Path | No
     if config.http is not None and (missing := missing_packages_problem()):
         raise ConfigError([missing])
     check_movable(config.node.data)
+    stop = trio.Event() if stop is None else stop
     try:
-        store = open_store(
-            config.node.data,
-            config.cluster.id,
-            config.node.id,
-            new_uuid,
-            voters={voter.id: str(voter.address) for voter in config.cluster.voters},
-            limits=log_limits(config),
-        )
-    except DamagedDirectoryError as exc:
-        raise with_advice(exc, config, file) from None
+        store = await open_or_repair(config, stop, file)
+    except BaseExceptionGroup as group:
+        raise cause_of(group) from None
+    if store is None:
+        return
     try:
-        await _run(config, store, trio.Event() if stop is None else stop, file)
+        await _run(config, store, stop, file)
     except BaseExceptionGroup as group:
         store.close(clean=False)
         raise cause_of(group) from None

@@ -24,6 +24,8 @@ from yakt.peer.codec import PROTOCOL_MAX, PROTOCOL_MIN
 from yakt.peer.dial import dial_text
 from yakt.peer.links import Links
 from yakt.peer.messages import Identity
+from yakt.peer.repair_connection import RepairServer
+from yakt.repair.sources import StoreSource, offer_of
 from yakt.server.advertised import advertised_troubles
 from yakt.server.certificates import CertificateKeeper
 from yakt.server.environment import ServerEnvironment
@@ -141,6 +143,7 @@ def assemble(
         random=chance,
         security=None if keeper is None else peer_security(config, keeper.credentials, environment.peer_addresses),
         standing=lambda: driver.core.standing,
+        repairs=RepairServer(lambda: offer_of(driver.core, store), StoreSource(store)),
     )
     environment.voters_changed()
     if keeper is not None:

@@ -6,6 +6,7 @@ nothing is sent.
 
 import os
 import socket
+from collections.abc import Callable
 
 import trio
 
@@ -13,6 +14,8 @@ from yakt.node.replica.driver import Driver
 
 CHECK_S = 1.0
 """How often to look for another leader, and to repeat a message that could not be sent."""
+START_AFTER_REPAIR_S = 600
+"""The time that a node asks for after a repair, to check and replay its log. `tools/yakt.service` allows the same."""
 
 
 async def report(driver: Driver, stop: trio.Event) -> None:
@@ -28,6 +31,16 @@ async def report(driver: Driver, stop: trio.Event) -> None:
         with trio.move_on_after(CHECK_S):
             await stop.wait()
     _send(address, "STOPPING=1\nSTATUS=stopping")
+
+
+async def report_repair(status: Callable[[], str]) -> None:
+    """Keep the start from timing out while the log is repaired, until cancelled.
+
+    The node does not report that it is ready, because a rolling restart would then go on to stop the next node.
+    """
+    while address := os.environ.get("NOTIFY_SOCKET"):
+        _send(address, f"EXTEND_TIMEOUT_USEC={START_AFTER_REPAIR_S * 10**6}\nSTATUS=repairing the log: {status()}")
+        await trio.sleep(CHECK_S)
 
 
 def _status(driver: Driver) -> str:

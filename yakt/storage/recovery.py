@@ -8,7 +8,7 @@ kept:
 - without a recovery point, as in a directory of Kafka's, only an incomplete last batch.
 
 Any other damage is an error with file, byte, offset and reason, because records may be lost that this node has
-acknowledged.
+acknowledged. `yakt serve` then tries a repair (`yakt.repair`).
 
 The CRC of a batch does not cover its base offset, leader epoch and length. These are checked against the batches
 before, leader-epoch-checkpoint and quorum-state.
@@ -48,17 +48,19 @@ class _Scan(msgspec.Struct):
         epoch = batch.leader_epoch
         if batch.base_offset != self.next_offset:
             raise Damage(position, f"the base offset is {batch.base_offset}, not {self.next_offset}")
-        if epoch > epoch_max:
-            where = f"{path}: byte {position}, offset {batch.base_offset}"
-            raise DamagedDirectoryError(
-                f"{where}: the leader epoch is {epoch}, but the epoch in quorum-state is {epoch_max}"
-            )
         if epoch != self.last_epoch:
+            # An interrupted write cannot leave a wrong epoch between a right base offset and a right CRC. This batch
+            # may even be intact, and the epoch of the one before it damaged, so it must not be removed as a torn end.
+            where = f"{path}: byte {position}, offset {batch.base_offset}"
+            if epoch > epoch_max:
+                raise DamagedDirectoryError(
+                    f"{where}: the leader epoch is {epoch}, but the epoch in quorum-state is {epoch_max}"
+                )
             if self.last_epoch is not None and epoch < self.last_epoch:
-                raise Damage(position, f"leader epoch {epoch} follows {self.last_epoch}")
+                raise DamagedDirectoryError(f"{where}: leader epoch {epoch} follows {self.last_epoch}")
             opens = bool(batch.control) and isinstance(batch.control[0], LeaderChange)
             if not opens and (self.last_epoch is not None or batch.base_offset == 0):
-                raise Damage(position, f"leader epoch {epoch} does not start with a LeaderChange record")
+                raise DamagedDirectoryError(f"{where}: leader epoch {epoch} does not start with a LeaderChange record")
             self.epochs.append(OffsetAndEpoch(epoch, batch.base_offset))
             self.places[epoch] = f"{path}: byte {position}"
             self.last_epoch = epoch

@@ -3,6 +3,7 @@
 import os
 import shutil
 import socket
+from unittest import mock
 
 import attrs
 import pytest
@@ -63,12 +64,12 @@ def edit(file, table, **changes):
 
 def refusal_of_serve(file):
     stop = trio.Event()
-    stop.set()
 
     async def start():
         config = load_config(file)
         try:
-            await node.run(config, stop=stop, file=file)
+            with mock.patch.object(node, "_announce", side_effect=lambda *_: stop.set()):
+                await node.run(config, stop=stop, file=file)
         except YaktError as exc:
             return str(exc)
         return None
@@ -85,11 +86,13 @@ REFUSED = {
     "damaged meta.properties": lambda file, data: (data / "meta.properties").write_text("version=7"),
     "no quorum-state": lambda file, data: (data / LOG / "quorum-state").unlink(),
     "damaged quorum-state": lambda file, data: (data / LOG / "quorum-state").write_text("{"),
-    "damaged recovery point": lambda file, data: next(data.glob("*recovery-point")).write_text("x"),
-    "damaged batch before the snapshot": lambda file, data: replace(data / SEGMENT, b"first", b"firsT"),
     "damaged last write": lambda file, data: replace(data / SEGMENT, b"second", b"seconD"),
     "emptied segment": lambda file, data: (data / SEGMENT).write_bytes(b""),
     "no segment": lambda file, data: (data / SEGMENT).unlink(),
+}
+REPAIRED = {
+    "damaged recovery point": lambda file, data: next(data.glob("*recovery-point")).write_text("x"),
+    "damaged batch before the snapshot": lambda file, data: replace(data / SEGMENT, b"first", b"firsT"),
 }
 ACCEPTED = {
     "as it was": lambda file, data: None,
@@ -105,18 +108,22 @@ ACCEPTED = {
 }
 
 
-@pytest.mark.parametrize("case", [*REFUSED, *ACCEPTED])
+@pytest.mark.parametrize("case", [*REFUSED, *REPAIRED, *ACCEPTED])
 def test_the_check_agrees_with_a_start_and_changes_nothing(file, case, capsys):
-    (REFUSED | ACCEPTED)[case](file, file.with_suffix(""))
+    (REFUSED | REPAIRED | ACCEPTED)[case](file, file.with_suffix(""))
     before = files_of(file.parent)
     status, said = main(["check-config", str(file)]), capsys.readouterr().err
     assert files_of(file.parent) == before
     refusal = refusal_of_serve(file)
     if case in ACCEPTED:
         assert (status, said, refusal) == (0, "", None)
+    elif case in REPAIRED:
+        assert (status, refusal) == (5, None)
+        assert "a start will try to repair it" in said
     else:
         assert status == 5
         assert "ENOTDIR" in said if "file" in case else refusal in said
+        assert ("will try to repair" in said) == ("segment" in case or "last write" in case)
 
 
 def test_a_port_that_another_program_has_is_a_fault(file, capsys):

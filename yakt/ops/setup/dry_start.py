@@ -17,6 +17,9 @@ from yakt.logfiles.files import LogFileError, UnreadableError
 from yakt.logfiles.state import load_image
 from yakt.net.address import Address
 from yakt.net.listening import explain_listen_error
+from yakt.repair.exchange import announced_exchange
+from yakt.repair.identity import identity_for_repair, is_worth_trying, may_be_damage
+from yakt.repair.survey import survey
 from yakt.server.damaged_directory import with_advice
 from yakt.server.http_packages import missing_packages_problem
 from yakt.server.listeners import NOT_HERE
@@ -77,13 +80,32 @@ def _store_refusal(config: Config, file: Path) -> str | None:
     try:
         open_store(files, config.cluster.id, config.node.id, lambda: Uuid(os.urandom(16)), voters=voters)
     except DamagedDirectoryError as exc:
-        return str(with_advice(exc, config, file))
+        return _with_repair(with_advice(exc, config, file), config)
     except StorageError as exc:
         is_forbidden = isinstance(exc.__cause__, PermissionError)
-        return f"{exc}; if the node runs as another user, check as that user" if is_forbidden else str(exc)
+        return (
+            f"{exc}; if the node runs as another user, check as that user"
+            if is_forbidden
+            else _with_repair(exc, config)
+        )
     finally:
         files.release()
     return None
+
+
+def _with_repair(refusal: StorageError, config: Config) -> str:
+    """The message of a refusal, which also says whether a start would try to repair the log."""
+    files = DryRunFiles(config.node.data)
+    identity = identity_for_repair(files, config.cluster.id, config.node.id) if may_be_damage(refusal) else None
+    with suppress(StorageError):
+        if identity is not None and announced_exchange(files) is not None:
+            return f"{config.node.data}: a repair of the log was interrupted, and a start will complete it"
+        if identity is not None and is_worth_trying(survey(files, identity.election.epoch), refusal):
+            return (
+                "the log is damaged, and a start will try to repair it from this node's snapshots and from the other "
+                f"nodes. The following advice applies only if that fails. {refusal}"
+            )
+    return str(refusal)
 
 
 def _log_problems(config: Config) -> list[str]:
