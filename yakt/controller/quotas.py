@@ -25,7 +25,7 @@ def alter(state: State, command: AlterQuota, context: DecisionContext) -> Decisi
     """AlterClientQuotas of one entity. The last change of a key wins, and values that do not change are not written."""
     _check_entity(command.entity)
     keys = _keys_for(command.entity)
-    entity = tuple(EntityData(kind, name) for kind, name in command.entity)
+    entity = tuple(EntityData(kind, name) for kind, name in sorted(command.entity))  # in the order of Kafka's snapshots
     named = quota_entity(command.entity)
     records: list[Record] = []
     for key, value in {change.key: change.value for change in command.changes}.items():

@@ -53,7 +53,7 @@ def _record(record: Any, *, is_removed: bool, is_new: bool) -> str:
         case ClientQuotaRecord():
             entity = " and ".join(
                 f"{part.entity_type} {part.entity_name}" if part.entity_name is not None else f"any {part.entity_type}"
-                for part in record.entity
+                for part in sorted(record.entity, key=lambda one: one.entity_type != "user")
             )
             return f"{record.key} of {entity} {'has no limit' if is_removed else f'is now {quota_value(record.value)}'}"
         case UserScramCredentialRecord():
