@@ -45,6 +45,7 @@ from yakt.config.text import decode_text
 from yakt.config.toml_lines import KeyLines, TomlPath
 from yakt.config.variables import ID_VARIABLE, fill_in
 from yakt.errors import ConfigError
+from yakt.metadata.broker_properties import parse_properties
 from yakt.net.address import Address
 from yakt.net.certificates import PrincipalRule
 from yakt.net.credentials import CredentialsError, check_files
@@ -183,6 +184,10 @@ def parse_config(text: str, source: str, node_id: int | None = None) -> Config:
     access = tables.get("access", AccessConfig())
     if bool(access.first_user) != bool(access.first_password_file):
         faults.append(_Fault("first_user and first_password_file must be set together", ("access",)))
+    try:
+        parse_properties(tables.get("controller", ControllerConfig()).broker_properties)
+    except ValueError as exc:
+        faults.append(_Fault(str(exc), ("controller", "broker_properties")))
     quorum = tables.get("quorum", QuorumConfig())
     if quorum.kraft_version and listeners.get("kafka") is None and "kafka" not in document:
         faults.append(_Fault(_NO_KAFKA_LISTENER, ("quorum", "kraft_version")))

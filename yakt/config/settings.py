@@ -40,6 +40,7 @@ _AnyNodeId: TypeAlias = Annotated[NodeId, Between(0, 2**31 - 1)]
 _KRaftVersion: TypeAlias = Annotated[int, Between(0, 1)]
 _Partitions: TypeAlias = Annotated[int, Between(1, 10_000)]  # as many as Kafka creates in one operation
 _Principal: TypeAlias = Annotated[str, Form(r"[^:\x00-\x1f]+:[^\x00-\x1f]+", "TYPE:NAME, such as User:admin")]
+_Property: TypeAlias = Annotated[str, Form(r"[a-z.]+ *=[^\x00-\x1f]*", "NAME=VALUE, such as log.retention.hours=720")]
 SecurityProtocol: TypeAlias = Annotated[
     str, Form("(SASL_)?(PLAINTEXT|SSL)", 'choose "PLAINTEXT", "SSL", "SASL_PLAINTEXT" or "SASL_SSL"')
 ]
@@ -150,6 +151,8 @@ class ControllerConfig:
     """Principals that may do everything. If there are any, ACLs decide what others may do."""
     leader_rebalance_interval_ms: _LongMilliseconds = 300_000
     """Kafka's leader.imbalance.check.interval.seconds, in ms."""
+    broker_properties: tuple[_Property, ...] = ()
+    """The brokers' defaults and limits, against which the configs of topics and groups are validated."""
 
 
 @attrs.frozen

@@ -1,6 +1,7 @@
 """Decides about the configs of topics, brokers, groups and client metrics."""
 
 from yakt.controller import broker_configs, config_warnings, eligible_leaders
+from yakt.controller.config_rules import check_together
 from yakt.controller.decision import Decision, DecisionContext
 from yakt.image.effective_configs import MIN_INSYNC_REPLICAS
 from yakt.image.lookups import config_resource, find_topic
@@ -113,14 +114,15 @@ def _change(
         if value is None:
             continue
         if before.get(key) != value:
-            config_keys.check_value(entity.kind, key, value)
+            config_keys.check_value(entity.kind, key, value, context.settings.broker_properties)
         elif resource_type != BROKER_CONFIG:
             continue
         records.append(ConfigRecord(resource_type, name, key, value))
     may_delete = replace or len(records) < len(given)
     warnings: list[str] = []
     if may_delete or resource_type == BROKER_CONFIG or not RELATED_KEYS.isdisjoint(given):
-        after = _check_all(context, entity.kind, before, given, replace=replace)
+        after = _all_after(entity.kind, before, given, replace=replace)
+        warnings = check_together(state, context.settings, entity.kind, before, after)
         if resource_type == BROKER_CONFIG and not is_forwarded:
             warnings = broker_configs.check_change(state, name, given, before, after)
         for key in before:
@@ -155,15 +157,11 @@ def _joined(warnings: list[str]) -> str:
     return "; ".join(warnings[:WARNINGS_MAX] + more)
 
 
-def _check_all(
-    context: DecisionContext, kind: str, before: dict[str, str], given: dict[str, str | None], *, replace: bool
-) -> dict[str, str]:
-    """All configs of a resource after a change, whose values are checked already. Raises RefusedError if they do not go
-    together, or are too many."""
+def _all_after(kind: str, before: dict[str, str], given: dict[str, str | None], *, replace: bool) -> dict[str, str]:
+    """All configs of a resource after a change. Raises RefusedError if they are too many."""
     after = {key: value for key, value in given.items() if value is not None}
     if not replace:
         after = {key: value for key, value in before.items() if key not in given} | after
-    config_keys.check_rules(kind, before, after, has_tiered_storage=context.settings.tiered_storage)
     if kind == "broker" and len(after) > BROKER_CONFIGS_MAX:
         raise errors.policy_violation(
             f"the broker would have {len(after)} configs, at most {BROKER_CONFIGS_MAX} are allowed",

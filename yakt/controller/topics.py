@@ -2,14 +2,16 @@
 
 from collections.abc import Sequence
 
+from yakt.controller.config_rules import check_together
 from yakt.controller.decision import Decision, DecisionContext, make_uuid
 from yakt.controller.placement import UsableBrokers
+from yakt.controller.warnings import add_warning
 from yakt.ids import Uuid, format_uuid
 from yakt.image.lookups import find_topic
 from yakt.image.state import State
 from yakt.metadata import errors
 from yakt.metadata.commands import AddPartitions, CreateTopic, DeleteTopic, DeleteTopicById
-from yakt.metadata.config_keys import check_configs
+from yakt.metadata.config_keys import check_value
 from yakt.metadata.features import KAFKA_4_4_LEVEL
 from yakt.metadata.limits import PARTITIONS_OF_COMMAND_MAX
 from yakt.metadata.records import ConfigRecord, PartitionRecord, Record, RemoveTopicRecord, TopicRecord
@@ -30,8 +32,9 @@ def create(state: State, command: CreateTopic, context: DecisionContext) -> Deci
         if not _is_created_with(state, other, context):
             raise errors.invalid_topic(name, collision(name, other), near=[other])
     configs = dict(command.configs)
-    if configs:
-        check_configs("topic", {}, configs, has_tiered_storage=context.settings.tiered_storage)
+    for key, value in configs.items():
+        check_value("topic", key, value)
+    conflicts = check_together(state, context.settings, "topic", {}, configs) if configs else ()
     topic_id = make_uuid(context.new_uuid)
     brokers = context.brokers_of(state)
     placed = _place(state, brokers, command, context)
@@ -41,9 +44,11 @@ def create(state: State, command: CreateTopic, context: DecisionContext) -> Deci
         records += [ConfigRecord(TOPIC_CONFIG, name, key, value) for key, value in sorted(configs.items())]
     records += _new_partitions(state, brokers, topic_id, placed)
     replication = len(placed[0]) if placed else 0
-    return Decision(
+    decision = Decision(
         records, {"id": format_uuid(topic_id), "partitions": len(placed), "replication": replication, **throttled}
     )
+    add_warning(decision.pairs, conflicts)
+    return decision
 
 
 def _is_created_with(state: State, name: str, context: DecisionContext) -> bool:

@@ -26,6 +26,8 @@ from yakt.metadata.limits import SHORT_TEXT_MAX
 VALUE_SIZE_MAX = 32_767
 """In bytes. No reader of Kafka's log accepts a longer string."""
 CORDONED_LOG_DIRS = "cordoned.log.dirs"
+STREAMS_ASSIGNORS = "group.streams.assignors"
+_NONE: Mapping[str, str] = {}
 LONG_MAX = 2**63 - 1
 INT_MAX = 2**31 - 1
 RECORD_SIZE_MAX = INT_MAX - 8
@@ -75,6 +77,39 @@ def long_from(least: int) -> Check:
 
 def int_from(least: int, most: int = INT_MAX) -> Check:
     return number_in("INT", least, most)
+
+
+class Limits:
+    """The rule of a group's config whose limits are properties of the brokers.
+
+    For the `name` `share.session.timeout.ms`, those are `group.share.min.session.timeout.ms` and the same with `max`.
+    `least` and `most` are their defaults, or None where Kafka has no such property.
+    """
+
+    def __init__(self, name: str, least: int | None, most: int | None) -> None:
+        kind, _, rest = name.partition(".")
+        self._min, self._max = f"group.{kind}.min.{rest}", f"group.{kind}.max.{rest}"
+        self.properties = {key: limit for key, limit in ((self._min, least), (self._max, most)) if limit is not None}
+
+    def __call__(self, value: str, properties: Mapping[str, str] = _NONE) -> str | None:
+        limits = {key: int(properties.get(key, default)) for key, default in self.properties.items()}
+        wrong = int_from(limits.get(self._min, 0), limits.get(self._max, INT_MAX))(value)
+        if wrong is None or int_from(0)(value) is not None:
+            return wrong
+        key = self._min if int(value.strip(JAVA_BLANKS)) < limits.get(self._min, 0) else self._max
+        return f"{wrong}{_other_property(key)}"
+
+
+def _streams_assignor(value: str, properties: Mapping[str, str] = _NONE) -> str | None:
+    assignors = split_list(properties.get(STREAMS_ASSIGNORS, "sticky"))
+    if any("." in one for one in assignors):
+        return None  # Only Java can ask a class for its name.
+    wrong = one_of(*assignors)(value)
+    return wrong and f"{wrong}{_other_property(STREAMS_ASSIGNORS)}"
+
+
+def _other_property(name: str) -> str:
+    return f". If the brokers have another {name}, add it to broker_properties in [controller] on every node."
 
 
 _DOUBLE = re.compile(r"[+-]?(NaN|Infinity|([0-9]+(\.[0-9]*)?|\.[0-9]+)([eE][+-]?[0-9]+)?[dDfF]?)")
@@ -257,25 +292,24 @@ CLIENT_METRICS_KEYS = _keys(
 )
 
 GROUP_KEYS = _keys(
-    # Brokers also have limits for these values, which are configs of theirs. The limits here are the defaults.
-    K("consumer.session.timeout.ms", "45000", int_from(45_000, 60_000)),
-    K("consumer.heartbeat.interval.ms", "5000", int_from(5000, 15_000)),
-    K("consumer.assignment.interval.ms", "1000", int_from(0, 15_000)),
-    K("share.session.timeout.ms", "45000", int_from(45_000, 60_000)),
-    K("share.heartbeat.interval.ms", "5000", int_from(5000, 15_000)),
-    K("share.assignment.interval.ms", "1000", int_from(0, 15_000)),
-    K("share.record.lock.duration.ms", "30000", int_from(15_000, 60_000)),
-    K("share.delivery.count.limit", "5", int_from(2, 10)),
-    K("share.partition.max.record.locks", "2000", int_from(100, 4000)),
+    K("consumer.session.timeout.ms", "45000", Limits("consumer.session.timeout.ms", 45_000, 60_000)),
+    K("consumer.heartbeat.interval.ms", "5000", Limits("consumer.heartbeat.interval.ms", 5000, 15_000)),
+    K("consumer.assignment.interval.ms", "1000", Limits("consumer.assignment.interval.ms", 0, 15_000)),
+    K("share.session.timeout.ms", "45000", Limits("share.session.timeout.ms", 45_000, 60_000)),
+    K("share.heartbeat.interval.ms", "5000", Limits("share.heartbeat.interval.ms", 5000, 15_000)),
+    K("share.assignment.interval.ms", "1000", Limits("share.assignment.interval.ms", 0, 15_000)),
+    K("share.record.lock.duration.ms", "30000", Limits("share.record.lock.duration.ms", 15_000, 60_000)),
+    K("share.delivery.count.limit", "5", Limits("share.delivery.count.limit", 2, 10)),
+    K("share.partition.max.record.locks", "2000", Limits("share.partition.max.record.locks", 100, 4000)),
     K("share.auto.offset.reset", "latest", _share_offset_reset),
     K("share.isolation.level", "read_uncommitted", one_of("read_committed", "read_uncommitted")),
     K("share.renew.acknowledge.enable", "true", boolean),
-    K("streams.session.timeout.ms", "45000", int_from(45_000, 60_000)),
-    K("streams.heartbeat.interval.ms", "5000", int_from(5000, 15_000)),
-    K("streams.assignment.interval.ms", "1000", int_from(0, 15_000)),
+    K("streams.session.timeout.ms", "45000", Limits("streams.session.timeout.ms", 45_000, 60_000)),
+    K("streams.heartbeat.interval.ms", "5000", Limits("streams.heartbeat.interval.ms", 5000, 15_000)),
+    K("streams.assignment.interval.ms", "1000", Limits("streams.assignment.interval.ms", 0, 15_000)),
     K("streams.initial.rebalance.delay.ms", "3000", int_from(0)),
-    K("streams.num.standby.replicas", "0", int_from(0, 2)),
-    K("streams.assignor.name", "sticky", one_of("sticky")),
+    K("streams.num.standby.replicas", "0", Limits("streams.standby.replicas", None, 2)),
+    K("streams.assignor.name", "sticky", _streams_assignor),
     K("streams.rack.aware.assignment.tags", "", _distinct_tags, is_list=True),
     K("errors.deadletterqueue.topic.name", "", _dead_letter_topic),
     K("errors.deadletterqueue.copy.record.enable", "false", boolean),
@@ -283,8 +317,13 @@ GROUP_KEYS = _keys(
     K("share.assignor.offload.enable", "true", boolean, is_shown=False),
     K("streams.assignor.offload.enable", "true", boolean, is_shown=False),
     K("streams.acceptable.recovery.lag", "10000", long_from(0), is_shown=False),
-    K("streams.num.warmup.replicas", "2", int_from(0, 20), is_shown=False),
-    K("streams.task.offset.interval.ms", "60000", int_from(15_000), is_shown=False),
+    K("streams.num.warmup.replicas", "2", Limits("streams.warmup.replicas", None, 20), is_shown=False),
+    K(
+        "streams.task.offset.interval.ms",
+        "60000",
+        Limits("streams.task.offset.interval.ms", 15_000, None),
+        is_shown=False,
+    ),
 )
 
 KNOWN_KEYS: Mapping[str, Mapping[str, ConfigKey]] = {
@@ -313,19 +352,24 @@ def check_configs(
 
 
 def check_rules(
-    kind: str, before: Mapping[str, str], after: Mapping[str, str], *, has_tiered_storage: bool = False
+    kind: str,
+    before: Mapping[str, str],
+    after: Mapping[str, str],
+    *,
+    has_tiered_storage: bool = False,
+    defaults: Mapping[str, str] = _NONE,
 ) -> None:
-    """Check the rules between the configs of a resource. Raises RefusedError."""
+    """Check the rules between the configs of a resource. `defaults` replace Kafka's. Raises RefusedError."""
+    changed, after = _changed(before, after), {**defaults, **after}
     if kind == "topic":
-        changed = _changed(before, after)
         _check_compaction_lag(after, changed)
         _check_tiered_storage(before, after, changed, has_tiered_storage)
     elif kind == "group":
-        _check_session_timeouts(after, _changed(before, after))
+        _check_session_timeouts(after, changed)
 
 
-def check_value(kind: str, name: str, value: str) -> None:
-    """Check one value against the rule of its key. Raises RefusedError."""
+def check_value(kind: str, name: str, value: str, properties: Mapping[str, str] = _NONE) -> None:
+    """Check one value against the rule of its key, given the brokers' `properties`. Raises RefusedError."""
     keys = KNOWN_KEYS.get(kind)
     if keys is None:
         _check_broker_config(name, value)
@@ -335,7 +379,10 @@ def check_value(kind: str, name: str, value: str) -> None:
         raise unknown_key(keys, kind, name)
     if len(value) > SHORT_TEXT_MAX:
         check_size(name, value)
-    wrong = known.check(value)
+    if type(known.check) is Limits:
+        wrong = known.check(value, properties)
+    else:
+        wrong = _streams_assignor(value, properties) if known.check is _streams_assignor else known.check(value)
     if wrong is not None:
         raise errors.invalid_config(name, invalid_value(name, value, wrong))
     if name == "interval.ms" and not PUSH_INTERVAL_MS_MIN <= int(value) <= PUSH_INTERVAL_MS_MAX:
@@ -404,7 +451,7 @@ def _changed(before: Mapping[str, str], after: Mapping[str, str]) -> set[str]:
 
 
 def _number(keys: Mapping[str, ConfigKey], configs: Mapping[str, str], name: str) -> int:
-    return int(configs.get(name, keys[name].default))
+    return int(configs.get(name, keys[name].default).strip(JAVA_BLANKS))
 
 
 _COMPACTION_LAGS = ("min.compaction.lag.ms", "max.compaction.lag.ms")
@@ -449,9 +496,11 @@ def _check_tiered_storage(
             )
         return
     if not has_tiered_storage and not was_tiered:
-        why = "Tiered Storage functionality is disabled in the broker."
         raise errors.invalid_config(
-            "remote.storage.enable", f"{why} Topic cannot be configured with remote log storage."
+            "remote.storage.enable",
+            "Tiered Storage functionality is disabled in the broker. Topic cannot be configured with remote log "
+            "storage. If the brokers have remote.log.storage.system.enable=true, set tiered_storage = true in "
+            "[controller] on every node.",
         )
     if not set(split_list(after.get("cleanup.policy", "delete"))) <= {"delete"}:
         why = (

@@ -1,5 +1,7 @@
 """The part of a node's configuration that the controller's decisions, and explanations of them, depend on."""
 
+from collections.abc import Mapping
+
 import attrs
 
 
@@ -21,6 +23,8 @@ class ControllerSettings:
     """Kafka's unclean.leader.election.enable, as the controller's static configuration has it."""
     tiered_storage: bool = False
     """Whether the brokers have remote.log.storage.system.enable=true."""
+    broker_properties: Mapping[str, str] = attrs.field(factory=dict, hash=False)
+    """See `yakt.metadata.broker_properties`."""
     topic_deletion: bool = True
     """Kafka's delete.topic.enable."""
     unclean_election_interval_s: float = 300.0

@@ -8,6 +8,7 @@ import attrs
 from yakt.config.settings import RETENTION_BYTES, Config, LogConfig
 from yakt.ids import NodeId
 from yakt.image.access import AccessRules
+from yakt.metadata.broker_properties import parse_properties
 from yakt.metadata.settings import ControllerSettings
 from yakt.net.address import Address
 from yakt.net.credentials import Credentials
@@ -80,6 +81,7 @@ def controller_settings(config: Config) -> ControllerSettings:
         broker_session_timeout_ms=config.controller.broker_session_timeout_ms,
         unclean_leader_election=config.controller.unclean_leader_election,
         tiered_storage=config.controller.tiered_storage,
+        broker_properties=parse_properties(config.controller.broker_properties),
         topic_deletion=config.controller.topic_deletion,
         requires_login=config.access.required,
         super_users=config.super_users,

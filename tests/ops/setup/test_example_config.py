@@ -10,8 +10,10 @@ import tomli
 from yakt.cli import main
 from yakt.config.file import load_config
 from yakt.config.settings import Config
+from yakt.errors import ConfigError
 from yakt.net.address import Address
 from yakt.ops.setup.kafka_properties import NUMBERS, SWITCHES
+from yakt.server.settings import controller_settings
 
 CONTROLLER = """\
 process.roles=controller
@@ -68,6 +70,18 @@ def test_every_number_and_switch_is_a_setting_and_is_in_the_manual(translate: Tr
         assert getattr(getattr(config, table), setting) == (5000 if key in NUMBERS else True)
         assert f"`{key}`" in manual
         assert f"`{setting}`" in manual
+
+
+def test_the_limits_and_defaults_of_validation_reach_the_controller(translate: Translate) -> None:
+    given = {"group.consumer.max.session.timeout.ms": "300000", "log.retention.hours": "2160"}
+    assert "8 of the 8 properties" in translate(
+        CONTROLLER + "".join(f"{key}={value}\n" for key, value in given.items())
+    )
+    assert controller_settings(written()).broker_properties == given
+    FILE.write_text(FILE.read_text().replace("2160", "90d"))
+    with pytest.raises(ConfigError, match=r"Not a number.*controller.broker_properties"):
+        written()
+    assert "Not a number" in translate(CONTROLLER + "log.retention.hours=90d\n", fails=True)
 
 
 def test_the_interval_of_leader_balancing_is_converted_from_seconds(translate: Translate) -> None:

@@ -156,6 +156,8 @@ def _format_table(name: str, table: Any, *, has_tls: bool) -> str:
     for key in ("listener_name", "names", "first_user", "first_password_file", "allow_without_acl", "retention_bytes"):
         if not items.get(key, True):
             del items[key]
+    if items.get("broker_properties") == ():
+        del items["broker_properties"]
     if items.get("topic_deletion"):  # nodes of earlier releases know none of these keys
         del items["topic_deletion"]
     if items.get("leader_rebalance_interval_ms") == ControllerConfig().leader_rebalance_interval_ms:

@@ -12,6 +12,7 @@ import attrs
 from yakt.errors import ConfigError
 from yakt.kafka.jaas import jaas_options
 from yakt.metadata.broker_keys import HARMLESS_KEYS
+from yakt.metadata.broker_properties import PROPERTIES, parse_properties
 from yakt.metadata.config_keys import JAVA_BLANKS, LONG_MAX, split_list
 from yakt.net.address import Address
 from yakt.net.principal_rules import check_rules
@@ -62,7 +63,8 @@ _ADVICE = {
     r"unclean\.leader\.election\.interval\.ms": "nodes do this every five minutes; PARTITION LEADER does it at once",
     r"controller\.quorum\.auto\.join\.enable": "a node becomes a voter by QUORUM ADD",
     r"max\.connection.*": "nodes have limits of their own; QUOTA SET connection_creation_rate limits an address",
-    r"connections\.max\.reauth\.ms": "nothing to do: a login ends when its password changes",
+    r"connections\.max\.reauth\.ms": "nothing to do: a login ends when its password changes, and a broker's "
+    "when its credential is deleted",
     r"ssl\.(cipher\.suites|enabled\.protocols|protocol)": "nodes support TLS 1.2 and 1.3, with the ciphers of OpenSSL",
     r".*callback\.handler\.class|sasl\.(kerberos|oauthbearer)\..*": "nodes know only the passwords of SCRAM SET: give "
     "each user one, and let it log in with SCRAM or PLAIN",
@@ -125,6 +127,7 @@ class Translation:
                 if text not in ("true", "false"):
                     raise self._fault(f"{key} must be true or false, not {text[:40]}")
                 self.tables.setdefault(table, {})[setting] = text == "true"
+        self._broker_properties()
         self._access(protocol)
         if protocol.endswith("SSL"):
             self._tls()
@@ -133,6 +136,14 @@ class Translation:
         for key in self._properties:
             if key not in self.taken:
                 self.left.setdefault(key, _advice(key))
+
+    def _broker_properties(self) -> None:
+        entries = [f"{key}={value}" for key in sorted(PROPERTIES) if (value := self._take(key))]
+        try:
+            if parse_properties(entries):
+                self.tables.setdefault("controller", {})["broker_properties"] = entries
+        except ValueError as exc:
+            raise self._fault(str(exc)) from None
 
     # --- reading properties
 
