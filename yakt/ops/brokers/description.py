@@ -1,0 +1,187 @@
+"""What the admin API tells about a cluster, and its conversion into a metadata image. Pure.
+
+With the image, `yakt.queries` can answer questions about any Kafka cluster by the same rules as for a node. Records
+have some fields that the admin API does not provide, such as broker epochs. They get placeholders here, and
+`reads` replaces those with null in its answers.
+"""
+
+from collections.abc import Iterator, Mapping, Sequence
+from itertools import islice
+from math import inf
+from typing import NamedTuple
+
+import msgspec
+
+from yakt.ids import ZERO_UUID, Uuid
+from yakt.image.effective_configs import MIN_INSYNC_REPLICAS, ConfigSource, EffectiveConfig
+from yakt.image.image import MetadataImage
+from yakt.kafka.messages.cluster import DescribeClusterBroker, DescribeQuorumResponse
+from yakt.kafka.messages.replicas import MetadataResponseTopic
+from yakt.kafka.messages.topics import OngoingPartitionReassignment
+from yakt.metadata import records as r
+from yakt.metadata.directories import MIGRATING, directory_of_broker
+from yakt.metadata.features import KRAFT_VERSION
+from yakt.metadata.rows import BROKER_CONFIG, TOPIC_CONFIG
+from yakt.metadata.settings import ControllerSettings
+from yakt.net.address import Address
+from yakt.ops.follow.quorum_rows import quorum_answer, voter_reports
+from yakt.queries import what_if
+from yakt.queries.quorum_outlook import Outlook, Reports, survey
+
+BATCH_RECORDS = 1000
+OFFLINE_DIRECTORY = Uuid(b"offline log dir.")
+"""The directory of an offline replica on a live broker. No broker registers it, which is how the log represents a
+failed directory. The reserved id LOST would claim more than is known: that the disk was replaced.
+"""
+
+
+class Doubt(NamedTuple):
+    """A reason why a description may be incomplete or out of date.
+
+    `is_lasting` means that somebody must change a setting or a permission. `broker` is set if the doubt is only that
+    this broker does not answer.
+    """
+
+    text: str
+    is_lasting: bool = False
+    broker: int | None = None
+
+
+class Quorum:
+    """The active controller's description of the quorum. The response must have one partition, without an error."""
+
+    def __init__(self, response: DescribeQuorumResponse) -> None:
+        self.response = response
+        state = response.topics[0].partitions[0]
+        self.leader, self.epoch, self.high_watermark = state.leader_id, state.leader_epoch, state.high_watermark
+        self.fetched_ms = {voter.replica_id: voter.last_fetch_timestamp for voter in state.current_voters}
+        """When each voter last fetched, by the leader's clock, or -1. The leader's own entry is the present time."""
+        self.addresses = {
+            node.node_id: Address(at.host, at.port) for node in response.nodes for at in node.listeners[:1]
+        }
+        self.reports: Reports = voter_reports(quorum_answer(response, 0, 0).rows)
+
+
+class Description(msgspec.Struct, frozen=True, kw_only=True):
+    """The responses of one reading. They show at least everything below `offset`."""
+
+    cluster_id: str = ""
+    offset: int = 0
+    quorum: Quorum | None = None
+    features: Mapping[str, int] = {}
+    brokers: Mapping[int, DescribeClusterBroker] = {}
+    """The registered brokers. The host is empty for a fenced broker that is known only from replica lists."""
+    topics: Sequence[MetadataResponseTopic] = ()
+    reassignments: Mapping[tuple[str, int], OngoingPartitionReassignment] = {}
+    eligible: Mapping[tuple[str, int], tuple[tuple[int, ...], tuple[int, ...]]] = {}
+    """The ELR and the last known ELR of the partitions that have either."""
+    topic_configs: Mapping[str, Mapping[str, str]] = {}
+    """The configs that are set on each topic itself."""
+    broker_configs: Mapping[int, Mapping[str, EffectiveConfig]] = {}
+    may_alter: bool = True
+    """Whether the user has the permission Alter on the cluster, which leader elections need."""
+    doubts: Sequence[Doubt] = ()
+
+
+class DescribedCluster:
+    """The image of a description, with the other inputs that `yakt.queries` needs."""
+
+    def __init__(self, description: Description) -> None:
+        self.description = description
+        self.image = _image_of(description)
+        quorum = description.quorum
+        self.outlook: Outlook = survey(self.image, None, None if quorum is None else quorum.reports, is_present=True)
+        minimums = (int(configs[MIN_INSYNC_REPLICAS].value) for configs in description.broker_configs.values())
+        self.settings = ControllerSettings(
+            node_id=-1 if quorum is None else quorum.leader,
+            cluster_id=description.cluster_id,
+            # This value applies to partitions without a leader, which any broker may lead next.
+            min_insync_replicas=max(minimums, default=1),
+            preferred_election_interval_s=inf,
+        )
+
+    @property
+    def circumstances(self) -> what_if.Circumstances:
+        """The quorum and the doubts, for the verdicts of WHATIF."""
+        doubts = [doubt.text for doubt in self.description.doubts]
+        return what_if.Circumstances(self.description.offset, self.outlook, doubts=doubts)
+
+    def forecast(self, question: what_if.Question) -> what_if.Forecast:
+        """Compute a complete forecast. Raises RefusedError for an unknown broker or rack."""
+        image = self.image
+        forecast = what_if.Forecast(image, question)
+        completions = what_if.completions_of(image, self.outlook.voters)
+        for _ in forecast.work_out(image, image.topics.sorted_keys(), self.settings, completions):
+            pass
+        return forecast
+
+
+def _image_of(description: Description) -> MetadataImage:
+    image, records = MetadataImage(), records_of(description)
+    while batch := list(islice(records, BATCH_RECORDS)):
+        image.stop_reporting()
+        image.replay(image.end_offset, 0, 0, batch)
+    image.kraft_version = description.features.get(KRAFT_VERSION, 0)
+    image.skip(description.offset, 0 if description.quorum is None else description.quorum.epoch)
+    return image
+
+
+def records_of(description: Description) -> Iterator[r.Record]:
+    """The records whose replay gives the described state."""
+    for name, level in description.features.items():
+        if name != KRAFT_VERSION:
+            yield r.FeatureLevelRecord(name, level)
+    for broker_id, broker in description.brokers.items():
+        points = (r.BrokerEndpoint("", broker.host, broker.port, 0),) if broker.host else ()
+        directories = (directory_of_broker("", broker_id),)
+        yield r.RegisterBrokerRecord(
+            broker_id, ZERO_UUID, 0, points, (), broker.rack or None, broker.is_fenced, log_dirs=directories
+        )
+    yield from _broker_configs(description)
+    live = {broker_id for broker_id, broker in description.brokers.items() if not broker.is_fenced}
+    for topic in description.topics:
+        name = topic.name or ""
+        yield r.TopicRecord(name, topic.topic_id)
+        for key, value in description.topic_configs.get(name, {}).items():
+            yield r.ConfigRecord(TOPIC_CONFIG, name, key, value)
+        yield from _partitions(description, topic, live)
+
+
+def _broker_configs(description: Description) -> Iterator[r.Record]:
+    """A value from a broker's properties file becomes that broker's own config, because brokers can differ.
+
+    Brokers also disagree about a cluster default for a moment after it has changed. Each then keeps its own value.
+    """
+    defaults: dict[str, str] = {}
+    for broker_id, configs in description.broker_configs.items():
+        for key, (value, source) in configs.items():
+            if source != ConfigSource.CLUSTER or defaults.setdefault(key, value) != value:
+                yield r.ConfigRecord(BROKER_CONFIG, str(broker_id), key, value)
+    for key, value in defaults.items():
+        yield r.ConfigRecord(BROKER_CONFIG, "", key, value)
+
+
+def _partitions(description: Description, topic: MetadataResponseTopic, live: set[int]) -> Iterator[r.Record]:
+    for one in topic.partitions:
+        key, replicas = (topic.name or "", one.partition_index), one.replica_nodes
+        moving = description.reassignments.get(key)
+        if moving is not None and set(moving.replicas) != set(replicas):
+            moving = None  # The reassignment has started since the Metadata response.
+        directories: tuple[Uuid, ...] = ()
+        if failed := live.intersection(one.offline_replicas):
+            directories = tuple(OFFLINE_DIRECTORY if member in failed else MIGRATING for member in replicas)
+        elr, last_known_elr = description.eligible.get(key, (None, None))
+        yield r.PartitionRecord(
+            partition_id=one.partition_index,
+            topic_id=topic.topic_id,
+            replicas=replicas,
+            isr=one.isr_nodes,
+            removing_replicas=() if moving is None else moving.removing_replicas,
+            adding_replicas=() if moving is None else moving.adding_replicas,
+            leader=one.leader_id,
+            leader_epoch=one.leader_epoch,
+            partition_epoch=0,
+            directories=directories,
+            eligible_leader_replicas=elr,
+            last_known_elr=last_known_elr,
+        )

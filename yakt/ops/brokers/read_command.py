@@ -1,0 +1,85 @@
+"""A read that is answered from brokers instead of a node: `yakt whatif each broker --bootstrap-server HOST:PORT`."""
+
+import argparse
+import time
+from collections.abc import Sequence
+from pathlib import Path
+
+import trio
+
+from yakt.client import one_shot
+from yakt.client.command_words import TypedCommand, read_command, split_options
+from yakt.client.connection_options import CONNECTION_OPTIONS
+from yakt.client.exit_status import NOT_REACHED, USAGE
+from yakt.client.output import complain
+from yakt.client.printing import print_replies
+from yakt.client.servers import parse_addresses
+from yakt.errors import RefusedError
+from yakt.line.grammar import parse
+from yakt.metadata.answers import Result
+from yakt.metadata.printable import printable
+from yakt.ops.brokers.broker_links import ContactLost, Unreachable
+from yakt.ops.brokers.cluster_arguments import open_links
+from yakt.ops.brokers.description import DescribedCluster, Description
+from yakt.ops.brokers.liveness import Prober
+from yakt.ops.brokers.reader import describe_cluster
+from yakt.ops.brokers.reads import Reads, read_of
+
+_OPTIONS = {"--bootstrap-server": "the address of a broker, HOST:PORT", "--command-config": "a client properties file"}
+
+
+def run(words: Sequence[str]) -> int:
+    """Print the reply as that of a node, and return the exit status. Raises YaktError if the login is refused."""
+    try:
+        items, _ = split_options(words, _OPTIONS)
+        if items[:1] == ["help"] or not {"-h", "--help"}.isdisjoint(items):
+            return one_shot.run(items)
+        command = read_command(words, _OPTIONS)
+        arguments = _cluster_arguments(command)
+    except ValueError as exc:
+        complain(f"yakt: {printable(str(exc))}")
+        return USAGE
+    reads: Reads | None = None
+    warnings: list[str] = []
+
+    def answer(line: str) -> Result:
+        nonlocal reads
+        parsed = parse(line.encode(errors="surrogateescape"))
+        try:
+            read, min_offset = read_of(None if parsed is None else parsed.request)
+            if reads is None:
+                description = trio.run(_describe, arguments)
+                warnings.extend(doubt.text for doubt in description.doubts)
+                reads = Reads(DescribedCluster(description), time.time_ns() // 1_000_000)
+            found = reads.answer(read, min_offset)
+        except RefusedError as refusal:
+            return refusal
+        if "reasons" in found.pairs:  # WHATIF has the doubts in its reply.
+            warnings.clear()
+        return found
+
+    try:
+        status = print_replies(command, answer)
+    except (Unreachable, ContactLost) as exc:
+        complain(f"yakt: {printable(str(exc))}")
+        return NOT_REACHED
+    for warning in warnings:
+        complain(f"yakt: warning: {printable(warning)}")
+    return status
+
+
+def _cluster_arguments(command: TypedCommand) -> argparse.Namespace:
+    options = command.options
+    for flag in CONNECTION_OPTIONS:
+        if flag in options:
+            raise ValueError(
+                f"{flag} is for a YAKt node, and cannot be combined with --bootstrap-server; the TLS and login "
+                "settings for brokers belong in --command-config FILE"
+            )
+    path = Path(options["--command-config"]) if "--command-config" in options else None
+    return argparse.Namespace(bootstrap_server=parse_addresses(options["--bootstrap-server"]), command_config=path)
+
+
+async def _describe(arguments: argparse.Namespace) -> Description:
+    async with open_links(arguments, "yakt") as links:
+        return await describe_cluster(Prober(links))

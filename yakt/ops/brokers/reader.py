@@ -1,0 +1,250 @@
+"""Reads the state of any Kafka cluster from its brokers, with the admin API. Nothing is changed.
+
+All metadata comes from one current broker (see `liveness`). If that broker fails, the reading starts again, because
+another broker may be at an earlier offset. Whatever cannot be found out becomes a `Doubt`.
+"""
+
+from collections.abc import Iterator, Mapping, Sequence
+from contextlib import contextmanager
+from typing import Any
+
+from yakt.image.effective_configs import MIN_INSYNC_REPLICAS, UNCLEAN_ELECTION, ConfigSource, EffectiveConfig
+from yakt.kafka import apis
+from yakt.kafka.apis import Api
+from yakt.kafka.client import KafkaError, KafkaRefusalError
+from yakt.kafka.error_codes import ErrorCode
+from yakt.kafka.messages import cluster, configs, replicas, topics
+from yakt.metadata.acls import OPERATIONS
+from yakt.metadata.features import ELR_VERSION, METADATA_VERSION, OFF, SUPPORTED
+from yakt.metadata.records import NO_LEADER
+from yakt.metadata.rows import BROKER_CONFIG, TOPIC_CONFIG
+from yakt.net.address import Address
+from yakt.ops.brokers.admin import FENCED_BROKERS_SINCE, RESOURCES_MAX, TIMEOUT_MS
+from yakt.ops.brokers.broker_links import METADATA, BrokerLinks, ContactLost
+from yakt.ops.brokers.description import Description, Doubt
+from yakt.ops.brokers.liveness import PERMISSIONS, Liveness, Prober, ask_briefly, ask_each, check_error
+
+ATTEMPTS = 3
+KEYS = (MIN_INSYNC_REPLICAS, UNCLEAN_ELECTION)
+AUTHORIZER = "authorizer.class.name"
+_DELETED = ErrorCode.UNKNOWN_TOPIC_OR_PARTITION
+
+
+async def describe_cluster(prober: Prober) -> Description:
+    """Read the present state. Raises ContactLost if no broker can describe it."""
+    for _ in range(ATTEMPTS):
+        liveness = await prober.probe()
+        try:
+            return await _Reading(prober.links, liveness).run()
+        except KafkaError as exc:
+            failure = str(exc)
+            prober.try_last(liveness.source)
+    raise ContactLost(f"no broker could describe the cluster: {failure}")
+
+
+class _Reading:
+    """One attempt. Its methods raise KafkaError if the current broker fails."""
+
+    def __init__(self, links: BrokerLinks, liveness: Liveness) -> None:
+        self._links = links
+        self._liveness = liveness
+        self._doubts = [*filter(None, [liveness.doubt]), *liveness.silent.values()]
+
+    async def run(self) -> Description:
+        liveness, features = self._liveness, self._features()
+        metadata: replicas.MetadataResponse = await self._ask(METADATA, replicas.MetadataRequest(None, False))
+        found = [topic for topic in metadata.topics if self._is_described(METADATA, topic.error_code)]
+        names = [topic.name or "" for topic in found]
+        unfenced = {one.node_id: Address(one.host, one.port) for one in metadata.brokers}
+        self._check_listeners(found, unfenced)
+        registered = cluster.DescribeClusterResponse()
+        with self._refusal_as_doubt():
+            request = cluster.DescribeClusterRequest(True, include_fenced_brokers=True)
+            registered = await self._ask(apis.DESCRIBE_CLUSTER, request)
+        reassignments = await self._reassignments()
+        eligible = await self._eligible(found) if features.get(ELR_VERSION) else {}
+        topic_configs = await self._topic_configs(names)
+        broker_configs, has_authorizer = await self._broker_configs(
+            {broker_id: address for broker_id, address in unfenced.items() if broker_id not in liveness.silent}
+        )
+        if has_authorizer:
+            await self._check_hidden_topics(names, {broker_id: unfenced[broker_id] for broker_id in broker_configs})
+        return Description(
+            cluster_id=self._links.cluster_id or "",
+            offset=liveness.versions.finalized_features_epoch + 1,
+            quorum=liveness.quorum,
+            features=features,
+            brokers=self._brokers(metadata, registered),
+            topics=found,
+            reassignments=reassignments,
+            eligible=eligible,
+            topic_configs=topic_configs,
+            broker_configs=broker_configs,
+            may_alter=bool(registered.cluster_authorized_operations >> OPERATIONS["ALTER"] & 1),
+            doubts=list(dict.fromkeys(self._doubts)),
+        )
+
+    async def _ask(self, api: Api, request: Any) -> Any:
+        response = await self._links.ask_at(self._liveness.source, api, request)
+        check_error(api, getattr(response, "error_code", 0))
+        return response
+
+    @contextmanager
+    def _refusal_as_doubt(self) -> Iterator[None]:
+        try:
+            yield
+        except KafkaRefusalError as exc:
+            self._doubts.append(Doubt(str(exc), is_lasting=True))
+
+    def _is_described(self, api: Api, code: int) -> bool:
+        """Whether the result for one topic can be used. A topic that has just been deleted leaves no doubt."""
+        if code and code != _DELETED:
+            with self._refusal_as_doubt():
+                check_error(api, code)
+        return not code
+
+    def _features(self) -> dict[str, int]:
+        levels = {one.name: one.max_version_level for one in self._liveness.versions.finalized_features}
+        if METADATA_VERSION not in levels:
+            text = f"the brokers report no {METADATA_VERSION}: Kafka 3.9 or later is needed, in KRaft mode"
+            self._doubts.append(Doubt(text, is_lasting=True))
+        for name, level in levels.items():
+            if level > SUPPORTED.get(name, OFF).most:
+                text = f"{name} is at level {level}, whose rules this release of YAKt does not know: use a newer one"
+                self._doubts.append(Doubt(text, is_lasting=True))
+        return levels
+
+    def _brokers(
+        self, metadata: replicas.MetadataResponse, registered: cluster.DescribeClusterResponse
+    ) -> dict[int, cluster.DescribeClusterBroker]:
+        """All brokers. Metadata decides which of them are fenced, so that this agrees with the partitions."""
+        broker = cluster.DescribeClusterBroker
+        found = {}
+        versions = {one.api_key: one.max_version for one in self._liveness.versions.api_keys}
+        if versions.get(apis.DESCRIBE_CLUSTER.key, 0) < FENCED_BROKERS_SINCE:
+            members = {member for topic in metadata.topics for one in topic.partitions for member in one.replica_nodes}
+            found = {member: broker(member, is_fenced=True) for member in members}
+        found |= {
+            one.broker_id: broker(one.broker_id, one.host, one.port, one.rack, True) for one in registered.brokers
+        }
+        return found | {one.node_id: broker(one.node_id, one.host, one.port, one.rack) for one in metadata.brokers}
+
+    def _check_listeners(
+        self, found: Sequence[replicas.MetadataResponseTopic], unfenced: Mapping[int, Address]
+    ) -> None:
+        """Metadata omits a live broker that lacks the listener which we use, and shows its partitions as offline."""
+        in_sync = {
+            one.isr_nodes
+            for topic in found
+            for one in topic.partitions
+            if one.leader_id != NO_LEADER or one.error_code == ErrorCode.LISTENER_NOT_FOUND
+        }
+        for member in sorted({member for isr in in_sync for member in isr} - unfenced.keys()):
+            text = (
+                f"broker {member} is in sync, but is not listed as alive: if this persists, give --bootstrap-server "
+                "the port of a listener that all brokers have"
+            )
+            self._doubts.append(Doubt(text, broker=member))
+
+    async def _reassignments(self) -> dict[tuple[str, int], topics.OngoingPartitionReassignment]:
+        if self._liveness.quorum is not None:  # Only the active controller answers this request.
+            with self._refusal_as_doubt():
+                request = topics.ListPartitionReassignmentsRequest(TIMEOUT_MS)
+                response = await self._ask(apis.LIST_PARTITION_REASSIGNMENTS, request)
+                return {(topic.name, one.partition_index): one for topic in response.topics for one in topic.partitions}
+        return {}
+
+    async def _eligible(
+        self, found: Sequence[replicas.MetadataResponseTopic]
+    ) -> dict[tuple[str, int], tuple[tuple[int, ...], tuple[int, ...]]]:
+        """The eligible leader replicas, which only partitions with replicas outside the ISR can have."""
+        api, eligible = apis.DESCRIBE_TOPIC_PARTITIONS, {}
+        short = [one for one in found if any(len(row.isr_nodes) < len(row.replica_nodes) for row in one.partitions)]
+        with self._refusal_as_doubt():
+            for names in _chunks([topic.name or "" for topic in short]):
+                asked, cursor = tuple(map(replicas.TopicRequest, names)), None
+                while True:
+                    page = await self._ask(api, replicas.DescribeTopicPartitionsRequest(asked, cursor=cursor))
+                    eligible |= {
+                        (topic.name, one.partition_index): (
+                            one.eligible_leader_replicas or (),
+                            one.last_known_elr or (),
+                        )
+                        for topic in page.topics
+                        if self._is_described(api, topic.error_code)
+                        for one in topic.partitions
+                        if one.eligible_leader_replicas or one.last_known_elr
+                    }
+                    if page.next_cursor is None:
+                        break
+                    if page.next_cursor == cursor:
+                        raise KafkaError(f"{api.name} returns the same page again")
+                    cursor = page.next_cursor
+        return eligible
+
+    async def _topic_configs(self, names: Sequence[str]) -> dict[str, dict[str, str]]:
+        found = {}
+        for chunk in _chunks(names):
+            resources = tuple(configs.DescribeConfigsResource(TOPIC_CONFIG, name, KEYS) for name in chunk)
+            response = await self._ask(apis.DESCRIBE_CONFIGS, configs.DescribeConfigsRequest(resources))
+            if len(response.results) != len(chunk):
+                raise KafkaError("DescribeConfigs has left out some topics")
+            for result in response.results:
+                own = {one.name: one.value for one in result.configs if one.config_source == ConfigSource.TOPIC}
+                if self._is_described(apis.DESCRIBE_CONFIGS, result.error_code) and own:
+                    found[result.resource_name] = own
+        return found
+
+    async def _broker_configs(
+        self, brokers: Mapping[int, Address]
+    ) -> tuple[dict[int, dict[str, EffectiveConfig]], bool]:
+        """Each broker's own values of `KEYS`, and whether any broker may have an authorizer."""
+        found: dict[int, dict[str, EffectiveConfig]] = {}
+        authorizers: set[str | None] = set()
+
+        async def ask(broker_id: int, address: Address) -> None:
+            resource = configs.DescribeConfigsResource(BROKER_CONFIG, str(broker_id), (*KEYS, AUTHORIZER))
+            request = configs.DescribeConfigsRequest((resource,))
+            results = (await ask_briefly(self._links, address, apis.DESCRIBE_CONFIGS, request)).results
+            for result in results:
+                check_error(apis.DESCRIBE_CONFIGS, result.error_code)
+            values = {
+                one.name: EffectiveConfig(one.value.strip(), one.config_source)
+                for result in results
+                for one in result.configs
+                if one.value is not None
+            }
+            if not values.keys() >= {*KEYS} or not values[MIN_INSYNC_REPLICAS].value.lstrip("+").isdecimal():
+                raise KafkaRefusalError(f"broker {broker_id} does not report its {' and '.join(KEYS)}: use yakt follow")
+            authorizers.add(values[AUTHORIZER].value if AUTHORIZER in values else None)
+            found[broker_id] = {key: values[key] for key in KEYS}
+
+        self._doubts += (await ask_each(brokers, ask)).values()
+        return dict(sorted(found.items())), authorizers != {""}
+
+    async def _check_hidden_topics(self, visible: Sequence[str], brokers: Mapping[int, Address]) -> None:
+        """Metadata silently omits the topics that the user may not describe, but DescribeLogDirs lists all replicas.
+
+        A name that only the log directories have can also belong to a topic that has just been deleted or created.
+        Metadata tells these cases apart when it is asked for that name. The names themselves are never shown.
+        """
+        stored: set[str] = set()
+
+        async def ask(_broker_id: int, address: Address) -> None:
+            response = await self._links.ask_at(address, apis.DESCRIBE_LOG_DIRS, replicas.DescribeLogDirsRequest(None))
+            check_error(apis.DESCRIBE_LOG_DIRS, response.error_code)
+            stored.update(topic.name for result in response.results for topic in result.topics if topic.partitions)
+
+        self._doubts += (await ask_each(brokers, ask)).values()
+        hidden = 0
+        for names in _chunks(sorted(stored.difference(visible))):
+            asked = tuple(replicas.MetadataRequestTopic(name=name) for name in names)
+            response = await self._ask(METADATA, replicas.MetadataRequest(asked, allow_auto_topic_creation=False))
+            hidden += sum(topic.error_code not in (ErrorCode.NONE, _DELETED) for topic in response.topics)
+        if hidden:
+            are = "1 topic is" if hidden == 1 else f"{hidden} topics are"
+            self._doubts.append(Doubt(f"{are} hidden: {PERMISSIONS}", is_lasting=True))
+
+
+def _chunks(names: Sequence[str]) -> Iterator[Sequence[str]]:
+    return (names[start : start + RESOURCES_MAX] for start in range(0, len(names), RESOURCES_MAX))
