@@ -94,7 +94,7 @@ def test_following_the_advice_for_a_mistyped_dry_run_writes_nothing(write, node,
 @pytest.mark.parametrize(
     ("typed", "message"),
     [
-        ("config set broker/ a.b=1 --bootstrap-server b:9092", "--server HOST:PORT, where PORT is its line port"),
+        ("config set broker/ a.b=1 --bootstrap-controller b:9092", "--server HOST:PORT, where PORT is its line port"),
         ("config set broker/ a.b=1 --force", "config set has no option --force; the usage is config set ENTITY"),
         ("config set broker/ a.b=1 --config check=false", "check= is an option"),
         ("config set broker/ a.b=1 --config --dry-run", "--config needs KEY=VALUE"),

@@ -1,4 +1,4 @@
-"""The script of docs/whatif.md, with brokers that are registered by hand. tests/kafka/real has it with Kafka's."""
+"""Operators have copied the script in the manual of 0.4.0, so it must keep working."""
 
 import os
 import re
@@ -11,8 +11,7 @@ import trio
 from tests.support.cluster import HANGS_S, ok, real_cluster
 from yakt.lab.dev.own_command import yakt_command
 
-PAGE = Path(__file__).parents[2] / "docs" / "whatif.md"
-[SCRIPT] = re.findall(r"```sh\n(#!.*?)```", PAGE.read_text(encoding="utf-8"), re.DOTALL)
+SCRIPT = (Path(__file__).parents[1] / "testdata" / "rolling-restart-0.4.0.sh").read_text(encoding="utf-8")
 REGISTER = "BROKER REGISTER {} host=localhost port=9092 session=3600000 alive=true timeout=60000"
 RESTART = f'echo "restart $0" && yakt broker fence $0 && yakt {REGISTER.format("$0")}'
 

@@ -40,6 +40,8 @@ class Subcommand(NamedTuple):
 
     module: str
     summary: str
+    runs_program: bool = False
+    """Whether the words after `--` are another program. They become `arguments.program`, exactly as they are."""
 
 
 _QUERY = "Query a running cluster"
@@ -57,7 +59,10 @@ _GROUPS: Mapping[str, Mapping[str, Subcommand]] = {
         "probe": Subcommand("yakt.client.probe", "check that the node on this machine responds, without logging in"),
         "completion": Subcommand("yakt.cli.completion", "print a shell completion script for bash, zsh or fish"),
     },
-    "Move replicas between brokers": {
+    "Restart servers and move replicas": {
+        "roll": Subcommand(
+            "yakt.ops.roll.command", "restart the servers of any Kafka cluster in a safe order", runs_program=True
+        ),
         "reassign": Subcommand(
             "yakt.ops.reassign.command", "decommission, add or rebalance the brokers of a Kafka cluster"
         ),
@@ -147,7 +152,18 @@ def subcommand_first(words: Sequence[str]) -> list[str]:
     return [*rest[:count], *words[:place], *rest[count:]]
 
 
+def _split_at_dashes(words: Sequence[str]) -> tuple[Sequence[str], Sequence[str]]:
+    """The words before and after the first `--`."""
+    place = words.index("--") if "--" in words else len(words)
+    return words[:place], words[place + 1 :]
+
+
 def _run_line(words: Sequence[str]) -> int:
+    own = _split_at_dashes(words)[0]
+    if any(word.partition("=")[0] == "--bootstrap-server" for word in own):
+        from yakt.ops.brokers import read_command
+
+        return read_command.run(words)
     from yakt.client import one_shot
 
     return one_shot.run(words)
@@ -155,6 +171,9 @@ def _run_line(words: Sequence[str]) -> int:
 
 def _run_subcommand(name: str, subcommand: Subcommand, words: Sequence[str]) -> int:
     module, parser = load_subcommand(name, subcommand)
+    if subcommand.runs_program:
+        words, program = _split_at_dashes(words)
+        parser.set_defaults(program=program)
     arguments = parser.parse_args(words)
     status = module.run(arguments)
     if status == NOT_REACHED and name != "shell" and getattr(arguments, "server", ""):  # the shell does this itself
@@ -252,6 +271,7 @@ def _overview() -> str:
             "  yakt topic create orders --partitions 6 --config retention.ms=7d --dry-run",
             "  yakt status --json",
             "--server HOST:PORT[,…] or $YAKT_SERVER names the servers; by default, they are 127.0.0.1:7201 to 7203.",
+            "--bootstrap-server HOST:PORT asks Kafka's brokers instead, for whatif, explain, summary and some lists.",
             "--user USER or $YAKT_USER logs in; the password is $YAKT_PASSWORD, or is prompted for.",
             "A terminal gets tables. --raw or YAKT_RAW=1 prints the lines of the protocol, as a pipe gets them.",
             "",

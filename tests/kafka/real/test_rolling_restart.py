@@ -1,57 +1,33 @@
-"""The script of docs/whatif.md and the monitor `yakt follow`, beside three combined servers of Kafka's."""
+"""`yakt roll` and WHATIF from a bootstrap address on real clusters, compared with `yakt follow` and with a producer."""
 
-import os
+import json
 import re
-import shlex
-import subprocess
 import urllib.request
-from pathlib import Path
+from functools import partial
 
 import confluent_kafka
 import pytest
 import trio
 
-from tests.kafka.lab.combined import HANGS_S, combined_servers
+from tests.kafka.lab.combined import CLUSTER_ID, combined_servers
+from tests.kafka.lab.kafka_controller import KafkaController
 from tests.kafka.lab.releases import BEFORE_RELEASE, NEWEST, OLDEST
+from tests.ops.roll.rolls import Rolls
 from tests.support.follower import following
+from yakt.lab.dev import processes
+from yakt.lab.dev.brokers import BrokerProcess
+from yakt.lab.dev.cluster import open_cluster
+from yakt.lab.dev.configs import dev_configs, for_brokers
 from yakt.lab.dev.own_command import yakt_command
 
 pytestmark = [pytest.mark.processes, pytest.mark.slow]
-PAGE = Path(__file__).parents[3] / "docs" / "whatif.md"
-PARTITIONS = 3
-ASK_THE_TEST = ("sh", "-c", 'echo "restart $0" && read -r _')
-
-
-async def run_script(kafka, follower, directory, after_each=None):
-    """Its exit status, the servers that it has restarted, and its standard error."""
-    [script] = re.findall(r"```sh\n(#!.*?)```", await trio.Path(PAGE).read_text(), re.DOTALL)
-    await trio.Path(directory / "rolling-restart").write_text(script)
-    yakt = trio.Path(directory / "yakt")
-    await yakt.write_text(f'#!/bin/sh\nexec {shlex.join(yakt_command())} "$@"\n')
-    await yakt.chmod(0o700)
-    path = f"{directory}{os.pathsep}{os.environ['PATH']}"
-    environment = {**os.environ, "PATH": path, "YAKT_SERVER": str(follower.line_address), "MIN_ISR": "2"}
-    pipes = dict.fromkeys(("stdin", "stdout", "stderr"), subprocess.PIPE)
-    process = await trio.lowlevel.open_process(
-        ["sh", str(directory / "rolling-restart"), *ASK_THE_TEST], env=environment, **pipes
-    )
-    restarted = []
-    try:
-        async for said in process.stdout:
-            for server_id in map(int, re.findall(rb"restart (\d+)", said)):
-                server = kafka.servers[server_id - 1]
-                server.terminate()
-                await server.wait_until("down")
-                await after_each()
-                server.start(kafka.nursery)  # The script has to wait for the start by itself.
-                restarted.append(server_id)
-                await process.stdin.send_all(b"\n")
-        errors = b"".join([part async for part in process.stderr])
-        return await process.wait(), restarted, errors.decode()
-    finally:
-        process.kill()
-        await trio.aclose_forcefully(process.stdio)
-        await trio.aclose_forcefully(process.stderr)
+PARTITIONS = 6
+HANGS_S = 600
+SETTINGS = {
+    "min.insync.replicas": "2",
+    "offsets.topic.num.partitions": "1",
+    "log.cleaner.dedupe.buffer.size": "2097152",
+}
 
 
 class Writer:
@@ -109,37 +85,82 @@ def metrics_of(follower):
         return {name: float(value) for name, value in re.findall(r"(?m)^(yakt_\S+) (\S+)$", response.read().decode())}
 
 
-@pytest.mark.parametrize(("version", "kraft_version"), [pytest.param(OLDEST, 0, marks=BEFORE_RELEASE), (NEWEST, 1)])
-async def test_the_script_restarts_all_servers_under_writes_and_stops_when_one_is_down(
+async def ask(bootstrap, *words):
+    """The exit status and the lines of a command that asks the brokers."""
+    command = yakt_command(*words, "--bootstrap-server", bootstrap, "--json")
+    done = await trio.run_process(command, capture_stdout=True, check=False)
+    return done.returncode, [json.loads(line) for line in done.stdout.splitlines()]
+
+
+async def same_verdicts(follower, bootstrap):
+    """Whether each broker can be spared, after checking that the brokers give the same rows as the metadata log."""
+
+    async def from_log():
+        rows, end = await follower.read("WHATIF EACH broker")
+        return end.pairs["safe"], [{"_": "broker", **row.pairs} for row in rows]
+
+    while True:  # The two answers are comparable only if the cluster has not changed between them.
+        is_safe, expected = before = await from_log()
+        status, (*rows, end) = await ask(bootstrap, "whatif", "each", "broker")
+        if await from_log() == before:
+            assert (status, rows) == (0 if is_safe else 5, expected), end
+            return {row["id"]: row["safe"] for row in rows}
+
+
+async def create_orders(tools, bootstrap):
+    size = ("--partitions", str(PARTITIONS), "--replication-factor", "3")
+    await trio.to_thread.run_sync(
+        tools, "topics", "--bootstrap-server", bootstrap, "--create", "--topic", "orders", *size
+    )
+
+
+async def roll_under_writes(directory, servers, nursery, bootstrap, *options):
+    """Restart all servers while a producer writes, and return the rounds. The roll is told only one broker."""
+    by_id, token = {server.id: server for server in servers}, trio.lowlevel.current_trio_token()
+    writer, restarted = Writer(bootstrap, **{"enable.idempotence": True, "log_level": 0}), []
+
+    async def restart(server_id):
+        server = by_id[server_id]
+        server.terminate()
+        await server.wait_until("down")
+        await writer.write_to_each_partition()  # WHATIF has called this outage safe.
+        server.start(nursery)  # The roll has to wait for the start by itself.
+        restarted.append(server_id)
+
+    with Rolls(directory, by_id, "--bootstrap-server", bootstrap.split(",")[0], *options) as rolls:
+        await writer.write_to_each_partition()
+        async with trio.open_nursery() as writing:
+            writing.start_soon(writer.keep_sending)
+            status = await trio.to_thread.run_sync(rolls.run, partial(trio.from_thread.run, restart, trio_token=token))
+            writing.cancel_scope.cancel()
+        assert (status, sorted(restarted), rolls.file.exists()) == (0, sorted(by_id), False), rolls.errors
+        assert (sum(rolls.values("restarted", "elected")) > 0, "warning" in rolls.errors) == (True, False)
+        assert set(rolls.values("restarted", "unelected")) == {0}
+    await writer.write_to_each_partition()
+    assert (writer.errors, len(writer.acknowledged)) == ([], writer.sent)
+    assert not await trio.to_thread.run_sync(read_back, bootstrap, writer.acknowledged)
+    for server in servers:
+        assert "NotEnoughReplicasException" not in server.log_path.read_text()
+    print(writer.sent, "records were written and read back")
+    return rolls.values("round", "ids")
+
+
+@pytest.mark.parametrize(("version", "kraft_version"), [(OLDEST, 0), pytest.param(NEWEST, 1, marks=BEFORE_RELEASE)])
+async def test_combined_servers_are_rolled_under_writes_but_not_while_one_is_down(
     kafka_tools, tmp_path, version, kraft_version
 ):
-    settings = {
-        "min.insync.replicas": "2",
-        "authorizer.class.name": "",
-        "offsets.topic.num.partitions": "1",
-        "metadata.log.max.record.bytes.between.snapshots": "2000",
-    }
+    settings = {**SETTINGS, "metadata.log.max.record.bytes.between.snapshots": "2000"}
     async with (
         combined_servers(kafka_tools(version), tmp_path, 3, kraft_version, settings) as kafka,
         following(tmp_path, kafka.controllers, "--min-isr", "2") as follower,
     ):
         bootstrap = ",".join(f"127.0.0.1:{port}" for port in kafka.broker_ports)
-        size = ("--partitions", str(PARTITIONS), "--replication-factor", "3")
-        await kafka.tool("topics", "--create", "--topic", "orders", *size)
+        await create_orders(kafka.tools, bootstrap)
         with trio.fail_after(HANGS_S):
-            await until(follower, "WHATIF EACH broker", safe=True)
             await until(follower, "HEALTH", tolerates=1, reasons=[])
-            writer = Writer(bootstrap, **{"enable.idempotence": True})
-            async with trio.open_nursery() as nursery:
-                nursery.start_soon(writer.keep_sending)
-                done = await run_script(kafka, follower, tmp_path, writer.write_to_each_partition)
-                nursery.cancel_scope.cancel()
-            assert done == (0, [1, 2, 3], "")
-            await writer.write_to_each_partition()
-        assert (writer.errors, len(writer.acknowledged)) == ([], writer.sent)
-        assert not await trio.to_thread.run_sync(read_back, bootstrap, writer.acknowledged)
-        for server in kafka.servers:
-            assert "NotEnoughReplicasException" not in server.log_path.read_text()
+            assert await same_verdicts(follower, bootstrap) == {1: True, 2: True, 3: True}
+        rounds = await roll_under_writes(tmp_path, kafka.servers, kafka.nursery, bootstrap, "--parallel", "2")
+        assert sorted(rounds) == [[1], [2], [3]]
 
         leader = (await follower.read("QUORUM SHOW"))[1].pairs["leader"]
         other, lost = sorted({1, 2, 3} - {leader})
@@ -150,10 +171,9 @@ async def test_the_script_restarts_all_servers_under_writes_and_stops_when_one_i
             assert re.match(rf"node {lost} .*has not fetched from Kafka's leader", health["reasons"][0])
             down = (await follower.read(f"WHATIF DOWN brokers=[{other}] except=orders,__consumer_offsets"))[1].pairs
             assert (down["safe"], down["quorum"]) == (False, "lost")
-            status, restarted, errors = await run_script(kafka, follower, tmp_path)
-            print(writer.sent, "records;", errors)
-            assert (status, restarted) == (1, [])
-            assert re.search(rf"(?s)^stopped, because .*quorum=lost.*node {lost} .*has not fetched", errors)
+            assert set((await same_verdicts(follower, bootstrap)).values()) == {True, False}
+            status, rows = await ask(bootstrap, "roll", str(tmp_path / "second.roll"), "--dry-run")
+            assert (status, rows[0]) == (5, {"_": "stopped", "reason": f"server {lost} is down"})
 
             metrics = metrics_of(follower)
             assert metrics[f'yakt_quorum_voter_last_fetch_seconds{{voter="{lost}"}}'] > 2
@@ -174,3 +194,80 @@ async def test_the_script_restarts_all_servers_under_writes_and_stops_when_one_i
         answered = await trio.run_process(question, capture_stdout=True, check=False)
         print(answered.stdout.decode())
         assert (answered.returncode, b"quorum=lost" in answered.stdout) == (5, True)
+
+
+@BEFORE_RELEASE
+async def test_six_brokers_in_three_racks_take_three_rounds_before_kafkas_dedicated_controllers(kafka_tools, tmp_path):
+    tools = kafka_tools(NEWEST)
+    places, ports = for_brokers(dev_configs(tmp_path, nodes=3, base_port=0), 6)
+    voters = [f"{place.node.id}@{place.peer.listen}" for place in places]
+    common = {"voters": voters, "release": tools.release, "report": print}
+    controllers = [
+        KafkaController(
+            id=number, port=place.peer.listen.port, data=tmp_path / f"kafka{number}",
+            log_path=tmp_path / f"kafka{number}.log", more=SETTINGS, **common,
+        )
+        for number, place in enumerate(places, 1)
+    ]  # fmt: skip
+    brokers = [
+        BrokerProcess(
+            id=one, port=port, cluster_id=CLUSTER_ID, directory=tmp_path, log_path=tmp_path / f"broker{one}.log",
+            replication=3, more={**SETTINGS, "broker.rack": "abc"[(one - 11) % 3]}, **common,
+        )
+        for one, port in ports.items()
+    ]  # fmt: skip
+    for controller in controllers:
+        await trio.to_thread.run_sync(controller.format, tools, CLUSTER_ID)
+    bootstrap = ",".join(broker.address for broker in brokers)
+    async with trio.open_nursery() as nursery:
+        try:
+            for group in (controllers, brokers):
+                for server in group:
+                    server.start(nursery)
+                await processes.wait_serving(group, HANGS_S)
+            await create_orders(tools, bootstrap)
+            rounds = await roll_under_writes(tmp_path, [*controllers, *brokers], nursery, bootstrap, "--parallel", "2")
+            assert (rounds[:3], sorted(rounds[3:])) == ([[11, 14], [12, 15], [13, 16]], [[1], [2], [3]])
+            async with following(tmp_path, ",".join(voters), "--min-isr", "2") as follower:
+                with trio.fail_after(HANGS_S):
+                    await check_an_unsafe_outage(follower, {broker.id: broker for broker in brokers}, bootstrap)
+        finally:
+            processes.kill_all([*controllers, *brokers])
+
+
+async def check_an_unsafe_outage(follower, brokers, bootstrap):
+    """Stop a second broker although WHATIF warns of it. Exactly the predicted partitions then refuse writes."""
+    first, second, _ = (await ask(bootstrap, "topic", "show", "orders"))[1][0]["replicas"]
+    await brokers[first].kill()
+    assert (await ask(bootstrap, "whatif", "down", f"brokers={second}"))[0] == 5  # whether or not it is fenced yet
+    await until(follower, "SUMMARY", fenced=1)
+    assert (await same_verdicts(follower, bootstrap))[second] is False
+    *harms, _ = (await ask(bootstrap, "whatif", "down", f"brokers={second}", "except=__consumer_offsets"))[1]
+    brokers[second].terminate()
+    await brokers[second].wait_until("down")
+    await until(follower, "SUMMARY", fenced=2)
+    *short, _ = (await ask(bootstrap, "partition", "list", "topic=orders", "below-min-isr=true"))[1]
+    assert [(one["partition"], one["isr"], one["elr"]) for one in short] == [
+        (one["partition"], one["isr"], [second]) for one in harms
+    ]
+    await same_verdicts(follower, bootstrap)
+    writer = Writer(bootstrap, retries=0, log_level=0)
+    await writer.write_to_each_partition()
+    assert set(writer.errors) == {"NOT_ENOUGH_REPLICAS"}
+    assert set(range(PARTITIONS)) - set(map(int, writer.acknowledged)) == {one["partition"] for one in harms}
+
+
+@BEFORE_RELEASE
+async def test_real_brokers_and_their_yakt_nodes_are_rolled_under_writes(kafka_tools, tmp_path):
+    configs, ports = for_brokers(dev_configs(tmp_path, nodes=3, base_port=0), 3)
+    async with trio.open_nursery() as nursery, open_cluster(configs, tmp_path, print) as cluster:
+        for (one, port), version in zip(ports.items(), (OLDEST, NEWEST, NEWEST), strict=True):
+            cluster.add_broker(one, port, kafka_tools(version).release, replication=3, more=SETTINGS)
+        servers = [*cluster.nodes.values(), *cluster.brokers.values()]
+        for server in servers:
+            cluster.start(server.id)
+        await processes.wait_serving(servers, HANGS_S)
+        bootstrap = ",".join(broker.address for broker in cluster.brokers.values())
+        await create_orders(kafka_tools(NEWEST), bootstrap)
+        rounds = await roll_under_writes(tmp_path, servers, nursery, bootstrap, "--parallel", "2")
+        assert (rounds[:3], sorted(rounds[3:])) == ([[11], [12], [13]], [[1], [2], [3]])

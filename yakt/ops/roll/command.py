@@ -1,0 +1,221 @@
+"""The arguments of `yakt roll`, its signals and its exit status. `rolling` does the work."""
+
+import argparse
+import os
+import re
+import signal
+from pathlib import Path
+
+import trio
+
+from yakt.client.connection_options import FORMAT_OPTIONS
+from yakt.client.exit_status import DONE, REFUSED, TROUBLE, UNKNOWN
+from yakt.client.output import complain
+from yakt.client.printing import wants_raw_lines
+from yakt.client.units import parse_duration_ms
+from yakt.config.arguments import parsed_by
+from yakt.errors import YaktError
+from yakt.metadata.printable import printable
+from yakt.ops.brokers.broker_links import ContactLost, Unreachable
+from yakt.ops.brokers.cluster_arguments import UsageError, add_cluster_arguments, open_links
+from yakt.ops.brokers.liveness import Prober
+from yakt.ops.roll.report import Report
+from yakt.ops.roll.roll_file import RollFile, open_roll_file
+from yakt.ops.roll.rolling import Roll, StoppedError
+from yakt.ops.roll.rounds import Rules
+
+EXAMPLE = "yakt roll upgrade.roll --bootstrap-server broker1:9092 -- ssh {host} sudo systemctl restart kafka"
+
+
+def add_arguments(parser: argparse.ArgumentParser) -> None:
+    """Declare the options. `yakt.cli` passes the words after `--` as `program`, without parsing them."""
+    parser.formatter_class = argparse.RawDescriptionHelpFormatter
+    parser.allow_abbrev = False
+    parser.usage = "yakt roll FILE [OPTION …] -- COMMAND …"
+    parser.epilog = f"""\
+COMMAND restarts one server. In its words, {{id}}, {{host}} and {{role}} (broker, controller or combined) are replaced:
+  {EXAMPLE}
+
+A server is restarted only if WHATIF calls that safe. After an interruption, run the same command again to resume."""
+    parser.add_argument(
+        "file",
+        type=Path,
+        metavar="FILE",
+        help="a new file, in which the roll records its progress until it has finished",
+    )
+    parser.add_argument("--dry-run", action="store_true", help="print the rounds for the present state; change nothing")
+    parser.add_argument(
+        "--only",
+        type=parsed_by(lambda text: text if text in ("brokers", "controllers") else frozenset(_parse_ids(text))),
+        metavar="brokers|controllers|ID,…",
+        help="the servers to restart (default: all brokers and voters)",
+    )
+    parser.add_argument(
+        "--skip",
+        type=parsed_by(_parse_ids),
+        action="extend",
+        default=[],
+        metavar="ID,…",
+        help="neither restart these servers nor wait for them; WHATIF still applies",
+    )
+    parser.add_argument(
+        "--parallel",
+        type=parsed_by(_parse_count),
+        default=1,
+        metavar="N",
+        help="restart up to N brokers of one rack at a time, if they share no partition (default: 1)",
+    )
+    parser.add_argument(
+        "--except",
+        dest="except_topics",
+        type=lambda text: text.split(","),
+        action="extend",
+        default=[],
+        metavar="TOPIC,…",
+        help="accept that these topics go offline or fall under min ISR",
+    )
+    parser.add_argument(
+        "--except-unavoidable",
+        action="store_true",
+        help="accept that for partitions without a replica to spare, and for a quorum of one or two voters",
+    )
+    seconds = parsed_by(_parse_seconds)
+    parser.add_argument(
+        "--timeout",
+        type=seconds,
+        default=1800.0,
+        metavar="S",
+        help="the limit for each wait, in seconds (default: 1800)",
+    )
+    parser.add_argument(
+        "--pause",
+        type=seconds,
+        default=0.0,
+        metavar="S",
+        help="seconds to wait after a server is back, before it gets its leaderships (default: 0)",
+    )
+    add_cluster_arguments(parser)
+    for flag, text in FORMAT_OPTIONS.items():
+        parser.add_argument(flag, action="store_true", help=text)
+    parser.set_defaults(refuse_usage=parser.error)
+
+
+def _parse_ids(text: str) -> list[int]:
+    if not re.fullmatch(r"[0-9]{1,10}(,[0-9]{1,10})*", text):
+        raise ValueError(f"{text!r} is not a list of ids, such as 11,12")
+    return [int(one) for one in text.split(",")]
+
+
+def _parse_count(text: str) -> int:
+    if not re.fullmatch(r"[1-9][0-9]{0,2}", text):
+        raise ValueError(f"{text!r} is not a number from 1 to 999")
+    return int(text)
+
+
+def _parse_seconds(text: str) -> float:
+    return float(text) if re.fullmatch(r"[0-9]{1,9}(\.[0-9]+)?", text) else parse_duration_ms(text) / 1000
+
+
+def run(arguments: argparse.Namespace) -> int:
+    """Roll the cluster, and return the exit status. Raises KeyboardInterrupt after Ctrl-C."""
+    if (fault := _usage_fault(arguments)) is not None:
+        arguments.refuse_usage(fault)
+    if "--dry-run" in arguments.program and not arguments.dry_run:
+        complain("yakt: warning: this is a real roll: --dry-run comes after --, so it is passed to the command")
+    is_terminal = os.isatty(1) and os.isatty(2) and os.environ.get("TERM", "") not in ("", "dumb")
+    is_for_person = is_terminal and not (arguments.json or arguments.raw or wants_raw_lines())
+    report = Report(as_json=arguments.json, is_for_person=is_for_person)
+    try:
+        with open_roll_file(arguments.file, is_dry_run=arguments.dry_run) as file:
+            status = trio.run(_connect_and_roll, arguments, file, report)
+    except YaktError as exc:
+        complain(f"yakt: {printable(str(exc))}")
+        return exc.exit_status if isinstance(exc, Unreachable | UsageError) else REFUSED
+    if status == 128 + signal.SIGINT:
+        raise KeyboardInterrupt
+    if report.output.failure is not None:
+        # The status stays 0, because 5 would tell a script to run the finished roll again.
+        complain(f"yakt: the output could not be written: {report.output.failure.strerror}")
+    return status
+
+
+def _usage_fault(arguments: argparse.Namespace) -> str | None:
+    words = arguments.program
+    if not arguments.timeout:
+        return "--timeout must be more than 0"
+    if not words:
+        return None if arguments.dry_run else f"the command that restarts a server is missing; for example: {EXAMPLE}"
+    if not any("{id}" in word or "{host}" in word for word in words):
+        return f"the command needs {{id}} or {{host}} to name the server; for example: {EXAMPLE}"
+    if words[0].startswith(("{host}", "-")):
+        return f"the first word after -- must be a program, not {words[0]!r}; options of the roll come before --"
+    return None
+
+
+async def _connect_and_roll(arguments: argparse.Namespace, file: RollFile, report: Report) -> int:
+    """Returns the exit status. Raises YaktError only if nothing was restarted."""
+    rules = Rules(
+        only=arguments.only or "all",
+        skip=frozenset(arguments.skip),
+        parallel=arguments.parallel,
+        except_topics=tuple(arguments.except_topics),
+        except_unavoidable=arguments.except_unavoidable,
+    )
+    async with open_links(arguments, "yakt-roll") as links:
+        roll = Roll(
+            prober=Prober(links),
+            file=file,
+            report=report,
+            rules=rules,
+            command=arguments.program,
+            timeout_s=arguments.timeout,
+            pause_s=arguments.pause,
+        )
+        cause = await _run_until_signal(roll, report, is_dry_run=arguments.dry_run)
+    report.clear()
+    if cause is None:
+        report.end()
+        return DONE
+    if roll.restarts is None and not isinstance(cause, StoppedError | ContactLost | signal.Signals):
+        raise cause
+    report.stopped(f"interrupted by {cause.name}" if isinstance(cause, signal.Signals) else str(cause))
+    report.end()
+    if not arguments.dry_run:
+        _advise(roll, file)
+    if isinstance(cause, signal.Signals):
+        return 128 + cause
+    return UNKNOWN if isinstance(cause, ContactLost) else TROUBLE
+
+
+async def _run_until_signal(roll: Roll, report: Report, *, is_dry_run: bool) -> YaktError | signal.Signals | None:
+    """Returns what has ended the roll early, or None if it has finished."""
+    cause: YaktError | signal.Signals | None = None
+
+    async def work() -> None:
+        nonlocal cause
+        try:
+            await (roll.dry_run() if is_dry_run else roll.run())
+            cause = None  # A signal in the last moment has not kept the roll from finishing.
+        except YaktError as exc:
+            cause = exc
+        nursery.cancel_scope.cancel()
+
+    # SIGHUP is left alone, so that nohup works. Dying of any signal is safe; these two also get advice.
+    with trio.open_signal_receiver(signal.SIGINT, signal.SIGTERM) as signals:
+        async with trio.open_nursery() as nursery:
+            nursery.start_soon(work)
+            nursery.start_soon(report.keep_bar)
+            cause = signal.Signals(await anext(signals))
+            nursery.cancel_scope.cancel()
+    return cause
+
+
+def _advise(roll: Roll, file: RollFile) -> None:
+    name = printable(str(file.path))
+    for server, process in () if roll.restarts is None else roll.restarts.processes.items():
+        if process.is_running:
+            complain(
+                f"yakt: the command for {server} keeps running as process group {process.process_group}, because it "
+                f"may be between stop and start. {name} stays locked until it ends."
+            )
+    complain("yakt: to resume, run the same command again. --skip ID leaves out a server that cannot be repaired.")

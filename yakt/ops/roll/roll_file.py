@@ -1,0 +1,163 @@
+"""The file in which a roll records its progress, and whose lock excludes a second run of the same roll.
+
+The file has one JSON object per line. The first names the format and the cluster. Each other line gives the new state
+of a server:
+
+    {"yakt_roll":1,"cluster":"2RzU5CPhSIOjfQU-PhU-1w"}
+    {"id":11,"state":"pending"}
+    {"id":11,"state":"started","is_reachable":true}
+
+Lines are only appended, and the file is never replaced, because running restart commands hold the lock on its inode.
+A last line without its line feed was not synced, so nothing has depended on it, and it is ignored.
+"""
+
+import fcntl
+import os
+import stat
+from collections.abc import Iterable, Iterator
+from contextlib import ExitStack, contextmanager, suppress
+from pathlib import Path
+from typing import Literal, TypeAlias
+
+import msgspec
+
+from yakt.errors import YaktError
+from yakt.storage.files import sync_file, sync_path
+
+SIZE_MAX = 16 << 20
+State: TypeAlias = Literal["pending", "started", "restarted", "done"]
+
+
+class RollFileError(YaktError):
+    """The file cannot be read, written or locked, or belongs to something else."""
+
+
+class _Header(msgspec.Struct):
+    yakt_roll: Literal[1]
+    cluster: str
+
+
+class Entry(msgspec.Struct, frozen=True, omit_defaults=True):
+    """The state of one server. `is_reachable` says whether its listener accepted a connection before the restart."""
+
+    id: int
+    state: State
+    is_reachable: bool = False
+
+
+class RollFile:
+    """The progress of a roll, as `open_roll_file` provides it. The methods raise RollFileError."""
+
+    def __init__(self, path: Path, descriptor: int, text: bytes) -> None:
+        self.path = path
+        self.descriptor = descriptor
+        """The locked file. The lock lasts until every process that has inherited this descriptor has closed it."""
+        self.entries: dict[int, Entry] = {}
+        self._cluster_id: str | None = None
+        self._size = text.rfind(b"\n") + 1
+        if not text:
+            return
+        try:
+            header, *lines = text[: self._size].splitlines() if len(text) <= SIZE_MAX else []
+            self._cluster_id = msgspec.json.decode(header, type=_Header).cluster
+            self.entries = {one.id: one for one in (msgspec.json.decode(line, type=Entry) for line in lines)}
+        except (ValueError, RecursionError, msgspec.DecodeError):
+            raise RollFileError(
+                f"{path} is not the file of a roll, or is damaged, and was left unchanged: name a new file"
+            ) from None
+
+    def having(self, *states: State) -> set[int]:
+        """The ids of the servers that are in one of these states."""
+        return {entry.id for entry in self.entries.values() if entry.state in states}
+
+    def check_cluster(self, cluster_id: str) -> None:
+        """Refuse the file of another cluster."""
+        if self._cluster_id not in (None, cluster_id):
+            raise RollFileError(
+                f"{self.path} records a roll of cluster {self._cluster_id}, but the brokers belong to cluster "
+                f"{cluster_id}: name the brokers of that cluster, or a new file"
+            )
+
+    def begin(self, cluster_id: str, selected: Iterable[int]) -> None:
+        """Record the cluster, and those of the selected servers that no earlier run has recorded."""
+        if self._cluster_id is None:
+            self._append([_Header(1, cluster_id)])
+            self._cluster_id = cluster_id
+        self.record(*(Entry(one, "pending") for one in sorted(selected) if one not in self.entries))
+        with _explained(self.path, "written"):
+            sync_path(self.path.resolve().parent)
+
+    def record(self, *entries: Entry) -> None:
+        """Record new states. They are durable when this returns."""
+        self._append(entries)
+        self.entries |= {entry.id: entry for entry in entries}
+
+    def remove(self) -> None:
+        """Remove the file of a finished roll, so that the next roll starts from the beginning."""
+        with _explained(self.path, "removed"):
+            target = self.path.resolve()
+            if _has_name(self.descriptor, target):
+                target.unlink()
+                sync_path(target.parent)
+
+    def _append(self, lines: Iterable[msgspec.Struct]) -> None:
+        text, written = b"".join(msgspec.json.encode(line) + b"\n" for line in lines), 0
+        with _explained(self.path, "written"), ExitStack() as on_failure:
+            os.ftruncate(self.descriptor, self._size)
+            on_failure.callback(os.ftruncate, self.descriptor, self._size)
+            while written < len(text):
+                written += os.pwrite(self.descriptor, text[written:], self._size + written)
+            sync_file(self.descriptor)
+            on_failure.pop_all()
+        self._size += written
+
+
+@contextmanager
+def open_roll_file(path: Path, *, is_dry_run: bool = False) -> Iterator[RollFile]:
+    """Open or create the file, and lock it. A dry run only reads it, if it exists. Raises RollFileError.
+
+    A file that this call has created is removed again if nothing was recorded in it.
+    """
+    with ExitStack() as closing:
+        with _explained(path, "opened"):
+            is_new, descriptor, text = not path.exists(), -1, b""
+            if not is_new and not stat.S_ISREG(path.stat().st_mode):
+                raise RollFileError(
+                    f"{path} is not a regular file: name a new file, in which the roll records its progress"
+                )
+            if not (is_dry_run and is_new):
+                descriptor = os.open(path, os.O_RDONLY if is_dry_run else os.O_RDWR | os.O_CREAT, 0o666)
+                closing.callback(os.close, descriptor)
+                if not is_dry_run:
+                    _lock(path, descriptor)
+                text = os.pread(descriptor, SIZE_MAX + 1, 0)
+        file = RollFile(path, descriptor, text)
+        try:
+            yield file
+        finally:
+            if is_new and not is_dry_run and not os.fstat(descriptor).st_size:
+                with suppress(RollFileError):
+                    file.remove()
+
+
+def _lock(path: Path, descriptor: int) -> None:
+    with suppress(BlockingIOError):
+        fcntl.flock(descriptor, fcntl.LOCK_EX | fcntl.LOCK_NB)
+        if _has_name(descriptor, path):  # Otherwise another roll has finished and removed the file just now.
+            return
+    raise RollFileError(
+        f"{path} is locked by another yakt roll, or by a restart command that is still running: wait until that has "
+        "ended, and try again"
+    )
+
+
+def _has_name(descriptor: int, path: Path) -> bool:
+    return path.exists() and os.path.samestat(os.fstat(descriptor), path.stat())
+
+
+@contextmanager
+def _explained(path: Path, verb: str) -> Iterator[None]:
+    try:
+        yield
+    except OSError as exc:
+        raise RollFileError(f"{path} cannot be {verb}: {exc.strerror}") from None

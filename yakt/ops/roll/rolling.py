@@ -1,0 +1,251 @@
+"""The loop of a roll: wait until a round is safe, restart its servers, wait until they are back, and elect them.
+
+Nothing is planned ahead. Each step reads the cluster again, and the file has all other state, so a resumed roll is no
+different from one that was never interrupted.
+"""
+
+import time
+from collections.abc import Awaitable, Callable, Collection, Sequence
+from contextlib import closing
+from functools import partial
+from typing import TypeVar
+
+import attrs
+import trio
+
+from yakt.client.output import complain
+from yakt.errors import RefusedError, YaktError
+from yakt.metadata.printable import printable
+from yakt.ops.brokers.admin import Admin
+from yakt.ops.brokers.broker_links import ContactLost
+from yakt.ops.brokers.description import Quorum
+from yakt.ops.brokers.liveness import Liveness, Prober
+from yakt.ops.brokers.reader import describe_cluster
+from yakt.ops.follow.quorum_rows import SILENT_MS
+from yakt.ops.roll.report import Report
+from yakt.ops.roll.restart_command import check_commands, words_for
+from yakt.ops.roll.restarts import Restarts
+from yakt.ops.roll.roll_file import Entry, RollFile
+from yakt.ops.roll.rounds import Check, RollRefusedError, Rules, Server
+from yakt.ops.roll.stop_watcher import StopWatcher
+
+POLL_MIN_S, POLL_MAX_S = 0.1, 2.0
+ROUNDING_MS = 20
+"""Two reports of the same fetch can differ by this much, because a leader may derive the times from two clocks."""
+CHECK_AGE_MAX_S = 30.0
+"""A check is repeated if this much time has passed since, for example because the roll was suspended with Ctrl-Z."""
+
+_T = TypeVar("_T")
+
+
+class StoppedError(YaktError):
+    """A command has failed, or a wait has timed out."""
+
+
+class _NotYetError(Exception):
+    """The condition of a wait does not hold yet. The message says why."""
+
+
+@attrs.define(eq=False, kw_only=True)
+class Roll:
+    """One run. `run` and `dry_run` raise StoppedError, ContactLost, RollRefusedError or RollFileError."""
+
+    _prober: Prober
+    _file: RollFile
+    _report: Report
+    _rules: Rules
+    _command: Sequence[str]
+    _timeout_s: float
+    _pause_s: float
+    restarts: Restarts | None = attrs.field(init=False, default=None)
+    """The last round whose commands were started."""
+    _selected: set[int] = attrs.field(init=False, factory=set)
+    _servers: dict[int, Server] = attrs.field(init=False, factory=dict)
+    """The servers as they were at the start, or before their restart."""
+
+    async def run(self) -> None:
+        """Restart all selected servers, and remove the file."""
+        await self._wait(self._start)
+        self._file.begin(self._prober.links.cluster_id or "", self._selected)
+        while True:
+            if restarted := sorted(self._file.having("restarted") - self._rules.skip):
+                await self._finish(restarted)
+            if not self._pending:
+                break
+            await self._wait(self._try_round)
+        self._file.remove()
+
+    async def dry_run(self) -> None:
+        """Print the rounds for the present state, up to the first obstacle."""
+        try:
+            check = await self._start()
+        except _NotYetError as exc:
+            raise StoppedError(str(exc)) from None
+        pending = self._pending
+        while servers := check.next_round(pending, self._file.having("started")):
+            self._report.round(servers)
+            pending -= {server.id for server in servers}
+        if (reason := self._why_unsettled(check)) or pending:
+            raise StoppedError(reason or check.why_unsafe(pending))
+
+    @property
+    def _pending(self) -> set[int]:
+        return self._selected - self._file.having("restarted", "done")
+
+    async def _check(self) -> Check:
+        return Check(await describe_cluster(self._prober), self._rules)
+
+    def _why_unsettled(self, check: Check) -> str | None:
+        return check.why_unsettled(
+            self._selected | self._file.having("started"), self._file.having("restarted", "done")
+        )
+
+    async def _wait(self, attempt: Callable[[], Awaitable[_T]]) -> _T:
+        """Repeat an attempt until it succeeds or the timeout has passed. Every attempt has time limits of its own."""
+        deadline, pause_s = trio.current_time() + self._timeout_s, POLL_MIN_S
+        while True:
+            cpu_before_s = time.process_time()
+            try:
+                return await attempt()
+            except (_NotYetError, ContactLost) as exc:
+                if trio.current_time() >= deadline:
+                    raise (exc if isinstance(exc, ContactLost) else StoppedError(str(exc))) from None
+                self._report.waiting(str(exc))
+            # A check of a large cluster is expensive for the brokers too, so it is repeated less often.
+            await trio.sleep_until(min(deadline, trio.current_time() + pause_s + time.process_time() - cpu_before_s))
+            pause_s = min(1.3 * pause_s, POLL_MAX_S)
+
+    # --- the start
+
+    async def _start(self) -> Check:
+        """Select the servers, and refuse what waiting cannot cure."""
+        self._file.check_cluster(self._prober.links.cluster_id or "")
+        check = await self._check()
+        doubts = check.description.doubts
+        if lasting := [doubt.text for doubt in doubts if doubt.is_lasting]:
+            raise RollRefusedError(lasting[0])
+        _require_no(next((doubt.text for doubt in doubts if doubt.broker is None), None))
+        self._selected, self._servers = check.select(self._file.entries), dict(check.servers)
+        servers = [check.servers[one] for one in sorted(self._pending & check.servers.keys())]
+        # Kafka 3.9 does not report the address of a fenced broker. Its host is checked before its round.
+        check_commands(self._command, [one for one in servers if one.address is not None or one.role == "controller"])
+        check.refuse_indispensable(self._pending)
+        if not check.description.may_alter:
+            complain(
+                "yakt: warning: the user lacks Alter on the cluster, so the roll cannot return leaderships to "
+                "restarted brokers"
+            )
+        if unknown := set(self._rules.except_topics) - {topic.name for topic in check.description.topics}:
+            complain(printable(f"yakt: warning: --except names topics that do not exist: {', '.join(sorted(unknown))}"))
+        done = sorted(self._selected & self._file.having("done"))
+        self._report.done, self._report.total = len(done), len(self._selected)
+        if self._file.entries:
+            self._report.resumed(done)
+        return check
+
+    # --- a round
+
+    async def _try_round(self) -> None:
+        """Restart the next servers, if that is safe now."""
+        check = await self._check()
+        checked_at = _idle_clock()
+        _require_no(self._why_unsettled(check))
+        servers = check.next_round(self._pending, self._file.having("started"))
+        if not servers:
+            raise _NotYetError(check.why_unsafe(self._pending))
+        quorum = check.description.quorum
+        assert quorum is not None
+        commands = {server: words_for(self._command, server) for server in servers}
+        with closing(Restarts(commands, len(quorum.reports), self._file, self._report)) as restarts:
+            for server, watcher in restarts.watchers.items():
+                await watcher.connect()
+                if not watcher.is_reachable and server.role != "controller":
+                    raise _NotYetError(f"{server} accepts no connection")
+            # A check of a large cluster takes seconds. So everything that it has counted on must show again that it is
+            # alive. This also tells a controller that has just died from one that is behind a firewall.
+            liveness = await self._see_fetches(quorum, [one for one, problem in quorum.reports.items() if not problem])
+            self._require_up(
+                liveness, [one for one, broker in check.description.brokers.items() if not broker.is_fenced]
+            )
+            self._servers |= {server.id: server for server in servers}
+            self._file.record(*(Entry(one.id, "started", restarts.watchers[one].is_reachable) for one in servers))
+            self._report.round(servers)
+            if _idle_clock() - checked_at > CHECK_AGE_MAX_S:
+                raise _NotYetError("the roll was held up, so it checks the cluster again")
+            self.restarts, self._report.shows_bar = restarts, False
+            if failures := await restarts.run(self._prober, self._timeout_s):
+                raise StoppedError("; ".join(failures))
+            self._report.shows_bar = True
+
+    async def _see_fetches(self, before: Quorum, voters: Collection[int]) -> Liveness:
+        """Wait until these voters have fetched since `before`. A dead voter looks healthy for two seconds."""
+        since_ms = max(before.fetched_ms.values()) + ROUNDING_MS
+        deadline = trio.current_time() + SILENT_MS / 1000
+        while True:
+            liveness = await self._prober.probe()
+            self._require_up(liveness, ())
+            now = liveness.quorum
+            if now is None or now.epoch != before.epoch or now.reports.keys() != before.reports.keys():
+                raise _NotYetError("the active controller or the voters have just changed")
+            silent = [one for one in voters if one != now.leader and now.fetched_ms[one] <= since_ms]
+            if not silent:
+                return liveness
+            if trio.current_time() >= deadline:
+                raise _NotYetError(f"{self._server(silent[0])} does not fetch from the active controller")
+            await trio.sleep(POLL_MIN_S)
+
+    def _require_up(self, liveness: Liveness, brokers: Collection[int]) -> None:
+        if liveness.doubt is not None:
+            raise _NotYetError(liveness.doubt.text)
+        for one in brokers:
+            if one not in liveness.unfenced:
+                raise _NotYetError(f"{self._server(one)} is down")
+            if one in liveness.silent:
+                raise _NotYetError(liveness.silent[one].text)
+
+    def _server(self, server_id: int) -> Server:
+        return self._servers.get(server_id) or Server(server_id, "broker")
+
+    # --- after the restarts
+
+    async def _finish(self, ids: Sequence[int]) -> None:
+        """Wait until restarted servers are back, return their leaderships, and record them as done."""
+        if self._pause_s:
+            await self._wait(partial(self._see_back, ids))
+            self._report.waiting(f"the pause of {self._pause_s:g} s has not ended")
+            await trio.sleep(self._pause_s)
+        check = await self._wait(partial(self._see_back, ids))
+        for one in ids:
+            partitions = check.to_lead(one)
+            try:
+                unelected = len(await Admin(self._prober.links).elect_preferred(partitions))
+            except (RefusedError, ContactLost):
+                unelected = len(partitions)
+            self._file.record(Entry(one, "done"))
+            self._report.done += one in self._selected
+            self._report.restarted(check.servers[one], len(partitions) - unelected, unelected)
+
+    async def _see_back(self, ids: Sequence[int]) -> Check:
+        # A broker can take many minutes to start. Until it answers, there is no need to read the partitions.
+        self._require_up(await self._prober.probe(), [one for one in ids if self._server(one).role != "controller"])
+        check = await self._check()
+        _require_no(check.why_not_back(ids))
+        for server in (check.servers[one] for one in ids):
+            if server.role == "controller" and self._file.entries[server.id].is_reachable:
+                with closing(StopWatcher(server.address)) as watcher:
+                    await watcher.connect()
+                _require_no(None if watcher.is_reachable else f"{server} is down")
+            if server.role != "broker":
+                assert check.description.quorum is not None
+                await self._see_fetches(check.description.quorum, [server.id])
+        return check
+
+
+def _require_no(reason: str | None) -> None:
+    if reason is not None:
+        raise _NotYetError(reason)
+
+
+def _idle_clock() -> float:
+    """A clock that runs while this process does not compute, even while the machine sleeps."""
+    return time.time() - time.process_time()
