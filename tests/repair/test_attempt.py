@@ -104,6 +104,15 @@ def test_a_single_node_starts_if_its_snapshot_covers_the_damage(fault):
         assert node.store.end_offset == LOG[-1].end_offset
 
 
+def test_a_single_node_keeps_its_only_write_after_the_snapshot_if_all_before_it_is_destroyed():
+    node = stopped(1, voters=(1,), snapshots=(len(LOG) - 1,))
+    name, position = node.disk.place_of(LOG[-1])
+    assert position
+    node.disk.put(name, bytes(position) + node.disk.content(name)[position:])
+    assert node.start().attempt()
+    assert node.batches == LOG[-1:]
+
+
 def test_history_is_given_up_only_when_that_is_allowed_and_no_further_than_needed():
     node = flipped(stopped(1), 2)
     assert not node.attempt(may_lose_history=False)

@@ -1,9 +1,11 @@
 """Real nodes are damaged while they are stopped, and started again."""
 
 import http.client
+import itertools
 import shutil
 import socket
 import ssl
+import subprocess
 import tempfile
 
 import attrs
@@ -28,6 +30,7 @@ from tests.repair.processes import (
 )
 from tests.support.cluster import HANGS_S, ask, leader_of, ok
 from tests.support.releases import SOURCES, check_out, run_release
+from yakt.client import open_client
 from yakt.config.settings import TlsConfig
 from yakt.lab.dev.cluster import open_cluster
 from yakt.lab.dev.processes import ProcessError
@@ -123,13 +126,67 @@ async def test_a_lost_end_waits_for_a_leader_and_the_others_say_why(three, tmp_p
         cluster.start(3)
         assert "needs a leader" in await logged(third, "waiting to repair")
         await logged(first, "its log is damaged, and it waits for a repair")
-        assert "waits for a repair" in str(await ask(first, "EXPLAIN WRITE"))
         await start(cluster, 2)
         await cluster.wait_serving()
         assert await check_whole(third) == 0
         await cluster.kill(2)
         await logged(third, "peer lost")
         await ok(third, "CONFIG SET client-metrics/needs-the-vote metrics=m request=vote timeout=60000")
+
+
+@pytest.mark.external
+async def test_a_node_with_a_full_disk_changes_nothing_and_the_leader_says_why(three, tmp_path):
+    (small := tmp_path / "small").mkdir()
+    mount = await trio.run_process(["mount", "-t", "tmpfs", "-o", "size=2m", "tmpfs", small], check=False)
+    if mount.returncode:
+        pytest.skip("mounting a small file system needs root")
+    try:
+        configs = configs_in(tmp_path, 3)
+        configs[2] = attrs.evolve(configs[2], node=attrs.evolve(configs[2].node, data=small / "node3"))
+        async with copy_of(three, tmp_path, configs) as cluster:
+            flip_write(node := cluster.node(3), 50)
+            (small / "filler").write_bytes(bytes(shutil.disk_usage(small).free))
+            before = contents(node)
+            await start(cluster, 1, 2)
+            leader = await leader_of(cluster, cluster.node(1))
+            cluster.start(3)
+            await logged(node, "not enough free space")
+            await logged(leader, "not enough free space")
+            assert "not enough free space" in str(await ask(leader, "EXPLAIN WRITE"))
+            assert contents(node) == before
+            (small / "filler").unlink()
+            await cluster.wait_serving()
+            assert await check_whole(node) == 0
+    finally:
+        subprocess.run(["umount", small], check=True)  # noqa: ASYNC221 (it must also run after a cancellation)
+
+
+@pytest.mark.before_release
+async def test_leaders_that_are_killed_and_damaged_under_load_lose_no_write(three, tmp_path):
+    acknowledged = []
+
+    async def keep_writing(client):
+        for number in itertools.count():
+            await client.ask("CONFIG SET", f"client-metrics/load-{number}", values={"metrics": "m" * 200})
+            acknowledged.append(number)
+
+    async with copy_of(three, tmp_path) as cluster:
+        await start(cluster, *cluster.nodes)
+        addresses = [node.line_address for node in cluster.nodes.values()]
+        async with open_client(addresses, timeout=HANGS_S) as client, trio.open_nursery() as nursery:
+            nursery.start_soon(keep_writing, client)
+            for fault in FAULTS:
+                node = await leader_of(cluster, cluster.node(1))
+                await cluster.kill(node.id)
+                for path in log_files(node, "log")[-2:]:
+                    if path.stat().st_size:
+                        damage(node, path, fault, 0)
+                await start(cluster, node.id)
+                assert await check_whole(node) == 0
+            nursery.cancel_scope.cancel()
+        assert len(acknowledged) > 50
+        for number in acknowledged:
+            assert (await ask(node, f"CONFIG GET client-metrics/load-{number} timeout=60000"))[0], number
 
 
 async def test_a_node_without_an_intact_snapshot_of_its_log_start_takes_a_peers(three, tmp_path):

@@ -101,11 +101,20 @@ class _Survey:
                 self._take(segment, position, batch, next_base)
                 unconfirmed = None
             boundary = end
+        if unconfirmed is not None and boundary[0] == file.size and self._is_only_batch_after_snapshot(unconfirmed[1]):
+            self._take(segment, *unconfirmed, next_base)
         after = _after_damaged_batch(file, segment)
         if after is not None and after[0] == file.size and not segment.has_batch_in_tail:
             segment.end_by_header = Offset(after[1])
         segment.has_read_error = file.has_read_error
         return segment
+
+    def _is_only_batch_after_snapshot(self, batch: RecordBatch) -> bool:
+        """Whether a snapshot confirms where this batch starts, and the stored high watermark where it ends."""
+        names = self._disk.list(fmt.LOG_DIRECTORY)
+        starts = {found.offset for name in names if (found := fmt.parse_snapshot_name(name)) is not None}
+        end = OffsetAndEpoch(batch.leader_epoch, batch.end_offset)
+        return batch.base_offset in starts and end == self._remains.high_watermark
 
     def _take(self, segment: SegmentRemains, position: int, batch: RecordBatch, next_base: Offset | None) -> None:
         self._remains.highest_offset = max(self._remains.highest_offset, batch.end_offset)
