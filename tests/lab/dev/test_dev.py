@@ -57,6 +57,22 @@ def test_the_tour(command: list[str], tmp_path: Path) -> None:
     assert list(tmp_path.iterdir()) == []
 
 
+@pytest.mark.slow
+def test_the_feed_shows_the_repair_after_corrupt(command: list[str]) -> None:
+    with pexpect.spawn(command[0], command[1:], encoding="utf-8", timeout=HANGS_S, dimensions=(50, 160)) as dev:
+        dev.expect(r"node \d leads")
+        dev.sendline("corrupt 9")
+        dev.expect("there is no node 9")
+        is_changed = False
+        while not is_changed:  # Node 2 may not have fetched its first record yet.
+            dev.sendline("corrupt 2")
+            is_changed = dev.expect(["has no records yet", r"changed byte \d+ of 0+.log of node 2"]) == 1
+        dev.expect(r"node 2: a file is damaged byte=\d+ file=0+.log offset=\d+")
+        dev.expect(r"node 2: a damaged file was repaired from memory.* history_starts_at=[1-9]")
+        dev.sendline("quit")
+        dev.expect(pexpect.EOF)
+
+
 def test_commands_at_a_terminal(command: list[str], tmp_path: Path) -> None:
     dev = pexpect.spawn(
         command[0], [*command[1:], "--data", str(tmp_path)], encoding="utf-8", timeout=HANGS_S, dimensions=(50, 160)
@@ -87,6 +103,8 @@ def test_commands_at_a_terminal(command: list[str], tmp_path: Path) -> None:
         dev.expect(rf"node {second} starts")
         dev.sendline("config set topic/orders retention.ms=1209600000")
         expect_all(dev, r"\r\nOK offset=\d+\r\n", r"offset \d+: [^\r\n]*retention.ms")
+        dev.sendline("corrupt 2")
+        dev.expect("run yakt dev without --data")
         dev.sendline("topic creat x")
         dev.expect("did-you-mean")
         dev.sendintr()

@@ -159,7 +159,14 @@ def run(arguments: argparse.Namespace) -> int:
             print(f"yakt dev: without the HTTP API and its page, which need more packages: {install}", flush=True)
         secure = certs if arguments.secure else None
         run_with = functools.partial(
-            run_dev, configs, directory, arguments.tour, certs=secure, listeners=listeners, topics=topics
+            run_dev,
+            configs,
+            directory,
+            arguments.tour,
+            certs=secure,
+            listeners=listeners,
+            topics=topics,
+            is_temporary=arguments.data is None,
         )
         if arguments.simulated:
             node_user = simulated_user(certs) if arguments.secure else None
@@ -213,6 +220,7 @@ async def run_dev(
     listeners: ClientListeners | None = None,
     certificate: Path | None = None,
     topics: Mapping[str, int | None] | None = None,
+    is_temporary: bool = False,
 ) -> int:
     """Run these nodes and real brokers (id, port, release) until told to stop. Returns the exit status.
 
@@ -235,7 +243,7 @@ async def run_dev(
                     addresses = listeners.real_addresses(first_ports, broker_id)
                     broker.more = {**broker.more, **listeners.broker_properties(addresses, certificate)}
                 broker.more = {**broker.more, **(settings or {})}
-            dev = DevRun(cluster, _say, _report, stop, listeners, certs, is_new, topics or {})
+            dev = DevRun(cluster, _say, _report, stop, listeners, certs, is_new, topics or {}, is_temporary)
             async with _open_simulated(configs, simulated) as dev.simulated, trio.open_nursery() as nursery:
                 nursery.start_soon(_stop_on_signal, signals, stop, cluster)
                 status = await (dev.run_tour() if is_tour else dev.run_live(Keyboard()))

@@ -13,6 +13,7 @@ stop N      shut it down gracefully (SIGTERM); a broker does a controlled shutdo
 start N     start it again, or resume it if it is paused
 pause N     suspend it with its connections open (SIGSTOP); resume N resumes it
 leader N    make node N the active controller
+corrupt N   damage the log of node N, which then repairs it (not with --data)
 status      show the status of each node and broker
 help        show this help
 quit        stop everything, as Ctrl-C does
@@ -26,9 +27,9 @@ Any other line is sent to the cluster as a command of the line protocol, for ins
 
 @attrs.frozen
 class ProcessCommand:
-    """A command for one node. All verbs except `leader` also apply to a broker."""
+    """A command for one node. All verbs except `leader` and `corrupt` also apply to a broker."""
 
-    verb: Literal["kill", "stop", "start", "pause", "resume", "leader"]
+    verb: Literal["kill", "stop", "start", "pause", "resume", "leader", "corrupt"]
     id: int
 
 
@@ -46,7 +47,7 @@ class ClusterLine:
     line: str
 
 
-PROCESS_VERBS = ("kill", "stop", "start", "pause", "resume", "leader")
+PROCESS_VERBS = ("kill", "stop", "start", "pause", "resume", "leader", "corrupt")
 
 Command: TypeAlias = ProcessCommand | DevCommand | ClusterLine | None
 
@@ -61,7 +62,7 @@ def parse_command(text: str) -> Command:
     match [word.lower() for word in words]:
         case []:
             return None
-        case [("kill" | "stop" | "start" | "pause" | "resume" | "leader") as verb, *rest]:
+        case [("kill" | "stop" | "start" | "pause" | "resume" | "leader" | "corrupt") as verb, *rest]:
             if len(rest) != 1 or not rest[0].isascii() or not rest[0].isdigit() or len(rest[0]) > 9:
                 raise CommandError(f"{verb} needs the id of one process, for instance: {verb} 2")
             return ProcessCommand(verb, int(rest[0]))

@@ -1,7 +1,8 @@
-"""The live feed: prints each metadata change and each new active controller, while nodes stop and start."""
+"""The live feed: prints each metadata change, new active controller and repair, while nodes stop and start."""
 
 from collections.abc import Awaitable, Callable, Iterable
 from contextlib import aclosing
+from functools import partial
 
 import attrs
 import trio
@@ -13,6 +14,7 @@ from yakt.client.trio_connection import TrioConnection
 from yakt.errors import RefusedError
 from yakt.ids import Epoch, Instant, NodeId
 from yakt.lab.dev.cluster import Cluster, NodeProcess
+from yakt.lab.dev.corruption import repair_news
 from yakt.lab.dev.leadership import LeadershipReports, NodeStatus
 from yakt.lab.dev.processes import Report
 from yakt.metadata.printable import printable
@@ -39,6 +41,7 @@ class Feed:
         """Follow the role of each node, and the changes of the metadata."""
         async with trio.open_nursery() as nursery:
             for node in self.cluster.nodes.values():
+                node.on_line = partial(self._report_repair, node)
                 nursery.start_soon(self._follow_role, node)
             nursery.start_soon(self._follow_changes)
 
@@ -53,6 +56,10 @@ class Feed:
             return self.cluster.nodes[leader]
         serving = [node for node in self.cluster.nodes.values() if node.state == "serving"]
         return next((node for node in serving if node.id in self.leadership.statuses), next(iter(serving), None))
+
+    def _report_repair(self, node: NodeProcess, line: str) -> None:
+        if (news := repair_news(line, node.config.node.data)) is not None:
+            self.report(f"{node.name}: {printable(news)}")
 
     # --- roles
 

@@ -51,6 +51,8 @@ class Process(ABC):
     state: State = "down"
     process: "subprocess.Popen[bytes] | None" = None
     last_lines: deque[str] = attrs.field(factory=lambda: deque(maxlen=_LAST_LINES))
+    on_line: Callable[[str], None] = lambda _line: None
+    """Called with each line of the program's output."""
     _end_is_expected: bool = False
     _has_served: bool = False
     _state_changed: trio.Event = attrs.field(factory=trio.Event)
@@ -202,6 +204,7 @@ class Process(ABC):
             rest = rest[-_LINE_SIZE_MAX:]
             for line in lines:
                 text = line[:_LINE_SIZE_MAX].decode("utf-8", "replace").rstrip()
+                self.on_line(text)
                 if not text.startswith(_STACK_FRAME):
                     self.last_lines.append(text)
                 if self.state == "starting" and self.is_serving_line(text):

@@ -29,6 +29,7 @@ from yakt.lab.dev.commands import (
     ProcessCommand,
     parse_command,
 )
+from yakt.lab.dev.corruption import corrupt_log
 from yakt.lab.dev.feed import Feed
 from yakt.lab.dev.listeners import ClientListeners
 from yakt.lab.dev.processes import ProcessError, Report, first_exception
@@ -65,6 +66,8 @@ class DevRun:
     """Whether the cluster had no data before."""
     topics: Mapping[str, int | None] = attrs.Factory(dict)
     """The topics to create at the start, with their numbers of partitions."""
+    is_temporary: bool = False
+    """Whether the data is deleted at the end. Only such data may be damaged on purpose."""
     simulated: SimulatedRun | None = None
     feed: Feed = attrs.field(init=False)
 
@@ -240,6 +243,8 @@ class DevRun:
             case ProcessCommand(verb="leader", id=node_id):
                 self.cluster.node(node_id)
                 await self._ask_cluster(f"QUORUM TRANSFER to={node_id}")
+            case ProcessCommand(verb="corrupt", id=node_id):
+                self._corrupt(self.cluster.node(node_id))
             case DevCommand(verb="status"):
                 for node in self.cluster.nodes.values():
                     self.say(await _describe_status(node))
@@ -257,6 +262,13 @@ class DevRun:
                 except ValueError as exc:
                     raise CommandError(str(exc)) from None
                 await self._ask_cluster(line)
+
+    def _corrupt(self, node: NodeProcess) -> None:
+        if not self.is_temporary:
+            raise CommandError("corrupt would damage data that --data keeps; to try it, run yakt dev without --data")
+        place = corrupt_log(node.config.node.data)
+        when = "when it next checks that file" if node.state == "serving" else "when it runs again"
+        self.report(f"changed {place} of {node.name}, which will notice that {when}")
 
     async def _ask_cluster(self, line: str) -> None:
         """Send a line to the active controller or another running node, and print the reply unchanged."""
