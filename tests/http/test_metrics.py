@@ -8,7 +8,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.http.nodes import open_nodes
+from tests.http.nodes import open_nodes, until
 from yakt.lab.dev.cluster import open_cluster
 from yakt.lab.dev.configs import dev_configs
 from yakt.lab.dev.secure import secured
@@ -39,6 +39,17 @@ async def test_the_dashboard_and_the_alerts_ask_for_metrics_that_exist(tmp_path:
         assert len(asked) > 10
         # A healthy voter has no samples of these two. tests/ops/follow and test_failures.py ask for them.
         assert asked - {"yakt_follow_last_fetch_seconds", "yakt_health_codes"} <= served, file
+
+
+@pytest.mark.processes
+@pytest.mark.slow
+def test_a_repair_is_counted(tmp_path):
+    with open_nodes(tmp_path, count=1) as nodes:
+        leader = nodes.leader()
+        leader.lines("CONFIG SET client-metrics/m metrics=a")
+        [segment] = tmp_path.rglob("0*.log")
+        segment.unlink()
+        until(lambda: "\nyakt_storage_repairs_total 1.0\n" in leader.get("/metrics").body)
 
 
 @pytest.mark.processes

@@ -5,6 +5,7 @@ because writes that are acknowledged into a deleted segment cannot wait for the 
 those two and ordinary reads have found.
 """
 
+import sys
 from collections.abc import Callable, Sequence
 from contextlib import suppress
 from functools import partial
@@ -23,15 +24,19 @@ from yakt.node.snapshots import InThread, Snapshots
 from yakt.storage import format as fmt
 from yakt.storage.damage import DAMAGE_ERRNOS, FileDamage
 from yakt.storage.disk import FileStatus
+from yakt.storage.scan import HEADER_SIZE
 from yakt.storage.scrub.check import ExpectedFile, begin_check, check_status
 from yakt.storage.scrub.plan import Rewrite, Roll, Step, Trim, WriteSnapshot, next_step
 from yakt.storage.store import Store
 from yakt.tasks import ContainFailure, start_supervised
 
 BYTES_PER_S = 128 << 10
-READ_BYTES = 128 << 10
-PIECE_BYTES = 8 << 10
-"""How much is checked before other tasks may run: about 0.1 ms of work if the batches are small."""
+READ_BYTES = 256 << 10
+"""The size of a read. The scrubber pauses only after this much, because waking up costs more than checking."""
+FILE_BYTES_MIN = 24 << 10
+"""A smaller file counts as this size, for the cost of opening it."""
+PIECE_BYTES = 16 << 10
+"""How much is checked before other tasks may run: about 0.2 ms of work if the batches are small."""
 PAUSE_S = 5.0
 """The pause between two passes."""
 WATCH_S = 1.0
@@ -67,6 +72,7 @@ class Scrubber:
         self._wanted = trio.Event()
         self._repairing = trio.Lock()
         self._is_displaced = False
+        self._bytes_since_pause = 0
         self._obstacle: str | None = None
         """Why the last attempt to repair has not finished."""
         self._repaired: list[FileDamage] = []
@@ -106,7 +112,7 @@ class Scrubber:
         """Look for missing files once more, and repair all known damage while the image still exists."""
         with trio.move_on_after(STOP_S), ContainFailure("repairing"):
             with trio.move_on_after(WATCH_S):
-                await self.check_statuses(self._files.names())
+                await self.check_quickly()
             await self.repair()
 
     # --- finding damage ---
@@ -119,10 +125,23 @@ class Scrubber:
     async def _keep_watching(self) -> None:
         for number in count(1):
             await trio.sleep(WATCH_S)
-            await self.check_statuses([self._files.active_segment] if number % WATCH_ALL_EVERY else self._files.names())
+            if number % WATCH_ALL_EVERY:
+                await self.check_statuses([self._files.active_segment])
+            else:
+                await self.check_quickly()
+
+    async def check_quickly(self) -> None:
+        """Find the files that were deleted, replaced or emptied, without reading them all.
+
+        An active segment that was emptied, as logrotate does it, has the right size again after the next append. But
+        it then starts with zeros.
+        """
+        await self.check_statuses(self._files.names())
+        await self._check_contents(self._files.active_segment, is_paced=False, limit=HEADER_SIZE)
 
     async def scrub(self) -> None:
         """Read all files once, at BYTES_PER_S."""
+        self._bytes_since_pause = 0
         for name in self._files.names():
             if name not in self._damage.unrepaired and not self._is_displaced:
                 await self._check_contents(name, is_paced=True)
@@ -132,22 +151,23 @@ class Scrubber:
         files = [file for name in names if (file := self._files.expected(name)) is not None]
         statuses = await self._in_own_directory(lambda: [self._status(file.name) for file in files])
         for before, status in zip(files, statuses or (), strict=False):
-            if (after := self._if_same_version(before)) is None:
+            is_unchanged = isinstance(status, FileStatus) and check_status(before, before, *status) is None
+            if is_unchanged or (after := self._if_same_version(before)) is None:
                 continue
             if isinstance(status, OSError):
                 damage = self._damage_of(status, before.name, before.damage)
             else:
-                damage = check_status(before, after, status.size, status.identity)
+                damage = check_status(before, after, *status)
             if damage is not None:
                 self._damage.report(damage)
 
-    async def _check_contents(self, name: str, *, is_paced: bool) -> bool:
-        """Read a file and report its damage. Returns whether it is known to be intact."""
+    async def _check_contents(self, name: str, *, is_paced: bool, limit: int = sys.maxsize) -> bool:
+        """Read a file, up to `limit` bytes, and report its damage. Returns whether they are known to be intact."""
         if (file := self._files.expected(name)) is None:
             return False
-        check, damage = begin_check(file), None
-        for position in range(0, file.size, READ_BYTES):
-            size = min(READ_BYTES, file.size - position)
+        check, damage, end = begin_check(file), None, min(file.size, limit)
+        for position in range(0, end, READ_BYTES):
+            size = min(READ_BYTES, end - position)
             data = await self._in_own_directory(partial(self._read, name, position, size))
             if data is None or (now := self._if_same_version(file)) is None:
                 return False
@@ -158,18 +178,26 @@ class Scrubber:
             if isinstance(file.contents, bytes) and now.contents != file.contents:
                 return False  # The node has overwritten the file in place during the read.
             for start in range(0, len(data), PIECE_BYTES):
-                await trio.lowlevel.checkpoint()
-                await budget.wait(budget.BACKGROUND)
+                if start:
+                    await budget.wait(budget.BACKGROUND)
                 damage = damage or check.feed(data[start : start + PIECE_BYTES])
             if damage is not None or len(data) < size:
                 break
             if is_paced:
-                await trio.sleep(max(size, PIECE_BYTES) / BYTES_PER_S)
+                await self._pace(size)
         if self._if_same_version(file) is None:
             return False
-        if (damage := damage or check.finish()) is not None:
+        if damage is None and end == file.size:
+            damage = check.finish()
+        if damage is not None:
             self._damage.report(damage)
         return damage is None
+
+    async def _pace(self, size: int) -> None:
+        self._bytes_since_pause += max(size, FILE_BYTES_MIN)
+        if self._bytes_since_pause >= READ_BYTES:
+            await trio.sleep(self._bytes_since_pause / BYTES_PER_S)
+            self._bytes_since_pause = 0
 
     def _status(self, name: str) -> FileStatus | OSError:
         try:

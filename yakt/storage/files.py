@@ -57,7 +57,7 @@ class OsFiles:
             return exc.errno in (errno.ENOENT, errno.ENOTDIR)
 
     def status(self, name: str) -> FileStatus:
-        status = os.stat(self.root / name)
+        status = os.stat(f"{self.root}/{name}")  # The scrubber calls this often, and joining Paths is slow.
         if stat.S_ISDIR(status.st_mode):
             raise IsADirectoryError(errno.EISDIR, os.strerror(errno.EISDIR))
         return FileStatus(status.st_size, (status.st_dev, status.st_ino))

@@ -1,6 +1,6 @@
 """What the files of a running node must contain, and the checks that compare them with the bytes on disk. Pure.
 
-A check is fed a file in pieces of any size, and keeps no more than one batch header in memory.
+A check is fed a file in pieces of any size, and keeps no more than one batch in memory.
 """
 
 import struct
@@ -13,8 +13,8 @@ import msgspec
 from yakt.batch import HEAD_SIZE
 from yakt.ids import Offset, OffsetAndEpoch
 from yakt.storage.damage import FileDamage
-from yakt.storage.scan import HEADER_SIZE, epoch_at
-from yakt.wire.batch import LENGTH_END
+from yakt.storage.scan import HEADER_SIZE
+from yakt.wire.batch import LENGTH_END, READ_SIZE_MAX
 
 _HEADER = struct.Struct(">qiiBIhi")
 _MAGIC = 2
@@ -92,50 +92,51 @@ class BatchesCheck:
         self._position = 0
         self._offset: int = batches.base_offset
         """The position and the offset of the current batch. Everything before it is intact."""
-        self._partial_header = b""
-        self._header: tuple[int, ...] = ()
-        self._left = self._crc = 0
-        """How many bytes of the current batch's body are still to come, and the CRC of the others."""
-        self._ends_with_footer = False
+        self._pieces: list[bytes] = []
+        self._missing = 0
+        """The bytes of the current batch so far, and how many more are needed before it can be checked."""
+        self._epoch = -1
+        self._later_epochs = list(reversed(batches.epochs))
+        self._count = self._attributes = 0
+        """The number of intact batches, and the attributes of the last header."""
 
     def feed(self, data: bytes) -> FileDamage | None:
         """Check the next bytes."""
-        data, at = self._partial_header + data, 0
-        while len(data) - at >= (1 if self._left else _HEADER.size):
-            if not self._left:
-                if (reason := self._begin_batch(data, at)) is not None:
-                    return self.damage(reason)
-                at += HEAD_SIZE
-            body = data[at : at + self._left]
-            self._crc = google_crc32c.extend(self._crc, body)
-            self._left -= len(body)
-            at += len(body)
-            if not self._left:
-                _, length, _, _, crc, attributes, last_delta = self._header
-                if self._crc != crc:
-                    return self.damage(f"the CRC is {self._crc:08x}, not {crc:08x}")
-                self._ends_with_footer = attributes == _CONTROL and self._position > 0
-                self._position += LENGTH_END + length
-                self._offset += last_delta + 1
-        self._partial_header = data[at:]
-        return None
-
-    def _begin_batch(self, data: bytes, at: int) -> str | None:
-        base_offset, length, epoch, magic, _, _, _ = self._header = _HEADER.unpack_from(data, at)
-        size = LENGTH_END + length
-        if magic != _MAGIC or not HEADER_SIZE <= size <= self._size - self._position:
-            return "no valid batch starts here"
-        if base_offset != self._offset:
-            return f"the base offset is {base_offset}, not {self._offset}"
-        if epoch != (expected := epoch_at(self._batches.epochs, base_offset)):
-            return f"the leader epoch is {epoch}, not {expected}"
-        self._left, self._crc = size - HEAD_SIZE, 0
+        self._pieces.append(data)
+        self._missing -= len(data)
+        if self._missing > 0:
+            return None
+        data, at, size = b"".join(self._pieces), 0, HEADER_SIZE
+        while at + HEADER_SIZE <= len(data):
+            base_offset, length, epoch, magic, crc, self._attributes, last_delta = _HEADER.unpack_from(data, at)
+            if magic != _MAGIC or not HEADER_SIZE <= LENGTH_END + length <= READ_SIZE_MAX:
+                return self.damage("no valid batch starts here")
+            if base_offset != self._offset:
+                return self.damage(f"the base offset is {base_offset}, not {self._offset}")
+            while self._later_epochs and self._later_epochs[-1].offset <= base_offset:
+                self._epoch = self._later_epochs.pop().epoch
+            if epoch != self._epoch:
+                return self.damage(f"the leader epoch is {epoch}, not {self._epoch}")
+            end = at + LENGTH_END + length
+            if end > len(data):
+                size = end - at
+                break
+            if (found := google_crc32c.value(data[at + HEAD_SIZE : end])) != crc:
+                return self.damage(f"the CRC is {found:08x}, not {crc:08x}")
+            self._position += end - at
+            self._offset += last_delta + 1
+            self._count += 1
+            at = end
+        self._pieces, self._missing = [data[at:]], at + size - len(data)
         return None
 
     def finish(self) -> FileDamage | None:
         """Check that the whole file was fed. An old snapshot may have been truncated before the node noted its size."""
-        is_whole = self._position == self._size and (self._ends_with_footer or not self._batches.is_snapshot)
-        return None if is_whole else self.damage("the file is truncated")
+        if self._position != self._size:
+            return self.damage("the file ends within a batch")
+        if self._batches.is_snapshot and (self._count < 2 or self._attributes != _CONTROL):
+            return self.damage("the snapshot has no footer")
+        return None
 
     def damage(self, reason: str) -> FileDamage:
         """Describe damage at the first batch that is not known to be intact."""
