@@ -35,6 +35,7 @@ from yakt.node.figure_history import FigureHistory
 from yakt.node.flusher import Flusher
 from yakt.node.observers.fetches import Observers
 from yakt.node.quorum.leader_log import LeaderLog
+from yakt.node.scrubber import Scrubber
 from yakt.node.snapshots import Snapshots
 from yakt.ops.follow import node as follower
 from yakt.ops.follow.link import KafkaLink
@@ -54,6 +55,9 @@ SUPERVISED = {
     "free space": [(node, "watch_room")],
     "snapshots": [(Snapshots, "run")],
     "history": [(History, "_index_while_quiet"), (History, "_drop_unused")],
+    "scrubbing": [(Scrubber, "_keep_scrubbing")],
+    "watching the files": [(Scrubber, "_keep_watching")],
+    "repairing": [(Scrubber, "_keep_repairing")],
     "old images": [(memory, "free_unused")],
     "garbage collection": [(memory, "collect_garbage")],
     "figures": [(FigureHistory, "run")],
@@ -79,9 +83,9 @@ SUPERVISED = {
 OTHERS = {
     # The driver's own tasks. An error in them is a storage or replay error.
     "node/assembly.py": {"timer.run", "_end_after_failure", "observers.run"},  # The last only starts supervised tasks.
-    "kafka/listener.py": {"fan_out.run"},  # So does this one.
-    "server/node.py": {"environment.flusher.run", "handle_signals"},  # Signals have a test below.
-    "ops/follow/node.py": {"link.flusher.run", "handle_signals"},
+    "kafka/listener.py": {"fan_out.run"},  # So do this one and the scrubber.
+    "server/node.py": {"environment.flusher.run", "local.scrubber.run", "handle_signals"},  # Signals have a test below.
+    "ops/follow/node.py": {"link.flusher.run", "scrubber.run", "handle_signals"},
     # These only wait for an event.
     "server/signals.py": {"cancel_at_stop"},
     "server/client_listeners.py": {"close_at_stop"},

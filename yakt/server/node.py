@@ -164,8 +164,8 @@ async def _serve(
     start_supervised(nursery, "service manager", service_manager.report, driver, node.stop)
     await node.stop.wait()
     logger.info("stopping")
+    await local.scrubber.repair_before_stopping()  # An election would add uncommitted records to a damaged segment.
     await hand_over(driver, local.leadership)
-    await local.scrubber.repair_before_stopping()
     if "http" in done:  # The HTTP listener closes its event streams cleanly; the other listeners are cancelled.
         with trio.move_on_after(STOP_S):
             await done["http"].wait()

@@ -98,6 +98,20 @@ async def test_it_begins_at_offset_0_although_the_leader_offers_a_snapshot_of_a_
             assert (await ok(follower, "STATUS")).pairs["log_start"] == 0
 
 
+async def test_it_repairs_its_deleted_log_without_kafka(tmp_path: Path) -> None:
+    async with controllers(tmp_path, 1) as (cluster, address):
+        await ok(cluster.node(1), "TOPIC CREATE first")
+        async with following(tmp_path, address, "--data", str(tmp_path / "kept")) as follower:
+            assert await follower.topics() == ["first"]
+            await stop_all(cluster)
+            [segment] = tmp_path.glob("kept/*/*.log")
+            segment.unlink()
+            await follower.wait_logged("was repaired from memory", 1)
+            await follower.kill()
+            await follower.begin()
+            assert await follower.topics("read=local") == ["first"]
+
+
 async def test_a_gap_and_a_contradiction_lose_nothing(tmp_path: Path) -> None:
     data = tmp_path / "kept"
     async with controllers(tmp_path, 1, LogConfig(retention_bytes=4096)) as (cluster, address):
