@@ -229,6 +229,29 @@ async def test_an_error_that_says_nothing_about_the_contents_is_no_damage(number
     assert await one.find() == []
 
 
+@pytest.mark.parametrize("change", ["truncation", "retention", "append"])
+async def test_what_the_node_itself_changes_during_any_read_is_no_damage(change):
+    async def try_before_read(number):
+        one, reads = await with_history(), count()
+
+        async def in_thread(work):
+            if next(reads) == number:
+                if change == "truncation":
+                    one.store.truncate(one.store.end_offset - 1)
+                elif change == "retention":
+                    one.store.clean(now_ms=1 << 60)
+                else:
+                    write(one.node, 8)
+            work()
+
+        assert await Scrubbed(one.node, in_thread).find() == []
+        return next(reads) > number
+
+    for number in count():
+        if not await try_before_read(number):
+            break
+
+
 async def test_a_node_keeps_serving_while_every_read_fails():
     one = await with_history()
     one.files.fail = lambda operation, _: OSError(errno.EIO, "failed") if operation == "read" else None

@@ -104,7 +104,7 @@ async def test_it_repairs_its_deleted_log_without_kafka(tmp_path: Path) -> None:
         async with following(tmp_path, address, "--data", str(tmp_path / "kept")) as follower:
             assert await follower.topics() == ["first"]
             await stop_all(cluster)
-            [segment] = tmp_path.glob("kept/*/*.log")
+            [segment] = (tmp_path / "kept").glob("*/*.log")
             segment.unlink()
             await follower.wait_logged("was repaired from memory", 1)
             await follower.kill()
