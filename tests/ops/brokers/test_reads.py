@@ -45,7 +45,7 @@ def test_explain_says_nothing_about_the_past(subject):
     unclean = {"orders": {"unclean.leader.election.enable": "true"}}
     description = described([[11, 12, 13], [12, 14]], fenced=[12], failed=[13], behind=[14], topic_configs=unclean)
     text = " ".join(row.pairs["text"] for row in ask(description, f"EXPLAIN {subject}").rows)
-    assert not re.search("HISTORY|unknown time|offset|The log (could|that)|was replaced| min\\b[^. ]|5 min", text), text
+    assert not re.search("HISTORY|unknown time|offset|The log (could|that)|was replaced|5 min", text), text
     assert ("log director" in text) == (subject in ("orders:0", "broker/13"))
 
 

@@ -19,7 +19,7 @@ from yakt.kafka.messages.cluster import DescribeClusterBroker, DescribeQuorumRes
 from yakt.kafka.messages.replicas import MetadataResponseTopic
 from yakt.kafka.messages.topics import OngoingPartitionReassignment
 from yakt.metadata import records as r
-from yakt.metadata.directories import MIGRATING, directory_of_broker
+from yakt.metadata.directories import LOST, MIGRATING, directory_of_broker
 from yakt.metadata.features import KRAFT_VERSION
 from yakt.metadata.rows import BROKER_CONFIG, TOPIC_CONFIG
 from yakt.metadata.settings import ControllerSettings
@@ -30,8 +30,8 @@ from yakt.queries.quorum_outlook import Outlook, Reports, survey
 
 BATCH_RECORDS = 1000
 OFFLINE_DIRECTORY = Uuid(b"offline log dir.")
-"""The directory of an offline replica on a live broker. No broker registers it, which is how the log represents a
-failed directory. The reserved id LOST would claim more than is known: that the disk was replaced.
+"""The id for a failed log directory. No broker registers it, which is how the log represents that failure. The
+reserved id LOST is for a replica whose disk was replaced, and which counts as offline until it has caught up.
 """
 
 
@@ -78,6 +78,8 @@ class Description(msgspec.Struct, frozen=True, kw_only=True):
     topic_configs: Mapping[str, Mapping[str, str]] = {}
     """The configs that are set on each topic itself."""
     broker_configs: Mapping[int, Mapping[str, EffectiveConfig]] = {}
+    refilling: frozenset[int] = frozenset()
+    """The live brokers that have offline replicas although none of their log directories has failed."""
     may_alter: bool = True
     """Whether the user has the permission Alter on the cluster, which leader elections need."""
     doubts: Sequence[Doubt] = ()
@@ -169,7 +171,9 @@ def _partitions(description: Description, topic: MetadataResponseTopic, live: se
             moving = None  # The reassignment has started since the Metadata response.
         directories: tuple[Uuid, ...] = ()
         if failed := live.intersection(one.offline_replicas):
-            directories = tuple(OFFLINE_DIRECTORY if member in failed else MIGRATING for member in replicas)
+            emptied = description.refilling.difference(one.isr_nodes)
+            offline = {member: LOST if member in emptied else OFFLINE_DIRECTORY for member in failed}
+            directories = tuple(offline.get(member, MIGRATING) for member in replicas)
         elr, last_known_elr = description.eligible.get(key, (None, None))
         yield r.PartitionRecord(
             partition_id=one.partition_index,

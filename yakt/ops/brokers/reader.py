@@ -67,8 +67,10 @@ class _Reading:
         broker_configs, has_authorizer = await self._broker_configs(
             {broker_id: address for broker_id, address in unfenced.items() if broker_id not in liveness.silent}
         )
+        answering = {broker_id: unfenced[broker_id] for broker_id in broker_configs}
+        refilling = await self._refilling(found, answering)
         if has_authorizer:
-            await self._check_hidden_topics(names, {broker_id: unfenced[broker_id] for broker_id in broker_configs})
+            await self._check_hidden_topics(names, answering)
         return Description(
             cluster_id=self._links.cluster_id or "",
             offset=liveness.versions.finalized_features_epoch + 1,
@@ -80,6 +82,7 @@ class _Reading:
             eligible=eligible,
             topic_configs=topic_configs,
             broker_configs=broker_configs,
+            refilling=refilling,
             may_alter=bool(registered.cluster_authorized_operations >> OPERATIONS["ALTER"] & 1),
             doubts=list(dict.fromkeys(self._doubts)),
         )
@@ -221,6 +224,22 @@ class _Reading:
 
         self._doubts += (await ask_each(brokers, ask)).values()
         return dict(sorted(found.items())), authorizers != {""}
+
+    async def _refilling(
+        self, found: Sequence[replicas.MetadataResponseTopic], brokers: Mapping[int, Address]
+    ) -> frozenset[int]:
+        """Tell replaced disks from failed ones. Metadata reports the replicas on both as offline."""
+        affected = {member for topic in found for one in topic.partitions for member in one.offline_replicas}
+        refilling: set[int] = set()
+
+        async def ask(broker_id: int, address: Address) -> None:
+            response = await self._links.ask_at(address, apis.DESCRIBE_LOG_DIRS, replicas.DescribeLogDirsRequest(()))
+            check_error(apis.DESCRIBE_LOG_DIRS, response.error_code)
+            if not any(result.error_code for result in response.results):
+                refilling.add(broker_id)
+
+        self._doubts += (await ask_each({one: brokers[one] for one in affected & brokers.keys()}, ask)).values()
+        return frozenset(refilling)
 
     async def _check_hidden_topics(self, visible: Sequence[str], brokers: Mapping[int, Address]) -> None:
         """Metadata silently omits the topics that the user may not describe, but DescribeLogDirs lists all replicas.
