@@ -77,7 +77,7 @@ A server is restarted only if WHATIF calls that safe. After an interruption, run
     parser.add_argument(
         "--except-unavoidable",
         action="store_true",
-        help="accept that for partitions without a replica to spare, and for a quorum of one or two voters",
+        help="accept an outage of partitions that have no replica to spare, and of a quorum of one or two voters",
     )
     seconds = parsed_by(_parse_seconds)
     parser.add_argument(

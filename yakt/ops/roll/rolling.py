@@ -226,18 +226,22 @@ class Roll:
             self._report.restarted(check.servers[one], len(partitions) - unelected, unelected)
 
     async def _see_back(self, ids: Sequence[int]) -> Check:
-        # A broker can take many minutes to start. Until it answers, there is no need to read the partitions.
+        # A server can take many minutes to start. Until it answers, there is no need to read the partitions.
         self._require_up(await self._prober.probe(), [one for one in ids if self._server(one).role != "controller"])
-        check = await self._check()
-        _require_no(check.why_not_back(ids))
-        for server in (check.servers[one] for one in ids):
-            if server.role == "controller" and self._file.entries[server.id].is_reachable:
+        for server in map(self._server, ids):
+            if (
+                server.role == "controller"
+                and server.address is not None
+                and self._file.entries[server.id].is_reachable
+            ):
                 with closing(StopWatcher(server.address)) as watcher:
                     await watcher.connect()
                 _require_no(None if watcher.is_reachable else f"{server} is down")
-            if server.role != "broker":
-                assert check.description.quorum is not None
-                await self._see_fetches(check.description.quorum, [server.id])
+        check = await self._check()
+        _require_no(check.why_not_back(ids))
+        if voters := [one for one in ids if check.servers[one].role != "broker"]:
+            assert check.description.quorum is not None
+            await self._see_fetches(check.description.quorum, voters)
         return check
 
 

@@ -1,0 +1,142 @@
+"""`yakt roll` as a process, on simulated brokers."""
+
+import os
+import signal
+
+import pexpect
+import pytest
+
+from tests.ops.reassign.clusters import closed_port, node_of
+from tests.ops.roll.rolls import WAIT_S, Rolls, eventually
+from yakt import cli
+from yakt.testing import KafkaCluster
+
+pytestmark = [pytest.mark.slow, pytest.mark.processes]
+ASSIGNMENT = [[11, 12, 13], [12, 13, 14], [13, 14, 15], [14, 15, 16], [15, 16, 11], [16, 11, 12]]
+
+
+@pytest.fixture(scope="module")
+def shared():
+    with KafkaCluster(6, 3, timeout=WAIT_S, config={"min.insync.replicas": 2}) as cluster:
+        cluster.create_topic("orders", assignment=ASSIGNMENT)
+        yield cluster
+
+
+@pytest.fixture
+def cluster(shared):
+    yield shared
+    shared.start(1, 2, 3)
+    shared.start(shared.broker_ids)
+
+
+@pytest.fixture
+def rolls(cluster, tmp_path):
+    with Rolls(tmp_path, (1, 2, 3, *cluster.broker_ids), "--bootstrap-server", cluster.address(11)) as opened:
+        yield opened
+
+
+def test_all_servers_restart_once_and_get_their_leaderships_back(cluster, rolls):
+    assert (rolls.run(pytest.fail, "--parallel", "2", "--dry-run"), rolls.file.exists()) == (0, False)
+    assert rolls.values("round", "ids")[:3] == [[11, 14], [12, 15], [13, 16]]
+    assert rolls.run(cluster.stop, "--parallel", "2", "--pause", "10ms", start=cluster.start) == 0
+    assert rolls.values("round", "ids")[:3] == [[11, 14], [12, 15], [13, 16]]
+    assert (rolls.rows[-1], rolls.file.exists()) == ({"_": "ok", "done": 9, "remaining": 0, "rounds": 6}, False)
+    assert rolls.values("restarted", "elected") == [1] * 6 + [0] * 3
+    assert [cluster.partition("orders", number).leader for number in range(6)] == [*cluster.broker_ids]
+    assert {"ends: 11 127.0.0.1 broker", "ends: 2 127.0.0.1 controller"} <= {*rolls.errors.splitlines()}
+
+
+def test_a_node_can_name_the_brokers(cluster, tmp_path, capsys):
+    assert cli.main(["--server", node_of(cluster), "roll", str(tmp_path / "roll"), "--dry-run", "--only", "12"]) == 0
+    assert capsys.readouterr().out == "- round number=1 ids=[12]\nOK done=0 remaining=1 rounds=1\n"
+
+
+def test_no_voter_is_restarted_right_after_another_has_died(cluster, rolls):
+    dead, other = sorted({1, 2, 3} - {cluster.client.ask("QUORUM SHOW").pairs["leader"]})
+    cluster.stop(16)
+    rolls.start("--only", str(other))
+    rolls.until("waiting", "broker 16 is down")
+    cluster.kill(dead)
+    cluster.start(16)
+    rolls.until("waiting", f"controller {dead} is down")
+    assert not rolls.values("round", "ids")
+
+
+def test_a_failed_command_stops_the_roll_and_is_not_repeated_while_its_server_is_down(cluster, rolls):
+    assert rolls.run(lambda one: cluster.stop(one) or 3, "--only", "12,13") == 5
+    assert "broker 12 has failed with status 3" in rolls.rows[-2]["reason"]
+    rolls.start("--only", "12,13")
+    rolls.until("waiting", "broker 12 is down")
+    cluster.start(12)
+    assert rolls.finish(cluster.stop, cluster.start) == 0
+    assert rolls.values("round", "ids") == [[12], [13]]
+
+
+def test_a_restarted_server_is_only_waited_for(cluster, rolls):
+    rolls.start("--only", "12")
+    cluster.stop(rolls.until("command")["id"])
+    rolls.answer(12)
+    rolls.until("waiting", "broker 12 is down")
+    rolls.start("--only", "12")
+    rolls.until("waiting", "broker 12 is down")
+    cluster.start(12)
+    assert rolls.finish(pytest.fail) == 0
+    assert (rolls.rows[0]["_"], rolls.rows[-1]) == ("resumed", {"_": "ok", "done": 1, "remaining": 0, "rounds": 0})
+
+
+@pytest.mark.parametrize("how", ["Ctrl-C", "kill -9", "closed terminal", "Ctrl-C with a pipe"])
+def test_the_command_outlives_an_interruption_and_keeps_the_file_locked(rolls, how, capsys):
+    rolls.command[2] = rolls.command[2].replace("exit", "seq 100000; touch survived; exit")
+    words = rolls.words("--only", "12")
+    typed = ["sh", "-c", '"$@" 2>&1 | cat', "sh", *words] if "pipe" in how else words
+    with pexpect.spawn(typed[0], typed[1:], env={**os.environ, "TERM": "xterm"}, timeout=WAIT_S) as terminal:
+        terminal.expect_exact("- round number=1 ids=[12]" if "pipe" in how else "Round 1: broker 12")
+        assert rolls.asked() == 12
+        if how == "closed terminal":
+            terminal.ptyproc.fileobj.close()
+        else:
+            terminal.kill(signal.SIGKILL) if how == "kill -9" else terminal.sendintr()
+        if how == "Ctrl-C":
+            terminal.expect("OK done=0 remaining=1 rounds=1.*keeps running.*to resume")
+        eventually(lambda: not terminal.isalive())
+    assert cli.main(words[words.index("roll") :]) == 1
+    assert "is locked" in capsys.readouterr().err
+    rolls.answer(12)
+    eventually(lambda: not rolls.is_locked())
+    assert ((rolls.directory / "survived").exists(), rolls.states()) == (True, {12: "started"})
+
+
+def test_a_terminal_shows_the_progress_and_what_the_roll_waits_for(cluster, rolls):
+    cluster.stop(16)
+    program, *words = rolls.words()
+    with pexpect.spawn(program, words, env={**os.environ, "TERM": "xterm"}, timeout=WAIT_S) as terminal:
+        terminal.expect(r"\[-+\] 0 of 9 done; \d+:\d\d broker 16 is down")
+
+
+def test_losing_all_brokers_has_its_own_status(cluster, rolls):
+    cluster.stop(16)
+    rolls.start("--timeout", "5")
+    rolls.until("waiting", "broker 16 is down")
+    cluster.kill(cluster.broker_ids)
+    assert rolls.finish(pytest.fail) == 4
+    assert rolls.run(pytest.fail) == 3
+
+
+def test_a_refusal_leaves_no_file_and_changes_none(rolls):
+    assert (rolls.run(pytest.fail, "--only", "99"), rolls.file.exists()) == (1, False)
+    rolls.file.write_text(text := '{"yakt_roll":1,"cluster":"other"}\n{"id":1')
+    assert (rolls.run(pytest.fail), rolls.file.read_text(), "cluster other" in rolls.errors) == (1, text, True)
+
+
+@pytest.mark.parametrize(
+    "words",
+    [
+        *("", "--", "-- true", "-- true {role}", "true {id}", "-- {host}", "-- --dry-run true {id}"),
+        *(f"{wrong} -- true {{id}}" for wrong in ("--dry", "--parallel 0", "--only all", "--only=", "--skip 1,,2")),
+        *(f"{wrong} -- true {{id}}" for wrong in ("--timeout 0", "--timeout nan", "--pause -1", "--pause 5m")),
+    ],
+)
+def test_invalid_arguments_are_refused_before_anything_else(tmp_path, words):
+    with closed_port() as address, pytest.raises(SystemExit) as ended:
+        cli.main(["roll", str(tmp_path / "roll"), "--bootstrap-server", address, *words.split()])
+    assert (ended.value.code, [*tmp_path.iterdir()]) == (2, [])
