@@ -42,9 +42,13 @@ def write_case(name, partitions, brokers, path):
 
 
 def measure(goal, source, brokers):
-    """The moves, CPU seconds and peak MB of the command."""
     command = [sys.executable, "-m", "yakt", "reassign", "plan", source.with_name("plan.json"), "--overwrite", "--json"]
     command += ["--from", source, "--brokers", ",".join(brokers), *goal.split()]
+    return measure_command(command)
+
+
+def measure_command(command):
+    """The moves, CPU seconds and peak MB of `yakt reassign plan --json`."""
     with subprocess.Popen(command, stdout=subprocess.PIPE, text=True) as process:
         out = process.stdout.read()
         _, status, usage = os.wait4(process.pid, 0)

@@ -24,6 +24,7 @@ from tests.ops.reassign.executor.model_cluster import (
     recorded,
     undo,
 )
+from tests.support.releases import check_out, run_release
 from yakt.cli import main
 from yakt.lab.dev.own_command import yakt_command
 from yakt.ops.brokers import broker_links
@@ -76,7 +77,9 @@ def stuck_executor(cluster, path, topic):
     cluster.create_topic(topic, assignment=[[11, 12], [11, 12]])
     cluster.lag(13)
     write_plan(path, {(topic, 0): [13, 12], (topic, 1): [13, 12]})
-    command = yakt_command(*words(cluster, "apply", path, "--throttle", "1MiB", "--per-broker", "1"))
+    command = yakt_command(
+        *words(cluster, "apply", path, "--throttle", "1MiB", "--per-broker", "1", "--max-disk-use=99")
+    )
     with subprocess.Popen(command, stdout=subprocess.PIPE, stderr=subprocess.PIPE, text=True) as process:
         try:
             assert process.stdout.readline() == "- progress done=0 moving=1 waiting=1 bytes=0 left_s=null\n"
@@ -125,7 +128,7 @@ def test_a_bad_file_is_refused_before_a_broker_is_asked(path, capsys):
         command = ["reassign", "apply", str(path), "--throttle", "none", "--bootstrap-server", str(address)]
         for text, status, message in [
             ("{", 1, "is not in the JSON format"),
-            (json.dumps({"partitions": [row | {"log_dirs": ["/data"]}]}), 1, 'logs:0 has "log_dirs" other than "any"'),
+            (json.dumps({"partitions": [row | {"log_dirs": ["/a", "/b"]}]}), 1, 'but 2 "log_dirs"'),
             (json.dumps({"partitions": [row]}), 3, "no broker was reached"),
         ]:
             path.write_text(text)
@@ -185,6 +188,7 @@ def test_ctrl_c_leaves_the_running_move_throttled_and_prints_commands_that_work(
     if advice == "resume":
         cluster.start(13)
     [line] = [line for line in errors.splitlines() if line.startswith(f"To {advice}: yakt ")]
+    assert ("--max-disk-use 99" in line) == (advice == "resume")
     assert main(shlex.split(line)[3:]) == 0
     assert [cluster.partition(advice, number).replicas for number in (0, 1)] == [replicas] * 2
     assert (throttles(cluster, advice), recorded(path)) == (before, None)
@@ -282,3 +286,28 @@ async def test_kills_of_the_executor_and_of_brokers_and_changes_of_topics_lose_n
         assert len(state.replicas) == 3
         if name[0] in topics:
             assert list(state.replicas) in (targets[name], *[old[name]] * (finish is undo))
+
+
+@with_brokers
+@pytest.mark.external
+@pytest.mark.parametrize("task", ["apply", "resume", "cancel"])
+def test_a_plan_file_of_0_4_0_can_be_applied_resumed_and_cancelled(cluster, path, tmp_path, task):
+    topic, old = f"released-{task}", check_out("53bb25c1", tmp_path)
+    cluster.create_topic(topic, assignment=[[11, 12], [12, 11]])
+    before = throttles(cluster)
+    goal = "--replication", "3", "--demote", "11", "--topics", topic
+    subprocess.run(run_release(old, *words(cluster, "plan", path, *goal)), check=True, capture_output=True)
+    assert "demote" not in (written := json.loads(path.read_text()))
+    applying = words(cluster, "apply", path, "--throttle", "1MiB", "--per-broker", "1")
+    if task != "apply":
+        cluster.lag(13)
+        with subprocess.Popen(run_release(old, *applying), stdout=subprocess.PIPE, text=True) as process:
+            first = process.stdout.readline()
+            process.kill()
+        assert ("moving=1 waiting=1" in first, bool(recorded(path))) == (True, True)
+    if task == "resume":
+        cluster.start(13)
+    assert main(words(cluster, "cancel", path) if task == "cancel" else applying) == 0
+    expected = [tuple(row["was" if task == "cancel" else "replicas"]) for row in written["partitions"]]
+    assert [cluster.partition(topic, number).replicas for number in (0, 1)] == expected
+    assert (throttles(cluster, topic), recorded(path)) == (before, None)

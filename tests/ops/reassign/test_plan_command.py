@@ -1,11 +1,13 @@
 """`yakt reassign plan` as it is typed, on an assignment in JSON."""
 
 import json
+import re
 import socket
 import sys
 
 import pytest
 
+from tests.support.releases import SOURCES
 from yakt import cli
 from yakt.ops.reassign import plan_command
 
@@ -63,6 +65,16 @@ def test_a_terminal_gets_progress_and_a_table(capsys, monkeypatch):
     assert "Placing replicas" in err
 
 
+def test_the_manual_shows_the_table_of_its_example(tmp_path, capsys, monkeypatch):
+    page = (SOURCES / "docs/reassign.md").read_text()
+    assignment = json.loads(re.search("topic create orders assignment=(.*)", page)[1])
+    rows = [{"topic": "orders", "partition": number, "replicas": one} for number, one in enumerate(assignment)]
+    (tmp_path / "current.json").write_text(json.dumps({"partitions": rows}))
+    monkeypatch.setattr(sys.stdout, "isatty", lambda: True)
+    assert plan("p.json", "--drain", "14", *SOURCE[:3], "11=r1,12=r2,13=r3,14=r1,15=r2") == 0
+    assert capsys.readouterr().out in page
+
+
 def test_an_existing_file_is_replaced_only_on_request(tmp_path, capsys):
     (tmp_path / "p.json").write_text("mine")
     assert plan("p.json", "--balance", *SOURCE) == 1
@@ -80,6 +92,9 @@ def test_an_existing_file_is_replaced_only_on_request(tmp_path, capsys):
         (("--replication", "0", "--topics", "t", *SOURCE), 2, "is not a replication factor"),
         (("--drain", "broker-1", *SOURCE), 2, "'broker-1' is not the id of a broker"),
         (("--drain", "", *SOURCE), 2, "one or more values"),
+        (("--balance-bytes", *SOURCE), 2, "give --bootstrap-server"),
+        (("--balance", "--max-disk-use", "0.9", *SOURCE), 2, "is not a percentage"),
+        (("--balance", "--max-disk-use", "nan", *SOURCE), 2, "is not a percentage"),
         (("--balance", "--from", "current.json"), 2, "add --brokers"),
         (("--balance", "--brokers", "1"), 2, "goes with --from"),
         (("--balance", "--from", "current.json", "--brokers", "1=a,1=b"), 2, "named twice"),

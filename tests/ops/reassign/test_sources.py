@@ -19,8 +19,8 @@ from yakt.ops.brokers import cluster_arguments
 from yakt.ops.brokers.admin import Admin, ConfigChange, Operation, Resource, Unreachable
 from yakt.ops.brokers.cluster_arguments import open_admin
 from yakt.ops.reassign import sources
-from yakt.ops.reassign.model import Assignment, Broker, Entry
-from yakt.ops.reassign.sources import assignment_of_cluster, assignment_of_files, sizes_of
+from yakt.ops.reassign.model import Assignment, Broker
+from yakt.ops.reassign.sources import assignment_of_cluster, assignment_of_files
 from yakt.testing import KafkaCluster
 
 WAIT_S = 120
@@ -40,7 +40,7 @@ def cluster() -> Iterator[KafkaCluster]:
 
 
 def of_brokers(cluster: KafkaCluster) -> Assignment:
-    return assignment_of_cluster(arguments("--bootstrap-server", cluster.bootstrap_servers))
+    return assignment_of_cluster(arguments("--bootstrap-server", cluster.bootstrap_servers))._replace(storage=None)
 
 
 @pytest.mark.slow
@@ -52,6 +52,7 @@ def test_brokers_tell_racks_fenced_brokers_and_moves(cluster: KafkaCluster, caps
         ("logs", {0: (14,)}, set()),
         ("orders", {0: (11, 14), 1: (12, 13, 11), 2: (11, 12)}, {1}),
     ]
+    assert (found.topics[0].leaders, found.topics[1].out_of_sync) == ({0: -1}, {0: (14,), 1: (13,)})
     assert [topic.id for topic in found.topics] == [row.pairs["id"] for row in cluster.client.ask("TOPIC LIST").rows]
     assert capsys.readouterr().err == ""
 
@@ -81,14 +82,13 @@ def test_a_backup_tells_the_same(cluster: KafkaCluster, tmp_path: Path) -> None:
 
 @pytest.mark.slow
 def test_only_brokers_tell_sizes(cluster: KafkaCluster) -> None:
-    entries = [Entry("orders", 2, (11, 13), (11, 12)), Entry("orders", 0, (11, 12), (11, 14))]
-    entries.append(Entry("logs", 0, (11,), (14,)))
     with Wire(cluster.address(11)) as wire:
         assert wire.produce("orders", encoded(b"x" * 1000)) == (0, 0)
-    sizes = sizes_of(arguments("--bootstrap-server", cluster.bootstrap_servers), entries)
-    assert sizes.keys() == {("orders", 0), ("orders", 2)}, "the only broker of logs:0 is dead"
+    sizes = assignment_of_cluster(arguments("--bootstrap-server", cluster.bootstrap_servers)).storage.sizes
+    assert sizes.keys() == {("orders", 0), ("orders", 1), ("orders", 2)}, "the only broker of logs:0 is dead"
     assert sizes["orders", 2] == 0 < 1000 < sizes["orders", 0]
-    assert sizes_of(arguments("--server", node_of(cluster)), entries) is None
+    assert assignment_of_cluster(arguments("--server", node_of(cluster))).storage is None
+    assert assignment_of_cluster(arguments("--server", node_of(cluster)), needs_sizes=True).storage.sizes == sizes
 
 
 @pytest.mark.slow

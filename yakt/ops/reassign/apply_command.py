@@ -9,11 +9,12 @@ import trio
 from yakt.client.units import parse_size
 from yakt.config.arguments import parsed_by
 from yakt.ops.brokers.admin import Admin
+from yakt.ops.reassign.disk_arguments import add_max_disk_use
 from yakt.ops.reassign.executor.applying import Application
 from yakt.ops.reassign.executor.foreground import add_common_arguments, run_in_foreground
-from yakt.ops.reassign.executor.refusals import check_directories
 from yakt.ops.reassign.executor.report import Report
 from yakt.ops.reassign.plan_file import LockedPlan
+from yakt.ops.reassign.space import MAX_DISK_USE
 
 RATE_MIN = 1000
 """Kafka's documentation names 1 KB/s as the lowest rate that its throttles enforce accurately."""
@@ -76,6 +77,7 @@ def add_verb(verbs: Any) -> None:
         help="the maximum number of replicas being copied to each broker, and from each leader, at the same time "
         "(default: 2)",
     )
+    add_max_disk_use(parser, f"the value that was given to plan, or {MAX_DISK_USE:g}")
     add_common_arguments(parser)
     parser.set_defaults(run=run)
 
@@ -84,11 +86,13 @@ def run(arguments: argparse.Namespace) -> int:
     """Apply the plan, and return the exit status. Raises YaktError."""
 
     async def apply(admin: Admin, file: LockedPlan, report: Report) -> int:
-        application = Application(admin, file, report, arguments.throttle.bytes_per_s, arguments.per_broker)
+        application = Application(
+            admin, file, report, arguments.throttle.bytes_per_s, arguments.per_broker, arguments.max_disk_use
+        )
         try:
             return await application.run()
         except trio.Cancelled:
             application.leave()
             raise
 
-    return run_in_foreground(arguments, apply, lambda file: check_directories(file.named_directory))
+    return run_in_foreground(arguments, apply)

@@ -17,10 +17,12 @@ from yakt.metadata.answers import Answer, Pairs, Row
 from yakt.ops.brokers.broker_links import ContactLost, Unreachable
 from yakt.ops.brokers.cluster_arguments import UsageError, add_cluster_arguments
 from yakt.ops.reassign import plan_file, sources
+from yakt.ops.reassign.disk_arguments import add_max_disk_use
 from yakt.ops.reassign.model import Assignment, Broker, Replicas, Topic
 from yakt.ops.reassign.planner import effects, planning
 from yakt.ops.reassign.planner.effects import Effects
 from yakt.ops.reassign.planner.goals import Goals
+from yakt.ops.reassign.space import MAX_DISK_USE, format_size
 
 PROGRESS_S = 0.3
 """Seconds before planning starts to show its progress, and between progress updates."""
@@ -45,9 +47,14 @@ def add_verb(verbs: Any) -> None:
         action="store_true",
         help="goal: balance the number of replicas per broker; implies --racks and --leaders",
     )
+    add(
+        "--balance-bytes",
+        action="store_true",
+        help="goal: bring each broker's disk use within 5 percent of the mean, and copy as little as possible",
+    )
     add("--racks", action="store_true", help="goal: spread each partition over as many racks as possible")
     add("--leaders", action="store_true", help="goal: balance the preferred leaders, by reordering replicas")
-    add("--demote", **ids, help="goal: move preferred leadership away from these brokers, by reordering replicas")
+    add("--demote", **ids, help="goal: move leadership away from these brokers, by reordering replicas")
     add(
         "--replication",
         type=parsed_by(_parse_replication),
@@ -63,6 +70,7 @@ def add_verb(verbs: Any) -> None:
     )
     add("--avoid", **ids, help="place no new replicas on these brokers")
     add("--ignore-racks", action="store_true", help="plan as if no broker had a rack")
+    add_max_disk_use(parser, f"{MAX_DISK_USE:g}")
     add("--overwrite", action="store_true", help="replace FILE if it exists")
     add("--json", action="store_true", help="print one JSON object per line")
     add(
@@ -95,6 +103,8 @@ def run(arguments: argparse.Namespace) -> int:
         topics=None if arguments.topics is None else tuple(arguments.topics),
         avoid=frozenset(arguments.avoid),
         ignore_racks=arguments.ignore_racks,
+        balance_bytes=arguments.balance_bytes,
+        max_disk_use=arguments.max_disk_use,
     )
     if (fault := _usage_fault(arguments, goals)) is not None:
         arguments.usage_error(fault)
@@ -113,14 +123,13 @@ def _plan(arguments: argparse.Namespace, goals: Goals) -> None:
         assignment = _read_assignment(arguments)
         with _PlanningProgress() as progress:
             plan = planning.plan(assignment, goals, progress.show)
-        sizes = sources.sizes_of(arguments, plan.entries)
         plan_file.create(arguments.file, plan, overwrite=arguments.overwrite)
-        counts = Effects(assignment, plan, sizes)
+        counts = Effects(assignment, plan)
 
     broker_ids = sorted({one.id for one in assignment.brokers} | goals.drain)
-    rows = [_row(one, counts, has_sizes=sizes is not None) for one in broker_ids]
+    rows = [_row(one, counts, has_sizes=assignment.storage is not None) for one in broker_ids]
     end: Pairs = {"partitions": len(plan.entries), "moves": counts.gets.total(), "leaders": counts.leader_changes}
-    if sizes is not None:
+    if assignment.storage is not None:
         end["bytes"] = counts.bytes.total()
     _print(rows, end, as_json=arguments.json)
     for text in effects.warnings(assignment, goals, plan, counts):
@@ -165,13 +174,15 @@ def _parse_replication(text: str) -> int:
 def _usage_fault(arguments: argparse.Namespace, goals: Goals) -> str | None:
     source = arguments.source
     if goals.is_empty:
-        return "specify a goal: --drain, --balance, --racks, --leaders, --demote or --replication"
+        return "specify a goal: --drain, --balance, --balance-bytes, --racks, --leaders, --demote or --replication"
     if goals.replication is not None and goals.topics is None:
         return "--replication needs --topics; --topics '*' changes all topics"
     if source is None:
         return "--brokers goes with --from CURRENT.json; a cluster knows its brokers" if arguments.brokers else None
     if arguments.bootstrap_server or arguments.server:
         return "--from already specifies the source: omit --bootstrap-server and --server"
+    if goals.balance_bytes:
+        return "--balance-bytes needs the sizes that only brokers know: give --bootstrap-server instead of --from"
     if arguments.brokers is None and source.suffix.lower() == ".json":
         return "an assignment in JSON does not say which brokers exist: add --brokers ID[=RACK],…"
     if source.exists() and arguments.file.exists() and source.samefile(arguments.file):
@@ -181,7 +192,8 @@ def _usage_fault(arguments: argparse.Namespace, goals: Goals) -> str | None:
 
 def _read_assignment(arguments: argparse.Namespace) -> Assignment:
     if arguments.source is None:
-        return sources.assignment_of_cluster(arguments)
+        needs_sizes = arguments.balance_bytes or arguments.max_disk_use is not None
+        return sources.assignment_of_cluster(arguments, needs_sizes=needs_sizes)
     if arguments.brokers is None:
         return sources.assignment_of_files(arguments.source)
     topics: defaultdict[str, dict[int, Replicas]] = defaultdict(dict)
@@ -223,6 +235,7 @@ def _row(broker_id: int, counts: Effects, *, has_sizes: bool) -> Pairs:
     }
     if has_sizes:
         row["bytes"] = counts.bytes[broker_id]
+        row["stored"] = [counts.stored_before[broker_id], counts.stored_after[broker_id]]
     return row
 
 
@@ -240,8 +253,12 @@ def _table(rows: Sequence[Pairs]) -> Iterator[str]:
     if not rows:
         return
     lines = [["broker" if key == "id" else key for key in rows[0]]]
-    for row in rows:
-        lines.append([" → ".join(map(str, one)) if isinstance(one, list) else str(one) for one in row.values()])
+    lines += [[_cell(*pair) for pair in row.items()] for row in rows]
     widths = [max(map(len, column)) for column in zip(*lines, strict=True)]
     for line in lines:
         yield "  ".join(cell.rjust(width) for cell, width in zip(line, widths, strict=True))
+
+
+def _cell(key: str, value: Any) -> str:
+    numbers = value if isinstance(value, list) else [value]
+    return " → ".join(format_size(one) if key in ("bytes", "stored") else str(one) for one in numbers)

@@ -77,7 +77,7 @@ class LockedPlan:
         with _explained(path, "read"), contextlib.ExitStack() as on_failure:
             self._file = on_failure.enter_context(_lock(path, self._target))
             text = _read(path, self._file)
-            self.plan, self.throttles, self.named_directory = _decode(path, text)
+            self.plan, self.throttles = _decode(path, text)
             self._fields = plan_format.fields_of_text(text)
             on_failure.pop_all()
 

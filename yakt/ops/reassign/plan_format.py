@@ -1,7 +1,8 @@
 """The text of a plan: the JSON of kafka-reassign-partitions.sh, with keys of our own, which Kafka's tool ignores.
 
-`cluster`, `drain`, `was` and `topic_id` come from the planner. `throttles` is written by the executor, and is present
-only while a throttle of ours may be set in the cluster. This module knows nothing of files.
+`cluster`, `drain`, `demote`, `demote_topics`, `max_disk_use`, `was` and `topic_id` come from the planner. `throttles`
+is written by the executor, and is present only while a throttle of ours may be set in the cluster. This module knows
+nothing of files.
 """
 
 import codecs
@@ -62,8 +63,6 @@ class Document(NamedTuple):
 
     plan: Plan
     throttles: Throttles
-    named_directory: str | None
-    """The first partition whose `log_dirs` has something other than "any", as `topic:partition`."""
 
 
 class _Row(msgspec.Struct, gc=False):
@@ -80,6 +79,9 @@ class _File(msgspec.Struct):
     version: int = 1
     cluster: str | None = None
     drain: tuple[_Id, ...] = ()
+    demote: tuple[_Id, ...] = ()
+    demote_topics: tuple[str, ...] = ()
+    max_disk_use: Annotated[float, msgspec.Meta(ge=1, le=100)] | None = None
     throttles: Throttles = Throttles()
 
 
@@ -106,10 +108,16 @@ def decode(text: bytes) -> Document:
     if file.version != 1:
         raise ValueError(f'"version" is {file.version}, but only version 1 is known')
     _check_rows(file.partitions)
-    entries = [Entry(row.topic, row.partition, row.replicas, row.was, row.topic_id) for row in file.partitions]
-    named = (row for row in file.partitions if row.log_dirs and row.log_dirs.count("any") < len(row.log_dirs))
-    directory = next((f"{row.topic}:{row.partition}" for row in named), None)
-    return Document(Plan(entries, file.drain, file.cluster), file.throttles, directory)
+    entries = [
+        Entry(row.topic, row.partition, row.replicas, row.was, row.topic_id, _if_named(row.log_dirs))
+        for row in file.partitions
+    ]
+    plan = Plan(entries, file.drain, file.cluster, file.demote, file.demote_topics, file.max_disk_use)
+    return Document(plan, file.throttles)
+
+
+def _if_named(log_dirs: tuple[str, ...] | None) -> tuple[str, ...] | None:
+    return log_dirs if log_dirs and set(log_dirs) != {"any"} else None
 
 
 def _syntax_error(text: bytes, error: msgspec.DecodeError) -> str:
@@ -161,6 +169,8 @@ def fields_of_plan(plan: Plan) -> dict[str, bytes]:
     fields = {"version": b"1"}
     if plan.cluster_id is not None:
         fields["cluster"] = msgspec.json.encode(plan.cluster_id)
+    optional = {"demote": plan.demote, "demote_topics": plan.demote_topics, "max_disk_use": plan.max_disk_use}
+    fields |= {key: _spaced(value) for key, value in optional.items() if value}
     return fields | {"drain": _spaced(plan.drain), "partitions": _lines(plan.entries)}
 
 

@@ -24,23 +24,25 @@ from yakt.image.image import MetadataImage
 from yakt.logfiles.findings import doubts_about
 from yakt.logfiles.state import open_state
 from yakt.metadata.printable import printable
-from yakt.ops.brokers.admin import Admin, Failure, PartitionName
+from yakt.ops.brokers.admin import Admin, Failure, LogDir, PartitionName, PartitionState
 from yakt.ops.brokers.cluster_arguments import all_rows, open_admin, open_node
-from yakt.ops.reassign.model import Assignment, Broker, Entry, Topic
+from yakt.ops.reassign.model import Assignment, Broker, Storage, Topic
 
 BROKERS_AT_ONCE = 8
 """How many brokers list all their replicas at the same time. This bounds the memory for their responses."""
 NAMES_MAX = 5
 
 
-def assignment_of_cluster(arguments: argparse.Namespace) -> Assignment:
+def assignment_of_cluster(arguments: argparse.Namespace, *, needs_sizes: bool = False) -> Assignment:
     """Ask the brokers of `--bootstrap-server`, or else `--server`. Raises as `open_admin` does, and ContactLost.
+
+    Only brokers know sizes. With `needs_sizes`, the node of `--server` is just asked for their addresses.
 
     A broker that has replicas can be missing from the result: it may be unregistered, or Kafka may be too old to tell
     its rack while it is fenced.
     """
     with without_collections():
-        if arguments.bootstrap_server:
+        if arguments.bootstrap_server or needs_sizes:
             return trio.run(_ask_brokers, arguments)
         with open_node(arguments) as client:
             return _ask_node(client)
@@ -63,15 +65,16 @@ def assignment_of_files(path: Path) -> Assignment:
         return _assignment_of_image(opened.image, opened.files.cluster_id)
 
 
-def sizes_of(arguments: argparse.Namespace, entries: Sequence[Entry]) -> Mapping[PartitionName, int] | None:
-    """The bytes of these partitions, or None unless brokers are the source and tell them.
-
-    A partition's size is that of its largest replica. One whose brokers are all down is missing from the result.
-    """
-    if not arguments.bootstrap_server:
-        return None
-    with without_collections():
-        return trio.run(_ask_sizes, arguments, entries) if entries else {}
+def _topic(name: str, topic_id: str | None, states: Mapping[int, PartitionState], moving: Iterable[int]) -> Topic:
+    partitions, out_of_sync, leaders = {}, {}, {}
+    for number, state in states.items():
+        if state.replicas:
+            partitions[number] = state.replicas
+            if len(state.isr) < len(state.replicas):
+                out_of_sync[number] = tuple(one for one in state.replicas if one not in state.isr)
+            if state.leader != state.replicas[0]:
+                leaders[number] = state.leader
+    return Topic(name, partitions, topic_id, frozenset(moving), out_of_sync, leaders)
 
 
 # --- brokers
@@ -79,31 +82,36 @@ def sizes_of(arguments: argparse.Namespace, entries: Sequence[Entry]) -> Mapping
 
 async def _ask_brokers(arguments: argparse.Namespace) -> Assignment:
     async with open_admin(arguments) as admin:
-        moving = defaultdict(set)
-        for name, number in await admin.list_reassignments():
-            moving[name].add(number)
-        registered = await admin.registered_brokers()
-        cordoned, stored = await _inspect_disks(admin, [one.id for one in registered.values() if not one.is_fenced])
-        metadata = await admin.metadata()
+        return await assignment_of_brokers(admin)
+
+
+async def assignment_of_brokers(admin: Admin) -> Assignment:
+    """The assignment with its sizes, from brokers that are connected already."""
+    moving = defaultdict(set)
+    for name, number in await admin.list_reassignments():
+        moving[name].add(number)
+    registered = await admin.registered_brokers()
+    storage = await _inspect_disks(admin, [one.id for one in registered.values() if not one.is_fenced])
+    metadata = await admin.metadata()
     # Metadata silently leaves out the topics that the user may not describe, but DescribeLogDirs does not.
-    if hidden := stored - metadata.topics.keys():
+    if hidden := {name for name, _ in storage.sizes} - metadata.topics.keys():
         _warn(
             f"the plan leaves out topics that the brokers store but do not describe ({_some(sorted(hidden))}): unless "
             "they were just deleted, give --command-config a user who may describe all topics"
         )
+    cordoned = {
+        broker
+        for broker, directories in storage.log_dirs.items()
+        if any(one.is_cordoned for one in directories) and not any(one.takes_replicas for one in directories)
+    }
     brokers = [one._replace(is_cordoned=one.id in cordoned) for one in (registered | dict(metadata.brokers)).values()]
     topics = [
-        Topic(
-            name,
-            {number: state.replicas for number, state in topic.partitions.items() if state.replicas},
-            topic.id,
-            frozenset(moving.get(name, ())),
-        )
+        _topic(name, topic.id, topic.partitions, moving.get(name, ()))
         for name, topic in sorted(metadata.topics.items())
     ]
     if not admin.has_listed_fenced:
         brokers += _presumably_fenced(brokers, topics)
-    return Assignment(sorted(brokers), topics, metadata.cluster_id)
+    return Assignment(sorted(brokers), topics, metadata.cluster_id, storage if storage.log_dirs else None)
 
 
 def _presumably_fenced(listed: Sequence[Broker], topics: Sequence[Topic]) -> list[Broker]:
@@ -117,43 +125,30 @@ def _presumably_fenced(listed: Sequence[Broker], topics: Sequence[Topic]) -> lis
     return [Broker(one, is_fenced=True) for one in holders.difference(one.id for one in listed)]
 
 
-async def _inspect_disks(admin: Admin, broker_ids: Sequence[int]) -> tuple[set[int], set[str]]:
-    """The brokers whose log directories are all cordoned, and the topics of which any broker has a replica."""
-    cordoned: set[int] = set()
-    stored: set[str] = set()
+async def _inspect_disks(admin: Admin, broker_ids: Sequence[int]) -> Storage:
+    """The log directories of these brokers, and the sizes of all their partitions."""
+    log_dirs: dict[int, list[LogDir]] = {}
+    sizes: dict[PartitionName, int] = {}
     failures: dict[int, Failure] = {}
     for start in range(0, len(broker_ids), BROKERS_AT_ONCE):
-        found = await admin.describe_log_dirs(dict.fromkeys(broker_ids[start : start + BROKERS_AT_ONCE]))
+        some = dict.fromkeys(broker_ids[start : start + BROKERS_AT_ONCE])
+        found = await admin.describe_log_dirs(some, with_failed=True)
         for broker_id, directories in found.items():
             if isinstance(directories, Failure):
                 failures[broker_id] = directories
                 continue
-            if directories and all(directory.is_cordoned for directory in directories):
-                cordoned.add(broker_id)
-            stored.update(name for directory in directories for name, _ in directory.sizes)
+            log_dirs[broker_id] = directories
+            for directory in directories:
+                if directory.is_failed:
+                    _warn(f"log directory {directory.path} of broker {broker_id} has failed, and gets no replicas")
+                for name, size in directory.sizes.items():
+                    sizes[name] = max(size, sizes.get(name, 0))
     if failures:
         _warn(
             f"the log directories of brokers {_some(sorted(failures))} are unknown, so they count as not cordoned: "
-            f"{failures[min(failures)]}"
+            f"{failures[min(failures)]}; their disk space is not checked"
         )
-    return cordoned, stored
-
-
-async def _ask_sizes(arguments: argparse.Namespace, entries: Sequence[Entry]) -> dict[PartitionName, int] | None:
-    wanted: defaultdict[int, list[PartitionName]] = defaultdict(list)
-    for entry in entries:
-        name = entry.topic, entry.partition
-        for broker_id in entry.was or entry.replicas:
-            wanted[broker_id].append(name)
-    async with open_admin(arguments) as admin:
-        found = await admin.describe_log_dirs(wanted)
-    answers = [directories for directories in found.values() if not isinstance(directories, Failure)]
-    sizes: dict[PartitionName, int] = {}
-    for directories in answers:
-        for directory in directories:
-            for name, size in directory.sizes.items():
-                sizes[name] = max(size, sizes.get(name, 0))
-    return sizes if answers else None
+    return Storage(log_dirs, sizes)
 
 
 # --- a node, or a follower
@@ -168,10 +163,11 @@ def _ask_node(client: BlockingClient) -> Assignment:
     for (name, topic_id), group in groupby(rows, lambda row: (row["topic"], row["topic_id"])):
         partitions, moving = {}, set()
         for row in group:
-            partitions[row["partition"]] = tuple(row["replicas"])
+            leader = -1 if row["leader"] is None else row["leader"]
+            partitions[row["partition"]] = PartitionState(leader, tuple(row["replicas"]), tuple(row["isr"]))
             if row["adding"] or row["removing"]:
                 moving.add(row["partition"])
-        topics[name] = Topic(name, partitions, topic_id, frozenset(moving))
+        topics[name] = _topic(name, topic_id, partitions, moving)
     brokers, replicas_after = _brokers_of_node(client)
     # A node lists only the topics that the user may describe, but its counts for each broker include all topics.
     listed = sum(sum(map(len, topic.partitions.values())) for topic in topics.values())
@@ -204,7 +200,8 @@ def _assignment_of_image(image: MetadataImage, cluster_id: str | None) -> Assign
     for topic in sorted(image.topics.rows(), key=lambda row: row.name):
         rows = [row for row in image.partitions_of(topic) if not row.is_deleted]
         moving = frozenset(row.partition for row in rows if row.adding or row.removing)
-        topics.append(Topic(topic.name, {row.partition: row.replicas for row in rows}, format_uuid(topic.id), moving))
+        states = {row.partition: PartitionState(row.leader, row.replicas, row.isr) for row in rows}
+        topics.append(_topic(topic.name, format_uuid(topic.id), states, moving))
     return Assignment(sorted(brokers), topics, cluster_id or None)
 
 

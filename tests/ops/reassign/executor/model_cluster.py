@@ -11,6 +11,7 @@ from dataclasses import dataclass, field
 import trio
 
 from yakt.kafka.error_codes import ErrorCode
+from yakt.kafka.messages.cluster import DescribeQuorumPartitionResult, DescribeQuorumReplicaState
 from yakt.ops.brokers.admin import (
     Config,
     Failure,
@@ -22,12 +23,14 @@ from yakt.ops.brokers.admin import (
     Resource,
     TopicState,
 )
-from yakt.ops.reassign import plan_file
+from yakt.ops.reassign import plan_file, sources
 from yakt.ops.reassign.executor.applying import Application
 from yakt.ops.reassign.executor.cancelling import cancel
 from yakt.ops.reassign.executor.ledger import LIST_KEYS, RATE_KEYS
 from yakt.ops.reassign.executor.report import Report
 from yakt.ops.reassign.model import Broker, Entry, Plan
+from yakt.ops.reassign.planner import planning
+from yakt.ops.reassign.planner.goals import Goals
 
 RATE = 1_000_000
 LEADER_RATE, FOLLOWER_RATE = RATE_KEYS
@@ -49,6 +52,7 @@ class Mortal:
     def __init__(self, admin, points, events=None):
         self._events = events or {}
         self._admin, self._points, self.cluster_id = admin, points, admin.cluster_id
+        self.has_listed_fenced = admin.has_listed_fenced
 
     def __getattr__(self, name):
         async def request(*arguments, **keys):
@@ -82,10 +86,10 @@ class Lines(Report):
         return {(row["topic"], row["partition"]): row["reason"] for row in self.of(kind)}
 
 
-async def apply(admin, path, rate=RATE, per_broker=2, lines=None):
+async def apply(admin, path, rate=RATE, per_broker=2, lines=None, max_disk_use=None):
     lines = lines or Lines()
     with closing(plan_file.LockedPlan(path)) as file:
-        lines.status = await Application(admin, file, lines, rate, per_broker).run()
+        lines.status = await Application(admin, file, lines, rate, per_broker, max_disk_use).run()
     return lines
 
 
@@ -97,11 +101,26 @@ async def apply_for(seconds, admin, path, **options):
     return lines
 
 
+async def plan_for(admin, path, **goals):
+    """Do what `yakt reassign plan --overwrite` does with these brokers."""
+    made = planning.plan(await sources.assignment_of_brokers(admin), Goals(**goals))
+    plan_file.create(path, made, overwrite=True)
+    return made
+
+
 async def undo(admin, path):
     lines = Lines()
     with closing(plan_file.LockedPlan(path)) as file:
         lines.status = await cancel(admin, file, lines)
     return lines
+
+
+def later(nursery, seconds, action):
+    async def wait_and_act():
+        await trio.sleep(seconds)
+        action()
+
+    nursery.start_soon(wait_and_act)
 
 
 def recorded(path):
@@ -119,6 +138,16 @@ class Partition:
 
 
 @dataclass
+class Disk:
+    """A log directory. `other` are the bytes of files that are no logs. Kafka takes a full directory offline."""
+
+    total: int
+    other: int = 0
+    logs: set = field(default_factory=set)
+    is_failed: bool = False
+
+
+@dataclass
 class ModelCluster:
     cluster_id: str = "model"
     live: set = field(default_factory=lambda: {1, 2, 3, 4, 5, 6})
@@ -128,10 +157,15 @@ class ModelCluster:
     """How much later brokers show a change."""
     expects_throttles: bool = True
     has_listed_fenced: bool = True
+    needs_full_isr: bool = False
+    """Whether a move ends only when all its replicas are in sync, as from Kafka 3.8 to 4.1."""
+    obeys_throttles: bool = False
+    """Whether copies get what in-sync followers leave of their leader's rate, instead of `speed`."""
 
     def __post_init__(self):
         self.registered = set(self.live)
-        self.cordoned, self.free, self.refusals = set(), {}, {}
+        self.cordoned, self.refusals, self.voters = set(), {}, [100]
+        self.disks, self.preferred_disks, self.produced = {}, {}, {}
         self.topics, self.ids, self.configs, self.moving = {}, {}, {}, {}
         self.most_into = self.most_out = self.partitions_read = self._topics_made = 0
         self.started, self.changes = [], 0
@@ -146,11 +180,22 @@ class ModelCluster:
         self.topics[topic] = [Partition(tuple(one), tuple(one), one[0], size) for one in assignment]
         self._shown_topics[topic] = TopicState(self.ids[topic], dict(enumerate(map(_state, self.topics[topic]))))
         self._shown_configs.pop(Resource.topic(topic), None)
+        for number, replicas in enumerate(assignment):
+            self._store((topic, number), replicas)
+
+    def mount(self, broker, *totals):
+        """Give a broker the disks /d0, /d1, …, before its topics are created. Other brokers have a huge one."""
+        self.disks[broker] = {f"/d{number}": Disk(total) for number, total in enumerate(totals)}
+        return list(self.disks[broker].values())
+
+    def used(self, broker, disk):
+        return disk.other + sum(self._size_at(broker, name) for name in disk.logs)
 
     def delete(self, topic):
         self.catch_up()
         for number in range(len(self.topics.pop(topic))):
             self.moving.pop((topic, number), None)
+            self._store((topic, number), ())
         self.configs.pop(Resource.topic(topic), None)
         del self._shown_topics[topic]
 
@@ -167,6 +212,7 @@ class ModelCluster:
     def change(self, topic, number, **values):
         partition = self.topics[topic][number]
         vars(partition).update(values)
+        self._store((topic, number), partition.replicas)
         if partition.leader not in partition.isr or partition.leader not in self.live:
             partition.leader = next((one for one in partition.isr if one in self.live), -1)
         self._show(self._shown_topics[topic].partitions, number, _state(partition))
@@ -182,12 +228,12 @@ class ModelCluster:
             is_new = partition.move is not None and broker in partition.move.adding
             self.change(topic, number, isr=partition.isr if is_new else tuple({*partition.isr, broker}))
 
-    def plan(self, path, targets, drain=()):
+    def plan(self, path, targets, drain=(), **goals):
         entries = [
             Entry(topic, number, tuple(target), self.topics[topic][number].replicas, self.ids[topic])
             for (topic, number), target in targets.items()
         ]
-        plan_file.create(path, Plan(entries, drain, self.cluster_id), overwrite=False)
+        plan_file.create(path, Plan(entries, drain, self.cluster_id, **goals), overwrite=False)
 
     def replicas(self, topic):
         return [list(partition.replicas) for partition in self.topics[topic]]
@@ -274,34 +320,88 @@ class ModelCluster:
             self._show(self._shown_configs, resource, dict(values))
         return failures
 
-    async def describe_log_dirs(self, wanted):
+    async def describe_log_dirs(self, wanted, *, with_failed=False):
         await self._request()
 
-        def directory(broker):
+        def directories(broker):
             names = wanted[broker]
             if names is None:
-                names = [
-                    (topic, number) for topic, partitions in self.topics.items() for number in range(len(partitions))
-                ]
-            found = {name: self.topics[name[0]][name[1]] for name in names if name[0] in self.topics}
-            sizes = {
-                name: int(one.copied) if one.move and broker in one.move.adding else one.size
-                for name, one in found.items()
-                if broker in one.replicas
-            }
-            return LogDir("/data", sizes, self.free.get(broker, 10**12), broker in self.cordoned)
+                names = [(topic, number) for topic, number, _ in self._partitions_on(broker)]
+            own = (name for name in names if name[0] in self.topics and broker in self._at(name).replicas)
+            sizes = {name: self._size_at(broker, name) for name in own}
+            if broker not in self.disks:
+                yield LogDir("/data", sizes, 10**12, broker in self.cordoned, 10**12)
+            for path, disk in self.disks.get(broker, {}).items():
+                if not disk.is_failed:
+                    here = {name: size for name, size in sizes.items() if name in disk.logs}
+                    yield LogDir(path, here, disk.total - self.used(broker, disk), broker in self.cordoned, disk.total)
+                elif with_failed:
+                    yield LogDir(path, {}, None, False, None, is_failed=True)
 
-        return {broker: [directory(broker)] if broker in self.live else DOWN for broker in wanted}
+        return {
+            one: self.refusals.get(("log_dirs", one)) or [*directories(one)] if one in self.live else DOWN
+            for one in wanted
+        }
+
+    async def choose_log_dirs(self, paths):
+        await self._request()
+        if failure := self.refusals.get("choose"):
+            return {broker: dict.fromkeys(own, failure) for broker, own in paths.items()}
+        for broker, own in paths.items():
+            self.preferred_disks.update({(broker, name): self.disks[broker][path] for name, path in own.items()})
+        return {}
+
+    async def describe_quorum(self):
+        await self._request()
+        voters = tuple(map(DescribeQuorumReplicaState, self.voters))
+        return self.refusals.get("quorum") or (DescribeQuorumPartitionResult(current_voters=voters) if voters else None)
 
     # --- what Kafka does
+
+    def _at(self, name):
+        return self.topics[name[0]][name[1]]
+
+    def _size_at(self, broker, name):
+        one = self._at(name)
+        return int(min(one.copied, one.size) if one.move and broker in one.move.adding else one.size)
+
+    def _store(self, name, replicas):
+        """Create and delete logs. Unless it was told otherwise, a broker takes the directory with the fewest logs."""
+        for broker, disks in self.disks.items():
+            if broker not in replicas:
+                for disk in disks.values():
+                    disk.logs.discard(name)
+            elif not any(name in disk.logs for disk in disks.values()):
+                fewest = min(disks.values(), key=lambda disk: (disk.is_failed, len(disk.logs)))
+                self.preferred_disks.pop((broker, name), fewest).logs.add(name)
+
+    def _speed_of(self, name, partition):
+        disks = (disk for broker in partition.move.adding for disk in self.disks.get(broker, {}).values())
+        if any(disk.is_failed and name in disk.logs for disk in disks):
+            return 0
+        if not self.obeys_throttles:
+            return self.speed
+        left = int(self.configs[Resource.broker(partition.leader)][LEADER_RATE])
+        for other, rate in self.produced.items():
+            listed = self.configs.get(Resource.topic(other[0]), {}).get(LEADER_LIST, "").split(",")
+            if self._at(other).leader == partition.leader and {"*", f"{other[1]}:{partition.leader}"} & {*listed}:
+                left -= rate * (len(self._at(other).isr) - 1)
+        return max(left, 0) / sum(
+            len(one.move.adding) for one in self.moving.values() if one.leader == partition.leader
+        )
 
     async def _request(self):
         await trio.sleep(0.001)
         now = trio.current_time()
+        for name, rate in self.produced.items():
+            self._at(name).size += rate * (now - self._time)
         for name, partition in list(self.moving.items()):
             if partition.leader != -1 and self.live.issuperset(partition.move.adding):
-                partition.copied += self.speed * (now - self._time)
+                partition.copied += self._speed_of(name, partition) * (now - self._time)
                 self._complete(name)
+        for broker, disks in self.disks.items():
+            for disk in disks.values():
+                disk.is_failed |= self.used(broker, disk) >= disk.total
         self._time = now
         while self._unshown and self._unshown[0][0] <= now:
             _, table, key, value = self._unshown.popleft()
@@ -317,8 +417,11 @@ class ModelCluster:
         partition = self.moving[name]
         move = partition.move
         if not move.adding or partition.copied >= partition.size:
-            del self.moving[name]
             isr = tuple(one for one in move.target if one in partition.isr or one in move.adding)
+            if self.needs_full_isr and (move.adding or move.removing) and isr != move.target:
+                self.change(*name, isr=tuple({*partition.isr, *isr}))
+                return
+            del self.moving[name]
             self.change(*name, replicas=move.target, isr=isr, move=None)
 
     def _reassign(self, name, target, may_change_size):

@@ -5,18 +5,10 @@ import json
 import pytest
 import trio
 
-from tests.ops.reassign.executor.model_cluster import apply, apply_for, recorded, undo
+from tests.ops.reassign.executor.model_cluster import apply, apply_for, later, plan_for, recorded, undo
 from yakt.errors import RefusedError, YaktError
 from yakt.ops.brokers.admin import Resource
 from yakt.ops.reassign import plan_file
-
-
-def later(nursery, seconds, action):
-    async def wait_and_act():
-        await trio.sleep(seconds)
-        action()
-
-    nursery.start_soon(wait_and_act)
 
 
 async def test_a_drain_moves_elects_and_says_that_the_broker_is_empty(kafka, path):
@@ -41,6 +33,9 @@ async def test_a_drained_broker_that_got_a_new_topic_is_reported(kafka, path):
     [row] = run.of("drained")
     assert (run.status, row["replicas"]) == (5, 2)
     assert "cordoned.log.dirs" in row["msg"]
+    kafka.cordoned.add(4)
+    await plan_for(kafka, path, drain={4})
+    assert (await apply(kafka, path)).status == 0
 
 
 async def test_a_broker_is_not_called_empty_for_a_user_who_sees_only_some_topics(kafka, path):
@@ -113,7 +108,7 @@ async def test_a_partition_with_more_new_replicas_than_the_window_still_moves(ka
 
 async def test_an_entry_waits_and_says_why_until_its_brokers_are_ready(kafka, path, nursery):
     kafka.create("logs", [6], [1], [1, 6, 2], [1, 6])
-    kafka.plan(path, {("logs", 0): [1], ("logs", 1): [6], ("logs", 2): [1, 6, 3], ("logs", 3): [1, 2]})
+    kafka.plan(path, {("logs", 0): [1], ("logs", 1): [6], ("logs", 2): [1, 6], ("logs", 3): [1, 2]})
     kafka.kill(6)
     started_meanwhile = []
     later(nursery, 30, lambda: (started_meanwhile.extend(kafka.started), kafka.revive(6)))
@@ -158,7 +153,9 @@ async def test_a_dead_preferred_leader_is_reported_and_elected_by_the_next_run(k
     kafka.plan(path, {("logs", 0): [2, 1]})
     kafka.change("logs", 0, replicas=(2, 1))
     kafka.kill(2)
-    assert "run apply again" in (await apply(kafka, path)).reasons("unelected")["logs", 0]
+    run = await apply(kafka, path)
+    assert run.status == 5
+    assert "run apply again" in run.reasons("unelected")["logs", 0]
     kafka.revive(2)
     await apply(kafka, path)
     assert kafka.topics["logs"][0].leader == 2
@@ -189,7 +186,7 @@ async def test_a_lag_that_does_not_shrink_for_a_minute_is_explained(kafka, path)
     kafka.plan(path, {("logs", 0): [2]})
     assert not (await apply_for(55, kafka, path)).of("waiting")
     [row] = (await apply_for(200, kafka, path)).of("waiting")
-    assert "the throttle may be below the topic's produce rate" in row["reason"]
+    assert "nothing is produced to it" in row["reason"]
 
 
 async def test_a_running_move_whose_target_dies_is_explained(kafka, path, nursery):
@@ -226,7 +223,7 @@ async def test_no_throttle_is_left_if_the_user_may_not_reassign(kafka, path):
         ([1, 3], lambda kafka: kafka.begin_move(("other", 0), (5,)), r"other reassignments .* \(other:0\)"),
         ([1, 9], lambda _: None, "broker 9, which the cluster does not list"),
         ([1, 3], lambda kafka: kafka.cordoned.add(3), "broker 3 .* are cordoned"),
-        ([1, 3], lambda kafka: kafka.free.update({3: 2999}), "broker 3 lacks disk space"),
+        ([1, 3], lambda kafka: kafka.mount(3, 3100), "broker 3 lacks disk space"),
         ([1], lambda k: k.configure(Resource.topic("logs"), {"min.insync.replicas": "2"}), "min.insync.replicas=2"),
     ],
 )
@@ -241,11 +238,10 @@ async def test_a_refusal_changes_neither_the_cluster_nor_the_file(kafka, path, t
     assert (kafka.started, kafka.changes, path.read_text()) == ([], 0, text)
 
 
-async def test_a_full_broker_gets_a_replica_after_it_has_given_one_away(kafka, path, nursery):
+async def test_a_full_broker_gets_a_replica_after_it_has_given_one_away(kafka, path):
+    kafka.mount(2, 4000)
     kafka.create("logs", [1], [2])
     kafka.plan(path, {("logs", 0): [2], ("logs", 1): [3]})
-    kafka.free[2] = 1000
-    later(nursery, 10, lambda: kafka.free.update({2: 4000}))
     run = await apply(kafka, path)
     assert run.reasons("waiting") == {("logs", 0): "broker 2 lacks the disk space for it"}
     assert (run.status, [name for name, _ in kafka.started]) == (0, [("logs", 1), ("logs", 0)])

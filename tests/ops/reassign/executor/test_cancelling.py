@@ -87,3 +87,11 @@ async def test_a_move_is_not_cancelled_just_after_its_last_old_replica_has_died(
     kafka.lag_s = 0.5
     kafka.kill(1)
     assert "would lose records" in (await undo(kafka, path)).reasons("skipped")["logs", 0]
+
+
+async def test_apply_restores_the_order_that_an_interrupted_cancel_has_left(kafka, path):
+    await half_applied(kafka, path)
+    await kafka.alter_reassignments({("logs", 0): None})
+    kafka.kill(4)
+    await apply_for(5, kafka, path)
+    assert kafka.replicas("logs") == [[1, 2, 3]] * 2

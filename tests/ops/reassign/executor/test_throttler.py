@@ -1,6 +1,5 @@
 """Throttles are recorded before they are set, are as narrow as possible, and leave those of others alone."""
 
-import contextlib
 import itertools
 import random
 
@@ -22,7 +21,7 @@ from tests.ops.reassign.executor.model_cluster import (
     recorded,
     undo,
 )
-from yakt.errors import RefusedError
+from yakt.errors import RefusedError, YaktError
 from yakt.kafka.error_codes import ErrorCode
 from yakt.ops.brokers.admin import Failure, Resource
 from yakt.ops.reassign import plan_file
@@ -210,10 +209,14 @@ def meaning(settings):
 
 
 @pytest.mark.parametrize("seed", range(30))
-async def test_random_kills_of_executor_and_brokers_with_lagging_metadata_lose_nothing(kafka, path, monkeypatch, seed):
+async def test_random_kills_of_executor_and_brokers_with_lagging_metadata_and_small_disks_lose_nothing(
+    kafka, path, monkeypatch, seed
+):
     chance = random.Random(seed)
     monkeypatch.setattr(throttler, "SMALL_PLAN", chance.choice([0, 2000]))
     kafka.lag_s, brokers = chance.choice([0, 0.05, 0.4]), sorted(kafka.live)
+    kafka.needs_full_isr = chance.random() < 0.3
+    disks = [disk for one in brokers for disk in kafka.mount(one, *[100_000] * chance.randint(1, 3))]
     for topic in "abcd":
         kafka.create(topic, *(chance.sample(brokers, 3) for _ in range(4)), size=chance.choice([0, 500, 3000]))
         kafka.configure(Resource.topic(topic), {LEADER_LIST: chance.choice(["*", "0:1,1:2,2:3", "3:4"])})
@@ -221,20 +224,41 @@ async def test_random_kills_of_executor_and_brokers_with_lagging_metadata_lose_n
     before, old = kafka.settings(), {topic: kafka.replicas(topic) for topic in "abc"}
     targets = {(topic, n): chance.sample(brokers, chance.choice([2, 3, 3, 4])) for topic in "abcd" for n in range(4)}
     kafka.plan(path, targets)
+    for broker in chance.sample(brokers, chance.randint(0, 2)):
+        kafka.kill(broker)
+
+    def fill_a_disk(free=(6100, 8000, 12_000)):
+        """Leave less than the plan may want there, but enough for the copies that run while no executor does."""
+        disk = chance.choice(disks)
+        complete = sum(kafka.topics[topic][number].size for topic, number in disk.logs)
+        disk.other = disk.total - complete - chance.choice(free)
+
+    refusals = []
     for _ in range(8):
-        admin = Mortal(kafka, chance.randrange(120))
-        with contextlib.suppress(Killed):
+        if chance.random() < 0.5:
+            fill_a_disk((100, 4000))
+        points = chance.randrange(160)
+        admin = Mortal(kafka, points, {chance.randint(0, points): fill_a_disk})
+        try:
             await (undo(admin, path) if chance.random() < 0.2 else apply(admin, path, chance.choice([RATE, 5000])))
+        except Killed:
+            pass
+        except YaktError as exc:
+            refusals.append(str(exc))
         if chance.random() < 0.4:
             kafka.kill(chance.choice(brokers)) if len(kafka.live) > 4 else kafka.revive(min({*brokers} - kafka.live))
         if chance.random() < 0.1:
             kafka.delete("d")
-            kafka.create("d", *[sorted(kafka.live)[:3]] * 4)
+            kafka.create("d", *[sorted(kafka.live)[:3]] * 4, size=0)
             before.pop(Resource.topic("d"), None)
         await trio.sleep(0.5)  # A new process takes this long to start.
     for broker in {*brokers} - kafka.live:
         kafka.revive(broker)
     await trio.sleep(0.5)
+    assert all("lacks disk space" in text for text in refusals)
+    assert not any(disk.is_failed for disk in disks)
+    for disk in disks:
+        disk.other = 0
     finish = chance.choice([apply, undo])
     await finish(kafka, path)
     assert (meaning(kafka.settings()), recorded(path), kafka.moving) == (before, None, {})

@@ -19,6 +19,8 @@ def random_case(rng):
     racks = rng.choice([[None], "ab", "abc", "aabc", "abcde"])
     brokers = [Broker(one, rng.choice(racks), is_fenced=rng.random() < 0.08) for one in ids]
     used = ids[: rng.randint(max(len(ids) - 3, 2), len(ids))]
+    # Health outranks the optimum, so test_health.py has the fenced brokers with replicas.
+    brokers = [one._replace(is_fenced=False) if one.id in used else one for one in brokers]
 
     def replicas():
         return tuple(rng.sample(used, rng.randint(1, min(len(used), 4))))
@@ -35,7 +37,7 @@ def random_case(rng):
         replication=rng.choice([None, None, None, None, 1, 2, 3]),
         demote=some(rng.choice([0, 0, 0.3])),
         topics=rng.choice([None, None, ("a*",)]),
-        avoid=some(0.1),
+        avoid=some(0.17),
         ignore_racks=rng.random() < 0.1,
     )
     return Assignment(brokers, topics), goals

@@ -9,11 +9,13 @@ The pure modules:
 - `schedule` chooses the moves and elections of a round.
 - `ledger` decides the changes of throttles.
 - `refusals` has the checks before the start.
-- `meter` estimates the time left.
+- `disks` chooses log directories, and finds the copies that would fill one.
+- `meter` estimates the time left, and `stalls` explains a move that makes no progress.
 - `cancellation` chooses what to undo.
 
 The modules that use Trio:
-- `applying` and `cancelling` run the rounds.
+- `applying` and `cancelling` run the rounds, at the pace of `rounds`.
+- `outcome` checks at the end whether the goals were reached.
 - `throttler` records and sends what the ledger decides.
 - `report` prints.
 """

@@ -1,7 +1,6 @@
 """The rounds of `yakt reassign apply`: observe the cluster, let the schedule choose, throttle, start, and elect."""
 
 import contextlib
-from collections import Counter
 from collections.abc import Collection, Sequence
 
 import trio
@@ -9,51 +8,58 @@ import trio
 from yakt.client.exit_status import DONE, TROUBLE
 from yakt.errors import RefusedError, YaktError
 from yakt.kafka.error_codes import ErrorCode
-from yakt.metadata.answers import Pairs, Row
-from yakt.ops.brokers.admin import Admin, Failure, Metadata, Resource
+from yakt.metadata.answers import Pairs
+from yakt.ops.brokers.admin import Admin, Metadata, Resource
 from yakt.ops.reassign.executor import refusals
-from yakt.ops.reassign.executor.meter import Meter, partitions_to_measure
+from yakt.ops.reassign.executor.cancellation import undoing
+from yakt.ops.reassign.executor.cancelling import cancel_moves
+from yakt.ops.reassign.executor.disks import MORE_SPACE, Disks
+from yakt.ops.reassign.executor.ledger import LIST_KEYS
+from yakt.ops.reassign.executor.meter import LogDirs, Meter, partitions_to_measure
+from yakt.ops.reassign.executor.outcome import check_goals, replica_counts
 from yakt.ops.reassign.executor.report import Report
-from yakt.ops.reassign.executor.schedule import Schedule, by_size_change
+from yakt.ops.reassign.executor.rounds import FIRST_PAUSE_S, ROUND_S, observe
+from yakt.ops.reassign.executor.schedule import Schedule, Step, by_size_change
+from yakt.ops.reassign.executor.stalls import Stalls
 from yakt.ops.reassign.executor.states import (
     Observation,
     State,
     completed,
-    name_of,
-    new_brokers,
     obstacle_to_starting,
     state_of,
 )
 from yakt.ops.reassign.executor.throttler import Throttler
-from yakt.ops.reassign.model import Entry
+from yakt.ops.reassign.model import Entry, name_of, new_brokers
 from yakt.ops.reassign.plan_file import LockedPlan
-
-ROUND_S = 1.0
-FIRST_PAUSE_S = 0.1
-"""The pause after a round that made progress, since small partitions move at once. It doubles up to `ROUND_S`."""
-
-
-async def observe(admin: Admin, topics: Collection[str]) -> Observation:
-    """Read the reassignments first: a move that ends between the two reads is then seen as running, not as changed."""
-    return Observation(await admin.list_reassignments(), await admin.metadata(topics))
+from yakt.ops.reassign.space import MAX_DISK_USE
 
 
 class Application:
     """One run of `apply`. It may be cancelled or killed at any point."""
 
-    def __init__(self, admin: Admin, file: LockedPlan, report: Report, rate: int | None, per_broker: int) -> None:
+    def __init__(
+        self,
+        admin: Admin,
+        file: LockedPlan,
+        report: Report,
+        rate: int | None,
+        per_broker: int,
+        max_disk_use: float | None = None,
+    ) -> None:
         self._admin = admin
         self._file = file
         self._report = report
         self._per_broker = per_broker
         self._meter = Meter()
+        self._disks = Disks(self._meter, max_disk_use or file.plan.max_disk_use or MAX_DISK_USE)
+        self._stalls = Stalls(self._meter, self._disks, rate)
         self._throttler = Throttler(admin, file, rate)
         self._observed_at = 0.0
 
     async def run(self) -> int:
         """Carry out the plan, and return the exit status. Raises YaktError."""
         seen = await self._begin()
-        schedule = Schedule(self._file.plan.entries, self._per_broker, self._meter)
+        schedule = Schedule(self._file.plan.entries, self._per_broker, self._meter, self._disks)
         try:
             await self._run_rounds(schedule, seen)
         except RefusedError:
@@ -61,9 +67,9 @@ class Application:
             raise
         remaining_throttles = await self._throttler.remove_all()
         self._report.rows([*remaining_throttles, *self._throttler.warnings()])
-        is_drained = await self._check_drained()
+        is_reached = await check_goals(self._admin, self._file.plan, self._report) and not schedule.failed_elections
         self._report.end({"done": schedule.done, "skipped": schedule.skipped, "remaining": schedule.remaining})
-        return DONE if is_drained and not schedule.skipped and not remaining_throttles else TROUBLE
+        return DONE if is_reached and not schedule.skipped and not remaining_throttles else TROUBLE
 
     def leave(self) -> None:
         """Tidy the plan file after `run` was cancelled."""
@@ -87,16 +93,42 @@ class Application:
             refusals.check_brokers(waiting, await self._known_brokers(waiting, seen.metadata))
             shrinking = {Resource.topic(entry.topic) for entry in refusals.shrinking(waiting)}
             refusals.check_min_isr(waiting, await admin.describe_configs(shrinking, (refusals.MIN_ISR,)))
-        log_dirs = await admin.describe_log_dirs(partitions_to_measure(moving + waiting, seen))
-        self._meter.measure(moving + waiting, seen, log_dirs)
-        self._report.rows(
-            [Row("warning", {"msg": one}) for one in refusals.check_targets(waiting, log_dirs, self._meter)]
-        )
+        # An entry that only names other directories looks as if it were done.
+        unstarted = waiting + [entry for entry, state in states if state is State.DONE and not new_brokers(entry)]
+        if named := refusals.named_replicas(unstarted):
+            self._report.warnings(refusals.check_directories(unstarted, await admin.describe_log_dirs(named)))
+        await self._check_space(moving, waiting, seen)
+        if self._throttler.ledger.rate is not None and any(map(new_brokers, moving + waiting)):
+            lists = await admin.describe_configs(map(Resource.topic, (await admin.metadata()).topics), LIST_KEYS)
+            self._report.warnings(self._stalls.note_lists(lists, self._file.throttles.lists))
         # A plan in which no entry matches was probably given to the wrong cluster, and must not be tied to it.
         if plan != self._file.plan and any(isinstance(state, State) for _, state in states):
             self._file.amend(plan)
+        # If a cancellation was interrupted, only its recorded throttles show that, and those are about to be removed.
+        started = {(record.topic, record.partition) for record in self._file.throttles.lists}
+        if half_cancelled := undoing(waiting, seen, started, ()).reorder:
+            await cancel_moves(admin, half_cancelled, started)
         await self._throttler.prepare(moving, [entry for entry in waiting if new_brokers(entry)], seen.metadata.brokers)
         return seen
+
+    async def _check_space(self, moving: list[Entry], waiting: list[Entry], seen: Observation) -> None:
+        log_dirs = await self._measure(moving + waiting, seen, with_old=True)
+        self._report.warnings(refusals.check_targets(waiting, log_dirs))
+        forecast = self._disks.book(moving + waiting)
+        if not forecast.stuck:
+            self._report.warnings(forecast.warnings())
+        elif moving or self._file.throttles:
+            # A refusal would leave the copies of the interrupted run unwatched, and its throttles set.
+            self._report.warnings([f"{forecast.shortage()}; moves that find no room will be skipped"])
+        else:
+            raise YaktError(f"{forecast.shortage()}; {MORE_SPACE}")
+
+    async def _measure(self, entries: Collection[Entry], seen: Observation, *, with_old: bool = False) -> LogDirs:
+        wanted = partitions_to_measure(entries, seen, with_old=with_old)
+        log_dirs = await self._admin.describe_log_dirs(wanted, with_failed=True)
+        self._meter.measure(entries, seen, log_dirs, trio.current_time())
+        self._report.warnings(self._disks.measure(log_dirs))
+        return log_dirs
 
     async def _known_brokers(self, waiting: Sequence[Entry], metadata: Metadata) -> set[int]:
         """The ids of all known brokers. Before Kafka 4.0, a fenced broker is not listed, and can be recognised only by
@@ -111,11 +143,11 @@ class Application:
             return known
         known.update(record.broker for record in self._file.throttles.rates)
         if not needed <= known:
-            known.update(_replica_counts(await self._admin.metadata()))
+            known.update(replica_counts(await self._admin.metadata()))
         return known
 
     async def _run_rounds(self, schedule: Schedule, seen: Observation) -> None:
-        pause, measured_at = FIRST_PAUSE_S, trio.current_time()
+        pause = FIRST_PAUSE_S
         while True:
             remaining = schedule.remaining
             step = schedule.step(seen, trio.current_time())
@@ -124,17 +156,46 @@ class Application:
                 return
             await self._throttler.look_for_erased(schedule.running.values(), seen.metadata.brokers)
             await self._throttler.throttle_only(schedule.running.values(), seen.metadata.brokers)
-            await self._start(schedule, step.start, seen)
+            await self._measure([*schedule.running.values(), *step.without_disk], seen)
+            for stall in self._stalls.find(step.copying, seen, trio.current_time()):
+                schedule.explain(*stall)
+            await self._protect_disks(schedule, step.copying, seen)
+            await self._start(schedule, await self._choose_disks(schedule, step, seen), seen)
             await self._admin.elect_preferred(map(name_of, step.elect))  # The next round sees whether it worked.
-            if trio.current_time() - measured_at >= ROUND_S:
-                measured_at, running = trio.current_time(), schedule.running.values()
-                wanted = partitions_to_measure(running, seen, schedule.short_of_space)
-                self._meter.measure(running, seen, await self._admin.describe_log_dirs(wanted))
             self._report.rows(schedule.take_rows())
             self._report.progress(self._progress(schedule), trio.current_time())
             pause = FIRST_PAUSE_S if schedule.remaining < remaining else min(pause * 2, ROUND_S)
             await trio.sleep(pause)
             seen = await self._observe(schedule.topics())
+
+    async def _protect_disks(self, schedule: Schedule, copying: Sequence[Entry], seen: Observation) -> None:
+        """Cancel the copies to disks that have failed or would become too full."""
+        if not (reasons := self._disks.endangered(copying, seen)):
+            return
+        result = await cancel_moves(self._admin, list(reasons), ())
+        for entry, reason in reasons.items():
+            if name_of(entry) in result.cancelled:
+                schedule.skip(entry, f"the move was cancelled, because {reason}")
+            elif entry in result.left.unsafe or entry in result.left.cancel:
+                why = result.refused.get(name_of(entry), "none of its old replicas is known to be in sync")
+                schedule.explain(entry, f"the move cannot be cancelled ({why}), although {reason}")
+
+    async def _choose_disks(self, schedule: Schedule, step: Step, seen: Observation) -> list[Entry]:
+        """Check the moves to start against the newest measurement, and tell their brokers which directories to use.
+
+        Returns the moves that may start. The next round finds that the others are still waiting.
+        """
+        self._disks.keep_only(step.copying)
+        ready = {name_of(one): one for one in step.start if not self._disks.reserve(one, seen.partition(one).leader)}
+        choices = self._disks.choices(ready.values())
+        for broker, failures in (await self._admin.choose_log_dirs(choices)).items():
+            for name, failure in failures.items():
+                if (entry := ready.pop(name, None)) is not None:
+                    reason = f"broker {broker} has not accepted log directory {choices[broker][name]}: {failure}"
+                    if failure.name.endswith("AUTHORIZATION_FAILED"):
+                        raise RefusedError(failure.name, f"{reason}; apply needs the permission Alter on the cluster")
+                    (schedule.explain if failure.is_transient else schedule.skip)(entry, reason)
+        return list(ready.values())
 
     async def _start(self, schedule: Schedule, entries: Sequence[Entry], seen: Observation) -> None:
         """Start those of the entries whose throttles are in place."""
@@ -185,39 +246,3 @@ class Application:
             "bytes": self._meter.bytes_left,
             "left_s": self._meter.seconds_left(schedule.remaining, trio.current_time()),
         }
-
-    async def _check_drained(self) -> bool:
-        """Count the replicas of the drained brokers in all topics, including those that are newer than the plan.
-
-        Metadata silently leaves out the topics that the user may not describe, so the brokers' disks are asked too.
-        """
-        if not (drain := self._file.plan.drain):
-            return True
-        stored = await self._admin.describe_log_dirs(dict.fromkeys(drain))
-        metadata = await self._admin.metadata()
-        counts = _replica_counts(metadata)
-        for broker in drain:
-            message = f"broker {broker} is empty, and can be stopped and unregistered"
-            if isinstance(directories := stored[broker], Failure):
-                hidden = 0
-                message += ", provided that this user may describe all topics: its disks could not be asked"
-            else:
-                hidden = sum(topic not in metadata.topics for one in directories for topic, _ in one.sizes)
-            counts[broker] += hidden
-            if hidden:
-                message = (
-                    f"broker {broker} is not empty: it stores topics that the cluster does not describe; unless they "
-                    "were just deleted, create another plan as a user who may describe all topics"
-                )
-            elif counts[broker]:
-                message = (
-                    f"broker {broker} is not empty: entries were skipped, the plan left topics out, or new partitions "
-                    "were placed there; set its cordoned.log.dirs to * to keep new ones away, and create another plan"
-                )
-            self._report.rows([Row("drained", {"id": broker, "replicas": counts[broker], "msg": message})])
-        return not any(counts[broker] for broker in drain)
-
-
-def _replica_counts(metadata: Metadata) -> Counter[int]:
-    partitions = (partition for topic in metadata.topics.values() for partition in topic.partitions.values())
-    return Counter(broker for partition in partitions for broker in partition.replicas)

@@ -4,8 +4,8 @@ from collections.abc import Collection, Iterable
 from dataclasses import dataclass, field
 
 from yakt.ops.brokers.admin import PartitionName
-from yakt.ops.reassign.executor.states import Observation, State, name_of, state_of
-from yakt.ops.reassign.model import Entry
+from yakt.ops.reassign.executor.states import Observation, State, state_of
+from yakt.ops.reassign.model import Entry, name_of
 
 
 @dataclass

@@ -33,17 +33,16 @@ def add_common_arguments(parser: argparse.ArgumentParser) -> None:
     parser.add_argument("--json", action="store_true", help="print one JSON object per line")
 
 
-def run_in_foreground(
-    arguments: argparse.Namespace, work: Work, check: Callable[[LockedPlan], None] = lambda _: None
-) -> int:
-    """Lock and `check` the file, connect, and do the work. Returns the exit status, or raises KeyboardInterrupt."""
+def run_in_foreground(arguments: argparse.Namespace, work: Work) -> int:
+    """Lock the file, connect, and do the work. Returns the exit status, or raises KeyboardInterrupt."""
     report = Report(as_json=arguments.json)
     with closing(LockedPlan(arguments.file)) as file:
-        check(file)
         outcome = trio.run(_connect_and_work, arguments, file, report, work)
     report.clear()
     if isinstance(outcome, signal.Signals):
-        complain(f"yakt: interrupted; running moves continue. {_advice(arguments, file)}")
+        complain(
+            f"yakt: interrupted; running moves continue, and nothing watches their disks. {_advice(arguments, file)}"
+        )
         if outcome == signal.SIGINT:
             raise KeyboardInterrupt
         return 128 + outcome
@@ -101,5 +100,7 @@ def _advice(arguments: argparse.Namespace, file: LockedPlan) -> str:
     ]
     if arguments.verb == "apply":
         options = f"--throttle {arguments.throttle.text} --per-broker {arguments.per_broker}"
+        if arguments.max_disk_use is not None:
+            options += f" --max-disk-use {arguments.max_disk_use:g}"
         lines.append(f"To resume: yakt reassign apply {common} {options}")
     return "\n".join([*lines, f"To cancel: yakt reassign cancel {common}"])

@@ -24,8 +24,7 @@ from yakt.kafka.error_codes import ErrorCode
 from yakt.metadata.config_keys import split_list
 from yakt.metadata.rows import BROKER_CONFIG
 from yakt.ops.brokers.admin import Config, ConfigChange, Failure, Operation, PartitionName, Resource
-from yakt.ops.reassign.executor.states import name_of, new_brokers
-from yakt.ops.reassign.model import Entry, Replicas
+from yakt.ops.reassign.model import Entry, Replicas, name_of, new_brokers
 from yakt.ops.reassign.plan_format import ListRecord, RateRecord, Throttles
 
 RATE_KEYS = ("leader.replication.throttled.rate", "follower.replication.throttled.rate")
@@ -83,7 +82,7 @@ class Ledger:
 
     def reserve(self, entries: Iterable[Entry], configs: Configs) -> None:
         """Record the list entries that these moves will need, given the configs of their topics."""
-        lists = {one.name: _lists_of(found) for one, found in configs.items() if not isinstance(found, Failure)}
+        lists = {one.name: lists_of(found) for one, found in configs.items() if not isinstance(found, Failure)}
         for entry in entries:
             if entry.topic in lists and entry.partition not in self._lists.get(entry.topic, ()):
                 record = _missing(entry, lists[entry.topic], self._removed.get(name_of(entry)))
@@ -118,7 +117,7 @@ class Ledger:
             if isinstance(found, Failure):
                 continue
             if resource.kind != BROKER_CONFIG:
-                lists[resource.name] = _lists_of(found)
+                lists[resource.name] = lists_of(found)
             elif not all(key in found and found[key].is_own for key in RATE_KEYS):
                 self._rated.discard(int(resource.name))
         for name, entry in self._wanted(moves).items():
@@ -158,9 +157,9 @@ class Ledger:
                 changes[resource] = self._decide_rates(int(resource.name), found)
             elif entries := unlisted[resource.name][:PARTITIONS_MAX]:
                 # A request may change a key only once, so removals from this topic have to wait for the next one.
-                changes[resource] = self._add(resource.name, entries, _lists_of(found))
+                changes[resource] = self._add(resource.name, entries, lists_of(found))
             else:
-                changes[resource] = self._remove(resource.name, self._unwanted(resource.name, wanted), _lists_of(found))
+                changes[resource] = self._remove(resource.name, self._unwanted(resource.name, wanted), lists_of(found))
         return {resource: own for resource, own in changes.items() if own}
 
     def confirm(self, changes: Changes, failures: Mapping[Resource, Failure]) -> None:
@@ -233,7 +232,7 @@ class Ledger:
                 records.append(record)
         changes = [
             ConfigChange(key, Operation.APPEND, ",".join(ours))
-            for key, present, ours in zip(LIST_KEYS, lists, _items(records), strict=True)
+            for key, present, ours in zip(LIST_KEYS, lists, list_items(records), strict=True)
             if ours and "*" not in present
         ]
         self._adding[topic] = [name_of(entry) for entry in entries]
@@ -243,7 +242,7 @@ class Ledger:
 
     def _remove(self, topic: str, numbers: list[int], lists: _Lists | None) -> list[ConfigChange]:
         records = self._lists.get(topic, {})
-        items = _items([records[number] for number in numbers])
+        items = list_items([records[number] for number in numbers])
         self._removing[topic] = numbers
         self._listed.difference_update((topic, number) for number in numbers)
         if lists and all(present.isdisjoint(ours) for present, ours in zip(lists, items, strict=True)):
@@ -278,7 +277,8 @@ def empty_lists(configs: Configs) -> Changes:
     return {resource: own for resource, own in changes.items() if own}
 
 
-def _lists_of(found: Mapping[str, Config]) -> _Lists:
+def lists_of(found: Mapping[str, Config]) -> _Lists:
+    """The throttled replicas in a topic's configs, each as `partition:broker` or `*`."""
     leader, follower = (set(split_list(found[key].value or "")) - {""} if key in found else set() for key in LIST_KEYS)
     return leader, follower
 
@@ -294,7 +294,8 @@ def _missing(entry: Entry, lists: _Lists, ours: ListRecord | None) -> ListRecord
     return ListRecord(entry.topic, entry.partition, leader, follower)
 
 
-def _items(records: Sequence[ListRecord]) -> tuple[list[str], list[str]]:
+def list_items(records: Sequence[ListRecord]) -> tuple[list[str], list[str]]:
+    """The entries of the leader list and of the follower list that these records stand for."""
     return (
         [f"{record.partition}:{broker}" for record in records for broker in record.leader],
         [f"{record.partition}:{broker}" for record in records for broker in record.follower],

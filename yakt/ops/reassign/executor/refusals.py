@@ -3,16 +3,16 @@
 Only entries that still wait are checked, so that what has been done already never prevents resuming.
 """
 
-from collections import Counter
-from collections.abc import Collection, Iterable
+from collections.abc import Collection, Iterable, Iterator
 
 from yakt.errors import YaktError
 from yakt.metadata.printable import printable
 from yakt.ops.brokers.admin import Failure, PartitionName, Resource
 from yakt.ops.reassign.executor.ledger import Configs
-from yakt.ops.reassign.executor.meter import LogDirs, Meter
-from yakt.ops.reassign.executor.states import Observation, name_of, new_brokers
-from yakt.ops.reassign.model import Entry, Plan
+from yakt.ops.reassign.executor.meter import LogDirs
+from yakt.ops.reassign.executor.states import Observation
+from yakt.ops.reassign.model import Entry, Plan, name_of, named_directory, new_brokers
+from yakt.ops.reassign.space import directories_for
 
 MIN_ISR = "min.insync.replicas"
 
@@ -26,13 +26,51 @@ def check_cluster(plan: Plan, cluster_id: str | None) -> None:
         )
 
 
-def check_directories(named_directory: str | None) -> None:
-    """Refuse a plan that moves replicas between disks."""
-    if named_directory is not None:
-        raise YaktError(
-            f'partition {named_directory} has "log_dirs" other than "any", but yakt reassign does not choose disks: '
-            'remove "log_dirs" from the file, or use kafka-reassign-partitions.sh'
-        )
+def named_replicas(entries: Iterable[Entry]) -> dict[int, list[PartitionName]]:
+    """The replicas for which the plan names a log directory, by broker."""
+    found: dict[int, list[PartitionName]] = {}
+    for entry, broker, _ in _named(entries):
+        found.setdefault(broker, []).append(name_of(entry))
+    return found
+
+
+def misplaced_replicas(entries: Iterable[Entry], log_dirs: LogDirs) -> Iterator[str]:
+    """A message for each replica that exists in another directory than the plan names."""
+    for entry, broker, path in _named(entries):
+        found = log_dirs[broker]
+        for one in () if isinstance(found, Failure) else found:
+            if name_of(entry) in one.sizes and one.path != path:
+                yield printable(
+                    f'broker {broker} has {entry.topic}:{entry.partition} in {one.path}, but "log_dirs" names '
+                    f'{path[:200]}, and yakt reassign does not move replicas between disks: write "any" there, or use '
+                    "kafka-reassign-partitions.sh"
+                )
+
+
+def check_directories(unstarted: Collection[Entry], log_dirs: LogDirs) -> list[str]:
+    """Refuse a named directory, unless it holds its replica or can take a new one. Returns what was not checked."""
+    for fault in misplaced_replicas(unstarted, log_dirs):
+        raise YaktError(fault)
+    unchecked = {}
+    for entry, broker, path in _named(unstarted):
+        if isinstance(found := log_dirs[broker], Failure):
+            unchecked[broker] = f'the "log_dirs" of broker {broker} could not be checked: {found}'
+        elif broker in new_brokers(entry) and not directories_for(entry, broker, found):
+            usable = ", ".join(one.path for one in found if one.takes_replicas) or "none"
+            raise YaktError(
+                printable(
+                    f'"log_dirs" of {entry.topic}:{entry.partition} names {path[:200]}, but the usable '
+                    f'log directories of broker {broker} are {usable}: name one of those, or write "any"'
+                )
+            )
+    return list(unchecked.values())
+
+
+def _named(entries: Iterable[Entry]) -> Iterator[tuple[Entry, int, str]]:
+    for entry in entries:
+        for broker in entry.replicas if entry.log_dirs else ():
+            if (path := named_directory(entry, broker)) is not None:
+                yield entry, broker, path
 
 
 def check_other_reassignments(seen: Observation, ours: Iterable[Entry]) -> None:
@@ -40,7 +78,8 @@ def check_other_reassignments(seen: Observation, ours: Iterable[Entry]) -> None:
     others = sorted(seen.reassignments.keys() - map(name_of, ours))
     if others:
         raise YaktError(
-            f"other reassignments are in progress ({_some(others)}): wait until they are finished, or cancel them"
+            f"other reassignments are in progress ({some_partitions(others)}): wait until they are finished, or "
+            "cancel them"
         )
 
 
@@ -76,28 +115,21 @@ def check_min_isr(waiting: Iterable[Entry], configs: Configs) -> None:
             )
 
 
-def check_targets(waiting: Iterable[Entry], log_dirs: LogDirs, meter: Meter) -> list[str]:
-    """Refuse new brokers that are cordoned, or that would be full at the end. Returns what could not be checked.
-
-    The space that a broker gains by giving replicas away counts. If it needs that space first, the schedule waits.
-    """
-    targets: set[int] = set()
-    growth: Counter[int] = Counter()
-    for entry in waiting:
-        size = meter.size_of(name_of(entry))
-        for broker in new_brokers(entry):
-            targets.add(broker)
-            growth[broker] += size
-        for broker in set(entry.was or ()).difference(entry.replicas):
-            growth[broker] -= size
+def check_targets(waiting: Iterable[Entry], log_dirs: LogDirs) -> list[str]:
+    """Refuse new brokers that have no usable log directory. Returns what could not be checked."""
     unchecked = []
-    for broker in sorted(targets):
+    for broker in sorted({broker for entry in waiting for broker in new_brokers(entry)}):
         directories = log_dirs.get(broker)
         if directories is None or isinstance(directories, Failure):
             why = "it is not alive" if directories is None else str(directories)
             unchecked.append(f"the disk space and cordons of broker {broker} could not be checked: {why}")
             continue
-        free = [one.usable_bytes for one in directories if not one.is_cordoned]
+        free = [one.usable_bytes for one in directories if one.takes_replicas]
+        if not free and (failed := [one.path for one in directories if one.is_failed]):
+            raise YaktError(
+                f"broker {broker} is to get replicas, but its log directory {printable(failed[0])} has failed, and no "
+                "other is usable: replace that disk, or create a new plan"
+            )
         if directories and not free:
             raise YaktError(
                 f"broker {broker} is to get replicas, but all its log directories are cordoned: clear its "
@@ -105,14 +137,10 @@ def check_targets(waiting: Iterable[Entry], log_dirs: LogDirs, meter: Meter) -> 
             )
         if not free or None in free:
             unchecked.append(f"the disk space of broker {broker} could not be checked: it reports none")
-        elif growth[broker] > (total := sum(filter(None, free))):
-            raise YaktError(
-                f"broker {broker} lacks disk space: it would grow by {growth[broker]:,} bytes, and has {total:,} "
-                f"free; free some space, or create a new plan with --avoid {broker}"
-            )
     return unchecked
 
 
-def _some(names: list[PartitionName]) -> str:
+def some_partitions(names: list[PartitionName]) -> str:
+    """The first few of these partitions, for a message."""
     shown = ", ".join(f"{topic}:{partition}" for topic, partition in names[:3])
     return shown if len(names) <= 3 else f"{shown} and {len(names) - 3} more"

@@ -13,6 +13,7 @@ from yakt.client.output import Output, Progress
 from yakt.line.replies import ReplyFormat, format_end, format_row
 from yakt.metadata.answers import Answer, Pairs, Row
 from yakt.metadata.printable import printable
+from yakt.ops.reassign.space import format_size
 
 PROGRESS_S, QUIET_PROGRESS_S = 1.0, 10.0
 """The minimum time between two progress rows, if the counts have changed and if they have not."""
@@ -41,6 +42,10 @@ class Report:
             self.clear()
             texts = (_for_person(row) if self._is_for_person else format_row(row, form=self._form) for row in shown)
             self.output.write("".join(texts))
+
+    def warnings(self, texts: Iterable[str]) -> None:
+        """Print a `warning` row for each text."""
+        self.rows(Row("warning", {"msg": text}) for text in texts)
 
     def progress(self, pairs: Pairs, now: float) -> None:
         """Show `done`, `moving`, `waiting`, the `bytes` that are still to be copied, and `left_s`."""
@@ -75,7 +80,7 @@ class Report:
         part = 1 - size / self._most_bytes if size else done / max(done + moving + waiting, 1)
         bar = ("#" * int(part * BAR_WIDTH)).ljust(BAR_WIDTH, "-")
         left = f"{_duration(seconds)} left" if isinstance(seconds := pairs["left_s"], int) else "time left unknown"
-        return f"[{bar}] {left}, {_size(size)} to copy; {done} done, {moving} moving, {waiting} waiting"
+        return f"[{bar}] {left}, {format_size(size)} to copy; {done} done, {moving} moving, {waiting} waiting"
 
 
 def _for_person(row: Row) -> str:
@@ -86,7 +91,10 @@ def _for_person(row: Row) -> str:
         subject = f"broker {pairs['broker']}"
     elif "replicas" in pairs:
         subject = f"{pairs['replicas']} replicas left"
-    return printable(f"{row.kind:9}  {subject!s:24}  {pairs.get('reason') or pairs['msg']}") + "\n"
+    elif "leads" in pairs:
+        subject = f"{pairs['leads']} leaders left"
+    needs = f" (needs more than {format_size(rate)}/s)" if isinstance(rate := pairs.get("needs"), int) else ""
+    return printable(f"{row.kind:9}  {subject!s:24}  {pairs.get('reason') or pairs['msg']}{needs}") + "\n"
 
 
 def _terminal_width() -> int:
@@ -98,8 +106,3 @@ def _terminal_width() -> int:
 
 def _duration(seconds: int) -> str:
     return f"{seconds // 3600}:{seconds // 60 % 60:02}:{seconds % 60:02}"
-
-
-def _size(count: int) -> str:
-    power = min(max(count.bit_length() - 1, 0) // 10, 4)
-    return f"{count / 1024**power:.1f} {'KMGT'[power - 1]}iB" if power else f"{count} B"

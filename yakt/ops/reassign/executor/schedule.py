@@ -13,25 +13,29 @@ from dataclasses import dataclass, field
 from yakt.kafka.error_codes import ErrorCode
 from yakt.metadata.answers import Row
 from yakt.ops.brokers.admin import Failure, PartitionName
+from yakt.ops.reassign.executor.disks import Disks
 from yakt.ops.reassign.executor.meter import Meter
 from yakt.ops.reassign.executor.states import (
     Observation,
     Skipped,
     State,
-    name_of,
-    new_brokers,
+    copying_brokers,
+    lagging_brokers,
     obstacle_to_copying,
     obstacle_to_starting,
     row_about,
     state_of,
 )
-from yakt.ops.reassign.model import Entry, Replicas
+from yakt.ops.reassign.model import Entry, Replicas, name_of, new_brokers
 
 WATCHED_MAX = 2000
 SETTLE_S = 15.0
 """How long a broker's metadata may lag behind the controller before it is trusted."""
 ELECTION_S = 60.0
 """How long to wait, after the last move, for preferred leaders that are alive but cannot be elected."""
+SPACE_S = 150.0
+"""How long to wait for disk space once nothing is being copied. A broker frees the space of a replica that has moved
+away only after file.delete.delay.ms, which is a minute by default."""
 
 
 @dataclass
@@ -40,6 +44,10 @@ class Step:
 
     start: list[Entry] = field(default_factory=list)
     elect: list[Entry] = field(default_factory=list)
+    copying: list[Entry] = field(default_factory=list)
+    """The moves that were running already."""
+    without_disk: list[Entry] = field(default_factory=list)
+    """The entries that wait only for a disk, and therefore have to be measured again."""
 
 
 class _Window:
@@ -49,7 +57,6 @@ class _Window:
         self._size = size
         self._into: Counter[int] = Counter()
         self._out_of: Counter[int] = Counter()
-        self.bytes_into: Counter[int] = Counter()
 
     def has_room(self, leader: int, new: Replicas) -> bool:
         """A partition with more new replicas than the window is wide may start when its leader has nothing else."""
@@ -57,19 +64,18 @@ class _Window:
             return False
         return all(self._into[broker] < self._size for broker in new)
 
-    def add(self, leader: int, new: Replicas, size: int) -> None:
+    def add(self, leader: int, new: Replicas) -> None:
         self._out_of[leader] += len(new)
-        for broker in new:
-            self._into[broker] += 1
-            self.bytes_into[broker] += size
+        self._into.update(new)
 
 
 class Schedule:
     """The entries of a plan that are not finished. Call `step` with each observation of `topics()`."""
 
-    def __init__(self, entries: Sequence[Entry], per_broker: int, meter: Meter) -> None:
+    def __init__(self, entries: Sequence[Entry], per_broker: int, meter: Meter, disks: Disks) -> None:
         self._per_broker = per_broker
         self._meter = meter
+        self._disks = disks
         self._total = len(entries)
         self._watched = list(entries)  # The first round looks at all entries.
         self._lanes: OrderedDict[tuple[int, Replicas], deque[Entry]] = OrderedDict()
@@ -79,9 +85,10 @@ class Schedule:
         self._reasons: dict[PartitionName, str] = {}
         self._rows: list[Row] = []
         self.running: dict[PartitionName, Entry] = {}
-        self.short_of_space: set[int] = set()
-        """The brokers for whose disks an entry waits."""
-        self.done = self.skipped = 0
+        self._left_open: set[PartitionName] = set()
+        """The moves whose copies are complete, but which the controller keeps open."""
+        self._without_disk_since: dict[PartitionName, float] = {}
+        self.done = self.skipped = self.failed_elections = 0
 
     @property
     def remaining(self) -> int:
@@ -91,7 +98,7 @@ class Schedule:
     @property
     def moving(self) -> int:
         """How many entries are moving, or were a moment ago."""
-        return len(self.running) + len(self._settling_since)
+        return len(self.running) + len(self._settling_since) + len(self._left_open)
 
     @property
     def is_finished(self) -> bool:
@@ -110,12 +117,14 @@ class Schedule:
     def step(self, seen: Observation, now: float) -> Step:
         """Update the watched entries from an observation, and choose what to do."""
         entries = [*self.running.values(), *self._watched]
-        self.running, self.short_of_space = {}, set()
+        self.running = {}
         step, window, waiting = Step(), _Window(self._per_broker), []
         for entry in entries:
             name = name_of(entry)
             since = self._settling_since.pop(name, now)
             state = state_of(entry, seen, is_settled=name in self._unelected or now - since >= SETTLE_S)
+            was_left_open = name in self._left_open
+            self._left_open.discard(name)
             if state is not State.DONE and name in self._unelected:
                 self._unelected.remove(name)  # Our move was finished, so this change is somebody else's.
             elif isinstance(state, Skipped):
@@ -125,17 +134,19 @@ class Schedule:
             elif state is State.SETTLING:
                 self._settling_since[name] = since
                 self._queue(entry, seen)
-            elif state is State.MOVING:
-                self._run(entry, seen, window)
-                self.explain(entry, obstacle_to_copying(entry, seen) or self._meter.stall_of(name, now))
-            else:
+            elif state is State.WAITING:
                 waiting.append(entry)
-        for entry in waiting:
-            if len(step.start) < WATCHED_MAX and self._may_start(entry, seen, window):
-                self._run(entry, seen, window)
-                step.start.append(entry)
+            elif lagging_brokers(entry, seen) and not copying_brokers(entry, seen):
+                self._leave_open(entry, seen, is_certain=was_left_open)
             else:
-                self._queue(entry, seen)
+                self._run(entry, seen, window)
+                step.copying.append(entry)
+                self.explain(entry, obstacle_to_copying(entry, seen))
+        self._disks.keep_only(step.copying)
+        if step.copying:
+            self._without_disk_since.clear()
+        for entry in waiting:
+            self._try_to_start(entry, seen, window, now, step)
         if not self.remaining and self._all_moved_at is None:
             self._all_moved_at = now
         self._watched = self._take_from_lanes()
@@ -163,29 +174,50 @@ class Schedule:
         self._forget(entry)
         self._rows.append(row_about("skipped", entry, reason))
 
-    def explain(self, entry: Entry, reason: str | None) -> None:
+    def explain(self, entry: Entry, reason: str | None, needs: int | None = None) -> None:
         """Say why an entry makes no progress, unless that was the last thing said about it."""
         if reason is not None and self._reasons.get(name_of(entry)) != reason:
             self._reasons[name_of(entry)] = reason
-            self._rows.append(row_about("waiting", entry, reason))
+            row = row_about("waiting", entry, reason)
+            self._rows.append(row if needs is None else Row(row.kind, {**row.pairs, "needs": needs}))
 
-    def _may_start(self, entry: Entry, seen: Observation, window: _Window) -> bool:
-        new = new_brokers(entry)
-        if (obstacle := obstacle_to_starting(entry, seen)) is not None:
-            self.explain(entry, obstacle)
-            return False
-        if not window.has_room(seen.partition(entry).leader, new):
-            return False
-        size = self._meter.size_of(name_of(entry))
-        full = [broker for broker in new if not self._meter.has_space(broker, size + window.bytes_into[broker])]
-        if full:
-            self.short_of_space.update(full)
-            self.explain(entry, f"broker {full[0]} lacks the disk space for it")
-        return not full
+    def _try_to_start(self, entry: Entry, seen: Observation, window: _Window, now: float, step: Step) -> None:
+        leader, obstacle = seen.partition(entry).leader, obstacle_to_starting(entry, seen)
+        since = self._without_disk_since.pop(name_of(entry), now)
+        if obstacle is None and len(step.start) < WATCHED_MAX and window.has_room(leader, new_brokers(entry)):
+            if (lack := self._disks.reserve(entry, leader)) is None:
+                self._run(entry, seen, window)
+                step.start.append(entry)
+                return
+            if now - since >= SPACE_S:
+                self.skip(entry, f"{lack.reason}: {lack.advice}")
+                return
+            self._without_disk_since[name_of(entry)] = since
+            step.without_disk.append(entry)
+            obstacle = lack.reason
+        self.explain(entry, obstacle)
+        self._queue(entry, seen)
 
     def _run(self, entry: Entry, seen: Observation, window: _Window) -> None:
         self.running[name_of(entry)] = entry
-        window.add(seen.partition(entry).leader, new_brokers(entry), self._meter.size_of(name_of(entry)))
+        window.add(seen.partition(entry).leader, new_brokers(entry))
+
+    def _leave_open(self, entry: Entry, seen: Observation, *, is_certain: bool) -> None:
+        """Watch a move that only waits for a replica that stays, as controllers without KAFKA-19975 make it do.
+
+        Such a move gives up its place in the window, and its throttle, which its replication would use up. One
+        observation is not certain, because the move may have ended between its two requests.
+        """
+        self._left_open.add(name_of(entry))
+        self._meter.forget(name_of(entry))
+        self._queue(entry, seen)
+        if is_certain:
+            broker = lagging_brokers(entry, seen)[0]
+            self.explain(
+                entry,
+                f"its copies are complete, but the controller keeps the move open until broker {broker} is in sync: "
+                "start that broker; if it is lost, run cancel, and create a plan that drains it too",
+            )
 
     def _finish(self, entry: Entry, seen: Observation, now: float, step: Step) -> None:
         """Count an entry as done, and keep watching it until its new preferred leader leads."""
@@ -194,6 +226,7 @@ class Schedule:
             self._unelected.remove(name)
         else:
             self.done += 1
+            self._without_disk_since.clear()  # The old replicas are about to be deleted.
             self._forget(entry)
         if partition.leader == preferred or (entry.was and entry.was[0] == preferred):
             return
@@ -202,6 +235,7 @@ class Schedule:
             why = "could not be elected" if is_alive else "is not alive"
             reason = f"its preferred leader, broker {preferred}, {why}: run apply again when that broker is in sync"
             self._rows.append(row_about("unelected", entry, reason))
+            self.failed_elections += 1
             return
         self._unelected.add(name)
         self._queue(entry, seen)
@@ -213,6 +247,7 @@ class Schedule:
     def _forget(self, entry: Entry) -> None:
         self._reasons.pop(name_of(entry), None)
         self._meter.forget(name_of(entry))
+        self._disks.release_booking(entry)
 
     def _queue(self, entry: Entry, seen: Observation) -> None:
         self._lanes.setdefault((seen.partition(entry).leader, new_brokers(entry)), deque()).append(entry)

@@ -8,7 +8,7 @@ import msgspec
 
 from yakt.metadata.answers import Row
 from yakt.ops.brokers.admin import Metadata, PartitionName, PartitionState, Reassignment
-from yakt.ops.reassign.model import Entry, Plan, Replicas
+from yakt.ops.reassign.model import Entry, Plan, Replicas, name_of, new_brokers
 
 
 class Observation(NamedTuple):
@@ -38,14 +38,15 @@ class Skipped(NamedTuple):
     reason: str
 
 
-def name_of(entry: Entry) -> PartitionName:
-    """The key of an entry."""
-    return entry.topic, entry.partition
+def copying_brokers(entry: Entry, seen: Observation) -> Replicas:
+    """The new brokers that are not in sync yet."""
+    return tuple(broker for broker in new_brokers(entry) if broker not in seen.partition(entry).isr)
 
 
-def new_brokers(entry: Entry) -> Replicas:
-    """The brokers that have to copy the partition."""
-    return tuple(broker for broker in entry.replicas if broker not in (entry.was or ()))
+def lagging_brokers(entry: Entry, seen: Observation) -> Replicas:
+    """The brokers that keep their replica, but are not in sync."""
+    staying = (broker for broker in entry.replicas if broker in (entry.was or ()))
+    return tuple(broker for broker in staying if broker not in seen.partition(entry).isr)
 
 
 def row_about(kind: str, entry: Entry, reason: str) -> Row:
@@ -90,12 +91,16 @@ def obstacle_to_copying(entry: Entry, seen: Observation) -> str | None:
 
 
 def obstacle_to_starting(entry: Entry, seen: Observation) -> str | None:
-    """Why a waiting entry must not be started now."""
+    """Why a waiting entry must not be started now.
+
+    A replica that stays may be out of sync: each replica that leaves is replaced by one that is in sync, so the ISR
+    does not shrink. That does not hold if the replication factor is lowered.
+    """
     if (obstacle := obstacle_to_copying(entry, seen)) is not None:
         return obstacle
-    partition = seen.partition(entry)
-    behind = [broker for broker in entry.replicas if broker in partition.replicas and broker not in partition.isr]
-    return f"the replica on broker {behind[0]} stays, but is not in sync" if behind else None
+    if len(entry.replicas) < len(entry.was or ()) and (behind := lagging_brokers(entry, seen)):
+        return f"the replica on broker {behind[0]} stays, but is not in sync"
+    return None
 
 
 def completed(plan: Plan, seen: Observation) -> Plan:
@@ -113,4 +118,5 @@ def completed(plan: Plan, seen: Observation) -> Plan:
             was = tuple(broker for broker in running.replicas if broker not in running.adding)
         return msgspec.structs.replace(entry, was=entry.was or was, topic_id=entry.topic_id or topic.id)
 
-    return Plan([complete(entry) for entry in plan.entries], plan.drain, plan.cluster_id or seen.metadata.cluster_id)
+    entries = [complete(entry) for entry in plan.entries]
+    return plan._replace(entries=entries, cluster_id=plan.cluster_id or seen.metadata.cluster_id)

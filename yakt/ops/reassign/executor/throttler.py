@@ -1,4 +1,8 @@
-"""Carries out what the `Ledger` decides: reads the configs, writes the plan file, and only then changes the configs."""
+"""Sets and removes replication throttles in the cluster. The `Ledger` decides which changes are needed.
+
+Each change takes three steps: read the current configs, save in the plan file how to undo the change, and send it.
+Because of that order, a later run can remove the throttles even if this process is killed.
+"""
 
 from collections.abc import Collection
 
@@ -13,12 +17,13 @@ from yakt.ops.reassign.plan_file import LockedPlan
 from yakt.ops.reassign.planner.brokers import listed
 
 SMALL_PLAN = 2000
-"""Up to this many entries, the file is rewritten for each change of a throttle. `ledger` explains larger plans."""
+"""The largest plan whose file is rewritten whenever a throttle changes. For a plan with more entries that would be
+too slow, so all its throttled replicas are recorded once, at the start."""
 REMOVAL_ATTEMPTS, REMOVAL_PAUSE_S = 10, 0.2
 
 
 class Throttler:
-    """The throttles of one run."""
+    """Manages the throttles for one run of `apply` or `cancel`. `rate` is in bytes per second, or None."""
 
     def __init__(self, admin: Admin, file: LockedPlan, rate: int | None) -> None:
         self._admin = admin
@@ -27,7 +32,11 @@ class Throttler:
         self.ledger = Ledger(file.throttles, rate)
 
     async def prepare(self, moving: Collection[Entry], waiting: Collection[Entry], live: Collection[int]) -> None:
-        """For a large plan, replace what an earlier run has reserved by the list entries that this run will need."""
+        """Record in advance which replicas a large plan will throttle. Does nothing for a small plan.
+
+        An interrupted run has recorded replicas too, and may have throttled any of them. Those throttles are removed
+        first, except for the running moves, so that they are not mistaken for the operator's own.
+        """
         if self._is_small or self.ledger.rate is None:
             return
         await self.throttle_only(moving, live)
@@ -35,23 +44,26 @@ class Throttler:
         self.ledger.reserve(waiting, await self._admin.describe_configs(topics, LIST_KEYS))
 
     async def look_for_erased(self, moves: Collection[Entry], live: Collection[int]) -> None:
-        """Have the next `throttle_only` set again what somebody else has taken from these moves."""
+        """Check whether another tool has deleted the throttles of these moves. `throttle_only` then sets them again."""
         if resources := self.ledger.in_use(moves, live):
             self.ledger.notice_erased(moves, await self._admin.describe_configs(resources, (*RATE_KEYS, *LIST_KEYS)))
 
     def warnings(self) -> list[Row]:
-        """What the operator should know after `remove_all`, although nothing of ours is set now."""
+        """A warning about the brokers whose rates `remove_all` has not restored, because somebody had changed them."""
         if not self.ledger.replaced:
             return []
         text = (
-            f"somebody else has changed the throttle rates of broker {listed(self.ledger.replaced)}, so they stay; if "
-            "that was apply with another plan, it restores our rate when it ends: then delete "
-            f"{' and '.join(RATE_KEYS)} there"
+            f"the throttle rates of broker {listed(self.ledger.replaced)} were not restored, because somebody else has "
+            "changed them; if that was apply with another plan, it will leave this plan's rate behind, so delete "
+            f"{' and '.join(RATE_KEYS)} on those brokers after it has finished"
         )
         return [Row("warning", {"msg": text})]
 
     async def throttle_only(self, moves: Collection[Entry], live: Collection[int]) -> None:
-        """Throttle these moves and no others. A resource that fails is in `ledger.failures`, and is due next time."""
+        """Throttle these moves, and remove this plan's throttles from all other partitions.
+
+        If a broker or topic cannot be changed, the error is stored in `ledger.failures`, and the next call tries again.
+        """
         ledger = self.ledger
         due = ledger.due(moves, live)
         while due:
@@ -60,7 +72,8 @@ class Throttler:
                 self._file.record(ledger.throttles())
                 ledger.must_record = False
             ledger.confirm(changes, await self._admin.alter_configs(changes))
-            # A topic with many or mixed changes needs more requests. Each of them brings it closer to the end.
+            # One request can either add or remove a limited number of a topic's replicas, so a topic may need several.
+            # The loop ends, because each successful request leaves fewer changes, and a failed topic is not repeated.
             again = {one for one in due if one == Resource.topic(one.name) and one not in ledger.failures}
             due = [resource for resource in ledger.due(moves, live) if resource in again]
         if self._is_small:
@@ -78,11 +91,11 @@ class Throttler:
             await self.throttle_only((), live)
         self.close()
         cleaned = await self._admin.describe_configs(self.ledger.cleaned_topics(), LIST_KEYS)
-        await self._admin.alter_configs(empty_lists(cleaned))  # An empty list throttles nothing, so this may fail.
+        await self._admin.alter_configs(empty_lists(cleaned))  # Errors are ignored: an empty list throttles nothing.
         return self._remaining(live)
 
     def close(self) -> None:
-        """Leave in the file only what may be set in the cluster."""
+        """Delete from the plan file the records of throttles that were never set, or that have been removed."""
         self.ledger.drop_unneeded()
         self._tidy_file()
 
@@ -91,6 +104,8 @@ class Throttler:
             self._file.record(throttles)
 
     def _remaining(self, live: Collection[int]) -> list[Row]:
+        """A `throttle` row for each broker and topic that the plan file still records."""
+
         def reason(resource: Resource) -> str:
             failure = self.ledger.failures.get(resource, ErrorCode.REQUEST_TIMED_OUT.name)
             return f"this plan's throttle could not be removed: {failure}; run the same command again"

@@ -28,5 +28,7 @@ can. No step then has a negative cost, so none with a positive cost can be paid 
 Spreading each topic over the brokers is a third aim, and only that one is a heuristic: wherever several partitions
 can make a step, we take one whose topic gains by it.
 
+All of that counts replicas. If the sizes of the partitions are known, `sized/` then adjusts the result by bytes.
+
 Inside this package, brokers are numbered from 0, and a set of brokers is an integer used as a bit mask (`brokers.py`).
 """

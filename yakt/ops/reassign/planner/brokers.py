@@ -54,6 +54,8 @@ class Brokers:
         for number, rack in enumerate(self.rack_of):
             self.in_rack[rack] |= 1 << number
 
+        self.fenced = self.mask({one.id for one in registered if one.is_fenced} | (goals.drain - known))
+        """Brokers that are down, including drained ones that are no longer registered."""
         self.cordoned = self.mask(one.id for one in staying if one.is_cordoned)
         self.closed = self.cordoned | self.mask(one.id for one in staying if one.is_fenced or one.id in goals.avoid)
         """Brokers that may keep their replicas, but get no others."""

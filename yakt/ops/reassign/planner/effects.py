@@ -1,23 +1,29 @@
 """What a plan does to each broker, and what in it may surprise the operator."""
 
 from collections import Counter
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterator
 from fnmatch import fnmatchcase
 
 from yakt.metadata.printable import printable
-from yakt.ops.reassign.model import Assignment, Plan
+from yakt.ops.reassign.model import Assignment, Plan, Replicas, name_of
 from yakt.ops.reassign.planner.brokers import listed
 from yakt.ops.reassign.planner.goals import Goals
 from yakt.ops.reassign.planner.planning import replica_counts
+from yakt.ops.reassign.planner.sized.capacity import stored_bytes
+from yakt.ops.reassign.planner.sized.obstacles import Obstacles
+from yakt.ops.reassign.space import Forecast
 
 _CROWDED = 1.25
 """Warn if a broker ends up with this many times as many replicas as a broker in another rack."""
 
 
 class Effects:
-    """Counts by broker id, over all topics. `sizes` are the bytes of the partitions in the plan, if they are known."""
+    """Counts by broker id, over all topics. The bytes are 0 if the source knows no sizes."""
 
-    def __init__(self, assignment: Assignment, plan: Plan, sizes: Mapping[tuple[str, int], int] | None = None) -> None:
+    def __init__(self, assignment: Assignment, plan: Plan) -> None:
+        storage = assignment.storage
+        self.stored_before = stored_bytes(assignment, storage) if storage else Counter[int]()
+        self.stored_after = self.stored_before.copy()
         self.replicas_before = replica_counts(assignment.topics)
         self.leads_before = Counter(one[0] for topic in assignment.topics for one in topic.partitions.values())
         self.leads_after = self.leads_before.copy()
@@ -29,14 +35,16 @@ class Effects:
         for entry in plan.entries:
             was = entry.was
             assert was is not None
+            size = storage.sizes.get(name_of(entry), 0) if storage else 0
             for one in entry.replicas:
                 if one not in was:
                     self.gets[one] += 1
-                    if sizes:
-                        self.bytes[one] += sizes.get((entry.topic, entry.partition), 0)
+                    self.bytes[one] += size
+                    self.stored_after[one] += size
             for one in was:
                 if one not in entry.replicas:
                     self.gives[one] += 1
+                    self.stored_after[one] -= size
             if entry.replicas[0] != was[0]:
                 self.leader_changes += 1
                 self.leads_after[was[0]] -= 1
@@ -58,11 +66,41 @@ def warnings(assignment: Assignment, goals: Goals, plan: Plan, effects: Effects)
         if left := effects.leads_after[one]:
             yield (
                 f"broker {one} stays the preferred leader of {left} of its partitions: all their replicas are on "
-                "demoted brokers, or --topics leaves them out"
+                "demoted brokers or out of sync, or --topics leaves them out"
             )
     yield from _of_closed_brokers(assignment, goals, plan)
-    if not goals.ignore_racks and goals.topics is None:
+    yield from _of_lost_racks(assignment, goals, plan)
+    if goals.balance_bytes:
+        yield from Obstacles(assignment, goals, effects.stored_before, effects.stored_after, effects.bytes).warnings(
+            plan
+        )
+    elif not goals.ignore_racks and goals.topics is None:
         yield from _of_small_racks(assignment, goals, effects)
+    if (storage := assignment.storage) is not None:
+        yield from Forecast(plan.entries, storage.sizes, storage.log_dirs, goals.disk_limit).warnings()
+    elif goals.max_disk_use is not None:
+        yield "this source has no sizes, so only apply checks --max-disk-use"
+
+
+def _of_lost_racks(assignment: Assignment, goals: Goals, plan: Plan) -> Iterator[str]:
+    """Partitions that end up in fewer racks. A broker whose rack is unknown is assumed to have been in another one."""
+    rack_of = {one.id: one.rack for one in assignment.brokers if one.rack}
+    if (count := len(set(rack_of.values()))) < 2:
+        return
+
+    def spread(replicas: Replicas) -> int:
+        return min(len({rack_of.get(one, one) for one in replicas}), count)
+
+    if narrowed := [
+        one for one in plan.entries if spread(one.replicas) < min(spread(one.was or ()), len(one.replicas))
+    ]:
+        first = narrowed[0]
+        remedy = "without --ignore-racks" if goals.ignore_racks else "when each rack has a broker that may get replicas"
+        yield (
+            f"{len(narrowed)} of the partitions end up in fewer racks than before, such as {first.topic}:"
+            f"{first.partition} on {list(first.replicas)}, so the failure of one rack takes more of their replicas: "
+            f"to avoid that, plan again {remedy}"
+        )
 
 
 def _of_closed_brokers(assignment: Assignment, goals: Goals, plan: Plan) -> Iterator[str]:

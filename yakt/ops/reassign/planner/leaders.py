@@ -7,8 +7,9 @@ step to any other of its replicas. A "move" is a change of the preferred leader.
 from collections.abc import Callable, Sequence
 
 from yakt.ops.reassign.model import Replicas, Topic
-from yakt.ops.reassign.planner.brokers import Brokers
+from yakt.ops.reassign.planner.brokers import Brokers, Mask
 from yakt.ops.reassign.planner.goals import Goals
+from yakt.ops.reassign.planner.health import stale_replicas
 from yakt.ops.reassign.planner.search import optimise
 from yakt.ops.reassign.planner.steps import Item, StepGraph
 
@@ -36,6 +37,11 @@ def choose_leaders(
                 # When a leader fails, Kafka elects the next replica in the list. So demoted brokers go to its end.
                 others = sorted((one for one in replicas if one != leader), key=goals.demote.__contains__)
                 new[number] = (leader, *others)
+        for number, leader in topic.leaders.items():
+            # If a demoted broker leads in place of the preferred leader, the entry stands for an election only.
+            old = topic.partitions[number]
+            if leader in goals.demote and old[0] not in (*goals.demote, *topic.out_of_sync.get(number, ())):
+                new.setdefault(number, old)
 
 
 def _add_topic(
@@ -49,15 +55,13 @@ def _add_topic(
     topic_load = brokers.counts(replicas[0] for replicas in topic.partitions.values())
     for number in sorted(topic.partitions if is_balancing or goals.demote else new):
         old = topic.partitions[number]
-        replicas = candidates = new.get(number, old)
-        if goals.demote:
-            candidates = tuple(one for one in replicas if one not in goals.demote) or replicas
-        leader, choice = brokers.number_of[old[0]], brokers.mask(candidates)
+        replicas = new.get(number, old)
+        leader, choice = brokers.number_of[old[0]], _candidates(topic, number, replicas, brokers, goals)
         was = 1 << leader
         if not was & choice:
             load[leader] -= 1
             topic_load[leader] -= 1
-            numbers = map(brokers.number_of.__getitem__, candidates)
+            numbers = (one for one in map(brokers.number_of.__getitem__, replicas) if choice >> one & 1)
             leader = min(numbers, key=lambda one: (topic_load.get(one, 0), load[one]))
             load[leader] += 1
             topic_load[leader] = topic_load.get(leader, 0) + 1
@@ -66,3 +70,18 @@ def _add_topic(
         item = items[number] = Item(was, 1 << leader, {0: choice}, topic_load)
         graph.add(item, (leader,))
     return items
+
+
+def _candidates(topic: Topic, number: int, replicas: Replicas, brokers: Brokers, goals: Goals) -> Mask:
+    """The replicas that may be the preferred leader.
+
+    A stale replica does not become one. It may remain one, since its broker is probably just restarting, unless a
+    demoted broker leads in its place: Kafka can elect only the preferred leader, so another one is needed then.
+    """
+    everyone, preferred = brokers.mask(replicas), topic.partitions[number][0]
+    current = everyone & brokers.bit_of[preferred]
+    wanted = everyone & ~brokers.mask(goals.demote) if goals.demote else everyone
+    able = everyone & ~stale_replicas(topic, number, brokers) & ~brokers.fenced
+    if topic.leaders.get(number) in goals.demote and wanted & able:
+        return wanted & able
+    return wanted & (able | current) or (able and able | current) or wanted or everyone

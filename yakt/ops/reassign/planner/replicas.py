@@ -3,9 +3,10 @@
 from collections.abc import Callable, Sequence
 from itertools import chain
 
-from yakt.ops.reassign.model import Replicas, Topic
+from yakt.ops.reassign.model import Topic
 from yakt.ops.reassign.planner.brokers import Brokers, Mask, PlanningError, listed, members
 from yakt.ops.reassign.planner.goals import Goals
+from yakt.ops.reassign.planner.health import stale_replicas
 from yakt.ops.reassign.planner.racks import RackRule
 from yakt.ops.reassign.planner.search import optimise
 from yakt.ops.reassign.planner.steps import Item, StepGraph
@@ -16,23 +17,17 @@ _SAMPLE = 32
 
 def choose_replicas(
     topics: Sequence[Topic], brokers: Brokers, goals: Goals, on_progress: Callable[[int], None]
-) -> list[dict[int, Replicas]]:
-    """For each topic, the new replicas of the partitions that change. Replicas that stay keep their order."""
-    changed: list[dict[int, Replicas]] = [{} for _ in topics]
+) -> list[dict[int, Item]]:
+    """For each topic, the partitions that may change, with the brokers that are optimal by replica counts."""
     if not (goals.drain or goals.balance or goals.racks or goals.replication):
-        return changed
+        return [{} for _ in topics]
     start = _Start(topics, brokers, goals)
     items = []
     for topic in topics:
         items.append(start.add_topic(topic))
         on_progress(0)
     optimise(start.graph, on_progress)
-    for topic, of_topic, new in zip(topics, items, changed, strict=True):
-        for number, item in of_topic.items():
-            if item.now != item.was:
-                kept = (one for one in topic.partitions[number] if item.now & brokers.bit_of[one])
-                new[number] = (*kept, *(brokers.ids[one] for one in members(item.now & ~item.was)))
-    return changed
+    return items
 
 
 class _Start:
@@ -57,12 +52,18 @@ class _Start:
                 continue
             topic_load = topic_load or brokers.counts(chain.from_iterable(topic.partitions.values()))
             was, chosen = brokers.mask(replicas), list(map(number_of, replicas))
-            if (rule := self._rule(was & brokers.closed, size)) is None:
+            if (rule := self._rule(brokers.open | was & brokers.closed, size)) is None:
                 raise self._too_few(topic, number, was, size)
             if must_change or (exits := rule.exits(chosen)) is None:
+                stale = stale_replicas(topic, number, brokers)
+                if size < len(replicas):
+                    # Kafka lowers a replication factor only once all replicas that stay are in sync.
+                    rule = self._without(rule, stale)
                 rule = self._without_cordoned(rule)
-                chosen = self._repair(chosen, rule, topic_load)
-                now, exits = sum(1 << one for one in chosen), rule.exits(chosen)
+                chosen = self._repair(chosen, stale, rule, topic_load)
+                now = sum(1 << one for one in chosen)
+                rule = self._without(rule, stale & ~now)  # The search must not swap a dropped stale replica back in.
+                exits = rule.exits(chosen)
                 assert exits is not None
             elif (
                 goals.balance and not was & brokers.cordoned
@@ -74,13 +75,18 @@ class _Start:
             self.graph.add(item, chosen)
         return items
 
-    def _rule(self, closed: Mask, size: int) -> RackRule | None:
-        """The rule of a partition that may also keep these closed brokers. None if there are too few brokers."""
-        if (rule := self._rules.get((closed, size))) is None:
-            allowed = self._brokers.open | closed
+    def _rule(self, allowed: Mask, size: int) -> RackRule | None:
+        """The rule of a partition that may be on these brokers. None if they are too few."""
+        if (rule := self._rules.get((allowed, size))) is None:
             if allowed.bit_count() < size:
                 return None
-            rule = self._rules[closed, size] = RackRule(self._brokers, allowed, size)
+            rule = self._rules[allowed, size] = RackRule(self._brokers, allowed, size)
+        return rule
+
+    def _without(self, rule: RackRule, unwanted: Mask) -> RackRule:
+        """The rule without as many of these brokers as can be spared, beginning with those that are down."""
+        for broker in members(unwanted & self._brokers.fenced) + members(unwanted & ~self._brokers.fenced):
+            rule = self._rule(rule.allowed & ~(1 << broker), rule.size) or rule
         return rule
 
     def _without_cordoned(self, rule: RackRule) -> RackRule:
@@ -91,18 +97,19 @@ class _Start:
         """
         if not rule.allowed & self._brokers.cordoned:
             return rule
-        other = self._rule(rule.allowed & self._brokers.closed & ~self._brokers.cordoned, rule.size)
+        other = self._rule(rule.allowed & ~self._brokers.cordoned, rule.size)
         return other if other is not None and other.sum_of_squares == rule.sum_of_squares else rule
 
-    def _repair(self, old: Sequence[int], rule: RackRule, topic_load: dict[int, int]) -> list[int]:
-        """A valid set that keeps as many old brokers as possible. Updates the loads."""
+    def _repair(self, old: Sequence[int], stale: Mask, rule: RackRule, topic_load: dict[int, int]) -> list[int]:
+        """A valid set that keeps as many old brokers as possible, and prefers those in sync. Updates the loads."""
         load = self._load
 
         def fullness(broker: int) -> tuple[int, int]:
             return topic_load.get(broker, 0), load[broker]
 
         chosen: list[int] = []
-        for broker in old[0], *sorted(old[1:], key=fullness):  # Keeping the preferred leader saves an election.
+        by_preference = [old[0], *sorted(old[1:], key=fullness)]  # Keeping the preferred leader saves an election.
+        for broker in sorted(by_preference, key=lambda one: stale >> one & 1):
             if rule.additions(chosen) >> broker & 1:
                 chosen.append(broker)
             else:

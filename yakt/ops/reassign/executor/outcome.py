@@ -1,0 +1,116 @@
+"""Checks after the last move whether the plan's goals were reached. The cluster may have changed since it was made."""
+
+from collections import Counter
+from fnmatch import fnmatchcase
+
+import trio
+
+from yakt.metadata.answers import Pairs, Row
+from yakt.ops.brokers.admin import Admin, Failure, Metadata, PartitionName, PartitionState
+from yakt.ops.reassign.executor.refusals import misplaced_replicas, named_replicas, some_partitions
+from yakt.ops.reassign.executor.report import Report
+from yakt.ops.reassign.executor.rounds import ROUND_S
+from yakt.ops.reassign.executor.schedule import SETTLE_S
+from yakt.ops.reassign.model import Plan
+
+
+async def check_goals(admin: Admin, plan: Plan, report: Report) -> bool:
+    """Print a row for each drained or demoted broker. Returns whether all goals were reached."""
+    results = [await check(admin, plan, report) for check in (_check_directories, _check_demoted, _check_drained)]
+    return all(results)
+
+
+def replica_counts(metadata: Metadata) -> Counter[int]:
+    """The number of replicas by broker id."""
+    partitions = (partition for topic in metadata.topics.values() for partition in topic.partitions.values())
+    return Counter(broker for partition in partitions for broker in partition.replicas)
+
+
+async def _check_directories(admin: Admin, plan: Plan, report: Report) -> bool:
+    if not (wanted := named_replicas(plan.entries)):
+        return True
+    faults = list(misplaced_replicas(plan.entries, await admin.describe_log_dirs(wanted)))
+    report.warnings(faults)
+    return not faults
+
+
+async def _check_demoted(admin: Admin, plan: Plan, report: Report) -> bool:
+    """Elect the preferred leader wherever a demoted broker leads in its place, and count what is left."""
+    if not plan.demote:
+        return True
+    deadline = trio.current_time() + SETTLE_S
+    while True:
+        led = _led_by_demoted(plan, await admin.metadata())
+        successors = {name: set(one.isr).difference(plan.demote) for name, one in led.items()}
+        electable = [name for name, one in led.items() if one.replicas[0] in successors[name]]
+        if not electable or trio.current_time() >= deadline:
+            break
+        await admin.elect_preferred(electable)
+        await trio.sleep(ROUND_S)
+    for broker in plan.demote:
+        own = sorted(name for name, one in led.items() if one.leader == broker)
+        if avoidable := [name for name in own if successors[name]]:
+            message = f"still leads {some_partitions(avoidable)}, which another replica could lead: create another plan"
+        elif own:
+            message = f"still leads {some_partitions(own)}, where only demoted brokers are in sync"
+        else:
+            message = "leads no partition" + " of the selected topics" * bool(plan.demote_topics)
+        report.rows([Row("demoted", {"id": broker, "leads": len(own), "msg": f"broker {broker} {message}"})])
+    return not any(successors.values())
+
+
+def _led_by_demoted(plan: Plan, metadata: Metadata) -> dict[PartitionName, PartitionState]:
+    return {
+        (name, number): partition
+        for name, topic in metadata.topics.items()
+        if any(fnmatchcase(name, pattern) for pattern in plan.demote_topics or ("*",))
+        for number, partition in topic.partitions.items()
+        if partition.leader in plan.demote
+    }
+
+
+async def _check_drained(admin: Admin, plan: Plan, report: Report) -> bool:
+    """Count the replicas of the drained brokers in all topics, including those that are newer than the plan.
+
+    Metadata silently leaves out the topics that the user may not describe, so the brokers' disks are asked too.
+    """
+    if not plan.drain:
+        return True
+    quorum = await admin.describe_quorum()
+    voters = [] if quorum is None or isinstance(quorum, Failure) else [one.replica_id for one in quorum.current_voters]
+    stored = await admin.describe_log_dirs(dict.fromkeys(plan.drain))
+    metadata = await admin.metadata()
+    counts = replica_counts(metadata)
+    for broker in plan.drain:
+        directories, hidden = stored[broker], 0
+        if not isinstance(directories, Failure):
+            hidden = sum(topic not in metadata.topics for one in directories for topic, _ in one.sizes)
+        counts[broker] += hidden
+        if hidden:
+            message = (
+                "is not empty: it stores topics that the cluster does not describe; unless they were just deleted, "
+                "create another plan as a user who may describe all topics"
+            )
+        elif counts[broker]:
+            message = (
+                "is not empty: entries were skipped, the plan left topics out, or new partitions were placed there; "
+                "set its cordoned.log.dirs to * to keep new ones away, and create another plan"
+            )
+        elif broker in voters:
+            message = (
+                "is empty, but it is also a voter of the controller quorum: the node must stay, or leave the quorum "
+                "first" + ", after another voter has been added" * (len(voters) == 1)
+            )
+        elif isinstance(quorum, Failure):
+            message = (
+                f"is empty, but may also be a controller, because DescribeQuorum has failed with {quorum}: run apply "
+                "again, or check its process.roles, before you stop it"
+            )
+        else:
+            message = "is empty, and can be stopped and unregistered"
+            if isinstance(directories, Failure):
+                message += ", provided that this user may describe all topics: its disks could not be asked"
+        voter: Pairs = {"voter": True} if broker in voters else {}
+        pairs: Pairs = {"id": broker, "replicas": counts[broker], **voter, "msg": f"broker {broker} {message}"}
+        report.rows([Row("drained", pairs)])
+    return not any(counts[broker] for broker in plan.drain)
