@@ -182,9 +182,10 @@ async def use_the_disk_that_has_room(scene):
     """Kafka itself would take the full disk, because it has the fewest logs."""
     full, empty = map(str, scene.brokers[13].data)
     paths = {("large", 0): full} | {("empty", number): empty for number in range(3)}
-    assert await scene.admin.choose_log_dirs({13: paths}) == {13: {}}
+    await scene.admin.choose_log_dirs({13: paths})  # The broker answers that the topics are unknown, but remembers.
     await create(scene, "large", [[13]], [70])
     await create(scene, "empty", [[13]] * 3)
+    assert len(list(scene.brokers[13].data[1].glob("empty-*"))) == 3
     await create(scene, "moved", [[12]], [40])
     await scene.reassign("apply", write_move(scene, "moved", [13]), "--throttle", "none")
     assert used(scene, 13) == pytest.approx([70, 40], abs=1)

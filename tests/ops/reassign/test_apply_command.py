@@ -297,7 +297,8 @@ def test_a_plan_file_of_0_4_0_can_be_applied_resumed_and_cancelled(cluster, path
     before = throttles(cluster)
     goal = "--replication", "3", "--demote", "11", "--topics", topic
     subprocess.run(run_release(old, *words(cluster, "plan", path, *goal)), check=True, capture_output=True)
-    assert "demote" not in (written := json.loads(path.read_text()))
+    written = json.loads(path.read_text())
+    assert "demote" not in written
     applying = words(cluster, "apply", path, "--throttle", "1MiB", "--per-broker", "1")
     if task != "apply":
         cluster.lag(13)

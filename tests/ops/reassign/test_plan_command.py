@@ -108,6 +108,24 @@ def test_a_mistake_is_explained_and_leaves_no_file(tmp_path, capsys, words, stat
     assert [path.name for path in tmp_path.iterdir()] == ["current.json"]
 
 
+@pytest.mark.parametrize(
+    ("brokers", "goal", "advice", "more"),
+    [
+        ("1,2,3", "--drain 2,3", "add a broker", "--brokers 1,2,3,4"),
+        ("1,2,3", "--drain 2,3", "with --replication and --topics", "--replication 1 --topics *"),
+        ("1=a,2=b,3", "--balance", "add --ignore-racks", "--ignore-racks"),
+        ("1,2", "--balance", "name it in --brokers", "--brokers 1,2,3"),
+        ("1,2", "--balance", "name it in --drain", "--drain 3"),
+        ("1=a,2=b,3=c,4=c", "--drain 3 --topics x", "it takes names", "--topics t"),
+    ],
+)
+def test_the_advice_of_a_refusal_leads_to_a_plan(capsys, brokers, goal, advice, more):
+    words = "p.json", *SOURCE[:3], brokers, *goal.split()
+    assert plan(*words) == 1
+    assert advice in capsys.readouterr().err
+    assert plan(*words, *more.split()) == 0
+
+
 def test_the_source_is_never_overwritten(capsys):
     assert plan("current.json", "--balance", "--overwrite", *SOURCE) == 2
     assert "would replace the file of --from" in capsys.readouterr().err

@@ -5,7 +5,7 @@ import json
 import pytest
 import trio
 
-from tests.ops.reassign.executor.model_cluster import apply, apply_for, later, plan_for, recorded, undo
+from tests.ops.reassign.executor.model_cluster import RATE, RATE_KEYS, apply, apply_for, later, plan_for, recorded, undo
 from yakt.errors import RefusedError, YaktError
 from yakt.ops.brokers.admin import Resource
 from yakt.ops.reassign import plan_file
@@ -216,18 +216,33 @@ async def test_no_throttle_is_left_if_the_user_may_not_reassign(kafka, path):
     assert (kafka.settings(), recorded(path)) == ({}, None)
 
 
+def set_min_isr(count):
+    return lambda kafka: kafka.configure(Resource.topic("logs"), {"min.insync.replicas": str(count)})
+
+
 @pytest.mark.parametrize(
-    ("target", "prepare", "message"),
+    ("target", "prepare", "message", "follow_advice"),
     [
-        ([1, 3], lambda kafka: setattr(kafka, "cluster_id", "other"), "is for cluster model, but .* cluster other"),
-        ([1, 3], lambda kafka: kafka.begin_move(("other", 0), (5,)), r"other reassignments .* \(other:0\)"),
-        ([1, 9], lambda _: None, "broker 9, which the cluster does not list"),
-        ([1, 3], lambda kafka: kafka.cordoned.add(3), "broker 3 .* are cordoned"),
-        ([1, 3], lambda kafka: kafka.mount(3, 3100), "broker 3 lacks disk space"),
-        ([1], lambda k: k.configure(Resource.topic("logs"), {"min.insync.replicas": "2"}), "min.insync.replicas=2"),
+        (
+            [1, 3],
+            lambda kafka: setattr(kafka, "cluster_id", "other"),
+            "is for cluster model, but .* cluster other",
+            lambda kafka: setattr(kafka, "cluster_id", "model"),
+        ),
+        (
+            [1, 3],
+            lambda kafka: kafka.begin_move(("other", 0), (5,)),
+            r"other reassignments .* \(other:0\): wait",
+            lambda kafka: kafka.change("other", 0, copied=3000),
+        ),
+        ([1, 9], lambda _: None, "broker 9, which the cluster does not list: start", lambda kafka: kafka.revive(9)),
+        ([1, 3], lambda kafka: kafka.cordoned.add(3), "broker 3 .* are cordoned", lambda kafka: kafka.cordoned.clear()),
+        ([1, 3], lambda kafka: kafka.mount(3, 3100), "broker 3 lacks disk space", lambda kafka: kafka.mount(3, 3200)),
+        ([1, 3], lambda kafka: kafka.mount(3, 0), "/d0 has failed.* replace", lambda kafka: kafka.mount(3, 3200)),
+        ([1], set_min_isr(2), "min.insync.replicas=2: lower that", set_min_isr(1)),
     ],
 )
-async def test_a_refusal_changes_neither_the_cluster_nor_the_file(kafka, path, target, prepare, message):
+async def test_a_refusal_changes_nothing_and_its_advice_works(kafka, path, target, prepare, message, follow_advice):
     kafka.create("logs", [1, 2])
     kafka.create("other", [4])
     text = json.dumps({"cluster": "model", "partitions": [{"topic": "logs", "partition": 0, "replicas": target}]})
@@ -236,6 +251,8 @@ async def test_a_refusal_changes_neither_the_cluster_nor_the_file(kafka, path, t
     with pytest.raises(YaktError, match=message):
         await apply(kafka, path)
     assert (kafka.started, kafka.changes, path.read_text()) == ([], 0, text)
+    follow_advice(kafka)
+    assert (await apply(kafka, path)).status == 0
 
 
 async def test_a_full_broker_gets_a_replica_after_it_has_given_one_away(kafka, path):
@@ -330,3 +347,5 @@ async def test_a_rate_that_another_plan_has_replaced_is_pointed_out(kafka, path)
     await trio.sleep(10)
     await apply_for(1, kafka, other, rate=5000)
     assert "apply with another plan" in (await apply(kafka, path)).of("warning")[0]["msg"]
+    await apply(kafka, other, rate=5000)
+    assert kafka.settings() == {Resource.broker(one): dict.fromkeys(RATE_KEYS, str(RATE)) for one in kafka.live}

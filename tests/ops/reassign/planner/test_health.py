@@ -39,6 +39,13 @@ def test_an_offline_partition_keeps_the_last_member_of_its_isr():
     assert plan(Assignment(brokers, [topic]), Goals(replication=1)).entries[0].replicas == (2,)
 
 
+@pytest.mark.parametrize("goals", [Goals(balance=True), Goals(racks=True), Goals(demote={1})])
+def test_an_offline_partition_is_left_alone_unless_it_must_change(goals):
+    brokers = [Broker(1, "a", is_fenced=True), Broker(2, "a", is_fenced=True), Broker(3, "b")]
+    topic = Topic("t", {0: (1, 2)}, out_of_sync={0: (2,)}, leaders={0: -1})
+    assert not plan(Assignment(brokers, [topic]), goals).entries
+
+
 def test_no_goal_prefers_a_dead_replica_to_a_live_one():
     checked = 0
     for seed in range(300):

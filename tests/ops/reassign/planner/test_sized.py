@@ -144,6 +144,12 @@ def test_topics_that_are_not_selected_count_but_stay():
     assert (stored(after), "that --topics leaves out" in said) == ({1: 60, 2: 40}, True)
 
 
+def test_a_disk_limit_that_prevents_the_balance_is_named():
+    cluster = small("aa", [([1], 5)] * 16, [100, 100])
+    after, said = outcome(cluster, BYTES._replace(max_disk_use=22))
+    assert (stored(after), "broker 2 has no more room below --max-disk-use 22" in said) == ({1: 60, 2: 20}, True)
+
+
 def test_an_avoided_broker_only_gives():
     after, said = outcome(small("aaaa", [([1], 10)] * 6), BYTES._replace(avoid={1, 4}))
     assert (stored(after), said) == ({1: 20, 2: 20, 3: 20}, "")

@@ -175,7 +175,8 @@ class Application:
         result = await cancel_moves(self._admin, list(reasons), ())
         for entry, reason in reasons.items():
             if name_of(entry) in result.cancelled:
-                schedule.skip(entry, f"the move was cancelled, because {reason}")
+                order = "; the order of its replicas could not be restored" * (entry in result.left.reorder)
+                schedule.skip(entry, f"the move was cancelled, because {reason}{order}")
             elif entry in result.left.unsafe or entry in result.left.cancel:
                 why = result.refused.get(name_of(entry), "none of its old replicas is known to be in sync")
                 schedule.explain(entry, f"the move cannot be cancelled ({why}), although {reason}")
@@ -194,7 +195,8 @@ class Application:
                     reason = f"broker {broker} has not accepted log directory {choices[broker][name]}: {failure}"
                     if failure.name.endswith("AUTHORIZATION_FAILED"):
                         raise RefusedError(failure.name, f"{reason}; apply needs the permission Alter on the cluster")
-                    (schedule.explain if failure.is_transient else schedule.skip)(entry, reason)
+                    may_pass = failure.is_transient or failure.code == ErrorCode.UNKNOWN_TOPIC_OR_PARTITION
+                    (schedule.explain if may_pass else schedule.skip)(entry, reason)
         return list(ready.values())
 
     async def _start(self, schedule: Schedule, entries: Sequence[Entry], seen: Observation) -> None:

@@ -51,7 +51,8 @@ class Disks:
         warnings = []
         for broker, found in log_dirs.items():
             if isinstance(found, Failure):
-                if broker in self.directories:
+                if broker in self.directories and broker not in self._silent:
+                    warnings.append(f"the disks of broker {broker} cannot be watched until it answers again: {found}")
                     self._silent.add(broker)
                 continue
             known_failures = self.failed_paths(broker)

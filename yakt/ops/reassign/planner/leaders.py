@@ -84,4 +84,4 @@ def _candidates(topic: Topic, number: int, replicas: Replicas, brokers: Brokers,
     able = everyone & ~stale_replicas(topic, number, brokers) & ~brokers.fenced
     if topic.leaders.get(number) in goals.demote and wanted & able:
         return wanted & able
-    return wanted & (able | current) or (able and able | current) or wanted or everyone
+    return wanted & (able | current) or able | current or wanted or everyone

@@ -57,13 +57,15 @@ def _choose_brokers(
     moves_bytes = any(storage.sizes.get(name_of(entry)) for entry in entries)
     if not goals.balance_bytes and (goals.balance or not moves_bytes) and not forecast(entries).stuck:
         return changed
+    shortage = ""
     for limit in goals.disk_limit - HEADROOM, goals.disk_limit:
         sets = place_by_size(assignment, topics, items, brokers, goals, limit, partial(on_progress, "bytes"))
         changed = _changes(topics, sets, brokers)
         if not (outcome := forecast(_entries(topics, changed))).stuck:
             return changed
+        shortage = outcome.shortage()
     raise PlanningError(
-        f"{outcome.shortage()}; no room was found on the other brokers that its racks allow: add a broker, free some "
+        f"{shortage}; no room was found on the other brokers that its racks allow: add a broker, free some "
         "space, or raise --max-disk-use"
     )
 

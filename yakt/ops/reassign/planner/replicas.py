@@ -48,7 +48,8 @@ class _Start:
         for number, replicas in sorted(topic.partitions.items()):
             size = goals.replication or len(replicas)
             must_change = size != len(replicas) or not goals.drain.isdisjoint(replicas)
-            if not (must_change or checks_racks):
+            # An offline partition cannot be copied, so `apply` would wait for it.
+            if not (must_change or (checks_racks and topic.leaders.get(number) != -1)):
                 continue
             topic_load = topic_load or brokers.counts(chain.from_iterable(topic.partitions.values()))
             was, chosen = brokers.mask(replicas), list(map(number_of, replicas))

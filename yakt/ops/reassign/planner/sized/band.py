@@ -8,7 +8,7 @@ reach the band with the fewest bytes possible. Otherwise the search accepts step
 """
 
 import math
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Sequence
 from functools import partial
 from itertools import chain, islice
 
@@ -41,8 +41,14 @@ class Band:
         Detours are tried only until the layout's `work` is `work_limit`.
         """
         self._settle()
-        while self._try_detours(work_limit):
+        while self._try_detours(work_limit, _LEAST_GAIN):
             pass
+        # Detours that gain little for their bytes are kept only if, together, they reach the band.
+        length = len(self._layout.history)
+        while self._try_detours(work_limit, 0):
+            pass
+        if self.outside():
+            self._layout.undo(length)
         return not self.outside()
 
     def take_back_needless_moves(self) -> None:
@@ -108,7 +114,7 @@ class Band:
         is_final = not (self.distance(source, -one.size) or self.distance(target, one.size))
         return one if is_final or gain >= _LEAST_GAIN * extra_bytes(one, source, target) else None
 
-    def _try_detours(self, work_limit: int) -> bool:
+    def _try_detours(self, work_limit: int, least_gain: float) -> bool:
         """Keep the first detour that is worth its bytes. False if there is none."""
         layout, outside = self._layout, self.outside()
         distance, copied, length = sum(map(self.distance, outside)), layout.copied, len(layout.history)
@@ -120,12 +126,12 @@ class Band:
             self._settle()
             layout.pinned = None
             gain = distance - sum(map(self.distance, self.brokers))
-            if gain >= 0.5 and (len(self.outside()) < len(outside) or gain >= _LEAST_GAIN * (layout.copied - copied)):
+            if gain >= 0.5 and (len(self.outside()) < len(outside) or gain >= least_gain * (layout.copied - copied)):
                 return True
             layout.undo(length)
         return False
 
-    def _detours(self, broker: int) -> Iterator[tuple[Partition, int, int]]:
+    def _detours(self, broker: int) -> list[tuple[Partition, int, int]]:
         """First steps that relieve or fill a broker, the smallest first."""
         layout, found = self._layout, []
         gives = layout.uses[broker] > self.high
@@ -135,5 +141,6 @@ class Band:
                 needed = self.distance(broker)
                 enough = islice(layout.movable(source, target, needed, math.inf), _DETOURS_PER_PAIR)
                 nearly = islice(layout.movable(source, target, 1, needed, -1), 1)
-                found += [(one, source, target) for one in chain(enough, nearly)]
-        return iter(sorted(found, key=lambda step: step[0].size))
+                largest = islice(layout.movable(source, target, 1, math.inf, -1), 1)
+                found += [(one, source, target) for one in dict.fromkeys(chain(enough, nearly, largest))]
+        return sorted(found, key=lambda step: step[0].size)

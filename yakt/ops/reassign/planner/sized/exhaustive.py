@@ -34,7 +34,9 @@ def search(layout: Layout, band: Band, work_limit: int, copied_max: float) -> bo
     for one in partitions:
         for broker in members(one.now & group):
             layout.discharge(one, broker)
-    found = _Search(layout, band, partitions, group, work_limit, copied_max).run()
+    found = []
+    if partitions and all(layout.uses[one] <= band.high for one in band.brokers):
+        found = _Search(layout, band, partitions, group, work_limit, copied_max).run()
     for one, now in zip(partitions, found or [one.now for one in partitions], strict=True):
         # Old brokers are paired with old ones, so that no intermediate set has more moves than the plan may have.
         leaving, joining = (
@@ -53,6 +55,7 @@ def _placements(layout: Layout, partition: Partition, group: Mask) -> list[_Plac
     for now in found:
         for source in members(now & group):
             for target in members(layout.targets(partition, now, source) & group):
+                layout.work += 1
                 if (other := now ^ (1 << source | 1 << target)) not in known:
                     known.add(other)
                     found.append(other)
@@ -82,8 +85,7 @@ class _Search:
 
     def run(self) -> list[Mask]:
         """The brokers of each partition, or an empty list."""
-        if self._partitions and all(self._layout.uses[one] <= self._band.high for one in self._band.brokers):
-            self._descend([])
+        self._descend([])
         return self._best
 
     def _descend(self, chosen: list[Mask]) -> None:

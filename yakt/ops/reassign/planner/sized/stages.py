@@ -1,6 +1,7 @@
 """The order in which the heuristics run for each kind of goal, and the bounds that they get."""
 
 import math
+from bisect import bisect_left, insort
 from collections.abc import Sequence
 
 from yakt.ops.reassign.planner.brokers import Mask, members
@@ -24,20 +25,24 @@ _SPARE = 0.05
 
 def place_new_replicas(layout: Layout, brokers: Mask) -> None:
     """Put each replica that must be copied on the broker whose use is then lowest, the largest replica first."""
-    new, loads, uses = layout.new_replicas(), layout.loads, layout.uses
+    new, uses = layout.new_replicas(), layout.uses
     for partition, broker in new:
         layout.discharge(partition, broker)
+    by_use = sorted((uses[one], one) for one in members(brokers))
+    largest = max((layout.loads[one].capacity for one in members(brokers)), default=1)
     for partition, broker in new:
-        if partition.size or not layout.has_room(partition, broker):
-            options = members(layout.targets(partition, partition.now, broker) & ~partition.was | 1 << broker)
-            outcomes = [(uses[one] + partition.size / loads[one].capacity, one) for one in options]
-            _, target = min(outcomes)
-            if not layout.has_room(partition, target):
-                _, target = min([one for one in outcomes if layout.has_room(partition, one[1])] or outcomes)
+        target = broker
+        if partition.size or not layout.has_room(partition, broker):  # Empty replicas are placed best by count.
+            options, lowest = layout.targets(partition, partition.now, broker) & ~partition.was | 1 << broker, math.inf
+            for use, one in by_use:
+                if use + partition.size / largest >= lowest:
+                    break  # No fuller broker can end lower, even with the largest capacity.
+                if options >> one & 1 and layout.has_room(partition, one):
+                    lowest, target = min((lowest, target), (use + partition.size / layout.loads[one].capacity, one))
             layout.relocate(partition, broker, target)
-            layout.charge(partition, target)
-        else:
-            layout.charge(partition, broker)
+        del by_use[bisect_left(by_use, (uses[target], target))]
+        layout.charge(partition, target)
+        insort(by_use, (uses[target], target))
     _repack_overfull(layout, brokers)
 
 
