@@ -225,7 +225,7 @@ def test_lost_contact_has_exit_status_4_and_the_next_run_finishes(cluster, path,
     write_plan(path, {("lost", 0): [12]})
     before, command = throttles(cluster), words(cluster, "apply", path, "--throttle", "1MiB")
     with monkeypatch.context() as patch:
-        patch.setattr(broker_links.BrokerLinks.__init__, "__defaults__", (None, 0.0))
+        patch.setattr(broker_links.BrokerLinks.__init__, "__defaults__", (None, 0.0, "yakt-reassign"))
         cluster.fail(api="AlterPartitionReassignments", error="disconnect", count=1000)
         assert main(command) == 4
     assert "To resume: yakt reassign apply" in capsys.readouterr().err
