@@ -10,6 +10,7 @@ import tempfile
 
 import attrs
 import pytest
+import trio
 
 from tests.ops.backup.commands import yakt
 from tests.repair.disks import FAULTS
