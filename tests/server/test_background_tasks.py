@@ -86,6 +86,9 @@ OTHERS = {
     "kafka/listener.py": {"fan_out.run"},  # So do this one and the scrubber.
     "server/node.py": {"environment.flusher.run", "local.scrubber.run", "handle_signals"},  # Signals have a test below.
     "ops/follow/node.py": {"link.flusher.run", "scrubber.run", "handle_signals"},
+    # These run before the node has started, while it repairs its log.
+    "server/repairing.py": {"handle_signals"},
+    "peer/repair_links.py": {"ask"},
     # These only wait for an event.
     "server/signals.py": {"cancel_at_stop"},
     "server/client_listeners.py": {"close_at_stop"},

@@ -127,7 +127,9 @@ class _DamagedNode:
                 listener = cleanup.enter_context(closing(await open_listener(config.peer, "peer")))
                 if config.http is not None:
                     http = cleanup.enter_context(closing(await open_listener(config.http, "http")))
-                    start_supervised(nursery, "probes", answer_probes, http, credentials if config.http.tls else None)
+                    start_supervised(
+                        nursery, "http listener", answer_probes, http, credentials if config.http.tls else None
+                    )
                 epoch = self._identity.election.epoch
                 remains = await trio.to_thread.run_sync(survey, self._files, epoch, trio.from_thread.check_cancelled)
                 if not is_worth_trying(remains, self._refusal):
