@@ -87,6 +87,12 @@ def test_a_difference_that_arises_after_the_snapshot_is_found(cluster, changed, 
         compare(cluster.image, follower, is_released)
 
 
+def test_group_configs_get_back_the_type_that_kafka_3_9_has_lost(cluster):
+    records = [replace(one, tags=()) for one in snapshot.records(cluster.image)]
+    records[records.index(ADDED)] = replace(ADDED, resource_type=0)
+    assert snapshot.load([records], cluster.image.end_offset, cluster.epoch).hash == cluster.image.hash
+
+
 def lead(cluster, leader, follower):
     """Let a node with this image lead until it has stored its hash. Returns the number of configs that it wrote."""
     cluster.image, cluster.follower, written = leader, follower, 0

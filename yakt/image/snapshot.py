@@ -17,7 +17,7 @@ from yakt.errors import CodecError, ReplayError
 from yakt.image import row_records as rr
 from yakt.image.image import MetadataImage, PinnedImage
 from yakt.image.replay import REPLAY, own_rows
-from yakt.image.replay.function import runs, untagged_values
+from yakt.image.replay.function import Run, runs, untagged_values
 from yakt.metadata import codec
 from yakt.metadata.directories import MIGRATING
 from yakt.metadata.features import CONTROLLED_SHUTDOWN_LEVEL, DIRECTORIES_LEVEL, METADATA_VERSION, MIGRATION_LEVEL
@@ -29,6 +29,7 @@ from yakt.metadata.records import (
     RegisterBrokerRecord,
     ZkMigrationStateRecord,
 )
+from yakt.metadata.rows import GROUP_CONFIG
 from yakt.metadata.tags import ProducerState, RegistrationTag, StateTag, state_record, state_tag_of, with_registration
 
 BATCH_RECORDS_MAX = 250
@@ -182,6 +183,8 @@ class SnapshotLoader:
                 if kind is NoOpRecord:
                     for record, _, _ in run:
                         self._restore(state_tag_of(record) or StateTag())
+                elif kind is ConfigRecord and image.hash_check.is_from_kafka:
+                    REPLAY[kind](image, _with_group_type(run))
                 elif kind in REPLAY:
                     REPLAY[kind](image, run)
                 else:
@@ -219,6 +222,15 @@ class SnapshotLoader:
         image.end_batch(self._offset + 1, self._epoch)
         image.exact_from = self._offset + 1
         return image
+
+
+def _with_group_type(configs: Run) -> Run:
+    """Kafka 3.9 does not know the resource type of groups, and writes their configs with type 0 (UNKNOWN) instead."""
+    for record, offset, value in configs:
+        if record.resource_type:
+            yield record, offset, value
+        else:
+            yield msgspec.structs.replace(record, resource_type=GROUP_CONFIG), offset, None
 
 
 def load(
