@@ -8,7 +8,7 @@ have some fields that the admin API does not provide, such as broker epochs. The
 from collections.abc import Iterator, Mapping, Sequence
 from itertools import islice
 from math import inf
-from typing import NamedTuple
+from typing import NamedTuple, TypeAlias
 
 import msgspec
 
@@ -28,6 +28,8 @@ from yakt.ops.follow.quorum_rows import quorum_answer, voter_reports
 from yakt.queries import what_if
 from yakt.queries.quorum_outlook import Outlook, Reports, survey
 
+Eligible: TypeAlias = dict[tuple[str, int], tuple[tuple[int, ...], tuple[int, ...]]]
+"""The ELR and the last known ELR of the partitions that have either."""
 BATCH_RECORDS = 1000
 OFFLINE_DIRECTORY = Uuid(b"offline log dir.")
 """The id for a failed log directory. No broker registers it, which is how the log represents that failure. The
@@ -73,8 +75,7 @@ class Description(msgspec.Struct, frozen=True, kw_only=True):
     """The registered brokers. The host is empty for a fenced broker that is known only from replica lists."""
     topics: Sequence[MetadataResponseTopic] = ()
     reassignments: Mapping[tuple[str, int], OngoingPartitionReassignment] = {}
-    eligible: Mapping[tuple[str, int], tuple[tuple[int, ...], tuple[int, ...]]] = {}
-    """The ELR and the last known ELR of the partitions that have either."""
+    eligible: Eligible = {}
     topic_configs: Mapping[str, Mapping[str, str]] = {}
     """The configs that are set on each topic itself."""
     broker_configs: Mapping[int, Mapping[str, EffectiveConfig]] = {}

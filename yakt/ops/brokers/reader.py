@@ -21,7 +21,7 @@ from yakt.metadata.rows import BROKER_CONFIG, TOPIC_CONFIG
 from yakt.net.address import Address
 from yakt.ops.brokers.admin import FENCED_BROKERS_SINCE, RESOURCES_MAX, TIMEOUT_MS
 from yakt.ops.brokers.broker_links import METADATA, BrokerLinks, ContactLost
-from yakt.ops.brokers.description import Description, Doubt
+from yakt.ops.brokers.description import Description, Doubt, Eligible
 from yakt.ops.brokers.liveness import PERMISSIONS, Liveness, Prober, ask_briefly, ask_each, check_error
 
 ATTEMPTS = 3
@@ -32,6 +32,7 @@ _DELETED = ErrorCode.UNKNOWN_TOPIC_OR_PARTITION
 
 async def describe_cluster(prober: Prober) -> Description:
     """Read the present state. Raises ContactLost if no broker can describe it."""
+    failure = ""
     for _ in range(ATTEMPTS):
         liveness = await prober.probe()
         try:
@@ -157,11 +158,10 @@ class _Reading:
                 return {(topic.name, one.partition_index): one for topic in response.topics for one in topic.partitions}
         return {}
 
-    async def _eligible(
-        self, found: Sequence[replicas.MetadataResponseTopic]
-    ) -> dict[tuple[str, int], tuple[tuple[int, ...], tuple[int, ...]]]:
+    async def _eligible(self, found: Sequence[replicas.MetadataResponseTopic]) -> Eligible:
         """The eligible leader replicas, which only partitions with replicas outside the ISR can have."""
-        api, eligible = apis.DESCRIBE_TOPIC_PARTITIONS, {}
+        api = apis.DESCRIBE_TOPIC_PARTITIONS
+        eligible: Eligible = {}
         short = [one for one in found if any(len(row.isr_nodes) < len(row.replica_nodes) for row in one.partitions)]
         with self._refusal_as_doubt():
             for names in _chunks([topic.name or "" for topic in short]):

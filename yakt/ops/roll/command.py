@@ -46,7 +46,7 @@ A server is restarted only if WHATIF calls that safe. After an interruption, run
     parser.add_argument("--dry-run", action="store_true", help="print the rounds for the present state; change nothing")
     parser.add_argument(
         "--only",
-        type=parsed_by(lambda text: text if text in ("brokers", "controllers") else frozenset(_parse_ids(text))),
+        type=parsed_by(_parse_only),
         metavar="brokers|controllers|ID,…",
         help="the servers to restart (default: all brokers and voters)",
     )
@@ -104,6 +104,13 @@ def _parse_ids(text: str) -> list[int]:
     if not re.fullmatch(r"[0-9]{1,10}(,[0-9]{1,10})*", text):
         raise ValueError(f"{text!r} is not a list of ids, such as 11,12")
     return [int(one) for one in text.split(",")]
+
+
+def _parse_only(text: str) -> str | frozenset[int]:
+    try:
+        return text if text in ("brokers", "controllers") else frozenset(_parse_ids(text))
+    except ValueError:
+        raise ValueError(f"{text!r} is not brokers, controllers or a list of ids, such as 11,12") from None
 
 
 def _parse_count(text: str) -> int:
