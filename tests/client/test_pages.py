@@ -16,6 +16,7 @@ from yakt.client.printing import print_replies
 from yakt.errors import RefusedError
 from yakt.line.grammar import parse
 from yakt.metadata.answers import Answer, Row
+from yakt.metadata.properties import ROWS_MAX
 
 pytestmark = pytest.mark.processes
 
@@ -58,6 +59,11 @@ def test_all_pages_form_one_reply_with_the_first_offset(run):
     assert run("topic list") == (0, [*(f"- topic name={name}" for name in NAMES), "OK count=2002 offset=7"], "")
     *rows, end = map(json.loads, run("topic list", "--json")[1])
     assert ([row["name"] for row in rows], end) == (NAMES, {"_": "ok", "count": 2002, "offset": 7})
+
+
+def test_a_past_state_is_read_in_the_largest_pages(node):
+    assert cli.main(["topic", "list", "at=5"]) == 0
+    assert [request.command.limit for [request] in node.service.seen] == [1000, ROWS_MAX]
 
 
 def test_limit_or_after_asks_for_one_page(run):

@@ -71,7 +71,7 @@ def test_every_read_fits_the_terminal_and_shows_no_protocol_rows(width, typed):
         _, lines, error = typed(f"{name.lower()} {ARGUMENTS.get(name, '')}", width)
         assert lines or name == "PRODUCER SHOW", error
         for line in lines[:-1] if name.startswith("WHATIF") else lines:
-            assert len(line) <= width, (name, line)
+            assert len(line) <= width or line.startswith("hint "), (name, line)  # a command to paste is not broken
             assert line.isprintable()
             assert not re.search(r"^- \w+ \w+=|\btime[= ]+[0-9]{13}", line), name
 

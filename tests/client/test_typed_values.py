@@ -54,6 +54,7 @@ def test_values_are_converted_in_the_command_and_in_the_shell(typed, sent, monke
         ("config set topic/t retention.ms=0.5ms", "not a whole number"),
         ("config set topic/t retention.bytes=10M", "ambiguous unit.*MiB.*MB"),
         ("config set topic/t retention.bytes=10Gb", "ambiguous unit"),
+        ("topic show \udcff", "not valid UTF-8"),
         ("topic list at=2h", "write -2h"),
         ("topic list at=-99999999d", "before 1970"),
         ("topic create t assignment=1,2", "write 1:2 for one partition"),

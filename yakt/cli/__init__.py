@@ -176,7 +176,7 @@ def _run_subcommand(name: str, subcommand: Subcommand, words: Sequence[str]) -> 
         parser.set_defaults(program=program)
     arguments = parser.parse_args(words)
     status = module.run(arguments)
-    if status == NOT_REACHED and name != "shell" and getattr(arguments, "server", ""):  # the shell does this itself
+    if status == NOT_REACHED and name != "shell" and vars(arguments).get("server"):  # the shell does this itself
         from yakt.client.wrong_port import report_wrong_ports
 
         report_wrong_ports(vars(arguments))

@@ -17,7 +17,7 @@ from yakt.line.help import help_lines
 from yakt.line.registry import CommandSpec, Option
 
 _WIDTH = 80
-_FORMS = {BrokerIds: "11,12", ReplicaAssignment: "11:12,12:13", OffsetOrTime: "offset|time|-2h"}
+_FORMS: dict[type, str] = {BrokerIds: "11,12", ReplicaAssignment: "11:12,12:13", OffsetOrTime: "offset|time|-2h"}
 
 
 def print_help(words: Sequence[str]) -> int:

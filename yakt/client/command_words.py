@@ -65,6 +65,10 @@ def split_options(words: Sequence[str], more: Mapping[str, str] | None = None) -
             items += [word, *rest]
         else:
             items.append(word)
+    try:
+        "".join(items).encode()
+    except UnicodeEncodeError:
+        raise ValueError("the command is not valid UTF-8: check the encoding of your terminal or script") from None
     return items, options
 
 

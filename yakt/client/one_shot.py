@@ -108,8 +108,11 @@ def _ask(command: _Command, printer: Printer) -> int:
                 problems[server] = exc.strerror or str(exc)
                 routing.failed(server)
                 continue
+            page = printer.pages.line
             with connection:
                 end = _relay(connection, command, printer)
+            if printer.pages.line != page:  # each page gets the full time, however long the reader took before
+                deadline = time.monotonic() + PATIENCE_S
             if end is None:
                 problems[server] = "connection lost before the reply"
                 if (status := _after_loss(server, command, printer)) is not None:

@@ -6,6 +6,8 @@ Rows never pass through this module, so a list of any length is streamed. Only t
 import json
 import re
 
+ROWS_MAX = 10_000
+"""The largest `limit=`. A test compares it with the declaration, which is slow to import."""
 _ONE_PAGE = r"(@\S+\s+)?(diff|whatif|history\s+cluster/?)(\s|$)"
 """These commands are not continued. Each page of DIFF and WHATIF repeats the whole computation, the verdict of WHATIF
 may change between pages, and the history of the cluster is the whole log."""
@@ -58,7 +60,7 @@ class Pages:
             from yakt.metadata.printable import as_word
 
             self.note = (
-                f"rows are missing after the first {count:,}: add limit=10000, "
+                f"rows are missing after the first {count:,}: add limit={ROWS_MAX}, "
                 f"or after={as_word(str(following))} for the next page"
             )
             return end
@@ -66,7 +68,9 @@ class Pages:
             self._first_offset = parsed.pairs.get("offset")
         self._count += count
         if following is not None:
-            self.line = f"{self._first_line} after={json.dumps(following)}"
+            # A node may replay the log for each page of a past state, so those pages are as large as possible.
+            limit = f" limit={ROWS_MAX}" if has_option(self._first_line, "at") else ""
+            self.line = f"{self._first_line} after={json.dumps(following)}{limit}"
             return None
         pairs = {**parsed.pairs, "count": self._count}
         if isinstance(self._first_offset, int):

@@ -21,9 +21,7 @@ _HTTP_REQUEST = b"GET /livez HTTP/1.0\r\n\r\n"
 _CORRELATION_ID = b"YAKt"
 _API_VERSIONS = struct.pack(">ihh4sh", 10, 18, 0, _CORRELATION_ID, 0)
 """Version 0 of Kafka's ApiVersions request, with an empty client id. A broker answers it before any login."""
-_ADVICE = (
-    f"--server needs a node's line port: listen in the [line] section of its configuration, such as {DEFAULT_PORT}"
-)
+_ADVICE = f"--server needs a node's line port, such as {DEFAULT_PORT} (see [line] in its configuration)"
 
 
 class WrongPort(NamedTuple):
@@ -45,7 +43,10 @@ def diagnose_port(address: Address, tls: "ssl.SSLContext | None") -> WrongPort |
             return WrongPort(f"{address} is a Kafka port; {_ADVICE}")
     except OSError:
         return None
-    return WrongPort(f"{address} closes connections without a reply, as a peer port does; {_ADVICE}", is_certain=False)
+    return WrongPort(
+        f"{address} closes connections without a reply, like a peer port or a Kafka port with TLS; {_ADVICE}",
+        is_certain=False,
+    )
 
 
 def report_wrong_ports(arguments: Mapping[str, str]) -> None:

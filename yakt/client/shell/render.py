@@ -117,7 +117,7 @@ class Renderer:
         if table.heading != self._heading:
             self._print(f"\n{table.heading}" if self._heading else table.heading, "bold")
             self._heading = table.heading
-        self._print("\n".join(table.lines))
+        print("\n".join(table.lines), file=self._console.file, flush=True)  # rich is slow for so much plain text
         self._hidden += [key for key in table.hidden if key not in self._hidden]
 
     def _show_ok(self, pairs: Pairs) -> None:
@@ -148,16 +148,19 @@ class Renderer:
 
     def _show_error(self, error: ReplyLine) -> None:
         pairs = error.pairs
-        code = f"ERR {error.name}" if self._keeps_ok_line else error.name
-        self._errors.out(printable(code), style=None if self._keeps_ok_line else "red", end=" ", highlight=False)
-        lines = [str(pairs.get("msg", error.name))]
+        code = printable(f"ERR {error.name}" if self._keeps_ok_line else error.name)
+        message = wrap_line(printable(f"{code} {pairs.get('msg', error.name)}"), self._errors.width)
+        self._errors.out(code, style=None if self._keeps_ok_line else "red", end="", highlight=False)
+        lines = message.removeprefix(code).split("\n")
         if near := pairs.get("near") or pairs.get("did-you-mean"):
             is_option = error.name == "BAD_ARGUMENT" and "near" not in pairs  # without its =, it would be an argument
             names = map(str, near) if isinstance(near, list) else [f"{near}=" if is_option else str(near)]
             lines.append(f"  did you mean {', '.join(names)}?")
         if error.name == "NOT_LEADER" and pairs.get("address"):
             lines.append(f"  the active controller is at {pairs['address']}")
-        if pairs.get("hint") is not None:
+        if error.name == "UNAUTHENTICATED":  # the node's hint, AUTH, holds for only one connection
+            lines.append("  log in with --user USER, which asks for the password or takes $YAKT_PASSWORD")
+        elif pairs.get("hint") is not None:
             lines.append(f"  try: {pairs['hint']}")
         self._errors.out("\n".join(map(printable, lines)), highlight=False)
         if pairs.get("applied") == "maybe":

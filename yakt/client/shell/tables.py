@@ -22,9 +22,8 @@ _MORE_DETAILS: Mapping[str, Sequence[str]] = {
 }
 _ALWAYS_SHOWN = ("isr", "value")
 """For these keys, it matters that the value is empty."""
-_WRAPPED = ("value", "fields")
-"""These columns come last, and continue on further lines, provided that they get _WRAPPED_WIDTH_MIN characters."""
-_WRAPPED_WIDTH_MIN = 24
+_WRAPPED: Mapping[str, int] = {"value": 24, "fields": 40}
+"""These columns come last. They may be narrowed to this width, and then continue on further lines."""
 _NAMES = ("name", "topic", "host", "resource", "principal", "entity", "key", "user")
 """If a table is still too wide, the widest of these columns is narrowed, to no less than _NAME_WIDTH_MIN. A name that
 is longer than its column is never cut: the rest of its row continues on the next line, as in the output of df."""
@@ -69,8 +68,8 @@ def _narrow(widths: dict[str, int], kind: str, width: int) -> None:
     def shrink(key: str, least: int) -> None:
         widths[key] = min(widths[key], max(least, len(key), widths[key] + width - _total(widths)))
 
-    for key in filter(widths.__contains__, _WRAPPED):
-        shrink(key, _WRAPPED_WIDTH_MIN)
+    for key in widths.keys() & _WRAPPED.keys():
+        shrink(key, _WRAPPED[key])
     for key in (*_DETAILS, *_MORE_DETAILS.get(kind, ())):
         if _total(widths) > width:
             widths.pop(key, None)
@@ -91,7 +90,7 @@ def _total(widths: Mapping[str, int]) -> int:
 
 
 def _continue_below(text: str, column: int, width: int) -> str:
-    return f"\n{' ' * column}".join(textwrap.wrap(text, max(width, _WRAPPED_WIDTH_MIN), break_on_hyphens=False))
+    return f"\n{' ' * column}".join(textwrap.wrap(text, max(width, 1), break_on_hyphens=False))
 
 
 def key_lines(pairs: Pairs, width: int, indent: str = "") -> Iterator[str]:
