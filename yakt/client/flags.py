@@ -131,8 +131,9 @@ def _explain_unknown(spec: CommandSpec, flag: str, *, in_shell: bool) -> str:
     command, name, meant = spec.name.lower(), flag.lstrip("-"), _find_meant(spec, flag)
     if name == "password":
         return "there is no option --password; write password=" if in_shell else _NO_PASSWORD
-    if name in ("bootstrap-server", "bootstrap-controller", "command-config", "zookeeper"):
-        return _NO_BROKERS.format(flag)
+    if name.startswith("bootstrap") or name in ("command-config", "zookeeper"):
+        other_way = ". Some reads of the yakt command can ask brokers instead, with --bootstrap-server"
+        return _NO_BROKERS.format(shown(flag)) + (other_way if spec.kind == "read" else "")
     problem = f"{command} has no option {shown(flag)}"
     if in_shell and meant in _OWN_FLAGS and meant != "--help":
         own = f"; this command has {name}=" if spec.option(name) else ""
