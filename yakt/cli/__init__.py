@@ -61,7 +61,7 @@ _GROUPS: Mapping[str, Mapping[str, Subcommand]] = {
     },
     "Restart servers and move replicas": {
         "roll": Subcommand(
-            "yakt.ops.roll.command", "restart the servers of any Kafka cluster in a safe order", runs_program=True
+            "yakt.ops.roll.command", "restart the servers of a Kafka cluster in a safe order", runs_program=True
         ),
         "reassign": Subcommand(
             "yakt.ops.reassign.command", "decommission, add or rebalance the brokers of a Kafka cluster"
