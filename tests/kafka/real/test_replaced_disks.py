@@ -80,3 +80,38 @@ def test_the_records_survive_the_disk_of_the_last_in_sync_replica(kafka_tools, t
         for topic, acknowledged in records.acknowledged.items():
             assert records.read(topic) == acknowledged
         eventually(lambda: has_actual_directories(cluster, 11))
+
+
+@BEFORE_RELEASE
+def test_offline_partitions_return_after_a_new_minimum_a_copied_disk_and_the_loss_of_all_disks(kafka_tools, tmp_path):
+    with running_cluster([NEWEST] * 2, tmp_path, kafka_tools) as cluster:
+        cluster.ask("CONFIG SET broker/ min.insync.replicas=2")
+        cluster.ask("FEATURE SET metadata.version=25 eligible.leader.replicas.version=1")
+        cluster.ask("TOPIC CREATE single assignment=[[11]]")
+        cluster.ask("TOPIC CREATE both assignment=[[11,12]]")
+        records = Records(cluster)
+        records.produce("single", "both")
+        cluster.terminate(11)
+        cluster.ask("CONFIG SET broker/ min.insync.replicas=1")
+        for directory in cluster.broker(11).data:
+            shutil.copytree(directory.rename(f"{directory}.old"), directory)
+        cluster.start(11)
+        # The ISR can grow only if the broker and the controller agree on the partition epoch.
+        cluster.ask("PARTITION REASSIGN single:0 replicas=[11,12]")
+        for topic in ("single", "both"):
+            wait_for_isr(cluster, topic, 11, 12)
+            assert records.read(topic) == records.acknowledged[topic]
+
+        for broker_id in (11, 12):
+            cluster.terminate(broker_id)
+            replace_disks(cluster, broker_id)
+        cluster.start(11, 12)
+        for topic in ("single", "both"):
+            wait_until_said(cluster, topic, "The disks of all replicas were replaced")
+        type_the_only_write(cluster, "single:0")
+        cluster.tool("leader-election", "--election-type", "unclean", "--all-topic-partitions")
+        records.acknowledged.clear()
+        for topic in ("single", "both"):
+            wait_for_isr(cluster, topic, 11, 12)
+            records.produce(topic)
+            assert records.read(topic) == records.acknowledged[topic]
