@@ -11,6 +11,8 @@ In a block marked `console`:
   as it has printed what is shown. Ctrl-C must then end it without a failure.
 - A command whose comment says `after Ctrl-C in the terminal of TEXT` is typed when all commands that have TEXT in them,
   and still ran, have been ended in this way.
+- A command whose comment says `stop the previous cluster first` is typed when every `yakt dev` has been ended.
+- A command whose comment says `at a terminal` prints to a terminal. The others that end by themselves print to a pipe.
 - `export` holds for all commands after it.
 - A line that begins with `> ` is typed in the terminal of the command that was started last and still runs.
 - Below `$ nc HOST PORT` stands a conversation: lines that are no replies are typed.
@@ -129,6 +131,8 @@ class Typist:
         """Type it, and compare. Raises AssertionError that names the command."""
         if ended := _INTERRUPTED.search(step.text):
             self._interrupt(ended[1])
+        if "stop the previous cluster first" in step.text:
+            self._interrupt("yakt dev")
         if step.typed_at_last:
             terminal = list(self._terminals)[-1]
             terminal.sendline(step.text)
@@ -141,6 +145,8 @@ class Typist:
             self._export(step.text)
         elif re.match(r"nc [^|]*$", step.text) and "-N" not in step.text:
             self._converse(step)
+        elif step.shown and "at a terminal" in step.text:
+            self._run_at_terminal(step)
         else:
             self._run(step)
 
@@ -195,6 +201,13 @@ class Typist:
             check=True,
         )  # fmt: skip
         self._environment = dict(item.split("=", 1) for item in done.stdout.split("\0") if item)
+
+    def _run_at_terminal(self, step: Step) -> None:
+        with self._open(f"export TERM=xterm; {step.text}") as terminal:
+            printed = terminal.read()
+            status = terminal.wait()
+        assert (found := differences(step.shown, printed)) is None, f"{step.text}: {found}"
+        assert status == 0, f"{step.text}: exit status {status}\n{printed}"
 
     def _run(self, step: Step) -> None:
         done = subprocess.run(
