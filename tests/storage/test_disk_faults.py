@@ -11,6 +11,7 @@ from tests.storage.fake_files import FakeFiles
 from tests.storage.workload import Workload, check_start
 from yakt.errors import StorageError
 from yakt.ids import Epoch, Offset
+from yakt.storage.damage import DamageList
 
 
 class FailingAt:
@@ -20,13 +21,14 @@ class FailingAt:
         self.left = number
         self.wanted = wanted
         self.name: str | None = None
+        self.operation: str | None = None
 
     def __call__(self, operation: str, name: str) -> OSError | None:
         if self.wanted and operation != self.wanted:
             return None
         self.left -= 1
         if self.left == 0:
-            self.name = name
+            self.name, self.operation = name, operation
             return OSError(errno.EIO, os.strerror(errno.EIO))
         return None
 
@@ -42,7 +44,9 @@ def run_with(files: FakeFiles) -> tuple[Workload, StorageError | None]:
 
 
 @pytest.mark.slow
-def test_after_any_failed_operation_the_next_start_is_exact() -> None:
+def test_after_any_failed_operation_the_next_start_is_exact(monkeypatch: pytest.MonkeyPatch) -> None:
+    reported: list[str] = []
+    monkeypatch.setattr(DamageList, "report", lambda _, damage: reported.append(damage.name))
     failures = 0
     number = 0
     while True:
@@ -50,13 +54,16 @@ def test_after_any_failed_operation_the_next_start_is_exact() -> None:
         files = FakeFiles()
         fault = FailingAt(number)
         files.fail = fault
+        reported.clear()
         work, error = run_with(files)
-        if error is None:
-            assert fault.name is None, f"an error on {fault.name} was swallowed"
+        if fault.name is None:
+            assert error is None
             break
-        assert fault.name is not None
-        assert f"/disk/{fault.name.removesuffix('.tmp')}" in str(error)
-        assert "Input/output error (EIO)" in str(error)
+        if error is None:  # The store may do without the bytes of a failed read, but must report the file.
+            assert (fault.operation, reported) == ("read", [fault.name]), f"an error on {fault.name} was swallowed"
+        else:
+            assert f"/disk/{fault.name.removesuffix('.tmp')}" in str(error)
+            assert "Input/output error (EIO)" in str(error)
         failures += 1
         files.fail = lambda operation, name: None
         files.crash(lambda n: n // 2)

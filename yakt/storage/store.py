@@ -181,16 +181,23 @@ def _open_locked(
                 f"{disk.path(fmt.QUORUM_STATE)}: the file is missing, and with it the node's last vote"
             )
         election = QuorumState(Epoch(0), None, None, None, data_version=0)
-    newest = snapshots.newest_valid(notes)
-    recovered = recover_log(
-        disk,
-        segment_bytes=limits.segment_bytes,
-        tail_bytes=limits.tail_bytes,
-        aside_bytes=limits.aside_bytes,
-        epoch_max=election.epoch,
-        committed=load_high_watermark(disk, notes),
-        snapshots=snapshots.ids,
-    )
+    ignored: list[str] = []
+    newest = snapshots.newest_valid(ignored)
+    notes += ignored
+    try:
+        recovered = recover_log(
+            disk,
+            segment_bytes=limits.segment_bytes,
+            tail_bytes=limits.tail_bytes,
+            aside_bytes=limits.aside_bytes,
+            epoch_max=election.epoch,
+            committed=load_high_watermark(disk, notes),
+            snapshots=snapshots.ids,
+        )
+    except DamagedDirectoryError as exc:
+        if not ignored:
+            raise
+        raise DamagedDirectoryError(f"{exc} ({ignored[0]})") from None  # That snapshot may be the cause.
     snapshots.set_aside(notes)
     indexes = kafka_indexes(disk)
     membership.reconcile(node_id, election, recovered, notes, has_kafka_indexes=bool(indexes))
