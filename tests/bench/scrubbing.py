@@ -3,6 +3,7 @@
 import tempfile
 import time
 from pathlib import Path
+from types import SimpleNamespace
 
 import trio
 
@@ -22,7 +23,7 @@ CASES = {
 
 async def share_of_a_core(store):
     async with trio.open_nursery() as nursery:
-        nursery.start_soon(Scrubber(store, snapshots=None).run)
+        nursery.start_soon(Scrubber(store, snapshots=SimpleNamespace()).run)
         await trio.sleep(PAUSE_S)
         before = time.process_time()
         await trio.sleep(SECONDS)

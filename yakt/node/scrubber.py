@@ -79,6 +79,7 @@ class Scrubber:
         """The repairs that are not logged yet."""
         self._log_limiter = LogLimiter()
         self._damage.on_found, self._damage.on_repaired = self._on_found, self._on_repaired
+        snapshots.is_urgent = lambda: bool(self._damage.unrepaired)
         for damage in self._damage.unrepaired.values():
             self._on_found(damage)
 
@@ -179,7 +180,7 @@ class Scrubber:
                 return False  # The node has overwritten the file in place during the read.
             for start in range(0, len(data), PIECE_BYTES):
                 if start:
-                    await budget.wait(budget.BACKGROUND)
+                    await budget.wait(budget.BACKGROUND if is_paced else budget.BULK)
                 damage = damage or check.feed(data[start : start + PIECE_BYTES])
             if damage is not None or len(data) < size:
                 break

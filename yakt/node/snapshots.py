@@ -75,6 +75,8 @@ class SnapshotsOnRequest:
     def __init__(self, store: ServiceStore, present: Present, in_thread: InThread = trio.to_thread.run_sync) -> None:
         self.store = store
         self.in_thread = in_thread
+        self.is_urgent: Callable[[], bool] = lambda: False
+        """Whether a repair is waiting. A snapshot is then written without the rests of background work."""
         self._present = present
         self._counts: dict[OffsetAndEpoch, int] = {}
         self._turn = trio.Lock()
@@ -194,7 +196,7 @@ class SnapshotsOnRequest:
             writer.write(encoder.header(*pinned.quorum_records, mark=self._mark_of(snapshot_id.epoch)))
             for group in snapshot.values_of(pinned):
                 writer.write(encoder.data(group))
-                await budget.wait(budget.BACKGROUND)
+                await budget.wait(budget.BULK if self.is_urgent() else budget.BACKGROUND)
             writer.write(encoder.footer())
             await self.in_thread(writer.sync)
             taken = writer.finish()
