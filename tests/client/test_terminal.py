@@ -150,10 +150,10 @@ def test_the_shell_shows_the_same(node, tmp_path):
         terminal._child.close(force=True)
 
 
-def test_an_http_or_kafka_port_is_named_and_no_write_is_in_doubt(node, typed):
+def test_an_http_or_kafka_port_is_named_and_no_write_is_in_doubt(node, typed, tmp_path):
     with KafkaCluster(brokers=1) as cluster:
         for address, kind in ((f"127.0.0.1:{node.port}", "an HTTP"), (cluster.address(11), "a Kafka")):
-            for command in ("topic list", "topic delete orders --json"):
+            for command in ("topic list", "topic delete orders --json", f"snapshot save {tmp_path}"):
                 status, lines, error = typed(f"{command} --server {address}")
                 assert (status, lines) == (3, [])
                 assert f"{address} is {kind} port; --server needs a node's line port" in error

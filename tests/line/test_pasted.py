@@ -5,7 +5,7 @@ import time
 import pytest
 
 from tests.controller.cluster import Cluster
-from yakt.client.shell import render
+from yakt.client.shell import tables
 from yakt.errors import RefusedError
 from yakt.ids import format_uuid
 from yakt.line import grammar
@@ -47,7 +47,7 @@ def test_a_time_that_the_shell_shows_means_the_same_when_it_is_typed(zone):
     with pytest.MonkeyPatch.context() as patch:
         patch.setenv("TZ", zone)
         time.tzset()
-        shown = render._local_time(TIME_MS)
+        shown = tables.local_time(TIME_MS)
     time.tzset()
     assert OffsetOrTime().read(shown) == Time(TIME_MS)
 

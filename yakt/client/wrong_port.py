@@ -4,7 +4,9 @@ Clients call this only after a command has failed, and only for the addresses th
 """
 
 import struct
+import time
 from collections.abc import Mapping
+from contextlib import suppress
 from typing import TYPE_CHECKING, NamedTuple
 
 from yakt.client.blocking_connection import BlockingConnection
@@ -53,6 +55,11 @@ def report_wrong_ports(arguments: Mapping[str, str]) -> None:
     """Explain on standard error why a subcommand with these connection options may have reached no node."""
     tls = find_tls(arguments.get("ca"), arguments.get("cert"), arguments.get("key"))
     for server in find_servers(arguments["server"]):
+        # A subcommand has the same exit status if a node has answered, but knows no leader.
+        with suppress(OSError), BlockingConnection(server, tls=tls) as connection:
+            connection.send("HELLO 1")
+            if not connection.receive_lines(time.monotonic() + ANSWER_S)[0].startswith(b"HTTP/"):
+                continue
         if (wrong := diagnose_port(server, tls)) is not None:
             complain(f"yakt: {wrong.text}")
 
