@@ -53,6 +53,7 @@ async def running(tools, directory, disks):
                 "broker.session.timeout.ms": str(SESSION_MS),
                 "auto.leader.rebalance.enable": "false",
                 "auto.create.topics.enable": "false",
+                "offsets.topic.replication.factor": "4",  # Impossible, so that no scenario meets this topic.
                 "log.cleaner.enable": "false",
                 "log.initial.task.delay.ms": "100",
                 "log.segment.delete.delay.ms": "100",
@@ -326,11 +327,15 @@ async def go_around_a_failed_directory(scene):
     await apply_until(scene, "moving=1", move, "--throttle", "1MiB")
     await eventually(targets)
     with suppress(OSError):
-        ((await targets())[0] / "filler").write_bytes(bytes(300 * MIB))
+        ((await targets())[0] / "filler").write_bytes(bytes(100 * MIB))
     await eventually(has_failed)
-    await apply_until(scene, "has failed: run cancel, and then apply again", move, "--throttle", "1MiB")
+    await apply_until(
+        scene, "has failed: run cancel, and create a new plan with --avoid 13", move, "--throttle", "1MiB"
+    )
     await scene.reassign("cancel", move)
-    assert "has failed, and gets no replicas" in await scene.reassign("apply", move, "--throttle", "none")
+    assert "--avoid 13" in await scene.reassign("apply", move, "--throttle", "none", status=5)
+    assert "has failed" in await scene.reassign("plan", "around.json", "--drain", "11", "--avoid", "13")
+    await scene.reassign("apply", "around.json", "--throttle", "none")
 
 
 @BEFORE_RELEASE
@@ -340,5 +345,9 @@ async def test_the_advice_for_a_stalled_move_lets_it_finish(kafka_tools, tmp_pat
         await raise_the_throttle_to_what_is_needed(scene)
         await delete_topics(scene)
         await delete_the_lists_that_starve_a_move(scene)
-        await delete_topics(scene)
+
+
+@BEFORE_RELEASE
+async def test_the_advice_for_a_failed_directory_lets_the_move_finish(kafka_tools, tmp_path):
+    async with running(kafka_tools(NEWEST), tmp_path, DISKS) as scene:
         await go_around_a_failed_directory(scene)

@@ -190,12 +190,14 @@ async def test_no_copy_starts_while_its_broker_has_stopped_reporting_its_disks(k
     assert (await apply(kafka, path)).status == 0
 
 
-async def test_a_directory_that_fails_is_named_and_the_next_run_uses_another(kafka, path, nursery):
-    first, second = kafka.mount(2, 200 * K, 100 * K)
+async def test_a_directory_that_fails_is_named_and_a_new_plan_avoids_its_broker(kafka, path, nursery):
+    first, _ = kafka.mount(2, 200 * K, 100 * K)
     move_to_broker_2(kafka, path, 40 * K)
     later(nursery, 5, lambda: setattr(first, "is_failed", True))
-    assert "/d0 of broker 2 has failed: run apply again" in (await apply(kafka, path)).reasons("skipped")["t0", 0]
-    assert ((await apply(kafka, path)).status, second.logs) == (0, {("t0", 0)})
+    reason = (await apply(kafka, path)).reasons("skipped")["t0", 0]
+    assert "/d0 of broker 2 has failed: create a new plan with --avoid 2" in reason
+    await plan_for(kafka, path, drain={3}, avoid={2})
+    assert (await apply(kafka, path)).status == 0
 
 
 async def test_a_directory_that_failed_between_two_runs_is_not_blamed_on_the_throttle(kafka, path):
@@ -203,8 +205,10 @@ async def test_a_directory_that_failed_between_two_runs_is_not_blamed_on_the_thr
     move_to_broker_2(kafka, path, 40 * K)
     await apply_for(5, kafka, path)
     first.is_failed = True
-    assert "has failed: run cancel, and then apply" in (await apply_for(70, kafka, path)).reasons("waiting")["t0", 0]
-    assert [(await undo(kafka, path)).status, (await apply(kafka, path)).status] == [0, 0]
+    assert "has failed: run cancel, and create a" in (await apply_for(70, kafka, path)).reasons("waiting")["t0", 0]
+    assert (await undo(kafka, path)).status == 0
+    await plan_for(kafka, path, drain={3}, avoid={2})
+    assert (await apply(kafka, path)).status == 0
 
 
 def with_log_dirs(path, replicas, log_dirs):

@@ -111,6 +111,11 @@ def test_bytes_are_balanced_with_little_more_than_the_lower_bound(shape, added):
     assert mean(ratios) <= 1.15
 
 
+def test_a_broker_that_was_filled_with_tiny_replicas_exchanges_them_for_a_larger_one():
+    counts = replica_counts(outcome(shaped("wild", 17), BYTES)[0].topics).values()
+    assert max(counts) - min(counts) <= 0.1 * mean(counts)
+
+
 def test_no_partition_is_spread_worse_and_the_order_of_the_input_does_not_matter():
     cluster = skewed(9, 300, rng := random.Random(1), per_topic=10)
     cluster = with_sizes(cluster, random_sizes(cluster, rng))

@@ -196,7 +196,10 @@ class Application:
                     if failure.name.endswith("AUTHORIZATION_FAILED"):
                         raise RefusedError(failure.name, f"{reason}; apply needs the permission Alter on the cluster")
                     may_pass = failure.is_transient or failure.code == ErrorCode.UNKNOWN_TOPIC_OR_PARTITION
-                    (schedule.explain if may_pass else schedule.skip)(entry, reason)
+                    if may_pass:
+                        schedule.explain(entry, reason)
+                    else:
+                        schedule.skip(entry, f"{reason}; create a new plan with --avoid {broker}")
         return list(ready.values())
 
     async def _start(self, schedule: Schedule, entries: Sequence[Entry], seen: Observation) -> None:

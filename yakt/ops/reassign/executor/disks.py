@@ -134,7 +134,8 @@ class Disks:
             for one in directories:
                 copies, subject = by_disk[broker, one.path], f"log directory {one.path} of broker {broker}"
                 if one.is_failed:
-                    advice = "run apply again to use another directory, or create a new plan"
+                    # The broker keeps these partitions offline, and refuses them in its other directories too.
+                    advice = f"create a new plan with --avoid {broker}"
                     found.update(dict.fromkeys(copies, f"{subject} has failed: {advice}"))
                     continue
                 # The copies that are nearest to their end keep the room.

@@ -65,7 +65,8 @@ class Stalls:
         for broker in copying_brokers(entry, seen):
             failed = self._disks.failed_paths(broker)
             if failed and not any(name in one.sizes for one in self._disks.directories[broker]):
-                return f"log directory {failed[0]} of broker {broker} has failed: run cancel, and then apply again"
+                advice = f"run cancel, and create a new plan with --avoid {broker}"
+                return f"log directory {failed[0]} of broker {broker} has failed: {advice}"
         if not self._meter.lag_of(name):
             return "no lag can be seen, but the move has not finished for a minute: see the logs of its new brokers"
         if self._rate is None:
