@@ -1,6 +1,7 @@
 """The files of the live page, each with its ETag, and the headers that they are sent with."""
 
 import hashlib
+import re
 from collections.abc import Iterator, Mapping
 from importlib.resources import files
 from importlib.resources.abc import Traversable
@@ -56,4 +57,7 @@ def _walk(directory: Traversable, below: str) -> Iterator[tuple[str, PageFile]]:
             yield from _walk(entry, f"{below}{entry.name}/")
         elif (kind := TYPES.get(entry.name.rpartition(".")[2])) is not None:
             content = entry.read_bytes()
+            if not below and entry.name.endswith((".js", ".css")):
+                # Browsers need no indentation, and no string in these files spans lines. Line numbers stay as they are.
+                content = re.sub(rb"(?m)^ +", b"", content)
             yield below + entry.name, PageFile(content, kind, f'"{hashlib.sha256(content).hexdigest()[:32]}"')
