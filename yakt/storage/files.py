@@ -166,7 +166,8 @@ class OsFiles:
 
 
 def _read_directly(handle: int, position: int, count: int) -> bytes:
-    fcntl.fcntl(handle, fcntl.F_SETFL, os.O_DIRECT)
+    if sys.platform != "darwin":
+        fcntl.fcntl(handle, fcntl.F_SETFL, os.O_DIRECT)
     with mmap.mmap(-1, _whole_blocks(count), mmap.MAP_PRIVATE) as buffer:  # O_DIRECT needs aligned memory.
         return buffer[: min(count, os.preadv(handle, [buffer], position))]
 
