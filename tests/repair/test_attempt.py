@@ -9,7 +9,7 @@ import pytest
 from msgspec.structs import replace
 
 from tests.repair.disks import FAULTS, Node, epoch_batches
-from tests.storage.directories import CLUSTER, data, fill, leader_change
+from tests.storage.directories import CLUSTER, data, fill, leader_change, take_snapshot
 from tests.storage.fake_files import PowerCut
 from yakt.errors import StorageError
 from yakt.repair import exchange
@@ -111,6 +111,20 @@ def test_a_single_node_keeps_its_only_write_after_the_snapshot_if_all_before_it_
     node.disk.put(name, bytes(position) + node.disk.content(name)[position:])
     assert node.start().attempt()
     assert node.batches == LOG[-1:]
+
+
+@pytest.mark.parametrize("fault", FAULTS)
+@pytest.mark.parametrize("is_snapshot_first", [False, True])
+def test_a_single_node_never_takes_its_snapshot_for_the_end_of_a_longer_log(fault, is_snapshot_first):
+    node = stopped(1, LOG[:-1], voters=(1,)).start()
+    steps = [lambda: fill(node.store, LOG[-1:]), lambda: take_snapshot(node.store, LOG[-2].end_offset, 5)]
+    for step in reversed(steps) if is_snapshot_first else steps:
+        step()
+    node.store.note_committed(LOG[-1].end_offset)
+    node.disk.crash(lambda count: 0)
+    name, position = node.disk.place_of(LOG[-2])
+    node.disk.damage(name, fault, position + 7)
+    assert not node.start().attempt() or node.batches[-1:] == LOG[-1:]
 
 
 def test_history_is_given_up_only_when_that_is_allowed_and_no_further_than_needed():

@@ -24,7 +24,9 @@ all. There are five steps:
      what a follower does when it installs a snapshot and catches up, except that it cannot vote in between.
 
    The recovery point and the stored high watermark never give the end. They are written without a sync, so they are
-   only lower bounds: they can prove that an end is wrong, but not that it is right.
+   only lower bounds: they can prove that an end is wrong, but not that it is right. There is one exception, on which
+   a single node relies: the recovery point is synced when the log passes the newest snapshot, so it does prove that
+   no acknowledged record follows that snapshot.
 
 3. **Plan** (`plan.py`). Each peer makes an *offer*: the batches and snapshots that it can supply. A peer that waits for
    a repair itself offers what is intact. The plan says where the new log starts, and who supplies each batch. If nobody

@@ -50,10 +50,12 @@ def certain_end(remains: Remains, *, is_alone: bool) -> Offset | None:
     is_torn = remains.recovery_point is not None and not last.has_batch_in_tail and not last.has_read_error
     if last.size is not None and (not last.tail_bytes or is_torn) and _may_end_at(remains, last.end, is_alone=is_alone):
         return last.end
-    # The tail is damaged, but the newest snapshot may cover all of it. A node that is alone accepts that if nothing
-    # indicates a later record, as an ordinary start does if the whole segment is missing.
+    # The tail is damaged, but the newest snapshot may cover all of it. The recovery point would show a later record:
+    # see `SegmentedLog.sync_recovery_point_past`. Releases up to 0.4.0 did not ensure that, so only a node that has no
+    # leader to ask relies on it, and only if the stored high watermark agrees.
+    has_both_offsets = remains.recovery_point is not None and remains.high_watermark is not None
     covered = max((snapshot.offset for snapshot in remains.snapshots), default=None)
-    if covered is not None and (covered == last.end_by_header or (is_alone and remains.high_watermark is not None)):
+    if covered is not None and (covered == last.end_by_header or (is_alone and has_both_offsets)):
         return covered if _may_end_at(remains, covered, is_alone=is_alone) else None
     return None
 

@@ -19,6 +19,8 @@ class RecoveryPointFile:
         self.file = file
         self.contents = contents
         self.point = point
+        self.synced = Offset(0)
+        """The offset in the last slot that this process has synced. A power failure leaves at least this one."""
 
     @classmethod
     def open(cls, disk: FailStopDisk) -> "RecoveryPointFile | None":
@@ -81,4 +83,5 @@ class RecoveryPointFile:
         self.contents = self.contents[:at] + slot + self.contents[at + len(slot) :]
         if durable:
             self.file.sync()
+            self.synced = point.flushed
         self.point = point

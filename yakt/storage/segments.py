@@ -226,6 +226,15 @@ class SegmentedLog:
         """Write down how far the log is durable, without a sync."""
         self.point.save(self.flushed_offset, durable=False)
 
+    def sync_recovery_point_past(self, snapshot_id: OffsetAndEpoch) -> None:
+        """If durable records follow this snapshot, make sure that the recovery point shows that after a power failure.
+
+        A start that finds the last segment destroyed can then tell whether the snapshot has everything that the node
+        has acknowledged. This costs one sync for each snapshot.
+        """
+        if self.point.synced <= snapshot_id.offset < self.flushed_offset:
+            self.point.save(self.flushed_offset, durable=True)
+
     # --- truncating ---
 
     def truncate(self, end_offset: Offset) -> None:

@@ -81,6 +81,7 @@ class SnapshotFiles:
     def __init__(self, disk: FailStopDisk) -> None:
         """List the snapshots. Unfinished and deleted ones of the last run are removed."""
         self.disk = disk
+        self.before_adopted: Callable[[OffsetAndEpoch], None] = lambda _snapshot_id: None
         self.on_adopted: Callable[[SnapshotFile], None] = lambda snapshot: None
         self._sizes: dict[OffsetAndEpoch, int] = {}
         self._known: dict[OffsetAndEpoch, SnapshotFile] = {}
@@ -284,6 +285,7 @@ class SnapshotFiles:
         file.close()
         name = fmt.snapshot_name(snapshot_id)
         self.disk.restrict(file.name, _READ_ONLY)
+        self.before_adopted(snapshot_id)
         self.disk.rename(file.name, name)
         self.disk.sync_directory(fmt.LOG_DIRECTORY)
         self._sizes[snapshot_id] = size

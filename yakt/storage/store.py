@@ -232,6 +232,7 @@ class Store:
         self._newest = newest
         self._log: SegmentedLog = recovered_log.log
         self._mark_snapshot()
+        snapshots.before_adopted = self._log.sync_recovery_point_past
         snapshots.on_adopted = self._on_snapshot
         control = _control(snapshots, newest, recovered_log)
         levels = [record.level for _, record in control if isinstance(record, KRaftVersion)]
@@ -306,6 +307,8 @@ class Store:
         """The flush has run. Returns the offset below which all records are durable."""
         self._disk.check()
         flushed_offset = self._log.finish_flush(flush)
+        if self._newest is not None:
+            self._log.sync_recovery_point_past(self._newest.id)
         if self._committed > self._high_watermark.offset:
             self.note_committed(self._committed)
         return flushed_offset
