@@ -126,7 +126,9 @@ async def test_a_lost_end_waits_for_a_leader_and_the_others_say_why(three, tmp_p
         await start(cluster, 1)
         cluster.start(3)
         assert "needs a leader" in await logged(third, "waiting to repair")
-        await logged(first, "its log is damaged, and it waits for a repair")
+        await logged(first, "its log is damaged, and it waits for a repair: the end")
+        health = (await ok(first, "HEALTH")).pairs
+        assert "needs a leader" in health["reasons"][health["codes"].index("voter_repairing")]
         await start(cluster, 2)
         await cluster.wait_serving()
         assert await check_whole(third) == 0

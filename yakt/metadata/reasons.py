@@ -11,6 +11,9 @@ import msgspec
 
 from yakt.metadata.answers import Pairs
 
+WAITS_FOR_REPAIR = "its log is damaged, and it waits for a repair"
+"""How a node that is repairing its log refuses a hello. Its peers report VOTER_REPAIRING when they read these words."""
+
 
 class ReasonCode(StrEnum):
     """The stable code of a HEALTH reason. Each value is the member's name in lower case."""
@@ -27,6 +30,7 @@ class ReasonCode(StrEnum):
     # Why a voter does not count
     NO_SPARE_VOTER = auto()
     VOTER_SILENT = auto()
+    VOTER_REPAIRING = auto()
     VOTER_BEHIND = auto()
     VOTER_FELL_BACK = auto()
     VOTERS_UNLINKED = auto()

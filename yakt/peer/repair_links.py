@@ -9,6 +9,7 @@ import trio
 
 from yakt.errors import RemoteProtocolError
 from yakt.ids import NodeId
+from yakt.metadata.reasons import WAITS_FOR_REPAIR
 from yakt.peer.accepting import AwaitedHellos, log_refusal, receive_checked_hello
 from yakt.peer.connection import send_hello
 from yakt.peer.dial import Dial
@@ -20,8 +21,6 @@ from yakt.peer.messages import Identity, PeerAddress, Refusal, Welcome
 from yakt.peer.repair_connection import RepairClient, RepairServer, asks_for_repair
 from yakt.repair.outline import Offer, SourceLostError
 from yakt.tasks import ContainFailure
-
-WAITS_FOR_REPAIR = "its log is damaged, and it waits for a repair"
 
 
 @attrs.frozen

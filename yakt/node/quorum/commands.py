@@ -50,6 +50,7 @@ async def show_health(node: LocalNode, *, as_voter: bool = False) -> Answer:
     elif not own.is_voter and own.verdicts.own not in SIDELINED:
         reasons.append(node.explainer.no_vote())
     ready &= not own.verdicts.disk_hangs and not own.verdicts.lacks_room
+    reasons += node.explainer.repairing_voters()
     reasons += node.explainer.troubles()
     reasons += chain.from_iterable(node.differences.values())
     reasons += node.certificate_troubles()

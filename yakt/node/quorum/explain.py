@@ -12,7 +12,7 @@ from yakt.ids import NodeId
 from yakt.image.access import UNRESTRICTED, Viewer
 from yakt.image.image import MetadataImage
 from yakt.metadata.entities import Entity, TopicPartition
-from yakt.metadata.reasons import Reason, ReasonCode
+from yakt.metadata.reasons import WAITS_FOR_REPAIR, Reason, ReasonCode
 from yakt.metadata.settings import ControllerSettings
 from yakt.net.certificates import CertificateTrouble
 from yakt.node.quorum import conflicts
@@ -99,6 +99,13 @@ class Explainer:
         """Return the problems of this node that need an operator, whether or not the quorum works."""
         found = conflicts.describe(self.statistics(), self.driver.environment.peer_address, self.file)
         return found + disk_troubles(self.driver, self.store, self.disk_bytes())
+
+    def repairing_voters(self) -> Iterator[Reason]:
+        """Yield a reason for each voter that looks stopped, but is running and waits for the repair of its log."""
+        for node in self.driver.core.voter_ids:
+            if WAITS_FOR_REPAIR in (trouble := self.link_trouble(node) or ""):
+                text = f"{self._peer_name(node)} is running, but the connection was {trouble}"
+                yield Reason(ReasonCode.VOTER_REPAIRING, f"{text}; the warnings of that node say what to do")
 
     def no_leader(self) -> Reason:
         """Why there is no leader: which voters cannot be reached, and what to do."""
