@@ -16,6 +16,7 @@ from yakt.repair import exchange
 from yakt.repair.attempt import Repair, Repaired
 from yakt.repair.identity import identity_for_repair
 from yakt.repair.outline import Offer, SourceLostError, Span
+from yakt.repair.own_outline import lacks_only_recovery_point
 from yakt.repair.sources import StoreSource
 from yakt.repair.survey import survey
 from yakt.storage import format as fmt
@@ -125,6 +126,16 @@ def test_a_single_node_never_takes_its_snapshot_for_the_end_of_a_longer_log(faul
     name, position = node.disk.place_of(LOG[-2])
     node.disk.damage(name, fault, position + 7)
     assert not node.start().attempt() or node.batches[-1:] == LOG[-1:]
+
+
+@pytest.mark.parametrize("fault", [None, *FAULTS])
+@pytest.mark.parametrize("segment", [1, -1])
+def test_deleting_the_recovery_point_is_advised_only_if_the_log_looks_complete(fault, segment):
+    node = stopped(1)
+    node.disk.put(fmt.RECOVERY_POINT, bytes(1024))
+    if fault:
+        node.disk.damage(files(node, ".log")[segment], fault)
+    assert lacks_only_recovery_point(node.start().repair.remains) == (fault is None)
 
 
 def test_history_is_given_up_only_when_that_is_allowed_and_no_further_than_needed():

@@ -137,6 +137,20 @@ async def test_a_lost_end_waits_for_a_leader_and_the_others_say_why(three, tmp_p
         await ok(third, "CONFIG SET client-metrics/needs-the-vote metrics=m request=vote timeout=60000")
 
 
+async def test_the_advice_for_corrupt_recovery_points_on_a_majority_keeps_every_write(three, tmp_path):
+    async with copy_of(three, tmp_path) as cluster:
+        nodes = cluster.node(1), cluster.node(2)
+        for node in nodes:
+            damage(node, node.config.node.data / fmt.RECOVERY_POINT, "zero" if node.id == 1 else "eio")
+            cluster.start(node.id)
+        for node in nodes:
+            assert "delete yakt.recovery-point" in await logged(node, "waiting to repair")
+            await stop(cluster, node.id)
+            (node.config.node.data / fmt.RECOVERY_POINT).unlink()
+        await start(cluster, 1, 2)
+        assert await check_whole(node) == 0
+
+
 @pytest.mark.external
 async def test_a_node_with_a_full_disk_changes_nothing_and_the_leader_says_why(three, tmp_path):
     (small := tmp_path / "small").mkdir()

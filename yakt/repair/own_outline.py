@@ -4,6 +4,7 @@
 """
 
 from collections.abc import Iterable, Sequence
+from itertools import pairwise
 
 from msgspec.structs import replace
 
@@ -58,6 +59,14 @@ def certain_end(remains: Remains, *, is_alone: bool) -> Offset | None:
     if covered is not None and (covered == last.end_by_header or (is_alone and has_both_offsets)):
         return covered if _may_end_at(remains, covered, is_alone=is_alone) else None
     return None
+
+
+def lacks_only_recovery_point(remains: Remains) -> bool:
+    """Whether the log looks complete, but there is no valid recovery point to confirm its end."""
+    segments = remains.segments
+    if remains.recovery_point is not None or not segments or segments[-1].end < _committed_offset(remains):
+        return False
+    return all(one.is_intact for one in segments) and all(one.end == later.base for one, later in pairwise(segments))
 
 
 def tail_outline(remains: Remains) -> Outline | None:

@@ -31,7 +31,7 @@ from yakt.peer.repair_links import Answer, RepairLinks
 from yakt.repair import exchange
 from yakt.repair.attempt import Repair, Repaired, Waiting
 from yakt.repair.identity import StoredIdentity, identity_for_repair, is_worth_trying, may_be_damage
-from yakt.repair.own_outline import own_offer
+from yakt.repair.own_outline import lacks_only_recovery_point, own_offer
 from yakt.repair.remains import Remains
 from yakt.repair.sources import RemainsSource
 from yakt.repair.survey import survey
@@ -55,6 +55,12 @@ PAUSE_S = 0.5
 """The shortest pause between two attempts. After an attempt that has copied in vain, the pause is ten times as long as
 the attempt, up to REMIND_S."""
 REMIND_S = 60.0
+
+_DELETE_RECOVERY_POINT = (
+    ". All batches of the log are intact. If no leader can help, then before you recover or restore anything, delete "
+    f"{fmt.RECOVERY_POINT} and start this node again. That loses writes only if the end of the log was cut off too, "
+    "which the node cannot rule out without that file"
+)
 
 
 async def open_or_repair(config: Config, stop: trio.Event, file: Path | None) -> Store | None:
@@ -105,6 +111,8 @@ class _DamagedNode:
     _identity: StoredIdentity
     _refusal: StorageError
     _status: str = "reading the intact parts"
+    _first_advice: str = ""
+    """What the operator should try before a recovery or a restore, as sentences to append to the refusal."""
 
     async def run(self, stop: trio.Event) -> None:
         """Return when the log is repaired or `stop` is set. Raises the refusal if waiting cannot help."""
@@ -135,6 +143,8 @@ class _DamagedNode:
                 if not is_worth_trying(remains, self._refusal):
                     raise self._refusal
                 logger.warning("the log is damaged: trying to repair it", reason=self._refusal.fault)
+                if fmt.RECOVERY_POINT in self._refusal.fault and lacks_only_recovery_point(remains):
+                    self._first_advice = _DELETE_RECOVERY_POINT
                 links = self._links(remains, listener, credentials)
                 start_supervised(nursery, "peer links", _serve_peers, links, listener)
                 self._log_repair(await self._keep_trying(remains, links), remains)
@@ -200,7 +210,7 @@ class _DamagedNode:
             raise self._advised()
 
     def _advised(self) -> DamagedDirectoryError:
-        return with_advice(DamagedDirectoryError(self._refusal.fault), self._config, self._file)
+        return with_advice(DamagedDirectoryError(self._refusal.fault + self._first_advice), self._config, self._file)
 
     def _log_waiting(self, outcome: Waiting, answers: Mapping[NodeId, Answer]) -> None:
         advice = "Nothing was changed. The repair continues by itself when there is enough space"
