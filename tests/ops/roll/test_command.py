@@ -140,3 +140,23 @@ def test_invalid_arguments_are_refused_before_anything_else(tmp_path, words):
     with closed_port() as address, pytest.raises(SystemExit) as ended:
         cli.main(["roll", str(tmp_path / "roll"), "--bootstrap-server", address, *words.split()])
     assert (ended.value.code, [*tmp_path.iterdir()]) == (2, [])
+
+
+@pytest.mark.parametrize("option", ["--dry-run", "--dryrun", "--dry-run=true", "--only 11", "--skip=11,12"])
+def test_an_option_that_limits_the_roll_is_refused_after_the_dashes(tmp_path, capsys, option):
+    with closed_port() as address, pytest.raises(SystemExit) as ended:
+        cli.main(["roll", str(tmp_path / "roll"), "--bootstrap-server", address, "--", "true", "{id}", *option.split()])
+    assert (ended.value.code, "move it before --" in capsys.readouterr().err) == (2, True)
+
+
+def test_an_address_after_the_dashes_does_not_roll_the_default_cluster(tmp_path, capsys, monkeypatch):
+    monkeypatch.setattr("yakt.ops.roll.command.open_links", lambda *_: pytest.fail("the roll connects"))
+    with closed_port() as address, pytest.raises(SystemExit):
+        cli.main(["roll", str(tmp_path / "roll"), "--", "true", "{id}", "--bootstrap-server", address])
+    assert "--bootstrap-server comes after --" in capsys.readouterr().err
+
+
+def test_the_command_can_have_options_with_the_names_of_the_rolls(rolls):
+    rolls.command = ["sh", "-c", 'echo {id} --dry-run "$@"; exit 1', "sh", "--only", "{id}", "--timeout", "3"]
+    assert rolls.run(pytest.fail, "--only", "12") == 5
+    assert "12 --dry-run --only 12 --timeout 3" in eventually(lambda: "--dry-run" in rolls.errors and rolls.errors)

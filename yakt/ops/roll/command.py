@@ -4,6 +4,7 @@ import argparse
 import os
 import re
 import signal
+from itertools import pairwise
 from pathlib import Path
 
 import trio
@@ -127,8 +128,6 @@ def run(arguments: argparse.Namespace) -> int:
     """Roll the cluster, and return the exit status. Raises KeyboardInterrupt after Ctrl-C."""
     if (fault := _usage_fault(arguments)) is not None:
         arguments.refuse_usage(fault)
-    if "--dry-run" in arguments.program and not arguments.dry_run:
-        complain("yakt: warning: this is a real roll: --dry-run comes after --, so it is passed to the command")
     is_terminal = os.isatty(1) and os.isatty(2) and os.environ.get("TERM", "") not in ("", "dumb")
     is_for_person = is_terminal and not (arguments.json or arguments.raw or wants_raw_lines())
     report = Report(as_json=arguments.json, is_for_person=is_for_person)
@@ -156,6 +155,28 @@ def _usage_fault(arguments: argparse.Namespace) -> str | None:
         return f"the command needs {{id}} or {{host}} to name the server; for example: {EXAMPLE}"
     if words[0].startswith(("{host}", "-")):
         return f"the first word after -- must be a program, not {words[0]!r}; options of the roll come before --"
+    if (option := _misplaced_option(arguments)) is not None:
+        return (
+            f"{option} comes after --, where it has no effect on the roll: move it before --. If it is an option of "
+            f"the restart command, write that command as sh -c 'PROGRAM {{id}} {option} …'"
+        )
+    return None
+
+
+def _misplaced_option(arguments: argparse.Namespace) -> str | None:
+    """An option after `--` without which the roll would restart servers that the operator has not meant.
+
+    Other options, such as `--timeout`, are common in restart commands. So are options whose value names the server.
+    """
+    selecting = {"--only", "--skip"}
+    if not (arguments.bootstrap_server or arguments.server):
+        selecting |= {"--bootstrap-server", "--server"}
+    for word, following in pairwise([*arguments.program, ""]):
+        option, _, value = str(word).partition("=")
+        if re.fullmatch(r"--?dry([-_]?run)?", option, re.IGNORECASE):
+            return option
+        if option in selecting and "{" not in (value or following):
+            return option
     return None
 
 
