@@ -133,12 +133,15 @@ def test_a_small_rack_is_named_and_balanced_within_itself_until_it_gets_a_broker
 
 
 @pytest.mark.slow
-def test_a_giant_partition_is_named_and_gets_a_broker_to_itself_until_it_is_split():
+def test_a_giant_partition_is_named_and_gets_a_broker_to_itself_until_it_is_split_or_shrunk():
     others = [([1 + number % 2], 10) for number in range(30)]
     after, said = outcome(small("aaaa", [([1], 500), *others]), BYTES)
     assert "partition t:0 (500 B) alone is more than a broker's share" in said
     assert stored(after) == {1: 500, 2: 100, 3: 100, 4: 100}
     assert outcome(small("aaaa", [([1], 100)] * 5 + others), BYTES)[1] == ""
+    assert "lower its retention, which deletes its oldest records" in said
+    after, said = outcome(small("aaaa", [([1], 100), *others]), BYTES)
+    assert (set(stored(after).values()), said) == ({100}, "")
 
 
 def test_topics_that_are_not_selected_count_but_stay():

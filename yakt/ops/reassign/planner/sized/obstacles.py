@@ -76,7 +76,7 @@ class Obstacles:
         if size > share * (1 + TOLERANCE):
             return (
                 f"partition {name} ({format_size(size)}) alone is more than a broker's share: spread that topic's "
-                "data over more partitions, or lower its retention"
+                "data over more partitions, or lower its retention, which deletes its oldest records for good"
             )
         if self._fixed[broker] > share * (1 + TOLERANCE):
             return "too many bytes are in partitions that --topics leaves out, or that have a cordoned broker"
