@@ -35,12 +35,21 @@ def permitted_sets(old, brokers, goals):
         if one.id not in goals.drain and (one.id in old or not (one.is_fenced or one.id in goals.avoid))
     ]
     size = goals.replication or len(old)
-    spread = {frozenset(one): squares(rack[broker] for broker in one) for one in combinations(allowed, size)}
+    dead = {one.id for one in brokers if one.is_fenced}
+    sets = list(map(frozenset, combinations(allowed, size)))
+    if size < len(old) and not dead.issuperset(old):  # A dead replica that stays would block this move.
+        sets = [one for one in sets if len(one & dead) == min(len(other & dead) for other in sets)]
+    spread = {one: squares(rack[broker] for broker in one) for one in sets}
     valid = [one for one in spread if spread[one] == min(spread.values())]
+    if valid and not dead.issuperset(old):  # Where a replica has to go anyway, a dead one goes first.
+        _, kept = min((len(one - set(old)), len(one & dead)) for one in valid)
+        valid = [one for one in valid if len(one & dead) <= kept]
     must_change = size != len(old) or goals.drain & set(old) or (goals.racks and frozenset(old) not in valid)
     return valid if must_change or goals.balance else [frozenset(old)]
 
 
-def permitted_leaders(old, new, goals):
-    candidates = [one for one in new if one not in goals.demote] or list(new)
+def permitted_leaders(old, new, goals, dead):
+    """A dead broker may remain the preferred leader, but becomes one only if there is no other choice."""
+    able = [one for one in new if one not in dead or one == old[0]] or list(new)
+    candidates = [one for one in able if one not in goals.demote] or able
     return [old[0]] if old[0] in candidates and not (goals.leaders or goals.balance) else candidates

@@ -19,8 +19,6 @@ def random_case(rng):
     racks = rng.choice([[None], "ab", "abc", "aabc", "abcde"])
     brokers = [Broker(one, rng.choice(racks), is_fenced=rng.random() < 0.08) for one in ids]
     used = ids[: rng.randint(max(len(ids) - 3, 2), len(ids))]
-    # Health outranks the optimum, so test_health.py has the fenced brokers with replicas.
-    brokers = [one._replace(is_fenced=False) if one.id in used else one for one in brokers]
 
     def replicas():
         return tuple(rng.sample(used, rng.randint(1, min(len(used), 4))))
@@ -37,7 +35,7 @@ def random_case(rng):
         replication=rng.choice([None, None, None, None, 1, 2, 3]),
         demote=some(rng.choice([0, 0, 0.3])),
         topics=rng.choice([None, None, ("a*",)]),
-        avoid=some(0.17),
+        avoid=some(0.1),
         ignore_racks=rng.random() < 0.1,
     )
     return Assignment(brokers, topics), goals
@@ -48,8 +46,8 @@ def selected(assignment, goals):
     return [replicas for topic in topics for replicas in topic.partitions.values()]
 
 
-def check(seed):
-    assignment, goals = random_case(random.Random(seed))
+def check(assignment, goals):
+    dead = {one.id for one in assignment.brokers if one.is_fenced}
     before = selected(assignment, goals)
     permitted = [exact.permitted_sets(old, assignment.brokers, goals) for old in before]
     if not all(permitted):
@@ -67,8 +65,9 @@ def check(seed):
     unevenness = exact.squares(one for new in after for one in new)
     assert (unevenness, moves) == exact.best(choices, evenness_first=goals.balance)
 
-    assert all(new[0] in exact.permitted_leaders(old, new, goals) for old, new in pairs)
-    choices = [[((one,), one != old[0]) for one in exact.permitted_leaders(old, new, goals)] for old, new in pairs]
+    leaders = [exact.permitted_leaders(old, new, goals, dead) for old, new in pairs]
+    assert all(new[0] in own for new, own in zip(after, leaders, strict=True))
+    choices = [[((one,), one != old[0]) for one in own] for old, own in zip(before, leaders, strict=True)]
     changes = sum(old[0] != new[0] for old, new in pairs)
     assert (exact.squares(new[0] for new in after), changes) == exact.best(choices, evenness_first=True)
 
@@ -77,10 +76,19 @@ def check(seed):
 def test_plans_equal_the_optimum(first):
     for seed in range(first, first + 100):
         try:
-            check(seed)
+            check(*random_case(random.Random(seed)))
         except AssertionError as exc:
             exc.add_note(f"seed {seed}")
             raise
+
+
+def test_draining_a_dead_broker_equals_the_optimum():
+    for seed in range(150):
+        assignment, goals = random_case(random.Random(seed))
+        dead = assignment.topics[0].partitions[0][0]
+        brokers = [one._replace(is_fenced=one.id == dead) for one in assignment.brokers]
+        print("seed", seed)
+        check(assignment._replace(brokers=brokers), goals._replace(drain={dead}))
 
 
 def test_a_shortened_cycle_has_no_shortcut_either():
