@@ -132,6 +132,29 @@ async def test_a_move_waits_for_the_delayed_deletion_of_an_old_replica(kafka, pa
     assert (await apply(kafka, path)).status == 0
 
 
+async def test_neither_a_slow_copy_nor_the_move_that_waits_for_its_space_is_skipped(kafka, path):
+    kafka.mount(2, 1000 * K)
+    kafka.create("logs", [1], [2], size=500 * K)
+    kafka.plan(path, {("logs", 0): [2], ("logs", 1): [3]})
+    run = await apply(kafka, path)
+    assert (run.status, run.reasons("waiting")) == (0, {("logs", 0): "broker 2 lacks the disk space for it"})
+
+
+async def test_a_run_that_was_suspended_measures_again_before_it_skips_a_move(kafka, path, nursery):
+    [disk] = kafka.mount(2, 100 * K)
+    kafka.create("logs", [1], [2], size=45 * K)
+    kafka.change("logs", 0, size=60 * K)
+    kafka.plan(path, {("logs", 0): [2], ("logs", 1): [3]})
+
+    def suspend():
+        trio.lowlevel.current_clock().jump(600)
+        disk.other = 0
+
+    later(nursery, 44, lambda: setattr(disk, "other", 45 * K))
+    later(nursery, 60, suspend)
+    assert (await apply(kafka, path)).status == 0
+
+
 async def test_a_swap_that_can_never_begin_is_refused(kafka, path):
     kafka.mount(1, 100 * K), kafka.mount(2, 100 * K)
     kafka.create("logs", [1], [2], size=60 * K)

@@ -88,6 +88,8 @@ class Schedule:
         self._left_open: set[PartitionName] = set()
         """The moves whose copies are complete, but which the controller keeps open."""
         self._without_disk_since: dict[PartitionName, float] = {}
+        self._last_step_at = 0.0
+        """The disks were last measured just after this time, which is long ago if the process was suspended."""
         self.done = self.skipped = self.failed_elections = 0
 
     @property
@@ -150,6 +152,7 @@ class Schedule:
         if not self.remaining and self._all_moved_at is None:
             self._all_moved_at = now
         self._watched = self._take_from_lanes()
+        self._last_step_at = now
         return step
 
     def refused(self, failures: Mapping[PartitionName, Failure]) -> None:
@@ -189,7 +192,7 @@ class Schedule:
                 self._run(entry, seen, window)
                 step.start.append(entry)
                 return
-            if now - since >= SPACE_S:
+            if self._last_step_at - since >= SPACE_S:
                 self.skip(entry, f"{lack.reason}: {lack.advice}")
                 return
             self._without_disk_since[name_of(entry)] = since
