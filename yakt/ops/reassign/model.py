@@ -31,7 +31,7 @@ class Storage(NamedTuple):
     """What the brokers report about their disks."""
 
     log_dirs: Mapping[int, Sequence[LogDir]]
-    """The directories of the brokers that have answered, with all their replicas."""
+    """The directories of the brokers that have answered, with all their replicas. Those on one volume are merged."""
     sizes: Mapping[PartitionName, int]
     """The size of each partition's largest replica. A partition whose brokers are all down is missing."""
 

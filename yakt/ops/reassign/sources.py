@@ -27,6 +27,7 @@ from yakt.metadata.printable import printable
 from yakt.ops.brokers.admin import Admin, Failure, LogDir, PartitionName, PartitionState
 from yakt.ops.brokers.cluster_arguments import all_rows, open_admin, open_node
 from yakt.ops.reassign.model import Assignment, Broker, Storage, Topic
+from yakt.ops.reassign.volumes import as_one_directory, volumes_of
 
 BROKERS_AT_ONCE = 8
 """How many brokers list all their replicas at the same time. This bounds the memory for their responses."""
@@ -148,7 +149,10 @@ async def _inspect_disks(admin: Admin, broker_ids: Sequence[int]) -> Storage:
             f"the log directories of brokers {_some(sorted(failures))} are unknown, so they count as not cordoned: "
             f"{failures[min(failures)]}; their disk space is not checked"
         )
-    return Storage(log_dirs, sizes)
+    volumes = volumes_of(log_dirs)
+    if sharing := sorted(broker for broker, own in volumes.items() if len(own) < len(log_dirs[broker])):
+        _warn(f"brokers {_some(sharing)} seem to have several log directories on one volume, whose space counts once")
+    return Storage({broker: list(map(as_one_directory, own)) for broker, own in volumes.items()}, sizes)
 
 
 # --- a node, or a follower

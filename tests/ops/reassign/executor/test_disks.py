@@ -61,6 +61,16 @@ async def test_two_directories_on_one_volume_do_not_get_its_room_twice(kafka, pa
     assert not any(disk.is_failed for disk in disks)
 
 
+async def test_a_plan_counts_a_volume_with_two_directories_once(kafka, path, monkeypatch):
+    kafka.live, used = {1, 2}, kafka.used
+    kafka.mount(1, 100 * K), kafka.mount(2, 100 * K, 100 * K)
+    monkeypatch.setattr(kafka, "used", lambda broker, _: sum(used(broker, one) for one in kafka.disks[broker].values()))
+    kafka.create("logs", *[[1], [2]] * 6, size=10 * K)
+    assert not (await plan_for(kafka, path, balance_bytes=True)).entries
+    with pytest.raises(YaktError, match="broker 2 lacks disk space"):
+        await plan_for(kafka, path, drain={1})
+
+
 @pytest.mark.parametrize("advice", ["free some space", "raise --max-disk-use", "create a new plan"])
 @pytest.mark.parametrize("is_running", [False, True])
 async def test_each_advice_for_a_lack_of_space_works(kafka, path, nursery, advice, is_running):
