@@ -2,7 +2,7 @@
 
 import pytest
 
-from tests.ops.reassign.executor.model_cluster import LEADER_LIST, apply_for
+from tests.ops.reassign.executor.model_cluster import FOLLOWER_LIST, LEADER_LIST, apply_for
 from yakt.ops.brokers.admin import Resource
 
 
@@ -36,6 +36,21 @@ async def test_old_throttle_lists_are_named_and_left_unchanged(kafka, path, advi
     if "delete" in advice:
         kafka.configure(Resource.topic("busy"), {LEADER_LIST: ""})
     assert (await apply_for(70, kafka, path, rate=2000 if "delete" in advice else 6000)).status == 0
+
+
+@pytest.mark.parametrize(
+    ("lists", "expected"),
+    [({LEADER_LIST: "*"}, 11_000), ({LEADER_LIST: "1:1"}, 11_000), ({FOLLOWER_LIST: "1:3"}, 6000), ({}, 1000)],
+)
+async def test_the_needed_rate_includes_replicas_that_others_have_throttled(kafka, path, lists, expected):
+    kafka.obeys_throttles = True
+    kafka.create("logs", [1], [1, 2, 3])
+    kafka.produced = {("logs", 0): 1000, ("logs", 1): 5000}
+    kafka.configure(Resource.topic("logs"), lists)
+    kafka.plan(path, {("logs", 0): [3]})
+    needs = (await apply_for(70, kafka, path, rate=900)).of("waiting")[0]["needs"]
+    assert needs == pytest.approx(expected, rel=0.01)
+    assert (await apply_for(200, kafka, path, rate=int(1.2 * needs))).status == 0
 
 
 async def test_a_run_without_a_throttle_does_not_blame_one(kafka, path):

@@ -162,6 +162,8 @@ class Application:
             await self._protect_disks(schedule, step.copying, seen)
             await self._start(schedule, await self._choose_disks(schedule, step, seen), seen)
             await self._admin.elect_preferred(map(name_of, step.elect))  # The next round sees whether it worked.
+            with contextlib.suppress(RefusedError):  # A topic outside the plan must not stop the run.
+                await self._stalls.others.measure(self._admin, step.copying, seen)
             self._report.rows(schedule.take_rows())
             self._report.progress(self._progress(schedule), trio.current_time())
             pause = FIRST_PAUSE_S if schedule.remaining < remaining else min(pause * 2, ROUND_S)

@@ -6,13 +6,13 @@ on the in-sync followers of every listed partition, and the new replicas get wha
 an earlier reassignment has left in the lists, which had no effect as long as no rate was set.
 """
 
-from collections import Counter
 from collections.abc import Collection, Iterable, Iterator
 
 from yakt.ops.brokers.admin import Failure
 from yakt.ops.reassign.executor.disks import Disks
 from yakt.ops.reassign.executor.ledger import LIST_KEYS, Configs, list_items, lists_of
 from yakt.ops.reassign.executor.meter import Meter
+from yakt.ops.reassign.executor.other_traffic import OtherTraffic
 from yakt.ops.reassign.executor.states import Observation, copying_brokers, obstacle_to_copying
 from yakt.ops.reassign.model import Entry, name_of, new_brokers
 from yakt.ops.reassign.plan_format import ListRecord
@@ -26,6 +26,7 @@ class Stalls:
 
     def __init__(self, meter: Meter, disks: Disks, rate: int | None) -> None:
         self._meter, self._disks, self._rate = meter, disks, rate
+        self.others = OtherTraffic()
         self._listed: dict[str, set[str]] = {}
         """The topics that others have throttled, by the broker id that their lists name, or by `*`."""
 
@@ -36,9 +37,11 @@ class Stalls:
             records.setdefault(record.topic, []).append(record)
         for topic, found in configs.items():
             if not isinstance(found, Failure):
-                for present, own in zip(lists_of(found), list_items(records.get(topic.name, ())), strict=True):
-                    for item in present.difference(own):
-                        self._listed.setdefault(item.rpartition(":")[2], set()).add(topic.name)
+                leader, follower = map(set.difference, lists_of(found), list_items(records.get(topic.name, ())))
+                if leader or follower:
+                    self.others.lists[topic.name] = leader, follower
+                for item in leader | follower:
+                    self._listed.setdefault(item.rpartition(":")[2], set()).add(topic.name)
         if not self._listed:
             return []
         return [
@@ -49,8 +52,7 @@ class Stalls:
 
     def find(self, moves: Collection[Entry], seen: Observation, now: float) -> Iterator[tuple[Entry, str, int | None]]:
         """Each stalled move, with the reason, and with the rate that the throttle must exceed if that is known."""
-        sent: Counter[int] = Counter()
-        received: Counter[int] = Counter()
+        sent, received = self.others.sent.copy(), self.others.received.copy()
         for entry in moves:
             partition, produced = seen.partition(entry), self._meter.produce_rate(name_of(entry))
             sent[partition.leader] += produced * (len({*partition.isr, *new_brokers(entry)}) - 1)
