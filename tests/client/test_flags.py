@@ -2,10 +2,12 @@
 
 import re
 import shlex
+import socket
+from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 
-from tests.client.listening_node import ListeningNode
+from tests.client.listening_node import HANGS_S, ListeningNode
 from yakt import cli
 from yakt.client.flags import flags_of, is_switch
 from yakt.client.shell.secrets import holds_secret
@@ -144,3 +146,26 @@ def test_the_shell_keeps_quotes_and_answers_a_request_for_help():
 def test_secrets_in_flags_stay_out_of_the_history():
     assert holds_secret("scram set ann --password hunter2")
     assert holds_secret("config set broker/1 --config=ssl.key.password=hunter2")
+
+
+@pytest.mark.parametrize("form", [[], ["--json"]])
+def test_a_command_is_not_sent_after_a_refused_login(form, monkeypatch, capsys):
+    """A node that requires no login would carry it out. `--user` is what kafka-configs calls the user of a quota."""
+
+    def refuse_login():
+        with listening.accept()[0] as connection, connection.makefile("rb") as lines:
+            for word in (line.split()[0] for line in lines if line.strip()):
+                received.append(word)
+                if word in replies:
+                    connection.sendall(replies[word])
+
+    received, replies = [], {b"HELLO": b"OK\n", b"AUTH": b"ERR UNAUTHENTICATED applied=no\n"}
+    monkeypatch.setenv("YAKT_PASSWORD", "wrong")
+    with socket.create_server(("127.0.0.1", 0)) as listening, ThreadPoolExecutor() as pool:
+        listening.settimeout(HANGS_S)
+        monkeypatch.setenv("YAKT_SERVER", f"127.0.0.1:{listening.getsockname()[1]}")
+        server = pool.submit(refuse_login)
+        assert cli.main(["quota", "set", "--user", "ann", "--client-id", "app", "producer_byte_rate=1", *form]) == 1
+        server.result()
+    assert received[-1] == b"AUTH"
+    assert "UNAUTHENTICATED" in "".join(capsys.readouterr())

@@ -189,9 +189,11 @@ def _connect(server: Address, command: _Command) -> BlockingConnection:
 def _relay(connection: BlockingConnection, command: _Command, printer: Printer) -> bytes | None:
     """Print the rows of all pages as they come, and return the rest of the reply; None if the server was lost."""
     greeting = ["HELLO 1 format=json"] if command.typed.as_json else []
-    if command.login is not None:
-        greeting.append(command.login.line)
     try:
+        if command.login is not None:
+            if (refusal := _log_in(connection, command, [*greeting, command.login.line])) is not None:
+                return refusal
+            greeting = []
         if command.typed.line.lower() in ZOOKEEPER_WORDS:
             return _ask_word(connection, command, greeting)
         while (end := printer.end_page(_relay_page(connection, command, printer, greeting))) is None:
@@ -201,6 +203,22 @@ def _relay(connection: BlockingConnection, command: _Command, printer: Printer) 
     if printer.renderer is not None and printer.renderer.follow_up is not None and end_word(end) == "ok":
         printer.renderer.show_follow_up(_ask_briefly(connection, printer.renderer.follow_up), _usage(command))
     return end
+
+
+def _log_in(connection: BlockingConnection, command: _Command, lines: Sequence[str]) -> bytes | None:
+    """Send the lines up to AUTH, and return the `ERR` line if one of them is refused. Raises OSError.
+
+    The command must not be sent with them. After a refused login, the node would carry it out for an anonymous client
+    or for the client's certificate, while the user reads that nothing was applied.
+    """
+    connection.send(*lines, "")
+    due = len(lines)
+    while due > 0:
+        for line in _receive(connection, command):
+            if end_word(line) == "err":
+                return line
+            due -= 1
+    return None
 
 
 def _relay_page(connection: BlockingConnection, command: _Command, printer: Printer, greeting: list[str]) -> bytes:
@@ -215,7 +233,7 @@ def _relay_page(connection: BlockingConnection, command: _Command, printer: Prin
         rows: list[bytes] = []
         for line in _receive(connection, command):
             word = end_word(line)
-            if word == "err" or (word == "ok" and not due and not is_watch):  # an error may be that of the login
+            if word == "err" or (word == "ok" and not due and not is_watch):  # an error may be that of HELLO
                 printer.print_rows(rows)
                 return line
             if due:
