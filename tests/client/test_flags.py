@@ -169,3 +169,37 @@ def test_a_command_is_not_sent_after_a_refused_login(form, monkeypatch, capsys):
         server.result()
     assert received[-1] == b"AUTH"
     assert "UNAUTHENTICATED" in "".join(capsys.readouterr())
+
+
+@pytest.mark.parametrize(
+    ("write", "wrong"),
+    [
+        *((WRITES[0], wrong) for wrong in ("dry.run=true", "Validate.Only=true", "--config dry.run=true")),
+        *((WRITES[1], wrong) for wrong in ("dry-run", "-- dry-run", "dryrnu", "check true", "dry.run", '" --dry-run"')),
+    ],
+)
+def test_a_dry_run_is_not_taken_for_one_of_several_configs(write, wrong, node, capsys):
+    assert cli.main(shlex.split(f"{write} {wrong}")) == 2
+    assert "did you mean --dry-run?" in capsys.readouterr().err
+    assert node.service.seen == []
+    with pytest.raises(ValueError, match="did you mean --dry-run"):
+        translate_line(f"{write} {wrong}")
+
+
+@pytest.mark.parametrize(
+    "line",
+    [
+        "config delete broker/ dry-run by=ann",
+        "config delete broker/1 listeners user a.b",
+        "config set broker/ dry.run=true by=ann",
+        "config set broker/ a.b=dry-run check.s=1 plugin.dry.run=true",
+    ],
+)
+def test_configs_with_similar_names_can_be_set_and_deleted(line, node):
+    assert translate_line(line) == line
+    assert cli.main(line.split()) == 0
+
+
+def test_the_shell_takes_no_unknown_flag_for_the_first_of_several_keys():
+    with pytest.raises(ValueError, match="has no option -n"):
+        translate_line("config delete broker/ -n log.retention.ms")

@@ -10,7 +10,7 @@ from collections.abc import Mapping, Sequence
 from typing import NamedTuple
 
 from yakt.client.connection_options import CONNECTION_OPTIONS, FORMAT_OPTIONS
-from yakt.line.requests import line_of_arguments, looks_like_flag
+from yakt.line.requests import DRY_RUN_NAMES, line_of_arguments, looks_like_flag
 
 PASSWORD = "password="
 """Without a value, the password is asked for."""
@@ -76,10 +76,13 @@ def needs_translation(items: Sequence[str]) -> bool:
     """Whether the words may have a flag, a unit, a relative time or a plain list. This errs only towards True."""
     if len(items) > 1 and items[1].lower() == "describe":
         return True
-    for item in items:
+    is_config = bool(items) and items[0].lower() == "config"
+    for place, item in enumerate(items):
         key, equals, value = item.partition("=")
         if item.startswith("-") or looks_like_flag(item) or (key in _MAY_BE_PLAIN_LIST and not value.startswith("[")):
             return True
+        if is_config and place > 2 and (key.lower().replace(".", "-") in DRY_RUN_NAMES or not (equals or "." in key)):
+            return True  # perhaps a mistyped dry run
         may_have_unit = key in _MAY_HAVE_UNIT or key.endswith((".ms", ".bytes")) or items[0].lower() == "diff"
         if may_have_unit and re.match(r'"?(now|-?[0-9][0-9.,]* ?[A-Za-z])', value if equals else item):
             return True

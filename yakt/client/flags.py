@@ -57,10 +57,11 @@ def translate_flags(spec: CommandSpec, words: Sequence[str], *, in_shell: bool =
     """Replace each flag among the words after a command's name by its `key=value`. Raises ValueError.
 
     The words after `--` are not flags. `in_shell`: as in the protocol, a required argument may start with a dash, which
-    ids in Base64 sometimes do, unless it resembles a flag.
+    ids in Base64 sometimes do, unless it resembles a flag. That excludes a repeated argument, where an unknown flag
+    would be just one more value, and the command would succeed.
     """
     flags = flags_of(spec)
-    required = sum(argument.required for argument in spec.arguments)
+    required = sum(argument.required and not argument.repeated for argument in spec.arguments)
     takes_negative = in_shell or any(isinstance(argument.type, OffsetOrTime) for argument in spec.arguments)
     items: list[str] = []
     rest = iter(words)

@@ -8,12 +8,14 @@ from yakt.client.flags import translate_flags
 from yakt.client.typed_values import convert_values
 from yakt.errors import RefusedError
 from yakt.line.arguments import shown
+from yakt.line.common_options import option_of
 from yakt.line.declarations import COMMANDS
 from yakt.line.grammar import ParsedLine, parse, unknown_command
-from yakt.line.mistaken_options import refuse_option_as_config
+from yakt.line.mistaken_options import find_meant_option, refuse_option_as_config
 from yakt.line.registry import CommandSpec
-from yakt.line.requests import looks_like_flag
-from yakt.metadata.commands import SetConfigs
+from yakt.line.requests import DRY_RUN_NAMES, looks_like_flag
+from yakt.line.words import KEYED
+from yakt.metadata.commands import DeleteConfigs, SetConfigs
 from yakt.metadata.request import Request
 
 _WORD = re.compile(r'(?:"(?:[^"\\]|\\.)*"?|[^ \t"])+')
@@ -34,6 +36,8 @@ def translate_words(words: Sequence[str], *, in_shell: bool = False) -> list[str
         return words[:end] + words[end + 1 :]
     count = len(spec.words)
     items = translate_flags(spec, words[count:], in_shell=in_shell)
+    if spec.command in (SetConfigs, DeleteConfigs):
+        _refuse_dry_run_among_configs(spec, items)
     return [*words[:count], *convert_values(spec, items, time.time_ns() // 1_000_000)]
 
 
@@ -72,6 +76,26 @@ def refuse_mistaken_option(line: str) -> tuple[str, RefusedError] | None:
             if (refusal := refuse_option_as_config(command)) is not None:
                 return tag, refusal
     return None
+
+
+def _refuse_dry_run_among_configs(spec: CommandSpec, items: Sequence[str]) -> None:
+    """Raise ValueError for the mistyped dry runs that a node accepts as the names of configs: `dry-run` after the keys
+    of CONFIG DELETE, and `dry.run=true`. Alone, such a name endangers no other config, so it can be set and deleted.
+    """
+    if spec.command is SetConfigs:
+        keys = [keyed[1] for item in items if (keyed := KEYED.match(item)) and option_of(spec, keyed[1]) is None]
+    else:
+        keys = [item for item in items if not KEYED.match(item)][1:]
+    for key in keys if len(keys) > 1 else ():
+        if "." in key:  # the usual form of a plug-in's config, so a similar name is not enough
+            is_dry_run = key.lower().replace(".", "-") in DRY_RUN_NAMES
+        else:
+            is_dry_run = spec.command is DeleteConfigs and find_meant_option(key) == "check"
+        if is_dry_run:
+            raise ValueError(
+                f"{shown(key)} would be taken as the name of a config, so nothing was sent; did you mean --dry-run? "
+                f"If a config has this name, {spec.words[1].lower()} it with a separate command"
+            )
 
 
 def _explain_unknown_command(words: Sequence[str]) -> str:

@@ -11,10 +11,9 @@ from collections.abc import Mapping
 from yakt.errors import RefusedError
 from yakt.line.common_options import SHARED
 from yakt.line.registry import WORD_SIZE_MAX, find_similar
+from yakt.line.requests import DRY_RUN_NAMES
 from yakt.metadata.commands import SetConfigs
 
-_DRY_RUN = ("dry-run", "dry", "validate-only", "validate", "check-only", "noop", "preview", "simulate", "what-if")
-"""What other programs call `check`."""
 _FLAGS = ("server", "user", "ca", "cert", "key", "json", "raw", "help", "config", "bootstrap-server", "command-config")
 """The flags of the `yakt` command that stand for no option of a line."""
 _SHORT_SIZE_MAX = 4
@@ -27,7 +26,7 @@ def _fold(name: str) -> str:
 
 _MEANINGS: Mapping[str, str] = {
     **{_fold(key): key for key in SHARED["write"]},
-    **{_fold(name): "check" for name in _DRY_RUN},
+    **{_fold(name): "check" for name in DRY_RUN_NAMES},
     **{_fold(name): f"--{name}" for name in _FLAGS},
 }
 _LONG_NAMES = tuple(name for name in _MEANINGS if len(name) > _SHORT_SIZE_MAX)

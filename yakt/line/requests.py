@@ -13,6 +13,8 @@ Argument: TypeAlias = "str | int | float | bool | datetime | Sequence[Argument] 
 _KEYED = re.compile(r"[A-Za-z][A-Za-z0-9._-]*=")
 _BARE = re.compile(r'[^\s\x00-\x20"{}\[\]\x7f-\x9f@#][^\s\x00-\x20"{}\[\]\x7f-\x9f]*')
 _FLAG = re.compile(r"[-\u2010-\u2015\u2212][^0-9]")
+DRY_RUN_NAMES = ("dry-run", "dry", "validate-only", "validate", "check-only", "noop", "preview", "simulate", "what-if")
+"""What other programs call `check`."""
 
 
 def looks_like_flag(word: str) -> bool:
