@@ -113,3 +113,15 @@ def test_connection_options_may_come_first(command):
 def test_log_asks_a_server_unless_it_has_a_path():
     assert cli.is_for_server(["log", "--limit", "3", "--from=0", "--json"])
     assert not cli.is_for_server(["log", "--from", "0", "--json", "data"])
+    assert not cli.is_for_server(["log", "--from", "0", "--js", "data"])  # argparse accepts abbreviations
+
+
+@pytest.mark.parametrize("line", ["log timeout=9 forward=false from=0", "log -- from=0", "snapshot --json list"])
+def test_a_line_that_starts_like_a_subcommand_reaches_the_server(line, monkeypatch):
+    monkeypatch.setattr(one_shot, "run", lambda words: words)
+    words = ["--server", "localhost:1", *line.split()]
+    assert cli.main(words) == words
+
+
+def test_connection_options_may_come_before_the_verb():
+    assert cli.subcommand_first(["snapshot", "--user", "a", "save", "f"]) == ["snapshot", "save", "--user", "a", "f"]

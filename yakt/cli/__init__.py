@@ -14,7 +14,7 @@ from collections.abc import Callable, Mapping, Sequence
 from typing import TYPE_CHECKING, NamedTuple, Protocol, cast
 
 from yakt import __version__
-from yakt.client.connection_options import FORMAT_OPTIONS
+from yakt.client.connection_options import CONNECTION_OPTIONS, FORMAT_OPTIONS
 from yakt.client.exit_status import DONE, NOT_REACHED, REFUSED, TROUBLE, USAGE
 from yakt.client.output import OUTPUT_ERRORS, complain, drop_output, escape_unknown_characters
 from yakt.errors import ConfigError, YaktError
@@ -142,14 +142,21 @@ def subcommand_first(words: Sequence[str]) -> list[str]:
     """Move options from before a subcommand to behind its name, and behind its verb if it has one, as in
     `reassign plan`. Before a line of the protocol they may stay.
     """
-    place = 0
-    while place < len(words) and words[place].startswith("--") and words[place] != "--":
-        place += 1 if words[place] in FORMAT_OPTIONS or "=" in words[place] else 2
-    rest = words[place:]
+    options, rest = _split_leading_options(words)
     if not rest or rest[0] not in SUBCOMMANDS or is_for_server(rest):
         return list(words)
-    count = 2 if rest[0] in _WITH_VERBS else 1
-    return [*rest[:count], *words[:place], *rest[count:]]
+    if rest[0] not in _WITH_VERBS:
+        return [rest[0], *options, *rest[1:]]
+    more, from_verb = _split_leading_options(rest[1:])
+    return [rest[0], *from_verb[:1], *options, *more, *from_verb[1:]]
+
+
+def _split_leading_options(words: Sequence[str]) -> tuple[Sequence[str], Sequence[str]]:
+    """The flags at the start, with their values, and the words after them."""
+    place = 0
+    while place < len(words) and words[place].startswith("--") and words[place] not in ("--", "--help"):
+        place += 1 if words[place] in FORMAT_OPTIONS or "=" in words[place] else 2
+    return words[:place], words[place:]
 
 
 def _split_at_dashes(words: Sequence[str]) -> tuple[Sequence[str], Sequence[str]]:
@@ -199,8 +206,9 @@ def is_for_server(words: Sequence[str]) -> bool:
     `log from=0`, `log --from 0` and `snapshot verify ID` ask a server; `log PATH` and `snapshot verify FILE` read
     files.
     """
-    name, second, third = (*(word.lower() for word in words[:3]), "", "")[:3]
+    name = words[0].lower()
     if name == "snapshot":
+        second, third = (*(word.lower() for word in _split_leading_options(words[1:])[1]), "", "")[:2]
         return second in ("create", "list", "read") or (
             second == "verify" and _SNAPSHOT_ID.fullmatch(third) is not None
         )
@@ -210,10 +218,10 @@ def is_for_server(words: Sequence[str]) -> bool:
     for word in rest:
         if word.lower().startswith("from="):
             return True
-        if not word.startswith(("--", "limit=")) or word in ("--verify", "--"):
-            return False  # a path, or a flag that only files have
-        if "=" not in word and word not in FORMAT_OPTIONS:
+        if word in ("--from", "--limit", "--timeout", *CONNECTION_OPTIONS):
             next(rest, "")
+        elif not word.startswith(("--", "limit=", "timeout=", "forward=")) or word == "--verify":
+            return False  # a path, or a flag that only files have
     return any(word.partition("=")[0] == "--from" for word in words)
 
 
