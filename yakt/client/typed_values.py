@@ -55,7 +55,7 @@ def _convert(declared: Argument | Option, value: str, now_ms: int) -> str | int 
                     f"or [[{value.replace(',', '],[')}]] for one partition on each"
                 )
             return f"[{','.join(_list_of(replicas.split(':')) for replicas in value.split(','))}]"
-    return parse_duration_ms(value) if is_duration(declared) and _WITH_UNIT.match(value) else None
+    return parse_duration_ms(value, m_is_minutes=True) if is_duration(declared) and _WITH_UNIT.match(value) else None
 
 
 def _list_of(ids: Sequence[str]) -> str:
@@ -64,7 +64,7 @@ def _list_of(ids: Sequence[str]) -> str:
 
 def _absolute_time(value: str, now_ms: int) -> str:
     """Write `-2h` or `now` as a date and time. A number of milliseconds could be taken for an offset."""
-    ago_ms = 0 if value == "now" else parse_duration_ms(value.removeprefix("-"))
+    ago_ms = 0 if value == "now" else parse_duration_ms(value.removeprefix("-"), m_is_minutes=True)
     if ago_ms and not value.startswith("-"):
         raise ValueError(f"a time before now has a minus sign: write -{value}")
     if ago_ms > now_ms:

@@ -15,12 +15,15 @@ _TIME_UNITS = "one of the units ms, s, min, h and d, such as 7d"
 _SIZE_UNITS = "one of the units B, KiB, MiB, GiB, TiB, KB, MB, GB and TB, such as 50MiB"
 
 
-def parse_duration_ms(text: str) -> int:
-    """Parse a number with a unit of time. Raises ValueError, whose message names the choices."""
+def parse_duration_ms(text: str, *, m_is_minutes: bool = False) -> int:
+    """Parse a number with a unit of time. Raises ValueError, whose message names the choices.
+
+    `m_is_minutes` accepts `5m`, but not `5M`. It is for values where somebody who means months loses no data.
+    """
     found = _QUANTITY.fullmatch(text)
     if found is None:
         raise ValueError(f"{text[:64]!r} is not a duration: write one number with {_TIME_UNITS}")
-    number, unit = found[1], found[2].lower()
+    number, unit = found[1], "min" if m_is_minutes and found[2] == "m" else found[2].lower()
     if unit == "m":
         raise ValueError(
             f"{text!r} is ambiguous: write {number}min for minutes, {number}ms for milliseconds, "
