@@ -157,3 +157,12 @@ def test_an_http_or_kafka_port_is_named_and_no_write_is_in_doubt(node, typed, tm
                 status, lines, error = typed(f"{command} --server {address}")
                 assert (status, lines) == (3, [])
                 assert f"{address} is {kind} port; --server needs a node's line port" in error
+
+
+def test_log_shows_the_offset_of_a_control_record(typed):
+    _, lines, _ = typed("log --from 0 --limit 1", 200)
+    assert [line.split()[0] for line in lines[:2]] == ["offset", "0"]
+
+
+def test_diff_names_the_kind_of_each_table(typed):
+    assert {"broker:", "topic:", "partition:", "quota:"} <= set(typed("diff 0 now", 200)[1])

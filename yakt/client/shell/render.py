@@ -21,6 +21,8 @@ _KEYS_IN_LINES = ("STATUS ", "SUMMARY ", "QUORUM FIGURES ")
 _KEYS_IN_LINES_IF_WIDE = ("QUORUM SHOW ", "TIMELINE ", "FEATURE LIST ")
 _SINGLE_RECORD = ("BROKER SHOW ", "PRODUCER SHOW ")
 """These commands show every value, as a block if necessary."""
+_MIXED_KINDS = ("DIFF ", "FETCH ", "VIEW ")
+"""Each table of these commands names its kind of rows. The columns alone do not tell what was deleted."""
 _COUNT_OFFLINE = "SUMMARY read=local"
 """The read is local, so that it cannot delay HEALTH when there is no active controller."""
 
@@ -71,7 +73,7 @@ class Renderer:
 
     def show(self, line: ReplyLine) -> None:
         """Show one line of a reply, or an event."""
-        if line.kind == "data" and "say" not in line.pairs:
+        if line.kind == "data" and ("say" not in line.pairs or self._command.startswith("LOG ")):  # LOG needs offsets
             if self._rows and (self._rows[0].name != line.name or len(self._rows) >= ROWS_MAX):
                 self._show_rows()
             self._rows.append(line)
@@ -114,9 +116,10 @@ class Renderer:
                 self._print(printable(row.name), "bold")
                 self._print("\n".join(key_lines(shown_pairs(row), self._console.width, "  ")))
             return
-        if table.heading != self._heading:
-            self._print(f"\n{table.heading}" if self._heading else table.heading, "bold")
-            self._heading = table.heading
+        title = f"{printable(rows[0].name)}:\n" if self._command.startswith(_MIXED_KINDS) else ""
+        if (heading := title + table.heading) != self._heading:
+            self._print(f"\n{heading}" if self._heading else heading, "bold")
+            self._heading = heading
         print("\n".join(table.lines), file=self._console.file, flush=True)  # rich is slow for so much plain text
         self._hidden += [key for key in table.hidden if key not in self._hidden]
 
