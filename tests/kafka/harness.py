@@ -164,6 +164,7 @@ class KafkaServer:
     find_address: FindAddress = find_address
     has_sasl: bool = False
     catching_up: set[Any] = attrs.Factory(set)
+    brokers_by_user: dict[str, Any] = attrs.Factory(dict)
     credentials: Credentials | None = None
     """If set, clients connect with TLS, which needs real sockets."""
 
@@ -188,6 +189,7 @@ class KafkaServer:
             authorizer=self.authorizer,
             has_sasl=self.has_sasl,
             catching_up=self.catching_up,
+            brokers_by_user=self.brokers_by_user,
         )
         connections = self.connections = self.connections or Connections(self.limits)
 

@@ -1,10 +1,12 @@
 """The connections of a registered broker outlast a new password, but not the deletion of its credential."""
 
 import pytest
+import trio
 
 from tests.kafka.requests import fetching
 from tests.kafka.test_login import is_closed, is_served, log_in, prove
-from tests.node.cluster import parse
+from tests.node.cluster import CLUSTER_ID, parse
+from yakt.controller.registrations import FEATURES
 from yakt.image.access import AccessRules
 from yakt.kafka import apis
 from yakt.kafka.authorization import Authorizer
@@ -35,17 +37,17 @@ async def server(server):
     return server
 
 
-async def send(client, api, broker_id=11):
+async def send(client, api, broker_id=11, epoch=-1):
     if api is apis.FETCH:
         return await client.ask(api, 17, fetching(0, 0, 0))
-    body = api.request.cls() if api is apis.ENVELOPE else api.request.cls(broker_id=broker_id)
+    body = api.request.cls() if api is apis.ENVELOPE else api.request.cls(broker_id=broker_id, broker_epoch=epoch)
     return await client.ask(api, 2 if api is apis.ALTER_PARTITION else 0, body)
 
 
-async def connect(server, api=apis.BROKER_HEARTBEAT, authenticate=prove, broker_id=11):
+async def connect(server, api=apis.BROKER_HEARTBEAT, authenticate=prove, broker_id=11, user="broker", epoch=None):
     client = await server.connect()
-    await authenticate(client, "broker", "old")
-    await send(client, api, broker_id)
+    await authenticate(client, user, "old")
+    await send(client, api, broker_id, epoch or server.service.image.brokers.get(11).epoch)
     return client
 
 
@@ -88,3 +90,36 @@ async def test_a_connection_needs_the_permission_of_a_broker_before_and_after_th
     assert (await send(broker, apis.FETCH)).error_code == 0
     await write(server, f"ACL DELETE {GRANT}")
     assert (await send(broker, apis.FETCH)).error_code == 31
+
+
+async def test_sending_a_brokers_requests_is_not_enough_to_keep_a_login(server):
+    await write(server, "SCRAM SET tool password=old")
+    broker = await connect(server)
+    others = [await connect(server, api, user="tool") for api in (apis.FETCH, apis.ENVELOPE)]
+    others.append(await connect(server, epoch=999))
+    await write(server, NEW_PASSWORD, "SCRAM SET tool password=new")
+    assert all([await is_closed(client) for client in others])
+    assert await is_served(broker)
+
+
+async def test_only_an_accepted_registration_keeps_a_login(server):
+    accepted, refused = await server.connect(), await server.connect()
+    for client, cluster_id, uuid, error in ((accepted, CLUSTER_ID, b"a" * 16, 0), (refused, "other", b"b" * 16, 104)):
+        await prove(client, "broker", "old")
+        body = apis.BROKER_REGISTRATION.request.cls(12, cluster_id, uuid, features=FEATURES, log_dirs=(uuid,))
+        assert (await client.ask(apis.BROKER_REGISTRATION, 4, body)).error_code == error
+    await write(server, NEW_PASSWORD)
+    assert await is_closed(refused)
+    assert await is_served(accepted)
+
+
+@pytest.mark.parametrize("end", [["BROKER UNREGISTER 11"], ["BROKER FENCE 11", "BROKER REGISTER 11 host=h port=1"]])
+async def test_a_login_with_the_old_password_ends_with_the_brokers_registration(server, end):
+    renewed, *clients = [await connect(server, api) for api in (apis.FETCH, *BROKER_APIS)]
+    await write(server, NEW_PASSWORD)
+    await prove(renewed, "broker", "new")
+    await write(server, *end)
+    for client in clients:
+        with pytest.raises((EOFError, trio.BrokenResourceError)):
+            await is_served(client)
+    assert await is_served(renewed)

@@ -12,10 +12,10 @@ from msgspec.structs import replace
 
 from yakt.errors import NotLeaderError, RefusedError
 from yakt.ids import NodeId, Offset
-from yakt.image.access import NOBODY, UNRESTRICTED, Viewer
+from yakt.image.access import LOGGED_OUT, NOBODY, UNRESTRICTED, Viewer
 from yakt.kafka import api_versions, apis, envelope, fetch
 from yakt.kafka.authorization import Authorizer, authorize
-from yakt.kafka.broker_login import BrokerLogin
+from yakt.kafka.broker_login import BrokerLogin, BrokersByUser
 from yakt.kafka.codec import Header, encode_body, encode_response
 from yakt.kafka.error_codes import ErrorCode
 from yakt.kafka.handlers import HANDLERS
@@ -69,6 +69,7 @@ class DispatcherSettings:
     topic_deletion: bool = True
     catching_up: "set[Dispatcher]" = attrs.Factory(set)
     """The dispatchers whose broker had not caught up at its last heartbeat."""
+    brokers_by_user: BrokersByUser = attrs.Factory(dict)
 
 
 class Dispatcher:
@@ -92,9 +93,9 @@ class Dispatcher:
         self._warn = warn
         self._certificate_principal = certificate_principal
         self.login = SaslLogin(service, address) if settings.has_sasl else None
-        self._broker_login = broker_login = BrokerLogin()
+        self._broker_login: BrokerLogin | None = None
         if self.login is not None:
-            self.login.outlasts_change = lambda: broker_login.outlasts_change(service.image)
+            self.login.on_login = self._note_login
         self.has_given_up: Callable[[], bool] | None = None
         """Whether the client has hung up, if the connection can tell."""
         self.received_at = trio.current_time()
@@ -126,15 +127,18 @@ class Dispatcher:
         Raises RefusedError where the API has no way to report an error, or if this node cannot tell what the caller may
         do. The connection is then closed, and the client asks again.
         """
+        if self._has_login_expired():
+            raise RefusedError("UNAUTHENTICATED", LOGGED_OUT)
         denied, self._last_fetch = self._denial(header), None
         if denied is not None and self.principal:
             # The ACLs of this node may be out of date, and a broker whose Fetch is refused exits.
             await self._service.read_barrier()
             denied = self._denial(header)
         if denied is None:
-            if self.login is not None:
-                self._broker_login.note_request(header.api, body, self._service.image, self.login.credential_keys)
+            self._note_request(header, body)
             response = await self._answer(header, body)
+            if header.api is apis.BROKER_REGISTRATION:  # Only now does the image have the registration.
+                self._note_request(header, body)
             # The permission or the login may have ended while a read waited.
             if header.api not in _READS_THAT_WAIT or (denied := self._denial(header)) is None:
                 return response
@@ -145,6 +149,18 @@ class Dispatcher:
                 max(body.replica_state.replica_id, body.replica_id) if is_fetch else body.broker_id, denied
             )
         return self._refuse(header, body, self._caller(header), denied)
+
+    def _note_login(self, user: str, mechanisms: tuple[int, ...]) -> None:
+        assert self.login is not None
+        self._broker_login = broker_login = BrokerLogin(self._settings.brokers_by_user, user, mechanisms)
+        self.login.outlasts_change = lambda: broker_login.outlasts_change(self._service.image)
+
+    def _note_request(self, header: Header, body: Any) -> None:
+        if self._broker_login is not None:
+            self._broker_login.note_request(header.api, body, self._service.image)
+
+    def _has_login_expired(self) -> bool:
+        return self._broker_login is not None and self._broker_login.has_expired(self._service.image)
 
     def _note_refused(self, broker_id: int, refusal: RefusedError) -> None:
         """Record a refused fetch. A broker fetches before it registers, and exits if that is refused. Tools have a
@@ -348,7 +364,8 @@ class Dispatcher:
     def answer_repetition(self, expected: RepeatedFetch, request: FetchRequest) -> bytes | None:
         """The body of the response to an admitted request. None if the request must go to `answer` after all, because
         the client has lost its login or its permission meanwhile, or this node its leadership."""
-        if (self.login is not None and self.login.failure is not None) or self._denial(expected.header) is not None:
+        is_logged_out = self.login is not None and (self.login.failure is not None or self._has_login_expired())
+        if is_logged_out or self._denial(expected.header) is not None:
             return None
         assert self._observer is not None
         shared = self._observer.respond(request)

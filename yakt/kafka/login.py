@@ -59,8 +59,8 @@ class SaslLogin:
         """Why the connection has to be closed after the response."""
         self.interrupt: Callable[[], None] = _nothing
         """Called when the login was revoked, so that the connection waits for no other request."""
-        self.credential_keys: list[tuple[str, int]] = []
-        """The user and mechanism of the credential that the client has proved. With PLAIN, it can be any of several."""
+        self.on_login: Callable[[str, tuple[int, ...]], None] = lambda _user, _mechanisms: None
+        """Called with the user and the mechanism of each successful login. With PLAIN, it can be any of several."""
         self.outlasts_change: Callable[[], bool] = lambda: False
         """Called when the user's credentials have changed. The login continues if this returns True."""
         self._close_login: Callable[[], None] = _nothing
@@ -144,7 +144,8 @@ class SaslLogin:
         if self.principal not in ("", principal):
             why = f"Cannot change principals during re-authentication from {self.principal}: {principal}"
             raise refusal(ErrorCode.SASL_AUTHENTICATION_FAILED, why)
-        self.principal, self.credential_keys = principal, [(user, mechanism) for mechanism in mechanisms]
+        self.principal = principal
+        self.on_login(user, mechanisms)
         self._open(user)
 
     def _open(self, user: str) -> None:
