@@ -190,6 +190,8 @@ def test_health_advises_no_default_that_could_cost_records_and_the_deletion_gets
     [
         (["/ num.replica.fetchers=2"], "SET broker/ num.replica.fetchers=4", True),
         (["/ num.replica.fetchers=2"], "SET broker/7 num.replica.fetchers=4", True),
+        (["/ num.io.threads=16", "/ num.io.threads=8"], "SET broker/ num.io.threads=4", True),
+        (["/ num.io.threads=4", "/ num.io.threads=6"], "SET broker/ num.io.threads=12", True),
         (["/ num.io.threads=4"], "SET broker/ num.io.threads=2", True),
         (["/ num.replica.fetchers=4"], "SET broker/ num.replica.fetchers=2", True),
         (["/ num.replica.fetchers=4"], "DELETE broker/ num.replica.fetchers", True),

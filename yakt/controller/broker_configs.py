@@ -180,7 +180,9 @@ def _warn_of_threads(key: str, old: Mapping[str, str], new: Mapping[str, str]) -
         origin = f"it goes from {was} to {size}" if stored else f"Kafka's default is {was}"
         unless = "" if key in new else " unless the brokers' files have another size"
         return f"{rule}, and {origin}{unless}: {_ALL_ARE_LOST}"
-    if _is_one_step(known.threads, size) and _is_one_step(was, known.threads):
+    # A snapshot may have any earlier size. Steps such as 16, 8, 4 each stay near the default, but add up across it.
+    is_crossing = bool(stored) and known.threads > 1 and (size < known.threads <= was or was <= known.threads < size)
+    if _is_one_step(known.threads, size) and _is_one_step(was, known.threads) and not is_crossing:
         return None
     return (
         f"{rule}, but a broker that restarts goes straight to {size} from the size in its file (by default "
