@@ -8,6 +8,7 @@ from tests.controller.cluster import SETTINGS, Cluster
 from tests.controller.kafka_commands import isr_change, partition
 from tests.node.cluster import parse
 from yakt.controller.registrations import FEATURES
+from yakt.controller.replaced_disks import emptied_replicas
 from yakt.errors import RefusedError
 from yakt.metadata import commands as c
 from yakt.metadata import records as r
@@ -19,6 +20,7 @@ from yakt.queries.explain.advice import format_advice
 from yakt.queries.explain.brokers import explain_broker
 from yakt.queries.explain.partitions import explain_partition
 from yakt.queries.in_words import in_words
+from yakt.queries.what_if import after_loss
 
 ALL = (11, 12, 13)
 ALLOW_UNCLEAN = "CONFIG SET topic/t unclean.leader.election.enable=true"
@@ -220,3 +222,30 @@ def test_an_empty_replica_never_leads_while_another_has_records(brokers, seed):
         else:
             brokers.stop(one)
         assert brokers.row.leader in (NO_LEADER, *have_records)
+
+
+def test_a_replica_that_caught_up_under_a_controller_that_keeps_the_mark_can_lead(brokers):
+    brokers.create("11,12,13")
+    brokers.replace(11)
+    brokers.replace(13)
+    brokers.cluster.write(r.PartitionChangeRecord(0, brokers.row.topic_id, isr=(12, 11)))
+    brokers.cluster.lead()
+    brokers.cluster.wait(0.1)
+    assert brokers.do("PARTITION LEADER t:0")["leader"] == 11
+    assert emptied_replicas(brokers.row) == [13]
+
+
+def test_a_replica_stays_marked_through_a_restart_and_a_snapshot_until_it_has_caught_up(brokers):
+    brokers.create("11,12")
+    brokers.do(ALLOW_UNCLEAN)
+    brokers.replace(11)
+    brokers.stop(11)
+    brokers.start(11)
+
+    def predicted_leader():
+        image = brokers.cluster.reload()
+        return after_loss(image, SETTINGS, image.partitions.get(brokers.row.key), 12, ())[0].leader
+
+    assert predicted_leader() == NO_LEADER
+    brokers.catch_up(11)
+    assert predicted_leader() == 11

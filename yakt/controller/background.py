@@ -16,12 +16,12 @@ from yakt.controller import periodic_elections
 from yakt.controller.decision import DecisionContext
 from yakt.controller.handovers import HandoverPlanner
 from yakt.controller.heartbeats import fence_record
-from yakt.controller.partition_change import in_sync_on, lead_leaderless, remove_broker
+from yakt.controller.partition_change import in_sync_on, lead_leaderless, remove_broker, unmark_in_sync
 from yakt.controller.partition_jobs import LOOKUP_MAX, PIECE_PARTITIONS, JobKind, PartitionJob
 from yakt.controller.tokens import TokenExpiry
 from yakt.ids import Instant
 from yakt.image.image import MetadataImage
-from yakt.image.partition_table import LEADERLESS
+from yakt.image.partition_table import HAS_LOST_DIRECTORY, LEADERLESS
 from yakt.image.state import State
 from yakt.metadata.records import NO_LEADER, Record
 from yakt.metadata.rows import BrokerRow, PartitionKey, PartitionRow
@@ -66,6 +66,8 @@ class BackgroundWork:
         """When an election or the next look at the tokens is due."""
         if image.partitions.keys_having(LEADERLESS):
             context.jobs.add(JobKind.LEAD_ALL)
+        if image.partitions.keys_having(HAS_LOST_DIRECTORY):
+            context.jobs.add(JobKind.UNMARK)
 
     @property
     def deadline(self) -> Instant:
@@ -156,6 +158,8 @@ class BackgroundWork:
                 if job.keys is None:
                     job.keys = [*reversed(state.partitions.keys_having(LEADERLESS))]
                 return self._lead(state, job, lambda _row: True)
+            case JobKind.UNMARK:
+                return self._unmark(state, job)
         self._context.jobs.drop_first()
         return JOB_COST, None
 
@@ -204,6 +208,14 @@ class BackgroundWork:
         if not job.keys:
             self._context.jobs.drop_first()
         return PIECE_PARTITIONS, OwnOperation([*lead_leaderless(state, self._context.settings, rows)], job.reason)
+
+    def _unmark(self, state: State, job: PartitionJob) -> tuple[int, OwnOperation | None]:
+        if job.keys is None:
+            job.keys = [*reversed(state.partitions.keys_having(HAS_LOST_DIRECTORY))]
+        rows = _take(state, job.keys)
+        if not job.keys:
+            self._context.jobs.drop_first()
+        return PIECE_PARTITIONS, OwnOperation([*unmark_in_sync(state, rows)], job.reason)
 
 
 def _take(state: State, keys: list[PartitionKey]) -> list[PartitionRow]:

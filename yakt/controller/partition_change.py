@@ -393,6 +393,14 @@ def lead_leaderless(
     return changes
 
 
+def unmark_in_sync(state: State, rows: Iterable[PartitionRow]) -> list[PartitionChangeRecord]:
+    """Remove the mark LOST from the replicas that are in the ISR of a partition with a leader; see `replaced_disks`."""
+    build = PartitionChangeBuilder(state).build
+    led = (row for row in rows if row.leader != NO_LEADER)
+    marked = (row for row in led if any(row.directory_on(one) == LOST for one in row.replicas if one in row.isr))
+    return [change for row in marked if (change := build(row, PartitionTarget(row.isr), ElectionType.ONLINE))]
+
+
 def election_type(state: State, settings: ControllerSettings, topic: str) -> ElectionType:
     """UNCLEAN if the topic allows it, else ONLINE."""
     return ElectionType.UNCLEAN if is_unclean_election_allowed(state, settings, topic) else ElectionType.ONLINE

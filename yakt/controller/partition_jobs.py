@@ -30,6 +30,7 @@ class JobKind(Enum):
     SHUT_DOWN = "broker {} shuts down"
     LEAD = "broker {} may lead again"
     LEAD_ALL = "partitions were left without a leader by the previous controller"
+    UNMARK = "replicas on new disks caught up under the previous controller"
 
 
 @attrs.define(eq=False)

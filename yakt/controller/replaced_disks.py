@@ -13,6 +13,8 @@ it. The broker copies the leader's log regardless.
 
 The mark is removed when the replica joins the ISR or is elected. The replica then gets the directory that a new replica
 would get. A broker compares each changed directory with the actual one, and reports the actual one if they differ.
+Kafka's controllers and earlier releases leave the mark on a replica that joins the ISR, so each new leader removes
+such marks.
 """
 
 from collections.abc import Iterator

@@ -17,6 +17,7 @@ from yakt.ids import Uuid
 from yakt.image.partition_counts import PartitionCounts
 from yakt.image.row_records import hash_partition
 from yakt.image.tables import Change, Journal, Overlay, PinnedRows, Rows, Table
+from yakt.metadata.directories import LOST
 from yakt.metadata.records import NO_LEADER
 from yakt.metadata.rows import PartitionKey, PartitionRow
 
@@ -26,7 +27,9 @@ NOT_PREFERRED = 2
 REASSIGNING = 4
 HAS_ELR = 8
 """The partition has eligible leader replicas, or last known eligible ones."""
-CONDITIONS = (LEADERLESS, NOT_PREFERRED, REASSIGNING, HAS_ELR)
+HAS_LOST_DIRECTORY = 16
+"""The directory of a replica is the reserved id LOST."""
+CONDITIONS = (LEADERLESS, NOT_PREFERRED, REASSIGNING, HAS_ELR, HAS_LOST_DIRECTORY)
 """Conditions by which decisions look for partitions. Conditions that are only displayed are in PartitionCounts."""
 STALE_KEYS_MIN = 64
 """Lists with fewer stale keys than this are not swept."""
@@ -49,6 +52,8 @@ def conditions_of(row: PartitionRow) -> int:
     found = 0 if leader == replicas[0] else LEADERLESS if leader == NO_LEADER else NOT_PREFERRED
     if row.adding or row.removing:
         found += REASSIGNING
+    if LOST in row.directories:
+        found += HAS_LOST_DIRECTORY
     return found + HAS_ELR if row.elr or row.last_known_elr else found
 
 
