@@ -249,3 +249,26 @@ def test_a_replica_stays_marked_through_a_restart_and_a_snapshot_until_it_has_ca
     assert predicted_leader() == NO_LEADER
     brokers.catch_up(11)
     assert predicted_leader() == 11
+
+
+@pytest.mark.parametrize("is_automatic", [False, True])
+def test_an_unclean_election_prefers_a_survivor_to_the_replacement_of_a_dead_broker(brokers, is_automatic):
+    brokers.create("11,12")
+    brokers.stop(12, 11)
+    brokers.do("PARTITION REASSIGN t:0 replicas=[13,12]")
+    assert "Broker 12 may still have records" in brokers.explain()
+    if is_automatic:
+        brokers.do(ALLOW_UNCLEAN)
+        assert "elected only on request" in brokers.explain()
+    brokers.start(12)
+    if not is_automatic:
+        brokers.do("PARTITION LEADER t:0 unclean=true")
+    assert brokers.row.leader == 12
+
+
+def test_the_replacement_of_a_dead_broker_leads_on_request(brokers):
+    brokers.create("11")
+    brokers.stop(11)
+    brokers.do("PARTITION REASSIGN t:0 replicas=[13]")
+    assert "may be empty" in brokers.do("PARTITION LEADER t:0 unclean=true")["warning"]
+    assert brokers.row.leader == 13

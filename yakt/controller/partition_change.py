@@ -1,6 +1,6 @@
 """Builds records that change a partition: its leader, ISR, replicas and directories (PartitionChangeBuilder)."""
 
-from collections.abc import Callable, Container, Iterable, Iterator
+from collections.abc import Callable, Container, Iterable, Iterator, Sequence
 from enum import Enum
 from functools import cache
 from operator import attrgetter
@@ -62,6 +62,8 @@ class PartitionTarget(msgspec.Struct, frozen=True, gc=False):
     leader: int | None = None
     emptied: int | None = None
     """A broker whose replica has lost its disk (see `replaced_disks`). `isr` and `directories` must agree with that."""
+    is_requested: bool = False
+    """Whether somebody has asked for the election, as opposed to the controller holding it by itself."""
 
 
 ANY_LEADER = PartitionTarget()
@@ -78,6 +80,19 @@ def default_directory(broker: BrokerRow | None) -> Uuid:
     if broker is None or not broker.directories:
         return MIGRATING
     return broker.directories[0] if len(broker.directories) == 1 else UNASSIGNED
+
+
+def choose_unclean(row: PartitionRow, available: Sequence[int], *, is_requested: bool) -> int:
+    """The replica that an unclean election chooses among the available ones, of which there must be one; or -1.
+
+    Kafka takes the first. But a reassignment lists its new replicas first, and they are empty if the partition was
+    already offline when they were added. So they come last here. If only they are available, an offline partition
+    waits for an old replica that has kept its disk, unless somebody requests the election.
+    """
+    chosen = min(available, key=lambda one: one in row.adding)
+    if chosen not in row.adding or is_requested or row.leader != NO_LEADER:
+        return chosen
+    return NO_LEADER if set(row.replicas).difference(row.adding, emptied_replicas(row)) else chosen
 
 
 class PartitionChangeBuilder:
@@ -139,9 +154,7 @@ class PartitionChangeBuilder:
         if target.emptied is not None:
             elr, last_known_elr = without(elr, target.emptied), without(last_known_elr, target.emptied)
         last_leader = last_known_elr[0] if (has_elr or not row.isr) and len(last_known_elr) == 1 else NO_LEADER
-        leader, is_unclean = self._elect(
-            target.leader, row.leader, replicas, directories, isr or elr, election, last_leader
-        )
+        leader, is_unclean = self._elect(row, target, replicas, directories, isr or elr, election, last_leader)
         if has_lost_directory and election is ElectionType.UNCLEAN:
             emptied_leader = self._elect_emptied(row, target, replicas)
             if emptied_leader != NO_LEADER:
@@ -180,8 +193,8 @@ class PartitionChangeBuilder:
 
     def _elect(
         self,
-        wanted: int | None,
-        leader: int,
+        row: PartitionRow,
+        target: PartitionTarget,
         replicas: tuple[int, ...],
         directories: tuple[Uuid, ...],
         candidates: tuple[int, ...],
@@ -193,7 +206,7 @@ class PartitionChangeBuilder:
         `candidates` have all committed records. If there is no candidate, `last_leader` is elected regardless,
         because it lacks the fewest.
         """
-        known = self._may_lead
+        known, wanted, leader = self._may_lead, target.leader, row.leader
         stays = wanted is None and election is not _PREFERRED and leader in candidates and leader in replicas
         if stays and known.get((leader, directories[replicas.index(leader)])):
             return leader, False
@@ -213,7 +226,8 @@ class PartitionChangeBuilder:
         if not candidates and last_leader in available:
             return last_leader, True
         if election is ElectionType.UNCLEAN and available:
-            return available[0], True
+            chosen = choose_unclean(row, available, is_requested=target.is_requested)
+            return chosen, chosen != NO_LEADER
         return NO_LEADER, False
 
     def _elect_emptied(self, row: PartitionRow, target: PartitionTarget, replicas: tuple[int, ...]) -> int:

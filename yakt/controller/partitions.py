@@ -217,7 +217,7 @@ def elect(state: State, command: ElectLeader, context: DecisionContext) -> Decis
         election = ElectionType.UNCLEAN
     else:
         election = ElectionType.PREFERRED if command.to is None else ElectionType.ONLINE
-    record = build(state, row, PartitionTarget(leader=command.to), election)
+    record = build(state, row, PartitionTarget(leader=command.to, is_requested=True), election)
     if record is None or record.leader in (NO_LEADER, NO_LEADER_CHANGE) or command.to not in (None, record.leader):
         raise _no_candidate(state, row, command)
     pairs: Pairs = {"leader": record.leader}
@@ -225,6 +225,11 @@ def elect(state: State, command: ElectLeader, context: DecisionContext) -> Decis
         pairs["warning"] = (
             f"The disk of broker {record.leader} was replaced, so its replica may be empty. In that case the other "
             f"replicas delete all their records of {row.name}."
+        )
+    elif record.leader in row.adding and record.leader not in row.isr + row.elr:
+        pairs["warning"] = (
+            f"A reassignment was still adding broker {record.leader}, so its replica may be empty. In that case the "
+            f"other replicas delete all their records of {row.name}."
         )
     return Decision([record], pairs)
 

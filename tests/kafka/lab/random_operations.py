@@ -4,8 +4,8 @@
 
 Kafka's part is RandomOperations.java, which runs the classes of Kafka's controller in a JVM, without log and network.
 
-YAKt keeps the ELR of offline partitions when min.insync.replicas changes. That is turned off here, because it would end
-most comparisons early.
+YAKt keeps the ELR of offline partitions when min.insync.replicas changes, and its unclean elections avoid replicas that
+are being added. Both are turned off here, because they would end most comparisons early.
 
 Long runs meet differences that are meant to be:
 
@@ -34,7 +34,7 @@ import attrs
 import msgspec
 
 from tests.controller.cluster import SETTINGS, Cluster
-from yakt.controller import eligible_leaders
+from yakt.controller import eligible_leaders, partition_change
 from yakt.errors import RefusedError
 from yakt.ids import ZERO_UUID, Uuid
 from yakt.lab.dev.releases import TRIED, Release, find_release
@@ -108,6 +108,12 @@ def steps(release: Release, directory: Path, seed: int, count: int) -> Iterator[
             process.kill()
 
 
+def unclean_elections_as_in_kafka():
+    """A patch with which an unclean election takes the first available replica, even one that is being added."""
+    return patch.object(partition_change, "choose_unclean", lambda _row, available, **_: available[0])
+
+
+@unclean_elections_as_in_kafka()
 @patch.object(eligible_leaders, "KEPT_MAX", 0)
 def compare(told: Iterable[Step]) -> Comparison:
     """Do the same with YAKt's controller until something differs."""

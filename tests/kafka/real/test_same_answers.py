@@ -12,6 +12,7 @@ from typing import Any
 import msgspec
 import pytest
 
+from tests.kafka.lab.random_operations import unclean_elections_as_in_kafka
 from tests.kafka.lab.releases import NEWEST
 from tests.kafka.lab.tools import Tools
 from tests.kafka.lab.twins import BROKERS, Twins, running_twins
@@ -44,7 +45,8 @@ async def test_kafkas_controller_gives_the_same_answers(kafka_tools: Callable[[s
         await _set_mutation_quotas(twins)  # Kafka's controller enforces them a moment later
         await _compare_configs(twins, Random(1))
         await _compare_chosen_changes(twins)
-        await _compare_partitions(twins, Random(2))
+        with unclean_elections_as_in_kafka():
+            await _compare_partitions(twins, Random(2))
         await _compare_mutation_quotas(twins, Random(3))
         theirs, ours = load_image(twins.data), twins.server.service.image
         assert _configs(ours) == _configs(theirs)

@@ -2,6 +2,7 @@
 
 from collections.abc import Iterator, Sequence
 
+from yakt.controller.partition_change import choose_unclean
 from yakt.controller.replaced_disks import emptied_replicas
 from yakt.image.effective_configs import is_unclean_election_allowed
 from yakt.image.image import MetadataImage
@@ -80,11 +81,13 @@ def explain_offline(state: MetadataImage, context: ExplainContext, row: Partitio
             f"The disk of {'each of ' * (len(emptied) > 1)}{brokers(emptied)} was replaced. Such a replica is not "
             "elected unless you name it, because the other replicas would delete the records that it lacks."
         )
+    if context.takes_writes:  # Elsewhere, the controller may be Kafka's, which takes the replicas in their order.
+        alive.sort(key=lambda one: one in row.adding)
     if context.sees_configs(row.topic) and is_unclean_election_allowed(state, context.settings, row.topic):
-        yield _automatic_election(context, alive, "any other replica" if emptied and kept else "any replica")
+        yield _automatic_election(context, row, alive, "any other replica" if emptied and kept else "any replica")
     if alive:
         yield from _unclean_election(context, row, alive)
-    elif absent := [one for one in kept if one not in awaited]:
+    if set(alive) <= set(row.adding) and (absent := [one for one in kept if one not in (*awaited, *alive)]):
         yield Finding(
             f"{brokers(absent).capitalize()} may still have records of {row.name}. For an unclean election, bring "
             f"{'it' if len(absent) == 1 else 'them'} back with the same disks, and ask again."
@@ -167,17 +170,24 @@ def _recovery(state: MetadataImage, context: ExplainContext, row: PartitionRow, 
         yield Finding(f"Broker {member} is available again, and the controller is about to elect it.")
 
 
-def _automatic_election(context: ExplainContext, alive: Sequence[int], which: str) -> Finding:
+def _automatic_election(context: ExplainContext, row: PartitionRow, alive: Sequence[int], which: str) -> Finding:
     """Describe the automatic unclean election: the controller elects the first live replica, but only at its periodic
     check or when a broker changes.
     """
     setting = "unclean.leader.election.enable is on for this topic"
+    candidates = alive or row.adding
+    if context.takes_writes and candidates and choose_unclean(row, candidates, is_requested=False) == NO_LEADER:
+        return Finding(
+            f"{setting}, but the replicas that the reassignment is adding may be empty, so they are elected only on "
+            "request. An old replica that has kept its disk leads as soon as its broker is alive."
+        )
     if not alive:
         return Finding(f"{setting}: {which} leads as soon as its broker is alive, even if it lacks records.")
     when = f"every {duration(context.settings.unclean_election_interval_s)}" if context.has_log else "periodically"
+    is_old = bool(row.adding) and alive[0] not in row.adding
     return Finding(
         f"{setting}, but the controller checks for such elections only {when}. It will then elect broker {alive[0]}, "
-        "the first replica that is alive, even if it lacks records."
+        f"the first {'old ' * is_old}replica that is alive, even if it lacks records."
     )
 
 
