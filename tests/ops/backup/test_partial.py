@@ -9,6 +9,7 @@ import pytest
 from tests.ops.open.files import LOG, flip, opened, reading, remove, yakt_open
 from yakt import cli
 from yakt.lab.dev.configs import dev_configs, format_config
+from yakt.logfiles.state import load_image
 
 
 @pytest.fixture
@@ -30,7 +31,7 @@ async def test_no_client_gets_a_snapshot_of_a_part_without_asking_for_it(damaged
 @pytest.mark.processes
 @pytest.mark.slow
 def test_a_damaged_log_does_not_become_a_complete_backup(
-    damaged: Path, tmp_path: Path, capsys: pytest.CaptureFixture[str]
+    damaged: Path, kafka_logs: Path, tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
     backup, config = tmp_path / "backup", tmp_path / "node.toml"
     refused = yakt_open(damaged, "snapshot", "save", backup)
@@ -46,6 +47,28 @@ def test_a_damaged_log_does_not_become_a_complete_backup(
     config.write_text(format_config(dev_configs(tmp_path, nodes=1, base_port=0)[0]))
     assert cli.main(["snapshot", "restore", str(backup), "--config", str(config)]) == 0
     assert "only part of the metadata" in capsys.readouterr().err
+    # The manual advises restoring from an intact log instead.
+    whole = topics_of(kafka_logs / "3.9.1-rich")
+    assert topics_of(tmp_path / "node1") != whole
+    (tmp_path / "node1").rename(tmp_path / "away")
+    assert cli.main(["snapshot", "restore", str(kafka_logs / "3.9.1-rich"), "--config", str(config)]) == 0
+    assert topics_of(tmp_path / "node1") == whole
+
+
+def topics_of(path):
+    return {row.name: row.partitions for row in load_image(path).topics.rows()}
+
+
+def test_a_snapshot_of_another_log_is_reported_until_the_files_are_copied_from_one_directory(kafka_logs, tmp_path):
+    source = kafka_logs / "3.9.1-rich"
+    copy = shutil.copytree(source, tmp_path / "copy")
+    remove(copy, f"{LOG}/*.checkpoint")
+    shutil.copy(source / LOG / f"{84:020}-{1:010}.checkpoint", copy / LOG / f"{503:020}-{1:010}.checkpoint")
+    assert [one.code for one in opened(copy).findings] == ["snapshot_misfits"]
+    assert cli.main(["snapshot", "verify", str(copy)]) != 0
+    again = shutil.copytree(source, tmp_path / "again")
+    assert cli.main(["snapshot", "verify", str(again)]) == 0
+    assert opened(again).image.end_offset == 555
 
 
 @pytest.mark.processes
