@@ -71,7 +71,7 @@ class Layout:
         self._ranks: list[list[int]] = [[] for _ in loads]
         """For each broker, the sorted ranks of the partitions that may leave it."""
         self._ranks_across: list[list[int]] = [[] for _ in loads]
-        """Those of `_ranks` that may change racks. Usually there are none, and searching for them would be slow."""
+        """The entries of `_ranks` that may change racks. Usually there are none, and a search would be slow."""
         self._directories: dict[tuple[int, int], int] = {}
         """The index in `rooms` of each new replica, by rank and broker."""
         for rank, one in enumerate(self.partitions):
@@ -86,13 +86,13 @@ class Layout:
                 (self.charge if one.now >> broker & 1 else self.discharge)(one, broker)
 
     def groups(self, brokers: Mask) -> list[Sequence[int]]:
-        """These brokers, split into sets between which no replica can move."""
+        """Split the brokers into sets between which no replica can move."""
         if any(one.may_change_racks for one in self.partitions):
             return [members(brokers)] if brokers else []
         return self.racks(brokers)
 
     def racks(self, brokers: Mask) -> list[Sequence[int]]:
-        """These brokers, by rack."""
+        """Group the brokers by rack."""
         return [members(brokers & rack) for rack in self._racks if brokers & rack]
 
     def mean(self, brokers: Sequence[int]) -> float:
