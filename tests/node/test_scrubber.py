@@ -114,6 +114,17 @@ async def test_each_fault_in_each_file_is_found_and_repaired(fault):
         assert one.node.store.recovered.notes == ()
 
 
+async def test_one_missing_file_leads_to_the_repair_of_all_missing_files():
+    one = await with_history()
+    names = one.names(".log")
+    for name in names:
+        one.damage(name, "missing")
+    await one.scrubber.check_statuses(names[:1])
+    await one.scrubber.repair()
+    assert (await one.find(), one.scrubber.repairs) == ([], len(names))
+    check_start(one.node)
+
+
 async def test_only_the_history_before_the_next_snapshot_is_given_up_and_the_log_says_so():
     one = await with_history()
     snapshots, name = one.store.snapshots, one.names(".log")[0]

@@ -265,6 +265,10 @@ class Scrubber:
     async def repair(self) -> None:
         """Repair as much as is possible now. Raises StorageError if a write fails."""
         async with self._repairing:
+            if self._damage.unrepaired:
+                # Whatever has deleted one file has probably deleted others. The repair must cover them all, or it would
+                # report success while acknowledged writes are still in no file.
+                await self.check_statuses(self._files.names())
             obstacle, old_names = None, set(self._files.names())
             while obstacle is None and self._damage.unrepaired:
                 obstacle = await self._take_step(old_names)
