@@ -129,7 +129,7 @@ async def test_a_leader_without_a_majority_names_the_missing_voters(
     health = await ask(quorum, 1, "HEALTH")
     assert (health.pairs["ready"], health.pairs["tolerates"]) == (False, 0)
     first, second, third, last = map(str, health.pairs["reasons"])  # type: ignore[arg-type]
-    assert first == "this node is the active controller, but too few voters respond to it"
+    assert first == "this node is the active controller, but too few voters respond to it; if they are down, start them"
     assert second.startswith("node 2 (127.0.0.1:7102) has not fetched from the leader for ")
     assert third.startswith("node 3 (127.0.0.1:7103) has not fetched from the leader for ")
     assert last == "writes need 2 of 3 voters"

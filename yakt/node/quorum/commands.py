@@ -34,9 +34,8 @@ async def show_health(node: LocalNode, *, as_voter: bool = False) -> Answer:
         if leader is None:
             reasons.append(node.explainer.no_leader())
         elif leader == node.node_id:
-            reasons.append(
-                Reason(ReasonCode.NO_MAJORITY, "this node is the active controller, but too few voters respond to it")
-            )
+            text = "this node is the active controller, but too few voters respond to it; if they are down, start them"
+            reasons.append(Reason(ReasonCode.NO_MAJORITY, text))
         else:
             text = f"node {leader} is the active controller, but did not confirm its leadership: {refusal.message}"
             reasons.append(Reason(ReasonCode.LEADER_SILENT, text))
