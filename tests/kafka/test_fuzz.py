@@ -42,6 +42,8 @@ def test_fuzzing(tmp_path: Path) -> None:
         (corpus / str(number)).write_bytes(seed)
     done = subprocess.run(
         [
+            # libFuzzer checks the peak memory, which a direct child inherits from pytest. A shell's child does not.
+            "sh", "-c", '"$@"; exit $?', "sh",
             sys.executable, "-m", "tests.kafka.fuzz", f"-runs={RUNS}", "-seed=1", "-max_len=4096", "-rss_limit_mb=1024",
             f"-artifact_prefix={tmp_path}/", str(corpus),
         ],
