@@ -9,7 +9,7 @@ import pexpect
 import pytest
 
 from tests.client.listening_node import HANGS_S
-from tests.client.shell.test_shell import Terminal
+from tests.client.shell.terminal import Terminal
 from tests.http.nodes import open_nodes
 from yakt import cli
 from yakt.line.declarations import COMMANDS

@@ -5,7 +5,7 @@ import pytest
 
 from tests.controller.cluster import SETTINGS, Cluster
 from tests.controller.kafka_commands import register
-from tests.controller.test_warnings import GRANT, run
+from tests.controller.typed_lines import GRANT, run
 from yakt.ids import Uuid
 
 FOR_ADMIN = "ACL ADD cluster/ principal=User:admin operation=ALL"

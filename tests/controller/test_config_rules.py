@@ -4,7 +4,7 @@ import attrs
 import pytest
 
 from tests.controller.cluster import SETTINGS, Cluster
-from tests.controller.test_warnings import run
+from tests.controller.typed_lines import run
 from yakt.errors import RefusedError
 from yakt.metadata.broker_keys import HARMLESS_KEYS
 from yakt.metadata.broker_properties import PROPERTIES, parse_properties

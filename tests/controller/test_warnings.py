@@ -5,8 +5,8 @@ import pytest
 
 from tests.controller.cluster import SETTINGS, Cluster
 from tests.controller.kafka_commands import partition, register
+from tests.controller.typed_lines import GRANT, command_of, run
 from tests.lab.swarm.fake import SimulatedSwarm
-from tests.node.cluster import parse
 from yakt.controller import warnings
 from yakt.ids import Instant, Uuid
 from yakt.lab.swarm.machine import Stage
@@ -14,20 +14,6 @@ from yakt.metadata import commands as c
 from yakt.metadata import records as r
 from yakt.metadata.request import Request
 from yakt.queries.explain.offline import unclean_candidates
-
-
-def command_of(cluster, line):
-    """`ISR [..]` stands for the change of t:0 that its leader would ask for."""
-    if line.startswith("ISR "):
-        row = partition(cluster)
-        epochs = f"epoch={cluster.image.brokers.get(row.leader).epoch} leader-epoch={row.leader_epoch}"
-        line = f"PARTITION ISR t:0 broker={row.leader} {epochs} isr={line[4:]}"
-    return parse(line).command
-
-
-def run(cluster, *lines, **options):
-    """The warning of the last line."""
-    return [cluster.do(command_of(cluster, line), **options) for line in lines][-1].get("warning", "")
 
 
 def brokers(kind="kafka"):
@@ -52,7 +38,6 @@ OFFSETS, TRANSACTIONS = (
     f"TOPIC CREATE {name} partitions=2 config.cleanup.policy=compact"
     for name in ("__consumer_offsets", "__transaction_state")
 )
-GRANT = "ACL ADD cluster/ principal=User:broker operation=CLUSTER_ACTION"
 DANGEROUS = [
     ([], "BROKER UNREGISTER 13", "Broker 13 still has 1 replica, and unregistering does not move them"),
     ([], "BROKER UNREGISTER 15", "running process"),

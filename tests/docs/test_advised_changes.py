@@ -6,7 +6,7 @@ import attrs
 import pytest
 import trio
 
-from tests.docs.test_following_advice import PAGE, assert_healthy, reason_with
+from tests.docs.advice import PAGE, assert_healthy, reason_with
 from tests.node.quorum import three_voters as in_memory
 from tests.ops.backup.commands import recover, stop_all
 from tests.raft.scripted import ScriptedCluster

@@ -2,28 +2,19 @@
 
 import re
 import shutil
-from pathlib import Path
 
 import attrs
 import pytest
 
+from tests.docs.advice import PAGE, ROOT, assert_healthy, reason_with
 from tests.ops.backup.commands import recover, stop_all
-from tests.support.bad_days import has, health, name_voters, roles, start_nodes, three_nodes, until, write
+from tests.support.bad_days import has, name_voters, roles, start_nodes, three_nodes, until, write
 from tests.support.cluster import ask, ok, real_cluster, steady
 from yakt.config.settings import ControllerConfig
 from yakt.lab.dev.configs import format_config
 
 pytestmark = [pytest.mark.slow, pytest.mark.processes]
-ROOT = Path(__file__).parents[2]
-PAGE = (ROOT / "docs" / "troubleshooting.md").read_text(encoding="utf-8")
 ALERTS = (ROOT / "tools" / "alerts.yml").read_text(encoding="utf-8")
-
-
-async def reason_with(node, code):
-    said = await until(
-        node, "HEALTH voter=true" if code == "observer" else "HEALTH", lambda said: code in said.get("codes", ())
-    )
-    return said["reasons"][said["codes"].index(code)]
 
 
 async def type_advised(node, reason, verb):
@@ -38,12 +29,6 @@ async def empty(cluster, node):
     node.config.node.data.rename(f"{node.config.node.data}.away")
     name_voters(node, *cluster.nodes)
     await start_nodes(cluster, node.id)
-
-
-async def assert_healthy(cluster, *written):
-    for node in cluster.nodes.values():
-        await health(node, ready=True, tolerates=1, reasons=[])
-        assert all([await has(node, name) for name in written])
 
 
 async def test_nodes_that_are_down_hang_differ_or_have_lost_their_disk(tmp_path):

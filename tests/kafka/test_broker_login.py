@@ -3,8 +3,8 @@
 import pytest
 import trio
 
+from tests.kafka.logins import is_closed, is_served, log_in, prove
 from tests.kafka.requests import fetching
-from tests.kafka.test_login import is_closed, is_served, log_in, prove
 from tests.node.cluster import CLUSTER_ID, parse
 from yakt.controller.registrations import FEATURES
 from yakt.image.access import AccessRules

@@ -1,6 +1,7 @@
 """The cluster that most tests in this directory share."""
 
 from collections.abc import Callable, Iterator
+from pathlib import Path
 
 import pytest
 
@@ -20,3 +21,12 @@ def cluster(_cluster: KafkaCluster) -> KafkaCluster:
     """Three nodes, and brokers of three releases. All of them run when a test begins."""
     _cluster.restore()
     return _cluster
+
+
+@pytest.fixture
+def certs(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
+    """Where the certificates will be. That of the administrator is used by YAKt's clients in this test."""
+    directory = tmp_path / "certs"
+    for name, file in {"YAKT_CA": "ca.pem", "YAKT_CERT": "admin.pem", "YAKT_KEY": "admin.key"}.items():
+        monkeypatch.setenv(name, str(directory / file))
+    return directory

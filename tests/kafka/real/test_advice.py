@@ -6,6 +6,7 @@ import trio
 from tests.kafka.lab.cluster import running_cluster
 from tests.kafka.lab.records import Records
 from tests.kafka.lab.releases import NEWEST, OLDEST
+from tests.kafka.real.advice import explain, type_the_only_write, wait_for_isr
 from tests.support.bad_days import logged
 
 pytestmark = [pytest.mark.processes, pytest.mark.slow]
@@ -19,21 +20,6 @@ def cluster(kafka_tools, tmp_path_factory):
         cluster.ask("FEATURE SET metadata.version=27")
         cluster.start(11, 12, 13)
         yield cluster
-
-
-def explain(cluster, subject):
-    return [row.pairs["text"] for row in cluster.call(cluster.client.ask_line, f"EXPLAIN {subject}").rows]
-
-
-def type_the_only_write(cluster, subject):
-    reads = ("Type: EXPLAIN", "Type: HISTORY", "Type: BROKER SHOW", "Type: PARTITION LIST")
-    [line] = [line for line in explain(cluster, subject) if line.startswith("Type: ") and not line.startswith(reads)]
-    cluster.ask(line.removeprefix("Type: "))
-    return line
-
-
-def wait_for_isr(cluster, topic, *members):
-    cluster.wait(f"TOPIC SHOW {topic}", lambda rows: sorted(rows[0]["isr"]) == list(members))
 
 
 def test_a_broker_that_is_too_old_is_explained(cluster):

@@ -1,6 +1,5 @@
 """The table of dynamic broker configs against real brokers, and what happens to records when a value is mistyped."""
 
-import socket
 import time
 
 import confluent_kafka
@@ -9,11 +8,13 @@ import pytest
 from tests.controller.cluster import Cluster
 from tests.kafka.lab.cluster import WAIT_S, running_cluster
 from tests.kafka.lab.releases import NEWEST, OLDEST
+from tests.kafka.real.broker_configs import BROKER, DAY_MS, LIST, PASSWORD, ask_broker, described
+from tests.kafka.real.polling import wait_until
 from tests.lab.broker.records import encoded, gzipped
 from tests.lab.broker.wire import eventually
 from yakt.controller.broker_configs import check_change
 from yakt.errors import RefusedError
-from yakt.kafka import apis, codec
+from yakt.kafka import apis
 from yakt.kafka.error_codes import ErrorCode
 from yakt.kafka.messages import configs as wire
 from yakt.lab.broker.apis import PRODUCE
@@ -25,10 +26,6 @@ from yakt.metadata.rows import BROKER_CONFIG
 
 pytestmark = [pytest.mark.processes, pytest.mark.slow]
 
-BROKER = 11
-DAY_MS = 86_400_000
-UNKNOWN, LIST, PASSWORD = 0, 7, 9
-"""Kafka's numbers for these types of configs."""
 NUMBERS = (
     -(2**63) - 1, -(2**63), -(2**31) - 1, -131_073, -131_072, -32_769, -32_768, -3, -2, -1, 0, 1, 2, 3, 4, 9, 10, 13,
     14, 17, 18, 22, 23, 32_767, 32_768, 2**19 - 1, 2**19, 2**20 - 1, 2**20, 2**20 + 1, 2**31 - 1, 2**31, 2**63 - 1,
@@ -61,22 +58,6 @@ def keys_of(cluster):
     """The part of the table that the broker's release has."""
     missing = NEW_IN_4 if is_3_9(cluster) else REMOVED_IN_4
     return {name: key for name, key in DYNAMIC_KEYS.items() if name not in missing}
-
-
-def ask_broker(cluster, api, version, requests):
-    """The broker's responses to these requests."""
-    broker = cluster.broker(BROKER)
-    with socket.create_connection((broker.host, broker.port), WAIT_S) as connection, connection.makefile("rb") as file:
-        for number, request in enumerate(requests):
-            frame = codec.encode_request(api, version, number, "test", request)
-            connection.sendall(len(frame).to_bytes(4) + frame)
-            yield codec.decode_response(api, version, file.read(int.from_bytes(file.read(4))))[1]
-
-
-def described(cluster):
-    request = wire.DescribeConfigsRequest((wire.DescribeConfigsResource(BROKER_CONFIG, str(BROKER)),))
-    (response,) = ask_broker(cluster, apis.DESCRIBE_CONFIGS, 4, [request])
-    return {config.name: config for config in response.results[0].configs if config.config_type != UNKNOWN}
 
 
 def refusals(cluster, settings):
@@ -194,13 +175,6 @@ def test_brokers_of_4_4_limit_the_size_of_a_compressed_record_and_older_ones_ign
     eventually(lambda: produce(encoded(bytes(200))) == 0)
     assert produce(gzipped(bytes(93), bytes(93))) == 0
     assert produce(gzipped(b"a", bytes(94))) == (0 if is_3_9(alone) else ErrorCode.INVALID_RECORD)
-
-
-def wait_until(holds):
-    end = time.monotonic() + WAIT_S
-    while not holds():
-        assert time.monotonic() < end
-        time.sleep(0.1)  # A broker tells nobody when it deletes a segment.
 
 
 def test_a_mistyped_retention_is_refused_and_old_records_survive(alone):

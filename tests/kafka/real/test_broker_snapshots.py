@@ -1,13 +1,13 @@
 """A broker's snapshot lacks the configs that its release does not know, and can still be verified and restored."""
 
 import shutil
-import time
 
 import pytest
 
-from tests.kafka.lab.cluster import WAIT_S, running_cluster
+from tests.kafka.lab.cluster import running_cluster
 from tests.kafka.lab.releases import BEFORE_RELEASE, BETWEEN, NEWEST, OLDEST
-from tests.kafka.real.test_restores import NODES, restore
+from tests.kafka.real.polling import wait_until
+from tests.kafka.real.restoring import NODES, restore
 from yakt import cli
 from yakt.logfiles.state import load_image
 from yakt.metadata.config_keys import CLIENT_METRICS_KEYS, GROUP_KEYS, TOPIC_KEYS
@@ -28,14 +28,6 @@ SCRAM SET alice password=secret
 ACL ADD topic/orders principal=User:alice operation=READ
 """
 QUOTA_ENTITIES = ("--user a --client b", "--client c --user-defaults", "--user d --client-defaults", "--client e")
-
-
-def wait_until(holds):
-    """Poll for something of which no event tells, such as a file that another process writes."""
-    end = time.monotonic() + WAIT_S
-    while not holds():
-        assert time.monotonic() < end
-        time.sleep(0.1)
 
 
 @pytest.mark.parametrize("version", [NEWEST, *(pytest.param(one, marks=BEFORE_RELEASE) for one in (OLDEST, *BETWEEN))])

@@ -11,7 +11,8 @@ import pytest
 from tests.kafka.fake.broker import ANONYMOUS
 from tests.kafka.lab.cluster import WAIT_S, running_cluster
 from tests.kafka.lab.releases import NEWEST
-from tests.kafka.real.test_broker_configs import BROKER, DAY_MS, described, wait_until
+from tests.kafka.real.broker_configs import BROKER, DAY_MS, described
+from tests.kafka.real.polling import wait_until
 from yakt.kafka import apis, codec
 from yakt.kafka.messages import configs as wire
 from yakt.kafka.messages.connections import EnvelopeRequest

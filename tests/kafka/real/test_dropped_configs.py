@@ -8,8 +8,8 @@ import trio
 from tests.kafka.lab.cluster import WAIT_S, ask
 from tests.kafka.lab.kafka_controller import KafkaController
 from tests.kafka.lab.releases import BEFORE_RELEASE, NEWEST
-from tests.kafka.real.test_broker_snapshots import wait_until
-from tests.kafka.real.test_moves import KafkaQuorum
+from tests.kafka.real.kafka_quorum import KafkaQuorum
+from tests.kafka.real.polling import wait_until
 from tests.support.releases import SOURCES, check_out, cluster_of_releases
 from yakt import cli
 from yakt.client.trio_client import open_client

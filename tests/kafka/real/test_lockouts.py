@@ -8,12 +8,11 @@ import pytest
 
 from tests.kafka.lab.cluster import SESSION_MS, running_cluster
 from tests.kafka.lab.releases import OLDEST_AND_NEWEST
-from tests.kafka.real.test_broker_snapshots import wait_until
-from tests.kafka.real.test_secure_cluster import PASSWORDS, User, certs, for_known_users, secure_broker
+from tests.kafka.real.polling import wait_until
+from tests.kafka.real.secure_cluster import PASSWORDS, User, for_known_users, secure_broker
 from yakt.net.address import Address
 
 pytestmark = [pytest.mark.processes, pytest.mark.slow]
-__all__ = ["certs"]
 
 
 @pytest.fixture

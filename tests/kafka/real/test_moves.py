@@ -2,7 +2,6 @@
 running. It has the features that its release turns on by default."""
 
 from collections.abc import Callable, Sequence
-from contextlib import ExitStack
 from functools import partial
 from pathlib import Path
 
@@ -13,6 +12,7 @@ import trio
 from tests.kafka.lab.kafka_controller import KafkaController
 from tests.kafka.lab.releases import BEFORE_RELEASE
 from tests.kafka.lab.tools import Tools
+from tests.kafka.real.kafka_quorum import INITIAL, STANDALONE, START_S, VOTERS, KafkaQuorum
 from yakt import cli
 from yakt.client.trio_client import Client, open_client
 from yakt.config.settings import ClusterConfig, Config, NodeConfig, VoterAddress
@@ -23,14 +23,12 @@ from yakt.lab.dev.brokers import BrokerProcess
 from yakt.lab.dev.cluster import open_cluster
 from yakt.lab.dev.configs import dev_configs, for_brokers
 from yakt.lab.dev.releases import TRIED
-from yakt.logfiles.held_files import hold_files
 from yakt.logfiles.state import load_image
 from yakt.metadata.codec import decode, kind_of
 from yakt.ops.log.verify import verify
 
 pytestmark = [pytest.mark.processes, pytest.mark.slow]
 IDS = (3000, 3001, 3002)
-START_S = 180.0
 SESSION_MS = 60_000
 """So long that the broker is not fenced between two quorums, however slowly they start."""
 AUTHORIZER = {
@@ -43,8 +41,6 @@ KEPT = {
     "FeatureLevelRecord", "RegisterBrokerRecord",
 }  # fmt: skip
 """Records that only change if somebody asks for it. Partitions get new leaders, and producer ids are used up."""
-VOTERS, STANDALONE, INITIAL = "controller.quorum.voters", "--standalone", "--initial-controllers"
-"""The ways to format a quorum. The last two make kraft.version 1, with the voters in the log."""
 WAYS = [
     (version, how)
     if (version, how) in {(TRIED[0], VOTERS), (TRIED[-1], STANDALONE)}
@@ -69,46 +65,6 @@ def node_configs(places: Sequence[Config], cluster_id: str) -> list[Config]:
         )
         for node_id, place in numbered
     ]
-
-
-@attrs.define(eq=False)
-class KafkaQuorum:
-    """Kafka's controllers, of which one or three run, or none."""
-
-    tools: Tools
-    controllers: Sequence[KafkaController]
-
-    def format(self, how: str, cluster_id: str) -> None:
-        """Format all directories in one of the three ways."""
-        more: tuple[str, ...] = () if how == VOTERS else (how,)
-        if how == INITIAL:
-            ids = {one: self.tools("storage", "random-uuid").strip() for one in self.controllers}
-            more = (how, ",".join(f"{one.id}@127.0.0.1:{one.port}:{directory}" for one, directory in ids.items()))
-        for controller in self.controllers:
-            controller.format(self.tools, cluster_id, *more)
-
-    async def start(self, nursery: trio.Nursery) -> None:
-        """Start all, and wait until they serve."""
-        for controller in self.controllers:
-            controller.start(nursery)
-        await processes.wait_serving(self.controllers, START_S)
-
-    async def wait_snapshots(self, epoch: int) -> None:
-        """Wait until each has a snapshot of a later epoch. That takes enough bytes, which come with time."""
-        with trio.fail_after(START_S):
-            for controller in self.controllers:
-                while True:
-                    with ExitStack() as closing:
-                        files = hold_files(controller.data, closing)
-                    if any(snapshot_id.epoch > epoch for snapshot_id, _ in files.snapshots):
-                        break
-                    await trio.sleep(0.1)  # no event tells of it
-
-    async def stop(self) -> None:
-        """Stop all with SIGTERM."""
-        await processes.stop(self.controllers, 20, lambda line: None)
-        for controller in self.controllers:
-            await controller.wait_until("down")
 
 
 @pytest.mark.parametrize(("version", "how"), WAYS, ids=lambda word: word.strip("-"))

@@ -17,7 +17,7 @@ from confluent_kafka.admin import AdminClient, NewTopic
 
 from tests.kafka.lab import checks, load
 from tests.kafka.lab.releases import BEFORE_RELEASE, NEWEST, OLDEST_AND_NEWEST
-from tests.kafka.real.test_reassign import LISTS, SESSION_MS, TOPIC, WAIT_S, Scene, eventually, writing
+from tests.kafka.real.reassigning import LISTS, SESSION_MS, TOPIC, WAIT_S, Scene, eventually, writing
 from tests.ops.reassign.clusters import arguments
 from yakt.lab.dev import processes
 from yakt.lab.dev.brokers import BrokerProcess

@@ -7,7 +7,7 @@ import pytest
 from tests.kafka.lab.cluster import running_cluster
 from tests.kafka.lab.records import Records
 from tests.kafka.lab.releases import BEFORE_RELEASE, NEWEST, OLDEST
-from tests.kafka.real.test_advice import type_the_only_write, wait_for_isr
+from tests.kafka.real.advice import type_the_only_write, wait_for_isr
 from tests.lab.broker.wire import eventually
 from yakt.ids import format_uuid
 from yakt.logfiles.state import load_image

@@ -1,6 +1,5 @@
 """All three nodes are lost long after the last backup, and the brokers lose no acknowledged record."""
 
-import shutil
 from collections.abc import Callable, Iterator
 from pathlib import Path
 
@@ -10,12 +9,11 @@ from tests.kafka.lab.cluster import KafkaCluster, running_cluster
 from tests.kafka.lab.records import Records
 from tests.kafka.lab.releases import BEFORE_RELEASE, OLDEST_AND_NEWEST
 from tests.kafka.lab.tools import Tools
+from tests.kafka.real.restoring import BROKERS, NODES, restore
 from yakt import cli
-from yakt.lab.dev.configs import format_config
 from yakt.ops.backup.backup_file import read_backup
 
 pytestmark = [pytest.mark.processes, pytest.mark.slow]
-NODES, BROKERS = (1, 2, 3), (11, 12)
 
 
 @pytest.fixture(scope="module", params=OLDEST_AND_NEWEST)
@@ -30,18 +28,6 @@ def two_brokers(
 def save(cluster: KafkaCluster, path: Path) -> Path:
     assert cli.main(["snapshot", "save", str(path), "--server", str(cluster.processes.node(1).line_address)]) == 0
     return path
-
-
-def restore(
-    cluster: KafkaCluster, words: list[str], directory: Path, node_id: int = 1, way: str = "--one-node"
-) -> None:
-    """Empty the directories of all nodes, which are down, restore one of them, and start all."""
-    for node in cluster.processes.nodes.values():
-        shutil.rmtree(node.config.node.data)
-    config = directory / f"node{node_id}.toml"
-    config.write_text(format_config(cluster.processes.node(node_id).config))
-    assert cli.main(["snapshot", "restore", *words, "--config", str(config), way]) == 0
-    cluster.start(*NODES)
 
 
 @pytest.mark.parametrize(

@@ -5,7 +5,7 @@ import random
 import pytest
 
 from tests.ops.reassign.planner.clusters import with_sizes
-from tests.ops.reassign.planner.test_optimality import random_case
+from tests.ops.reassign.planner.random_cases import random_case
 from yakt.ops.reassign.model import Assignment, Broker, Topic
 from yakt.ops.reassign.planner.brokers import PlanningError
 from yakt.ops.reassign.planner.effects import Effects, warnings
