@@ -37,7 +37,9 @@ class ProducerResults:
     """The number of aborted transactions by error."""
 
 
-def write(servers: str, topic: str, name: str, rate: float, results: ProducerResults, stop: threading.Event) -> None:
+def write(
+    servers: str, topic: str, name: str, rate: float, results: ProducerResults, stop: threading.Event, **settings: str
+) -> None:
     """Produce `name-0`, `name-1`, … at `rate` records a second until `stop` is set, and wait for the last results."""
 
     def note_error(error: KafkaError) -> None:
@@ -60,6 +62,7 @@ def write(servers: str, topic: str, name: str, rate: float, results: ProducerRes
             "linger.ms": 5,
             "message.timeout.ms": DELIVERY_TIMEOUT_MS,
             "error_cb": note_error,
+            **settings,
         },
         logger=_QUIET,
     )
@@ -138,7 +141,7 @@ def _give_up(producer: Producer) -> None:
         producer.abort_transaction(TRANSACTION_S)
 
 
-def read_all(servers: str, topic: str) -> list[tuple[int, int, str]]:
+def read_all(servers: str, topic: str, **settings: str) -> list[tuple[int, int, str]]:
     """The partition, offset and value of every committed record of a topic. Raises KafkaException or TimeoutError."""
     consumer = Consumer(
         {
@@ -147,6 +150,7 @@ def read_all(servers: str, topic: str) -> list[tuple[int, int, str]]:
             "enable.auto.commit": False,
             "enable.partition.eof": True,
             "isolation.level": "read_committed",
+            **settings,
         },
         logger=_QUIET,
     )

@@ -1,7 +1,7 @@
 """The settings and users of a real cluster with TLS and logins."""
 
 import re
-from collections.abc import Mapping
+from collections.abc import Iterable, Mapping
 from pathlib import Path
 
 import attrs
@@ -23,10 +23,10 @@ IN_PLAIN = {"SCRAM-SHA-512": "PLAIN", "scram-sha-512": "plain", "scram.Scram": "
 """What differs in properties for another mechanism."""
 
 
-def for_known_users(config: Config, certs: Path) -> Config:
+def for_known_users(config: Config, certs: Path, brokers: Iterable[int] = (11,)) -> Config:
     """A node that serves known users only; the administrator is the only one who may do everything."""
     web = Address(HOST, config.line.listen.port + 100)
-    [config] = secured([attrs.evolve(config, http=Listener(web, web))], certs, [11])
+    [config] = secured([attrs.evolve(config, http=Listener(web, web))], certs, brokers)
     return attrs.evolve(config, access=AccessConfig(required=True, super_users=("User:admin",)))
 
 
@@ -43,7 +43,7 @@ def secure_broker(broker: BrokerProcess, certs: Path, mechanism: str) -> None:
     store.touch(mode=0o600)
     store.write_text("".join(store.with_suffix(suffix).read_text() for suffix in (".key", ".pem")))
     words = {f"{HOST}:9092": broker.address, "certs/": f"{certs}/", "…": PASSWORDS["broker"]}
-    lines = filled_in(BROKER + BROKER_WITH_PASSWORD, words).splitlines()
+    lines = filled_in(BROKER + BROKER_WITH_PASSWORD, {"broker11.keystore": store.name, **words}).splitlines()
     if mechanism == "PLAIN":
         lines = [filled_in(line, IN_PLAIN) if ".controller." in line else line for line in lines]
     broker.more = {**broker.more, **dict(line.split("=", 1) for line in lines)}
@@ -59,11 +59,16 @@ class User:
     tools: Tools
     mechanism: str = "SCRAM-SHA-512"
 
-    def run(self, tool: str, *arguments: str, stdin: str = "", more: str = "") -> ToolResult:
-        """Run a tool with the properties of the manual, and `more` of them."""
+    def write_properties(self, more: str = "") -> Path:
+        """Write a file for `--command-config` with the properties of the manual, and `more` of them."""
         words = {'"admin"': f'"{self.name}"', "…": PASSWORDS[self.name], "certs/": f"{self.certs}/"}
         properties = self.certs / "client.properties"
         properties.write_text(filled_in(CLIENT_WITH_PASSWORD, {**words, "SCRAM-SHA-512": self.mechanism}) + more)
+        return properties
+
+    def run(self, tool: str, *arguments: str, stdin: str = "", more: str = "") -> ToolResult:
+        """Run a tool with the properties of the manual, and `more` of them."""
+        properties = self.write_properties(more)
         option = {"console-producer": "--producer.config", "console-consumer": "--consumer.config"}.get(tool)
         return self.tools.run(
             tool, *self.server, option or "--command-config", str(properties), *arguments, stdin=stdin
