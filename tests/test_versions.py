@@ -21,7 +21,7 @@ EXTRAS = PROJECT["optional-dependencies"]
 REQUIREMENTS = PROJECT["dependencies"] + [one for name in EXTRAS.keys() - {"test", "lint"} for one in EXTRAS[name]]
 FOR_TESTS = ("hypothesis", "pexpect", "pyte", "pytest", "pytest-trio")
 TESTS = (
-    "tests/test_cluster.py::test_after_sigterm_a_leader_hands_over_before_it_stops",
+    "tests/cluster/test_cluster.py::test_after_sigterm_a_leader_hands_over_before_it_stops",
     "tests/server/test_tls.py::test_each_listener_with_tls_and_a_renewed_certificate",
     "tests/http/test_acceptance.py",
     "tests/http/test_event_stream.py",
