@@ -1,9 +1,21 @@
 """The rules for configs. What real Kafka answered is in the comments."""
 
+import random
+
 import pytest
 
 from yakt.errors import RefusedError
-from yakt.metadata.config_keys import CLIENT_METRICS_KEYS, GROUP_KEYS, TOPIC_KEYS, ConfigKey, check_configs
+from yakt.metadata.broker_properties import PROPERTIES, defaults_of
+from yakt.metadata.config_keys import (
+    CLIENT_METRICS_KEYS,
+    GROUP_KEYS,
+    RELATED_KEYS,
+    TOPIC_KEYS,
+    ConfigKey,
+    check_configs,
+    check_rules,
+    may_conflict,
+)
 
 
 def refused(kind: str, before: dict[str, str], after: dict[str, str], **options: bool) -> int | None:
@@ -186,3 +198,26 @@ def test_rules_between_configs_apply_only_to_changes() -> None:
 def test_a_value_that_is_too_long_is_an_invalid_config(kind: str) -> None:
     name = {"topic": "message.format.version", "group": "share.isolation.level", "client-metrics": "metrics"}.get(kind)
     assert refused(kind, {}, {name or "x": "v" * 32_768}) == 40
+
+
+@pytest.mark.parametrize(("kind", "keys"), [("topic", TOPIC_KEYS), ("group", GROUP_KEYS)])
+def test_may_conflict_is_true_for_every_change_that_the_rules_refuse(kind, keys):
+    chance, names, refusals = random.Random(1), sorted(RELATED_KEYS & keys.keys()), 0
+    values = {"false": ("true", "false"), "delete": ("delete", "compact")}
+
+    def some_configs(count):
+        return {name: chance.choice(values.get(keys[name].default, "159")) for name in chance.sample(names, count)}
+
+    for _ in range(1000):
+        before, given = some_configs(5), some_configs(1)
+        try:
+            check_rules(kind, before, before | given, has_tiered_storage=True)
+        except RefusedError:
+            refusals += 1
+            assert may_conflict(before, given), (before, given)
+    assert refusals > 50
+
+
+def test_no_default_enables_tiered_storage():
+    """`may_conflict` relies on this."""
+    assert "remote.storage.enable" not in defaults_of(dict.fromkeys(PROPERTIES, "1"), {})

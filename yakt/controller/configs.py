@@ -9,7 +9,7 @@ from yakt.image.state import State
 from yakt.metadata import config_keys, errors
 from yakt.metadata.broker_keys import DYNAMIC_KEYS
 from yakt.metadata.commands import AlterConfigs, ConfigChange, DeleteConfigs, SetConfigs
-from yakt.metadata.config_keys import CORDONED_LOG_DIRS, RELATED_KEYS
+from yakt.metadata.config_keys import CORDONED_LOG_DIRS
 from yakt.metadata.entities import Entity
 from yakt.metadata.limits import SHORT_TEXT_MAX, is_too_long
 from yakt.metadata.records import ConfigRecord, Record
@@ -42,25 +42,24 @@ def delete_configs(state: State, command: DeleteConfigs, context: DecisionContex
 
 def alter(state: State, command: AlterConfigs, context: DecisionContext) -> Decision:
     """IncrementalAlterConfigs (KIP-339), or with `replace` AlterConfigs. The last change of a key wins."""
-    resource_type, name = config_resource(command.entity)
-    before = state.configs_set(resource_type, name)
-    given = {change.key: _new_value(command.entity.kind, change, before.get(change.key)) for change in command.changes}
+    given = {change.key: _new_value(state, command.entity, change) for change in command.changes}
     return _change(
         state, context, command.entity, given, replace=command.replace, is_forwarded=command.is_forwarded is True
     )
 
 
-def _new_value(noun: str, change: ConfigChange, before: str | None) -> str | None:
+def _new_value(state: State, entity: Entity, change: ConfigChange) -> str | None:
     """The value after one change; None deletes it. Raises RefusedError (INVALID_CONFIG) for a list operation."""
     if change.operation == "set":
         return change.value
     if change.operation == "delete":
         return None
-    default = _list_default(noun, change.key)
+    default = _list_default(entity.kind, change.key)
     if default is None:
         raise errors.invalid_config(
             change.key, f"Can't {change.operation.upper()} to key {change.key} because its type is not LIST."
         )
+    before = state.config(*config_resource(entity), change.key)
     # Like Kafka, drop the empty items of the old value, and those at the end of the given one.
     parts = [part for part in config_keys.split_list(default if before is None else before) if part]
     given = config_keys.split_list(change.value.rstrip(","))
@@ -120,7 +119,7 @@ def _change(
         records.append(ConfigRecord(resource_type, name, key, value))
     may_delete = replace or len(records) < len(given)
     warnings: list[str] = []
-    if may_delete or resource_type == BROKER_CONFIG or not RELATED_KEYS.isdisjoint(given):
+    if may_delete or resource_type == BROKER_CONFIG or config_keys.may_conflict(before, given):
         after = _all_after(entity.kind, before, given, replace=replace)
         warnings = check_together(state, context.settings, entity.kind, before, after)
         if resource_type == BROKER_CONFIG and not is_forwarded:
@@ -135,11 +134,12 @@ def _change(
     if not config_warnings.RISKY_KEYS.isdisjoint(given):
         warnings = config_warnings.risks(state, resource, given, before) + warnings
     if resource_type == TOPIC_CONFIG:
-        warnings += (
-            f"brokers cannot read the empty items of {key}, so this throttle does not apply: remove the extra commas"
-            for key in _THROTTLED_REPLICAS
-            if key in given and _is_unreadable_throttle(given[key] or "")
-        )
+        for key in _THROTTLED_REPLICAS:
+            if key in given and _is_unreadable_throttle(given[key] or ""):
+                warnings.append(
+                    f"brokers cannot read the empty items of {key}, so this throttle does not apply: "
+                    "remove the extra commas"
+                )
     return Decision(records, {"warning": _joined(warnings)} if warnings else {})
 
 

@@ -13,7 +13,7 @@ Kafka can still be changed, although some of its configs are unknown or out of r
 import math
 import re
 import warnings
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from collections.abc import Set as AbstractSet
 
 import msgspec
@@ -56,10 +56,13 @@ class ConfigKey(msgspec.Struct, frozen=True):
 # --- Rules for single values
 
 
+_INTEGER = re.compile(r"[+-]?[0-9]{1,20}")
+
+
 def number_in(kind: str, least: int, most: int) -> Check:
     def check(value: str) -> str | None:
         text = value.strip(JAVA_BLANKS)
-        if not re.fullmatch(r"[+-]?[0-9]{1,20}", text):
+        if not _INTEGER.fullmatch(text):
             return f"Not a number of type {kind}"
         number = int(text)
         if not (-INT_MAX - 1 if kind == "INT" else -LONG_MAX - 1) <= number <= (INT_MAX if kind == "INT" else LONG_MAX):
@@ -560,3 +563,13 @@ def _check_session_timeouts(after: Mapping[str, str], changed: AbstractSet[str])
 
 RELATED_KEYS = frozenset(_TIERED_STORAGE.union(_COMPACTION_LAGS, *_SESSIONS))
 """`check_rules` has nothing to check unless one of these configs has changed."""
+_RELATED_WITHOUT_TIERING = RELATED_KEYS - _TIERED_STORAGE | {"remote.storage.enable"}
+
+
+def may_conflict(before: Mapping[str, str], names: Iterable[str]) -> bool:
+    """Whether `check_rules` could refuse a change of these configs of a resource that has the configs `before`.
+
+    The rules about retention and cleanup apply only to topics with tiered storage, which no default can enable.
+    """
+    related = RELATED_KEYS if "remote.storage.enable" in before else _RELATED_WITHOUT_TIERING
+    return not related.isdisjoint(names)
