@@ -68,7 +68,7 @@ from itertools import count
 from typing import NamedTuple
 
 import trio
-from trio.lowlevel import Abort, RaiseCancelT, Task
+from trio.lowlevel import Abort, RaiseCancelT, Task, checkpoint_if_cancelled, current_task
 
 
 class Work:
@@ -145,11 +145,11 @@ async def wait(work: Work, *, is_begun: bool = False) -> float:
     The call can always be cancelled, but it lets other tasks run only if it has to wait. A piece that continues earlier
     work (`is_begun`) goes before those that start new work.
     """
-    queue, task = _queue_of(work), trio.lowlevel.current_task()
+    queue, task = _queue_of(work), current_task()
     queue.recent_calls.append(queue.budget.passes)
     if (is_begun or not queue.count or queue.last_task is task) and queue.has_time():
         queue.last_task = task
-        await trio.lowlevel.checkpoint_if_cancelled()
+        await checkpoint_if_cancelled()
         return 0.0
     ticket = Ticket(work)
     ticket.enqueue(at_front=is_begun)
@@ -199,7 +199,7 @@ class Ticket:
         self._queue = _queue_of(work)
         self.since = math.inf
         """When the task started to wait for a slice; infinite until the ticket is enqueued."""
-        self.task: Task | None = trio.lowlevel.current_task()
+        self.task: Task | None = current_task()
         """None once the task has been cancelled."""
         self.order = 0
         """The ticket's position in the queue. The ticket with the lowest one runs first."""
@@ -216,7 +216,7 @@ class Ticket:
         clients: it is the time since which they have waited, and decides whether the work is late.
         """
         if self.task is not None:
-            self.since = trio.current_time() if since is None else since
+            self.since = self._queue.budget.now() if since is None else since
             self._queue.count += 1
             self.order = next(self._queue.numbers) - (_FRONT if at_front else 0)
             self._queue.add(self)
@@ -300,7 +300,8 @@ class _WaitQueue:
     def end_piece(self, now: float) -> None:
         """Charge the piece that has been running to the slice."""
         self._worked_s += now - self.asked_at
-        self.rests_until = now + min(self._worked_s * self._work.rest, REST_MAX_S)
+        if self._work.rest:
+            self.rests_until = now + min(self._worked_s * self._work.rest, REST_MAX_S)
         self.budget.working = None
 
     def add(self, ticket: Ticket) -> None:

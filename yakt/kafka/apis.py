@@ -1,7 +1,7 @@
 """The APIs of the Kafka listener: keys, supported versions and messages. ApiVersions responses list these, and
 those of SASL where clients log in."""
 
-from functools import cached_property
+from functools import cache, cached_property
 from types import ModuleType
 from typing import Any
 
@@ -63,9 +63,11 @@ class Api:
         """Whether `version` has compact lengths and tagged fields."""
         return version >= self.flexible_since
 
+    @cache  # noqa: B019 (an Api lives as long as the process)
     def request_codec(self, version: int) -> Codec[Any]:
         return codec_of(self.request, version, flexible=self.is_flexible(version), elements_max=self.elements_max)
 
+    @cache  # noqa: B019
     def response_codec(self, version: int) -> Codec[Any]:
         return codec_of(self.response, version, flexible=self.is_flexible(version))
 

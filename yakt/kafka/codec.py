@@ -57,8 +57,15 @@ def decode_header(frame: bytes, apis: Mapping[int, Api] = APIS) -> Header:
     except UnicodeDecodeError:
         raise CodecError("the client id is not valid UTF-8", _HEAD.size) from None
     if api.is_flexible(version):
-        _, position = _TAGGED_SECTION.read(frame, position, len(frame))
+        position = _skip_tags(frame, position)
     return Header(api, version, correlation, client_id, position)
+
+
+def _skip_tags(frame: bytes, position: int) -> int:
+    """The position after the tagged fields of a header, which nearly always has none. Raises CodecError."""
+    if frame[position : position + 1] == _NO_TAGS:
+        return position + 1
+    return _TAGGED_SECTION.read(frame, position, len(frame))[1]
 
 
 def decode_body(header: Header, frame: bytes) -> Any:
@@ -144,7 +151,7 @@ def decode_response(api: Api, version: int, frame: bytes) -> tuple[int, Any]:
     (correlation,) = _CORRELATION.unpack_from(frame)
     position = _CORRELATION.size
     if api.is_flexible(version) and api.key != API_VERSIONS.key:
-        _, position = _TAGGED_SECTION.read(frame, position, len(frame))
+        position = _skip_tags(frame, position)
     body, end = api.response_codec(version).read(frame, position, len(frame))
     if end != len(frame):
         raise CodecError(f"{len(frame) - end} bytes remain after the {api.name}", end)

@@ -1,15 +1,15 @@
 """IncrementalAlterConfigs, AlterConfigs and DescribeConfigs."""
 
-from collections import Counter
 from collections.abc import Callable, Sequence
 from typing import Any
 
+from yakt.errors import RefusedError
 from yakt.image.effective_configs import ConfigSource, effective_topic_config
 from yakt.kafka.error_codes import ErrorCode
 from yakt.kafka.error_messages import ALTER_CONFIGS
 from yakt.kafka.messages import configs as wire
 from yakt.kafka.plan import Plan, attempt, batch, error_of, message_of, refusal
-from yakt.kafka.request_context import RequestContext
+from yakt.kafka.request_context import Caller, RequestContext
 from yakt.metadata import acls as a
 from yakt.metadata import commands, rows
 from yakt.metadata.answers import Result
@@ -33,65 +33,64 @@ def incremental_alter_configs(request: wire.IncrementalAlterConfigsRequest, cont
 
     Of several changes of one config, only the last is applied.
     """
+    return _plan(
+        request, context, _changing_command, wire.IncrementalAlterConfigsResult, wire.IncrementalAlterConfigsResponse
+    )
 
-    def command(resource: wire.IncrementalAlterConfigsResource) -> commands.AlterConfigs:
-        last_changes = {config.name: config for config in resource.configs}
-        changes = tuple(map(_change, last_changes.values()))
-        entity = _entity(resource.resource_type, resource.resource_name)
-        return commands.AlterConfigs(entity, changes, is_forwarded=context.caller.is_forwarded)
 
-    return _plan(request, context, command, wire.IncrementalAlterConfigsResult, wire.IncrementalAlterConfigsResponse)
+def _changing_command(resource: wire.IncrementalAlterConfigsResource, caller: Caller) -> commands.AlterConfigs:
+    last_changes = {config.name: config for config in resource.configs}
+    changes = tuple(map(_change, last_changes.values()))
+    entity = _entity(resource.resource_type, resource.resource_name)
+    return commands.AlterConfigs(entity, changes, is_forwarded=caller.is_forwarded)
 
 
 def alter_configs(request: wire.AlterConfigsRequest, context: RequestContext) -> Plan:
     """Replaces all configs of a resource by those given."""
+    return _plan(request, context, _replacing_command, wire.AlterConfigsResult, wire.AlterConfigsResponse)
 
-    def command(resource: wire.AlterConfigsResource) -> commands.AlterConfigs:
-        changes = tuple(
-            ConfigChange(config.name, "delete" if config.value is None else "set", config.value or "")
-            for config in resource.configs
-        )
-        entity = _entity(resource.resource_type, resource.resource_name)
-        return commands.AlterConfigs(entity, changes, replace=True, is_forwarded=context.caller.is_forwarded)
 
-    return _plan(request, context, command, wire.AlterConfigsResult, wire.AlterConfigsResponse)
+def _replacing_command(resource: wire.AlterConfigsResource, caller: Caller) -> commands.AlterConfigs:
+    changes = tuple(
+        ConfigChange(config.name, "delete" if config.value is None else "set", config.value or "")
+        for config in resource.configs
+    )
+    entity = _entity(resource.resource_type, resource.resource_name)
+    return commands.AlterConfigs(entity, changes, replace=True, is_forwarded=caller.is_forwarded)
 
 
 def _plan(
     request: Any,
     context: RequestContext,
-    command: Callable[[Any], commands.AlterConfigs],
+    command: Callable[[Any, Caller], commands.AlterConfigs],
     result_class: Callable[..., Any],
     response_class: Callable[..., Any],
 ) -> Plan:
     """The two APIs differ in their commands and in the classes of their messages."""
-    counts = Counter((one.resource_type, one.resource_name) for one in request.resources)
-    resources = list({(one.resource_type, one.resource_name): one for one in request.resources}.values())
-
-    def item(resource: Any) -> commands.AlterConfigs:
-        if counts[resource.resource_type, resource.resource_name] > 1:
-            raise refusal(ErrorCode.INVALID_REQUEST, "Duplicate resource.")
-        _authorize("ALTER_CONFIGS", resource.resource_type, resource.resource_name, context)
-        return command(resource)
+    items: dict[rows.ConfigKey, commands.AlterConfigs | RefusedError] = {}
+    for resource in request.resources:
+        key = resource_type, name = resource.resource_type, resource.resource_name
+        if key in items:
+            items[key] = refusal(ErrorCode.INVALID_REQUEST, "Duplicate resource.")
+            continue
+        denied = _denial("ALTER_CONFIGS", resource_type, name, context)
+        items[key] = denied or attempt(command, resource, context.caller)
 
     def respond(results: Sequence[Result]) -> Any:
-        return response_class(
-            responses=tuple(
-                result_class(
-                    error_of(result), message_of(result, ALTER_CONFIGS), resource.resource_type, resource.resource_name
-                )
-                for resource, result in zip(resources, results, strict=True)
-            )
-        )
+        responses = [
+            result_class(error_of(result), message_of(result, ALTER_CONFIGS), resource_type, name)
+            for (resource_type, name), result in zip(items, results, strict=True)
+        ]
+        return response_class(responses=tuple(responses))
 
     # Most requests have one resource. Its command is atomic by itself, and is decided faster than a batch. `batch`
     # cannot do this for every API: CreateTopics answers differently for a single command than for a batch of one.
-    combine = batch if len(resources) > 1 else None
-    return Plan([attempt(item, one) for one in resources], respond, combine=combine, is_check=request.validate_only)
+    combine = batch if len(items) > 1 else None
+    return Plan(list(items.values()), respond, combine=combine, is_check=request.validate_only)
 
 
-def _authorize(operation: str, resource_type: int, name: str, context: RequestContext) -> None:
-    """Raises RefusedError if the caller has no permission for this operation on a resource."""
+def _denial(operation: str, resource_type: int, name: str, context: RequestContext) -> RefusedError | None:
+    """The error for a caller that has no permission for this operation on a resource; None if it has."""
     match resource_type:
         case rows.TOPIC_CONFIG:
             resource, code = (a.TOPIC_TYPE, name), ErrorCode.TOPIC_AUTHORIZATION_FAILED
@@ -99,8 +98,8 @@ def _authorize(operation: str, resource_type: int, name: str, context: RequestCo
             resource, code = (a.GROUP_TYPE, name), ErrorCode.GROUP_AUTHORIZATION_FAILED
         case _:
             resource, code = (a.CLUSTER_TYPE, a.CLUSTER_NAME), ErrorCode.CLUSTER_AUTHORIZATION_FAILED
-    if not context.viewer.may(Need(a.OPERATIONS[operation], *resource)):
-        raise refusal(code, "Authorization failed.")
+    is_allowed = context.viewer.may(Need(a.OPERATIONS[operation], *resource))
+    return None if is_allowed else refusal(code, "Authorization failed.")
 
 
 def _entity(resource_type: int, name: str) -> Entity:
@@ -141,7 +140,7 @@ def _described(resource: wire.DescribeConfigsResource, context: RequestContext) 
         return wire.DescribeConfigsResult(
             ErrorCode.INVALID_REQUEST, f"Unsupported resource type {resource_type}", resource_type, name
         )
-    refused = attempt(_authorize, "DESCRIBE_CONFIGS", resource_type, name, context)
+    refused = _denial("DESCRIBE_CONFIGS", resource_type, name, context)
     if refused is not None:
         return wire.DescribeConfigsResult(error_of(refused), message_of(refused), resource_type, name)
     if resource_type == TOPIC_CONFIG and context.image.topics.get(name) is None:

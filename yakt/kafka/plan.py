@@ -6,6 +6,7 @@ each item. The same function builds the response to a request that is refused as
 """
 
 from collections.abc import Callable, Iterator, Mapping, Sequence
+from functools import lru_cache
 from itertools import repeat
 from typing import Any, ParamSpec, TypeAlias, TypeVar
 
@@ -67,12 +68,7 @@ class Plan(msgspec.Struct, frozen=True):
         commands = [item for item in self.items if not isinstance(item, RefusedError)]
         if commands and self.combine is not None:
             commands = [self.combine(tuple(commands))]
-        options = Options(
-            timeout_ms=min(max(self.timeout_ms, 1), TIMEOUT_MAX_MS),
-            forward=False,
-            check=self.is_check,
-            mutation_quota=self.mutation_quota,
-        )
+        options = _options(self.timeout_ms, self.is_check, self.mutation_quota)
         return [Request(command=command, origin=caller.origin, options=options) for command in commands]
 
     def response(self, results: Sequence[Result]) -> Any:
@@ -81,17 +77,23 @@ class Plan(msgspec.Struct, frozen=True):
         if self.combine is not None and results:
             [result] = results
             given = iter(result.items) if isinstance(result, Answer) and result.items else repeat(result)
-        of_items = [item if isinstance(item, RefusedError) else next(given) for item in self.items]
+        of_items, throttle_ms = [], 0
+        for item in self.items:
+            result = item if isinstance(item, RefusedError) else next(given)
+            of_items.append(result)
+            told = result.details if isinstance(result, RefusedError) else result.pairs
+            if "throttle_ms" in told:
+                throttle_ms = max(throttle_ms, int(str(told["throttle_ms"])))
         response = self.respond(of_items)
-        throttle_ms = max(map(_throttle_ms, of_items), default=0)
         if throttle_ms:  # a quota is used up: the client sends its next request after this time
             response = msgspec.structs.replace(response, throttle_time_ms=throttle_ms)
         return response
 
 
-def _throttle_ms(result: Result) -> int:
-    told = result.details if isinstance(result, RefusedError) else result.pairs
-    return int(str(told["throttle_ms"])) if "throttle_ms" in told else 0
+@lru_cache(maxsize=64)
+def _options(timeout_ms: int, is_check: bool, mutation_quota: MutationQuota) -> Options:
+    timeout_ms = min(max(timeout_ms, 1), TIMEOUT_MAX_MS)
+    return Options(timeout_ms=timeout_ms, forward=False, check=is_check, mutation_quota=mutation_quota)
 
 
 def attempt(make: Callable[P, T], *args: P.args, **kwargs: P.kwargs) -> T | RefusedError:
