@@ -1,0 +1,188 @@
+"""Three controllers, three real brokers and two producers that write to one topic."""
+
+import os
+import sys
+import time
+from collections.abc import AsyncIterator, Iterable, Sequence
+from contextlib import asynccontextmanager, suppress
+from functools import partial
+from pathlib import Path
+
+import attrs
+import trio
+from confluent_kafka import ElectionType, KafkaException
+from confluent_kafka.admin import AdminClient, NewTopic
+
+from tests.bench.crashes.figures import Acknowledgements, Pause
+from tests.kafka.lab.compare import UntunedController
+from tests.kafka.lab.kafka_controller import AT_3_9
+from tests.kafka.lab.releases import NEWEST, SHARED
+from tests.kafka.lab.tools import running_tools
+from yakt.config.settings import Config
+from yakt.lab.dev import processes
+from yakt.lab.dev.cluster import open_cluster
+from yakt.lab.dev.configs import dev_configs, for_brokers
+from yakt.lab.dev.releases import find_release
+
+TOPIC = "orders"
+REPLICAS = ([11, 12, 13], [12, 13, 11], [13, 11, 12], [11, 13, 12], [12, 11, 13], [13, 12, 11])
+PARTITIONS = range(len(REPLICAS))
+INTERVAL_MS = 25
+"""The time between two records of a producer for one partition, which is the resolution of the pauses."""
+STEP_S = 150.0
+POLL_S = 0.1
+say = partial(print, file=sys.stderr, flush=True)
+
+
+@attrs.frozen
+class Setup:
+    """The controllers of one row. The default times are those of Kafka and of YAKt."""
+
+    title: str
+    is_kafka: bool = False
+    detects_crashes: bool = False
+    session_ms: int = 9000
+    heartbeat_ms: int = 2000
+
+
+@attrs.define(eq=False, kw_only=True)
+class Producer(processes.Process):
+    """The process of produce.py or Produce.java."""
+
+    noun: str = "producer"
+    words: Sequence[str]
+    acknowledgements: Acknowledgements = attrs.Factory(Acknowledgements)
+
+    def __attrs_post_init__(self):
+        self.on_line = self.acknowledgements.add
+
+    def command(self):
+        return self.words
+
+    def is_serving_line(self, line):
+        return line.startswith("acknowledged ")
+
+    def cpu_s(self) -> float:
+        fields = Path(f"/proc/{self.process.pid}/stat").read_text().rpartition(")")[2].split()
+        return (int(fields[11]) + int(fields[12])) / os.sysconf("SC_CLK_TCK")
+
+
+class LoadedCluster:
+    """The brokers and the producers, as `loaded_cluster` yields them."""
+
+    def __init__(self, servers, directory: Path) -> None:
+        self.servers = servers
+        here, java = Path(__file__).parent, find_release(NEWEST, say)
+        arguments = (self.bootstrap(), TOPIC, str(len(PARTITIONS)), str(INTERVAL_MS))
+        programs = (java.command(str(here / "Produce.java")), [sys.executable, "-P", str(here / "produce.py")])
+        self.producers = [
+            Producer(id=one, words=[*words, *arguments], log_path=directory / f"producer{one}.log", report=_report)
+            for one, words in enumerate(programs, 1)
+        ]
+
+    def bootstrap(self, without: int | None = None) -> str:
+        return ",".join(broker.address for broker in self.servers.brokers.values() if broker.id != without)
+
+    def admin(self, without: int | None = None) -> AdminClient:
+        """A new client, because an old one would wait for its backoff before it connects to a restarted broker."""
+        return AdminClient({"bootstrap.servers": self.bootstrap(without), "log_level": 0})
+
+    def load_cpu_s(self) -> float:
+        """The CPU time of the producers, and of this process, which reads their output."""
+        return time.process_time() + sum(producer.cpu_s() for producer in self.producers)
+
+    def pauses(self, since: float, partitions: Iterable[int] = PARTITIONS) -> list[Pause]:
+        return [one.acknowledgements.longest_pause(partitions, since, time.time()) for one in self.producers]
+
+    async def wait_writes(self, partitions: Iterable[int] = PARTITIONS) -> None:
+        """Wait until each producer has written a new record to each partition. Raises TooSlowError."""
+        since = time.time() + POLL_S  # A signal that was just sent takes a moment to stop all threads of a broker.
+        with trio.fail_after(STEP_S):
+            while True:
+                await trio.sleep(POLL_S)
+                if all(one.acknowledgements.has_written_since(partitions, since) for one in self.producers):
+                    return
+
+    async def settle(self) -> None:
+        """Wait until all replicas are in sync, and elect the preferred leaders. Raises TooSlowError."""
+        admin = self.admin()
+        with trio.fail_after(STEP_S):
+            while True:
+                with suppress(KafkaException):
+                    partitions = await describe(admin)
+                    if [len(one.isrs) for one in partitions] == list(map(len, REPLICAS)):
+                        if all(one.leader == one.replicas[0] for one in partitions):
+                            return
+                        await trio.to_thread.run_sync(admin.elect_leaders(ElectionType.PREFERRED).result)
+                await trio.sleep(POLL_S)
+
+
+async def describe(admin: AdminClient) -> list:
+    """The partitions of the topic, or none if the broker does not know it yet. Raises KafkaException."""
+    topics = (await trio.to_thread.run_sync(partial(admin.list_topics, timeout=10))).topics
+    return list(topics[TOPIC].partitions.values()) if TOPIC in topics else []
+
+
+@asynccontextmanager
+async def loaded_cluster(setup: Setup, directory: Path) -> AsyncIterator[LoadedCluster]:
+    """Start all processes, wait until the producers write, and kill the processes at the end."""
+    configs, ports = for_brokers(dev_configs(directory, nodes=3, base_port=0), len(SHARED))
+    # Automatic elections are off on both sides, so that a leader changes only when its broker is fenced.
+    settings = {"broker_session_timeout_ms": setup.session_ms, "auto_leader_rebalance": False}
+    if setup.detects_crashes:
+        settings["detect_broker_crashes"] = True
+    configs = [attrs.evolve(one, http=None, controller=attrs.evolve(one.controller, **settings)) for one in configs]
+    async with trio.open_nursery() as nursery, open_cluster(configs, directory, _report) as servers:
+        controllers = list(servers.nodes.values())
+        if setup.is_kafka:
+            controllers = await trio.to_thread.run_sync(_kafka_controllers, setup, configs, directory)
+        for (one, port), version in zip(ports.items(), SHARED, strict=True):
+            servers.add_broker(one, port, find_release(version, say), replication=3, more=_properties(setup))
+        cluster = LoadedCluster(servers, directory)
+
+        async def start(*group):
+            for process in group:
+                process.start(nursery)
+            await processes.wait_serving(group, STEP_S)
+
+        try:
+            await start(*controllers)
+            await start(*servers.brokers.values())
+            admin, config = cluster.admin(), {"min.insync.replicas": "2"}
+            topic = NewTopic(TOPIC, len(REPLICAS), replica_assignment=list(REPLICAS), config=config)
+            await trio.to_thread.run_sync(admin.create_topics([topic])[TOPIC].result)
+            del admin
+            await cluster.settle()
+            await start(*cluster.producers)
+            yield cluster
+        finally:
+            processes.kill_all([*cluster.producers, *servers.brokers.values(), *controllers])
+
+
+def _properties(setup: Setup) -> dict[str, str]:
+    return {
+        "broker.session.timeout.ms": str(setup.session_ms),
+        "broker.heartbeat.interval.ms": str(setup.heartbeat_ms),
+        "auto.leader.rebalance.enable": "false",
+    }
+
+
+def _kafka_controllers(setup: Setup, configs: Sequence[Config], directory: Path) -> list[UntunedController]:
+    """Format Kafka's controllers, which take the Kafka ports of these nodes."""
+    release, voters = find_release(NEWEST, say), [f"{one.node.id}@{one.kafka.advertised}" for one in configs]
+    controllers = [
+        UntunedController(
+            id=one.node.id, port=one.kafka.listen.port, voters=voters, data=one.node.data, release=release, heap="1g",
+            log_path=directory / f"controller{one.node.id}.log", report=_report, more=_properties(setup),
+        )
+        for one in configs
+    ]  # fmt: skip
+    with running_tools(release) as tools:
+        for controller in controllers:
+            controller.format(tools, configs[0].cluster.id, *AT_3_9)
+    return controllers
+
+
+def _report(text: str) -> None:
+    if "unexpectedly" in text:
+        say(text)
