@@ -118,14 +118,14 @@ def test_no_handler_of_lines_or_http_reads_the_image() -> None:
     assert readers == {"http/metrics.py"}
 
 
-async def test_the_error_of_add_replica_listed_hidden_topics(node: Closed) -> None:
+async def test_the_error_of_add_replica_lists_no_hidden_topics(node: Closed) -> None:
     body = {"partitionId": 0, "addingReplicas": [13]}
     status, text = await node.http("monitor", "POST", "/add_replica", body)
     assert (status, "hidden" in text) == (404, False)
     assert '"hidden"' in (await node.http("admin", "POST", "/add_replica", body))[1]
 
 
-async def test_a_refused_patch_had_changed_the_port(node: Closed) -> None:
+async def test_a_refused_patch_changes_nothing(node: Closed) -> None:
     await node.admin("ACL ADD cluster/ principal=User:ops operation=ALTER")
     end_offset = node.server.service.applied_end_offset
     for path in ("/v1/brokers/11", "/v1/brokers/11?check=true"):
@@ -141,7 +141,7 @@ async def test_a_broker_that_may_describe_nothing_goes_on_using_its_uuid(node: C
     assert (status, json.loads(text)["fields"]["brokerId"]) == (201, uuid)
 
 
-async def test_a_request_id_of_one_user_answered_the_command_of_another(node: Closed) -> None:
+async def test_a_request_id_of_one_user_does_not_answer_the_command_of_another(node: Closed) -> None:
     add, delete = "ACL ADD topic/x principal=User:x operation=READ", "ACL DELETE principal=User:x request=9"
     await node.admin("ACL ADD cluster/ principal=User:ops operation=ALTER", add)
     first = await node.ok("admin", delete)
@@ -152,7 +152,7 @@ async def test_a_request_id_of_one_user_answered_the_command_of_another(node: Cl
     assert not (await node.ok("admin", "ACL LIST principal=User:x")).rows
 
 
-async def test_explain_told_configs_and_the_addresses_of_brokers(node: Closed) -> None:
+async def test_explain_shows_configs_and_broker_addresses_only_with_permission(node: Closed) -> None:
     async def explained(user: str) -> str:
         return " ".join(str(row.pairs["text"]) for row in (await node.ok(user, "EXPLAIN t:0")).rows)
 
@@ -166,7 +166,7 @@ async def test_explain_told_configs_and_the_addresses_of_brokers(node: Closed) -
     assert "host12" not in await explained("a")
 
 
-async def test_pages_were_cut_before_hidden_rows_were_left_out(node: Closed) -> None:
+async def test_hidden_rows_are_left_out_before_pages_are_cut(node: Closed) -> None:
     start = node.server.service.applied_end_offset
     await node.admin(
         "CONFIG SET topic/t retention.ms=1", "PARTITION LEADER t:0 to=12", "CONFIG SET topic/t segment.ms=9"
@@ -183,7 +183,7 @@ async def test_pages_were_cut_before_hidden_rows_were_left_out(node: Closed) -> 
         assert [(row.kind, row.pairs["partition"]) for row in found.rows] == [("partition", 0)], line
 
 
-async def test_a_fetch_that_waits_was_woken_by_hidden_changes(node: Closed) -> None:
+async def test_hidden_changes_do_not_wake_a_waiting_fetch(node: Closed) -> None:
     found: list[Answer] = []
 
     async def fetch(since: int) -> None:
@@ -198,7 +198,7 @@ async def test_a_fetch_that_waits_was_woken_by_hidden_changes(node: Closed) -> N
     assert [row.pairs["topic"] for row in found[0].rows] == ["t"]
 
 
-def test_a_page_of_tokens_named_a_hidden_one_and_owners_did_not_see_their_own() -> None:
+def test_users_see_only_the_tokens_that_they_own_or_may_renew() -> None:
     image = MetadataImage()
     owners = {"1": "User:x", "2": "User:a", "3": "User:x", "4": "User:x"}
     tokens = [
@@ -214,14 +214,14 @@ def test_a_page_of_tokens_named_a_hidden_one_and_owners_did_not_see_their_own() 
     assert [row.pairs["id"] for row in answer(image, FetchChanges(4), viewer).rows] == ["2", "4"]
 
 
-async def test_a_check_showed_the_partitions_of_hidden_topics(node: Closed) -> None:
+async def test_a_check_shows_no_partitions_of_hidden_topics(node: Closed) -> None:
     await node.admin("ACL ADD cluster/ principal=User:a operation=ALTER")
     hidden, seen = (format_uuid(node.server.service.image.topics.get(name).id) for name in ("hidden", "t"))
     shown = repr((await node.ok("a", "BROKER FENCE 11 check=true")).rows)
     assert (seen in shown, hidden in shown) == (True, False)
 
 
-async def test_refusals_named_hidden_brokers_and_topics(node: Closed) -> None:
+async def test_refusals_name_no_hidden_brokers_or_topics(node: Closed) -> None:
     await node.admin("ACL ADD cluster/ principal=User:b operation=ALTER_CONFIGS,CREATE", "TOPIC CREATE hid.den")
     for user in ("admin", "b"):
         refusal = await node.ask(user, "CONFIG SET broker/99 log.retention.ms=1")
@@ -253,7 +253,7 @@ async def test_the_hint_of_a_refusal_is_one_command_whatever_the_names_are(node:
     assert [(one.resource_name, one.principal) for one in command.acls] == [("g pattern=PREFIXED", "User:CN=a b")]
 
 
-async def test_a_topic_was_deleted_by_its_name_despite_a_denial_of_describe(node: Closed) -> None:
+async def test_deleting_a_topic_by_name_needs_the_permission_to_describe_it(node: Closed) -> None:
     async def delete(user: str, *states: topics.DeleteTopicState) -> list[tuple[str | None, int]]:
         response = await node.kafka(user, apis.DELETE_TOPICS, topics.DeleteTopicsRequest(states, timeout_ms=5000))
         return [(one.name, one.error_code) for one in response.responses]
@@ -275,13 +275,13 @@ async def test_a_topic_was_deleted_by_its_name_despite_a_denial_of_describe(node
     assert await delete("b", by_id) == [("t", 0)]
 
 
-async def test_an_acl_for_two_phase_commits_was_refused(node: Closed) -> None:
+async def test_an_acl_for_two_phase_commits_is_accepted(node: Closed) -> None:
     request = security.CreateAclsRequest((security.AclCreation(5, "tx", 3, "User:a", "*", 15, 3),))
     assert (await node.kafka("admin", apis.CREATE_ACLS, request)).results[0].error_code == 0
     assert (await node.ok("admin", "ACL LIST operation=TWO_PHASE_COMMIT")).pairs["count"] == 1
 
 
-async def test_describe_cluster_left_the_authorized_operations_unset(node: Closed) -> None:
+async def test_describe_cluster_returns_the_authorized_operations_on_request(node: Closed) -> None:
     await node.admin("ACL ADD cluster/ principal=User:ops operation=ALTER")
     for user, is_asked, expected in (("admin", True, 8096), ("ops", True, 384), ("ops", False, -(2**31))):
         response = await node.kafka(user, apis.DESCRIBE_CLUSTER, cluster.DescribeClusterRequest(is_asked, 2))

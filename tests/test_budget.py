@@ -33,7 +33,7 @@ async def test_crowds_of_every_kind_leave_each_pass_short(clock) -> None:
     assert passes.seconds < 1.6 * budget.PASS_S  # 0.11 to 0.13 s, by the order in which Trio runs the tasks
 
 
-async def test_long_passes_followed_one_another_in_a_process_that_is_stopped_in_between(clock) -> None:
+async def test_passes_stay_short_in_a_process_that_is_repeatedly_suspended(clock) -> None:
     async def be_stopped() -> None:
         while True:
             clock.jump(0.06)
@@ -51,14 +51,14 @@ async def test_long_passes_followed_one_another_in_a_process_that_is_stopped_in_
     assert passes.seconds < 1.4 * budget.PASS_S
 
 
-async def test_the_work_of_another_kind_used_up_the_slice_for_heartbeats(clock) -> None:
+async def test_other_work_does_not_use_up_the_slice_for_heartbeats(clock) -> None:
     await work(clock, budget.HEARTBEATS, 0.001, [])
     await work(clock, budget.COMMANDS, 0.05, [])
     assert budget.has_time(budget.HEARTBEATS)
     assert not budget.has_time(budget.COMMANDS)
 
 
-async def test_brokers_that_had_caught_up_timed_out_behind_the_downloads_of_others(clock) -> None:
+async def test_brokers_that_have_caught_up_do_not_time_out_behind_the_downloads_of_others(clock) -> None:
     waits = []
 
     async def ask_again_and_again(kind) -> None:

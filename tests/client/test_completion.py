@@ -62,7 +62,7 @@ def test_without_an_answer_the_words_of_the_protocol_remain() -> None:
 
 
 @pytest.mark.parametrize("name", ["log.x$(touch marker)", "log.`id`", "log.a b", "log.a\nb", "--server", "check=true"])
-def test_a_name_that_a_user_chose_became_a_command_of_the_shell(name: str) -> None:
+def test_names_that_the_shell_would_interpret_are_not_offered(name: str) -> None:
     rows = [Row("config", {"key": key}) for key in (name, "log.dirs")]
     offered = [one.text for one in complete_line("config delete broker/ ", lambda _line: rows)]
     assert "log.dirs " in offered

@@ -209,7 +209,7 @@ def closed_pipe() -> Iterator[int]:
     ("reply", "status", "err"),
     [("- acl id=1\n- acl id=2\nOK count=2 offset=9\n", 0, ""), (f"- acl id=1\n{REFUSED}", 1, REFUSED)],
 )
-def test_a_closed_pipe_was_taken_for_a_lost_server(
+def test_a_closed_pipe_neither_repeats_the_command_nor_changes_its_exit_status(
     script: Callable[..., Script], closed_pipe: int, reply: str, status: int, err: str
 ) -> None:
     """`yakt acl delete principal=User:a | head -1` deleted all, said that it had not, and asked the next server too."""
@@ -219,7 +219,7 @@ def test_a_closed_pipe_was_taken_for_a_lost_server(
     assert server.heard == ["acl delete principal=User:a"]
 
 
-def test_a_full_disk_was_a_traceback(script: Callable[..., Script]) -> None:
+def test_a_full_disk_is_reported_in_one_line(script: Callable[..., Script]) -> None:
     """It was a traceback."""
     server = script("- topic name=a\nOK count=1\n", '{"_":"ok"}\n{"_":"err","code":"UNKNOWN_TOPIC"}\n')
     with open("/dev/full", "wb") as full:
@@ -235,7 +235,7 @@ def test_a_watch_ends_when_nobody_reads_it(script: Callable[..., Script], closed
     assert run_with_output(closed_pipe, "watch", "since=1").returncode == 0
 
 
-def test_text_of_users_sent_escape_sequences_to_the_terminal(
+def test_escape_sequences_in_the_text_of_users_do_not_reach_the_terminal(
     script: Callable[..., Script], capsys: pytest.CaptureFixture[str]
 ) -> None:
     script("  fenced by ann: \x1b[31mdisk full\x1b[0m\nzk_version\t3.9\nOK\n")

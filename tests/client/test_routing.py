@@ -93,7 +93,7 @@ def test_refusals_that_end_by_themselves_are_not_the_last_word(code: str) -> Non
         Attempts(TYPED, routing).answered(B, refusal)
 
 
-def test_a_definite_refusal_hid_that_an_earlier_attempt_was_lost() -> None:
+def test_a_refusal_after_a_lost_attempt_is_reported_as_maybe_applied() -> None:
     """The client said `applied=no` of a write that may have been committed."""
     attempts = Attempts(WRITE, Routing([A, B]))
     attempts.sent(A)

@@ -45,7 +45,7 @@ def test_a_further_leader_writes_nothing(cluster: Cluster) -> None:
     assert cluster.active.end_offset == end + 1  # its LeaderChange
 
 
-def test_the_controller_of_a_former_leader_stayed_in_memory(cluster: Cluster) -> None:
+def test_the_controller_of_a_former_leader_is_freed_without_the_garbage_collector(cluster: Cluster) -> None:
     cluster.broker(1)
     former = weakref.ref(cluster.active)
     gc.disable()
@@ -112,7 +112,9 @@ def test_if_offset_from_before_a_restore_does_not_take_a_lost_entity_for_unchang
     assert cluster.submit(metrics("y", "b"), if_offset=0).wrote
 
 
-def test_if_offset_passed_after_many_other_removals(cluster: Cluster, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_if_offset_detects_a_removal_after_many_other_removals(
+    cluster: Cluster, monkeypatch: pytest.MonkeyPatch
+) -> None:
     monkeypatch.setattr(tables, "REMOVALS_MAX", 8)
     user = (("user", "alice"),)
     set_quota = c.AlterQuota(user, (c.QuotaChange("producer_byte_rate", 1), c.QuotaChange("consumer_byte_rate", 1)))

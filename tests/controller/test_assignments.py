@@ -146,7 +146,7 @@ def test_old_replicas_go_when_the_new_ones_are_in_sync(cluster: Cluster) -> None
     assert (row.replicas, row.isr, row.leader, row.adding, row.removing) == ((3, 4), (3, 4), 3, (), ())
 
 
-def test_a_reassignment_waited_for_a_dead_replica_that_stays(cluster: Cluster) -> None:
+def test_a_reassignment_does_not_wait_for_a_dead_replica_that_stays(cluster: Cluster) -> None:
     """It is complete when all replicas that were added are in sync, unless there will be fewer than before."""
     cluster.topic("t", (1, 2, 3))
     cluster.do(c.FenceBroker(3))
@@ -178,13 +178,13 @@ def test_a_new_reassignment_goes_on_from_the_old_one(cluster: Cluster) -> None:
     assert partition(cluster).replicas == (1, 2)
 
 
-def test_a_partition_could_not_be_reassigned_to_brokers_that_are_down(cluster: Cluster) -> None:
+def test_a_partition_can_be_reassigned_to_brokers_that_are_down(cluster: Cluster) -> None:
     cluster.topic("t", (1, 2))
     cluster.do(c.FenceBroker(3))
     assert cluster.do(c.ReassignPartition("t", 0, (3,)))["done"] is False
 
 
-def test_a_reassignment_made_a_replica_lead_that_lacks_records(cluster: Cluster) -> None:
+def test_a_reassignment_does_not_elect_a_replica_that_lacks_records(cluster: Cluster) -> None:
     cluster.topic("t", (1,))
     cluster.do(c.SetConfigs(Entity("topic", "t"), (("unclean.leader.election.enable", "true"),)))
     cluster.do(c.FenceBroker(1))

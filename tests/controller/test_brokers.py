@@ -88,7 +88,7 @@ def test_registrations_that_no_reader_could_take(cluster: Cluster, command: c.Re
         ("a\x1b[31mb", r'host "a\u001b[31mb" is neither'),
     ],
 )
-def test_a_host_that_no_client_could_connect_to_was_registered_as_it_is(cluster: Cluster, host: str, why: str) -> None:
+def test_a_host_that_no_client_could_connect_to_is_refused(cluster: Cluster, host: str, why: str) -> None:
     cluster.broker(1)
     for command in (c.RegisterBroker(2, host, 1), c.ChangeBroker(1, host=host)):
         with pytest.raises(RefusedError) as refused:
@@ -97,7 +97,7 @@ def test_a_host_that_no_client_could_connect_to_was_registered_as_it_is(cluster:
 
 
 @pytest.mark.parametrize("host", ["::1", "[::1]"])
-def test_an_ipv6_address_was_registered_with_its_brackets(cluster: Cluster, host: str) -> None:
+def test_an_ipv6_address_is_registered_without_its_brackets(cluster: Cluster, host: str) -> None:
     cluster.do(c.RegisterBroker(2, host, 1))
     assert row(cluster, 2).end_points[0].host == "::1"
 

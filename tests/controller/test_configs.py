@@ -110,7 +110,7 @@ def test_an_unknown_key_brings_the_near_one(cluster: Cluster) -> None:
     assert refused.value.details["near"] == ["retention.ms"]
 
 
-def test_topics_could_not_use_the_tiered_storage_of_the_brokers() -> None:
+def test_topics_can_use_the_tiered_storage_of_the_brokers() -> None:
     tiered = Cluster(attrs.evolve(SETTINGS, tiered_storage=True))
     tiered.broker(7)
     tiered.do(c.CreateTopic("t", configs=(("remote.storage.enable", "true"),)))

@@ -189,7 +189,7 @@ def test_a_fenced_broker_is_eligible_by_the_minimum_of_each_topic() -> None:
     assert eligible_of(cluster) == {"strict": (3,), "lenient": ()}
 
 
-def test_a_crashed_broker_that_registers_as_alive_was_elected_as_if_it_had_all_records() -> None:
+def test_a_crashed_broker_that_registers_as_alive_is_no_longer_eligible() -> None:
     cluster = cluster_with_topics(t=2)
     for broker in (3, 2):
         cluster.do(c.FenceBroker(broker))

@@ -49,7 +49,7 @@ def create(name: str, partitions: int = 30) -> c.CreateTopic:
     return c.CreateTopic(name, partitions, 1)
 
 
-def test_topics_were_created_past_the_quota(cluster: Cluster) -> None:
+def test_topic_creation_is_throttled_above_the_quota(cluster: Cluster) -> None:
     limit(cluster, (("user", "ann"),), 2)
     assert throttle_ms(cluster, create("a")) == 0  # 11 seconds' worth is 22: 8 too many
     assert throttle_ms(cluster, create("b")) == 4000
@@ -83,7 +83,7 @@ def test_a_command_that_was_only_checked_counts_as_in_kafka(cluster: Cluster) ->
     assert throttle_ms(cluster, create("a")) == 19_000
 
 
-def test_a_user_who_had_proved_who_he_is_had_no_quota(cluster: Cluster) -> None:
+def test_the_quota_of_an_authenticated_user_is_enforced(cluster: Cluster) -> None:
     limit(cluster, (("user", "ann"),), 1)
     assert throttle_ms(cluster, create("a"), by="", principal="User:ann") == 0
     assert throttle_ms(cluster, create("b"), by="", principal="User:ann") == 19_000

@@ -48,7 +48,7 @@ def test_a_text_that_no_reader_could_take_is_refused(cluster: Cluster) -> None:
     assert not decided.wrote
 
 
-def test_the_origins_of_single_requests_piled_up_in_a_leader() -> None:
+def test_old_origins_expire_from_the_cache_of_the_leader() -> None:
     cluster = Cluster()
     for number in range(100):
         cluster.now += CACHED_S / 10

@@ -54,7 +54,7 @@ def test_what_is_over_goes_within_the_hour() -> None:
 
 
 @pytest.mark.parametrize("jump_s", [3600, 2 * 86_400, 365 * 86_400, -86_400])
-def test_a_leader_whose_wall_clock_is_wrong_ended_tokens_early(jump_s: int) -> None:
+def test_tokens_expire_on_time_although_the_wall_clock_of_the_leader_is_wrong(jump_s: int) -> None:
     cluster = Cluster()
     token(cluster, "hours", expires_s=7000)
     cluster.wall_error_s = jump_s

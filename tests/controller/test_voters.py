@@ -80,7 +80,7 @@ def test_a_repeated_change_is_answered_as_the_first_time() -> None:
     assert cluster.active.take_batches() == []
 
 
-def test_a_change_was_said_to_be_done_although_its_leader_had_died_before_the_voters_were_in_the_log() -> None:
+def test_a_repeated_change_is_written_again_if_its_voter_set_never_reached_the_log() -> None:
     """The record of the request comes before the new set of voters, and was all that the next leader had."""
     cluster = cluster_at(1)
     first = cluster.submit(c.AddVoter(4), request="r1")
@@ -91,7 +91,7 @@ def test_a_change_was_said_to_be_done_although_its_leader_had_died_before_the_vo
     assert again.end_offset > first.end_offset
 
 
-def test_two_changes_in_one_turn_were_both_appended() -> None:
+def test_a_second_change_in_the_same_turn_is_refused() -> None:
     """The core would be asked for the second before it has appended the first."""
     cluster = cluster_at(1)
     assert cluster.submit(c.AddVoter(4)).wrote

@@ -43,7 +43,9 @@ async def body_of(stream):
         return json.loads(b"".join([data async for data in stream]).partition(b"\r\n\r\n")[2])
 
 
-async def test_lists_were_made_for_clients_that_had_given_up(client, send, traffic, autojump_clock, monkeypatch):
+async def test_no_list_is_computed_for_a_client_that_has_disconnected(
+    client, send, traffic, autojump_clock, monkeypatch
+):
     submitted, submit = [], client.service.submit_all
     monkeypatch.setattr(client.service, "submit_all", lambda requests: submitted.extend(requests) or submit(requests))
     async with crowd_of_lists(autojump_clock):
@@ -54,9 +56,7 @@ async def test_lists_were_made_for_clients_that_had_given_up(client, send, traff
 
 
 @pytest.mark.parametrize("kind", ["snapshot", "diff"])
-async def test_a_broker_waited_behind_all_lists_before_it_could_send_its_next_heartbeat(
-    client, send, autojump_clock, kind
-):
+async def test_the_metadata_fetch_of_a_broker_does_not_wait_behind_lists(client, send, autojump_clock, kind):
     await client.ask("BROKER REGISTER 1 host=h port=1 alive=true")
     fields = {"brokerId": 1, "offset": 1 if kind == "diff" else 10**6}
     async with crowd_of_lists(autojump_clock):
@@ -65,7 +65,7 @@ async def test_a_broker_waited_behind_all_lists_before_it_could_send_its_next_he
         assert trio.current_time() - began < 2
 
 
-async def test_a_write_timed_out_behind_lists_after_it_was_committed(send, autojump_clock):
+async def test_the_reply_to_a_write_does_not_wait_behind_lists(send, autojump_clock):
     async with crowd_of_lists(autojump_clock):
         began = trio.current_time()
         reply = await body_of(await send("POST", "/v1/brokers", '{"brokerId": 1, "brokerHost": "h", "brokerPort": 1}'))
@@ -73,7 +73,7 @@ async def test_a_write_timed_out_behind_lists_after_it_was_committed(send, autoj
         assert trio.current_time() - began < 2
 
 
-async def test_a_committed_write_whose_reply_could_not_be_made_was_called_not_applied(client, send, monkeypatch):
+async def test_a_committed_write_whose_reply_fails_is_reported_as_maybe_applied(client, send, monkeypatch):
     monkeypatch.setattr("yakt.node.reads.SLOW_MAX", 0)
     reply = await body_of(await send("POST", "/v1/brokers", '{"brokerId": 1, "brokerHost": "h", "brokerPort": 1}'))
     assert client.service.image.brokers.get(1) is not None

@@ -6,7 +6,7 @@ from yakt.image.image import MetadataImage
 from yakt.metadata import records as r
 
 
-def test_memory_grew_with_each_partition_of_a_deleted_topic():
+def test_the_partitions_of_deleted_topics_are_freed():
     image = MetadataImage()
     image.recent_changes.recording = False
 

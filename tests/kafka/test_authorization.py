@@ -115,7 +115,7 @@ def server(server: KafkaServer, broker: None) -> KafkaServer:
 
 
 @pytest.mark.parametrize("api", [api for api in APIS.values() if api.is_forwardable], ids=lambda api: api.name)
-async def test_a_forwarded_request_without_permission_was_answered(server: KafkaServer, api: Api) -> None:
+async def test_a_forwarded_request_without_permission_is_refused(server: KafkaServer, api: Api) -> None:
     """Every API that brokers forward is tested, those that only read too, and any that is added."""
     client = await server.connect()
     offset = server.service.applied_end_offset
@@ -283,7 +283,7 @@ async def test_the_configs_of_a_new_topic_are_shown_only_with_permission(server:
     ("host", "named"),
     [("2001:db8::1", "2001:db8:0:0:0:0:0:1"), ("::ffff:10.0.0.7", "10.0.0.7"), ("10.0.0.7", "10.0.0.7")],
 )
-async def test_an_acl_for_an_ipv6_host_did_not_match(server: KafkaServer, host: str, named: str) -> None:
+async def test_an_acl_for_an_ipv6_host_matches_its_client(server: KafkaServer, host: str, named: str) -> None:
     """ACLs have the address as Java writes it."""
     client = await server.connect()
     await grant(server, ("CREATE", "topic/t1", named))
@@ -330,7 +330,7 @@ async def test_a_fetch_that_waited_brings_nothing_once_its_permission_has_ended(
 
 
 @pytest.mark.usefixtures("autojump_clock")
-async def test_describe_cluster_answered_after_its_permission_had_ended() -> None:
+async def test_a_waiting_describe_cluster_is_refused_once_its_permission_is_revoked() -> None:
     async with running_follower() as follower, trio.open_nursery() as nursery:
         image = follower.service.image
         acl = record("cluster/kafka-cluster", "ALTER")

@@ -245,7 +245,7 @@ def test_the_response_lists_the_features_below_version_2(version: int, told: lis
     assert (refused.error_code, refused.results) == (41, ())
 
 
-async def test_a_follower_answered_not_leader_for_a_topic_that_does_not_exist(
+async def test_a_follower_reports_an_unknown_topic_as_unknown(
     autojump_clock: trio.testing.MockClock,
 ) -> None:
     async with running_follower() as follower:

@@ -69,7 +69,7 @@ async def test_the_source_of_a_config(server: KafkaServer) -> None:
         assert {one.name: one.config_source for one in found.configs} == sources
 
 
-async def test_a_topic_without_a_config_showed_kafkas_default_instead_of_the_clusters(server: KafkaServer) -> None:
+async def test_a_topic_without_a_config_shows_the_default_of_the_cluster(server: KafkaServer) -> None:
     """min.insync.replicas of the cluster and message.max.bytes of this controller are in force for each topic."""
     client = await server.connect()
     for name, key, value in (("", "min.insync.replicas", "2"), (str(server.node.id), "message.max.bytes", "5000")):

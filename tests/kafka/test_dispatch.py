@@ -176,7 +176,7 @@ async def test_a_fetch_is_parked_and_noop_records_are_written_while_there_is_an_
     assert server.node.driver.core.log_end_offset <= grown + 2
 
 
-async def test_a_fetch_below_version_18_learned_of_a_commit_half_a_second_late(
+async def test_a_fetch_below_version_18_learns_of_a_commit_at_once(
     server: KafkaServer, autojump_clock: trio.testing.MockClock
 ) -> None:
     """Such a Fetch does not have the high watermark that the broker knows. The connection remembers it."""
@@ -315,7 +315,7 @@ async def test_a_fetch_waits_until_the_address_of_the_leader_is_known(autojump_c
         assert trio.current_time() - began == pytest.approx(0.3)
 
 
-async def test_describe_cluster_during_an_election_made_tools_fail_after_a_minute(
+async def test_describe_cluster_during_an_election_waits_for_the_new_controller(
     autojump_clock: trio.testing.MockClock,
 ) -> None:
     """They do not ask again after a response without a controller."""

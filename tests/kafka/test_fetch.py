@@ -109,7 +109,7 @@ def test_the_response_names_the_leader_and_its_address() -> None:
 
 
 @pytest.mark.parametrize("leader", [None, LEADER])
-def test_a_leader_without_an_address_made_brokers_exit(leader: NodeId | None) -> None:
+def test_a_leader_without_an_address_is_not_named_to_brokers(leader: NodeId | None) -> None:
     """Such a leader is not named. The epoch is."""
     response = raft.FetchResponse(error=raft.Error.NOT_LEADER_OR_FOLLOWER, leader_id=leader, epoch=Epoch(5))
     answer = fetch.answer_fetch(response, lambda _: None)

@@ -108,7 +108,7 @@ async def test_the_number_of_connections_is_limited() -> None:
         nursery.cancel_scope.cancel()
 
 
-async def test_a_connection_was_set_up_for_a_client_that_had_given_up(server, autojump_clock, monkeypatch):
+async def test_no_connection_is_set_up_for_a_client_that_has_disconnected(server, autojump_clock, monkeypatch):
     served = []
     monkeypatch.setattr(listener, "DirectStream", served.append)
     listeners, traffic = await trio.open_tcp_listeners(0, host="127.0.0.1"), Traffic()
@@ -123,7 +123,7 @@ async def test_a_connection_was_set_up_for_a_client_that_had_given_up(server, au
     assert not served
 
 
-async def test_the_isr_changes_of_brokers_stood_in_one_line_with_the_writes_of_clients(server, autojump_clock):
+async def test_isr_changes_do_not_wait_behind_the_requests_of_clients(server, autojump_clock):
     client = await server.connect()
     await client.ask(apis.API_VERSIONS, 4, VERSIONS)
     async with crowd_of_lists(autojump_clock, budget.REQUESTS):
@@ -287,7 +287,7 @@ async def test_a_broker_of_another_cluster_is_logged(server: KafkaServer) -> Non
 
 
 @pytest.mark.parametrize("api", [apis.CREATE_TOPICS, apis.BROKER_HEARTBEAT, apis.ENVELOPE], ids=lambda api: api.name)
-async def test_a_fault_in_answering_one_client_ended_the_node(
+async def test_a_fault_in_answering_a_client_fails_only_that_request(
     server: KafkaServer, monkeypatch: pytest.MonkeyPatch, api: apis.Api
 ) -> None:
     """The client gets an error, and the connection stays open: a broker would repeat the request on a new one."""

@@ -114,7 +114,7 @@ async def catch_up(server: KafkaServer, client: Client, broker: int, seen: list[
             offset = server.node.store.read(Offset(offset), server.node.driver.high_watermark, SIZE)[-1].end_offset
 
 
-async def test_brokers_that_read_the_whole_log_made_the_leader_lose_its_leadership(
+async def test_brokers_that_read_the_whole_log_do_not_stall_the_leader(
     server: KafkaServer, work: Counter[str], slow_responses: None
 ) -> None:
     """They share the reads, no pass is long, nobody waits until it gives up, and a write does not wait for them."""
@@ -178,7 +178,9 @@ async def test_a_heartbeat_does_not_wait_for_a_crowd_of_requests(server: KafkaSe
     assert passes.seconds < 0.05
 
 
-async def test_a_write_stood_behind_the_first_requests_of_a_crowd(server: KafkaServer, slow_responses: None) -> None:
+async def test_a_known_client_does_not_wait_behind_the_first_requests_of_many_others(
+    server: KafkaServer, slow_responses: None
+) -> None:
     known, clients = await server.connect(), [await server.connect() for _ in range(1000)]
     request = connections.ApiVersionsRequest("a", "1")
     await known.ask(apis.API_VERSIONS, 3, request)
@@ -191,7 +193,7 @@ async def test_a_write_stood_behind_the_first_requests_of_a_crowd(server: KafkaS
         assert trio.current_time() - began < 0.25
 
 
-async def test_a_write_stood_behind_the_fetches_of_all_brokers(server, monkeypatch, autojump_clock) -> None:
+async def test_a_request_does_not_wait_behind_the_fetches_of_all_brokers(server, monkeypatch, autojump_clock) -> None:
     read_fetch, request = translation.read_fetch, connections.ApiVersionsRequest("a", "1")
     monkeypatch.setattr(translation, "read_fetch", lambda *given: autojump_clock.jump(0.001) or read_fetch(*given))
     known, clients = await server.connect(), [await server.connect() for _ in range(1000)]
@@ -206,7 +208,7 @@ async def test_a_write_stood_behind_the_fetches_of_all_brokers(server, monkeypat
 
 
 @pytest.mark.parametrize("others", [0, catch_up_slots.SLOTS])
-async def test_a_few_brokers_fell_seconds_behind_large_commands(server, monkeypatch, others) -> None:
+async def test_fetch_responses_are_made_smaller_only_if_there_are_many_brokers(server, monkeypatch, others) -> None:
     """Only a crowd gets small responses."""
     monkeypatch.setattr(fetches, "CROWD_SIZE_MAX", 1)
     start, answers = server.node.driver.high_watermark, []
@@ -218,7 +220,7 @@ async def test_a_few_brokers_fell_seconds_behind_large_commands(server, monkeypa
     assert len(split(answers[0].records)) == (1 if others else 5)
 
 
-async def test_a_piece_of_the_log_was_encoded_again_after_each_commit(server, work, autojump_clock) -> None:
+async def test_an_encoded_piece_of_the_log_is_reused_after_later_commits(server, work, autojump_clock) -> None:
     """Only a tool needs the high watermark of this moment."""
     await fill(server)
     answers: list[Any] = []
@@ -233,7 +235,9 @@ async def test_a_piece_of_the_log_was_encoded_again_after_each_commit(server, wo
 @pytest.mark.parametrize(
     ("client_id", "piece", "lines"), [("c", 10, 0), ("c" * 32_000, 4000, 1)], ids=["small", "large"]
 )
-async def test_each_piece_of_a_request_stood_behind_all_lists(server, autojump_clock, client_id, piece, lines) -> None:
+async def test_a_request_that_arrives_in_pieces_waits_behind_lists_at_most_once(
+    server, autojump_clock, client_id, piece, lines
+) -> None:
     """A small request never stands in their line, and a large one once."""
     await register(server, 11)
     broker = await server.connect(is_lockstep=True)
@@ -247,7 +251,7 @@ async def test_each_piece_of_a_request_stood_behind_all_lists(server, autojump_c
         assert trio.current_time() - began < 2 + 10 * lines
 
 
-async def test_a_former_leader_said_for_minutes_that_brokers_wait_for_a_place(server, monkeypatch, autojump_clock):
+async def test_no_broker_counts_as_waiting_for_a_slot_after_a_change_of_leader(server, monkeypatch, autojump_clock):
     """They go to the next leader, and leave their connections open."""
     await fill(server)
     monkeypatch.setattr(catch_up_slots, "SLOTS", 1)
@@ -293,7 +297,7 @@ async def test_writes_of_one_pass_share_a_batch(server: KafkaServer, autojump_cl
     assert [batch.count for batch in server.node.store.read(start, Offset(start + 64), 1 << 20)] == [64]
 
 
-async def test_heartbeats_of_starting_brokers_kept_them_from_catching_up(
+async def test_heartbeats_of_starting_brokers_are_delayed_up_to_a_limit(
     server: KafkaServer, autojump_clock: trio.testing.MockClock
 ) -> None:
     """Each asks again 10 ms after it hears that it is behind. The more there are, the later they hear it."""

@@ -97,7 +97,7 @@ async def test_a_broker_gets_no_records_once_its_login_has_ended(server) -> None
 
 
 @pytest.mark.parametrize("is_pipelined", [False, True])
-async def test_a_request_of_an_unknown_version_after_a_fetch_ended_the_node(server, is_pipelined) -> None:
+async def test_an_unknown_version_after_a_fetch_is_refused_and_fetching_continues(server, is_pipelined) -> None:
     client = await server.connect(is_direct=True)
     end = await follow(server, client)
     await write(server)

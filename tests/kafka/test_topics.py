@@ -157,7 +157,7 @@ async def test_a_topic_with_too_many_partitions(server: KafkaServer) -> None:
     assert [topic.error_code for topic in answer.topics] == [44]
 
 
-async def test_the_quota_for_controller_mutations_was_not_enforced(
+async def test_the_quota_for_controller_mutations_is_enforced(
     server: KafkaServer, autojump_clock: trio.testing.MockClock
 ) -> None:
     """As in Kafka (KIP-599), a client may exceed its quota once, and is then refused until it has made up for it."""
@@ -215,13 +215,13 @@ async def created(server: KafkaServer, *topics: wire.CreatableTopic) -> list[int
     return [topic.error_code for topic in answer.topics]
 
 
-async def test_a_name_that_collides_was_taken_if_both_had_been_created_in_one_request(server: KafkaServer) -> None:
+async def test_a_colliding_name_is_refused_even_if_both_were_once_created_together(server: KafkaServer) -> None:
     assert await created(server, counted("a.b", 1), counted("a_b", 1)) == [0, 0]
     await server.service.submit(Request(c.DeleteTopic("a_b")))
     assert await created(server, counted("a_b", 1)) == [17]
 
 
-async def test_an_existing_topic_was_refused_for_its_counts_and_not_as_existing(server: KafkaServer) -> None:
+async def test_an_existing_topic_is_reported_before_invalid_counts(server: KafkaServer) -> None:
     assert await created(server, counted("a", 1)) == [0]
     for again in (counted("a", 0), wire.CreatableTopic("a", 1, 0), wire.CreatableTopic("a", 1, 99)):
         assert await created(server, again) == [36]

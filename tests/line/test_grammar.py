@@ -326,7 +326,7 @@ def test_usage_faults_are_found_without_a_server() -> None:
         assert (usage_fault(line) or "").startswith("ERR ")
 
 
-def test_a_quota_that_cannot_be_stored_exactly_was_changed_in_silence() -> None:
+def test_a_quota_that_cannot_be_stored_exactly_is_refused() -> None:
     assert "the nearest number that can be stored is 9007199254740992" in refused(
         "QUOTA SET user=a producer_byte_rate=9007199254740993"
     )
@@ -335,7 +335,7 @@ def test_a_quota_that_cannot_be_stored_exactly_was_changed_in_silence() -> None:
     )
 
 
-def test_a_denial_for_an_ipv6_host_had_no_effect() -> None:
+def test_the_ipv6_host_of_an_acl_is_written_as_java_writes_it() -> None:
     """Kafka compares hosts as Java writes them, without leaving zeros out."""
     for host in ("2001:db8::7", "[2001:DB8::7]", "2001:db8:0:0:0:0:0:7"):
         command = asked(f"ACL ADD topic/t principal=User:a operation=READ permission=DENY host={host}").command

@@ -50,9 +50,7 @@ def test_every_default_is_valid(key: ConfigKey) -> None:
         ("share.delivery.count.limit", "1", 40),
     ],
 )
-def test_group_configs_out_of_range_made_brokers_ignore_all_configs_of_the_group(
-    name: str, value: str, code: int | None
-) -> None:
+def test_group_configs_out_of_range_are_refused(name: str, value: str, code: int | None) -> None:
     assert refused("group", {}, {name: value}) == code
 
 
@@ -68,7 +66,7 @@ def test_group_configs_out_of_range_made_brokers_ignore_all_configs_of_the_group
         ("streams.assignment.interval.ms", "0"),
     ],
 )
-def test_group_configs_of_new_releases_were_unknown(name: str, value: str) -> None:
+def test_group_configs_of_new_releases_are_accepted(name: str, value: str) -> None:
     assert refused("group", {}, {name: value}) is None
 
 
@@ -122,7 +120,7 @@ def test_client_metrics_are_matched_by_patterns_of_java(pattern: str, is_java: b
         ("group", "share.auto.offset.reset", "by_duration:PT9999999999999999999S"),
     ],
 )
-def test_values_that_only_python_can_read_made_brokers_ignore_all_configs(kind: str, name: str, value: str) -> None:
+def test_values_that_only_python_can_read_are_refused(kind: str, name: str, value: str) -> None:
     assert refused(kind, {}, {name: value}) == 40
 
 
@@ -137,7 +135,7 @@ def test_values_that_only_python_can_read_made_brokers_ignore_all_configs(kind: 
     ],
     ids=str,
 )
-def test_a_topic_with_configs_of_another_release_could_not_be_changed(stored: dict[str, str]) -> None:
+def test_a_topic_with_configs_of_another_release_can_be_changed(stored: dict[str, str]) -> None:
     assert refused("topic", stored, {**stored, "retention.ms": "3600000"}) is None
     assert refused("topic", stored, {}) is None
 
@@ -151,11 +149,11 @@ def test_configs_of_3_9_are_known(name: str) -> None:
 TIERED = {"remote.storage.enable": "true"}
 
 
-def test_the_configs_of_a_topic_with_tiered_storage_could_not_be_changed() -> None:
+def test_the_configs_of_a_topic_with_tiered_storage_can_be_changed() -> None:
     assert refused("topic", TIERED, {**TIERED, "retention.ms": "3600000"}) is None
 
 
-def test_tiered_storage_was_turned_off_without_deleting_the_remote_data() -> None:
+def test_tiered_storage_can_be_turned_off_only_if_the_remote_data_is_deleted() -> None:
     assert refused("topic", TIERED, {"remote.storage.enable": "false"}) == 40
     assert refused("topic", TIERED, {}) == 40
     deleting = {"remote.storage.enable": "false", "remote.log.delete.on.disable": "true"}

@@ -14,6 +14,6 @@ def test_the_error_of_the_kernel_is_found_behind_that_of_trio() -> None:
     assert connect_error(failure).strerror == "No route to host"
 
 
-def test_a_host_without_an_address_was_an_unknown_error() -> None:
+def test_a_failed_name_lookup_keeps_its_error_message() -> None:
     unknown = socket.gaierror(socket.EAI_NONAME, "Name or service not known")
     assert connect_error(unknown).strerror == "Name or service not known"

@@ -137,7 +137,9 @@ async def test_a_fault_in_deciding_is_answered_logged_and_named_by_health(
     assert "reasons=[]" in await client.text("HEALTH")
 
 
-async def test_a_fault_in_fencing_ended_the_leader(client: Client, monkeypatch: pytest.MonkeyPatch) -> None:
+async def test_a_fault_in_fencing_is_reported_and_retried_while_writes_continue(
+    client: Client, monkeypatch: pytest.MonkeyPatch
+) -> None:
     await client.text("BROKER REGISTER 1 host=h port=1 session=1000 alive=true")
     await client.text("TOPIC CREATE t partitions=2")
     with monkeypatch.context() as patched:

@@ -121,7 +121,7 @@ def test_commands_are_decided_while_many_partitions_of_a_dead_broker_are_moved(m
 
 
 @pytest.mark.parametrize("partitions", [1200, 3000])
-def test_new_topics_gave_a_dead_broker_replicas_faster_than_it_was_fenced(partitions: int) -> None:
+def test_a_dead_broker_is_fenced_although_new_topics_keep_giving_it_replicas(partitions: int) -> None:
     """Once it is fenced, there is no broker for the other topics. A small write is not held up meanwhile."""
     cluster = Cluster(size=1)
     leader = cluster.elect()
@@ -141,7 +141,7 @@ def test_new_topics_gave_a_dead_broker_replicas_faster_than_it_was_fenced(partit
     assert other.answer.pairs["offset"] < created[-1].answer.pairs["offset"]
 
 
-def test_small_writes_were_blamed_for_a_large_command_of_the_same_turn() -> None:
+def test_small_writes_are_not_held_back_for_a_large_command_of_the_same_turn() -> None:
     cluster = Cluster(size=1)
     leader = cluster.elect()
     register(cluster, leader, 1)
@@ -163,7 +163,7 @@ def test_small_writes_were_blamed_for_a_large_command_of_the_same_turn() -> None
 
 
 @pytest.mark.parametrize("obstacle", ["nothing", "a sync", "a large command"])
-def test_a_heartbeat_without_permission_kept_a_dead_broker_alive(monkeypatch: pytest.MonkeyPatch, obstacle) -> None:
+def test_a_heartbeat_without_permission_does_not_extend_the_session(monkeypatch: pytest.MonkeyPatch, obstacle) -> None:
     monkeypatch.setattr("yakt.controller.active.PIECE_RECORDS", 1)
     monkeypatch.setattr("yakt.controller.record_writer.PIECE_CHANGES", 1)
     cluster = Cluster()
@@ -185,7 +185,7 @@ def test_a_heartbeat_without_permission_kept_a_dead_broker_alive(monkeypatch: py
     assert asking.results == [refusal]
 
 
-def test_a_heartbeat_that_was_only_checked_kept_a_dead_broker_alive() -> None:
+def test_a_heartbeat_that_is_only_checked_does_not_extend_the_session() -> None:
     cluster = Cluster()
     leader = cluster.elect()
     register(cluster, leader, 1)
@@ -228,7 +228,7 @@ def test_commands_without_time_in_this_turn_are_decided_in_a_later_one() -> None
 
 @pytest.mark.parametrize("line", [None, "BROKER FENCE 1", "BROKER UNREGISTER 1", "BROKER HEARTBEAT 1 shutdown=true"])
 @pytest.mark.parametrize("partitions", [200, 1500])
-def test_the_changes_of_a_broker_had_more_bytes_than_a_batch_and_ended_the_leader(monkeypatch, line, partitions):
+def test_a_broker_leaves_all_isrs_even_if_the_changes_exceed_one_batch(monkeypatch, line, partitions):
     cluster = Cluster()
     leader = cluster.elect()
     register(cluster, leader, 1)

@@ -265,7 +265,7 @@ async def test_fetch_waits_for_a_change(client: Client, nursery: trio.Nursery) -
 
 
 @pytest.mark.parametrize("woken_by", ["its confirmation", "a change", "the end of its wait"])
-async def test_waiting_fetches_were_all_answered_in_one_pass(client, autojump_clock, monkeypatch, woken_by) -> None:
+async def test_waiting_fetches_are_answered_in_short_passes(client, autojump_clock, monkeypatch, woken_by) -> None:
     """So long a pass makes the voters take their leader for dead."""
     await client.ask("CONFIG SET client-metrics/a metrics=1")
     since, answer = client.service.applied_end_offset - (woken_by == "its confirmation"), reads.answer
@@ -290,7 +290,7 @@ async def test_waiting_fetches_were_all_answered_in_one_pass(client, autojump_cl
 
 
 @pytest.mark.parametrize("line", ["TOPIC LIST", "TOPIC LIST min=1"])
-async def test_lists_that_were_confirmed_together_made_one_long_pass(
+async def test_lists_that_are_confirmed_together_are_answered_in_short_passes(
     client: Client, autojump_clock, monkeypatch: pytest.MonkeyPatch, line: str
 ) -> None:
     answer, replies = submissions.answer, []

@@ -81,7 +81,9 @@ async def test_nothing_is_trimmed_after_a_skip(skipped: int, monkeypatch: pytest
     assert bool(cleaned_at) is not bool(skipped)
 
 
-async def test_memory_grew_with_removals_that_the_retention_had_deleted(monkeypatch: pytest.MonkeyPatch) -> None:
+async def test_removals_are_forgotten_once_the_retention_has_deleted_their_records(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
     node = Cluster(size=1).elect()
     image, removed_at = node.driver.loader.image, []
     for name in "abc":

@@ -43,7 +43,7 @@ async def test_it_keeps_to_a_deadline_that_has_moved(timed, later_s):
     assert timed.called_at == [pytest.approx(first + later_s)]
 
 
-async def test_it_woke_up_after_each_write_for_a_deadline_that_the_next_one_had_made_needless(timed):
+async def test_the_timer_does_not_wake_up_for_a_deadline_that_was_postponed(timed):
     steps = Steps()
     trio.lowlevel.add_instrument(steps)
     for _ in range(10):

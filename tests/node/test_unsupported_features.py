@@ -46,7 +46,7 @@ def append(node: Node, *records: Record) -> None:
         ),
     ],
 )
-def test_a_node_led_with_a_log_at_an_unknown_level(name: str, level: int, reason: str) -> None:
+def test_a_node_refuses_to_start_with_a_log_at_an_unknown_level(name: str, level: int, reason: str) -> None:
     """It now refuses to start, so it neither votes nor leads."""
     cluster = Cluster(size=1)
     [node] = cluster.up()
@@ -72,7 +72,7 @@ def test_all_unknown_levels_are_named_with_the_way_out() -> None:
     assert "(kafka-features.sh downgrade --feature share.version=2)" in second
 
 
-def test_a_log_was_refused_although_the_unknown_level_had_been_lowered() -> None:
+def test_a_log_is_accepted_if_its_unknown_level_was_lowered_again() -> None:
     cluster = Cluster(size=1)
     [node] = cluster.up()
     cluster.kill(node)

@@ -15,7 +15,7 @@ pytestmark = pytest.mark.processes
 api = pytest.importorskip("playwright.sync_api")
 
 
-def test_the_node_did_not_answer_a_page_with_a_password_in_its_url(browser: Any, tmp_path: Path) -> None:
+def test_the_page_works_with_a_password_in_its_url(browser: Any, tmp_path: Path) -> None:
     (tmp_path / "password").write_text("apple\n")
     access = AccessConfig(
         required=True, super_users=("User:admin",), first_user="admin", first_password_file=tmp_path / "password"

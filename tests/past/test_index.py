@@ -189,7 +189,7 @@ async def test_indexing_leaves_most_of_the_time_to_other_work(nursery, autojump_
     assert 0.05 < len(steps) * 0.005 / history.QUIET_S < 0.3
 
 
-async def test_an_old_fencing_was_told_as_that_of_an_unregistered_broker(
+async def test_a_past_fencing_is_still_described_as_fencing_after_the_broker_is_unregistered(
     nursery: trio.Nursery, autojump_clock: trio.testing.MockClock
 ) -> None:
     client = make_client(Cluster(size=1, trio_clock=True).up()[0], nursery)
@@ -236,21 +236,21 @@ def topic(isr: tuple[int, ...], adding: tuple[int, ...] = (), removing: tuple[in
     return [r.TopicRecord("t", ID), partition]
 
 
-def test_a_broker_that_kafka_fenced_was_said_to_have_fallen_behind() -> None:
+def test_a_broker_that_kafka_fenced_is_distinguished_from_one_that_fell_behind() -> None:
     shrink = r.PartitionChangeRecord(partition_id=0, topic_id=ID, isr=(1,))
     fence = r.BrokerRegistrationChangeRecord(broker_id=2, broker_epoch=2, fenced=1)
     assert kafkas_log(topic((1, 2)), [shrink, fence])[2].startswith("broker 2, fenced, left")
     assert kafkas_log(topic((1, 2)), [shrink], [fence])[2].startswith("broker 2, which had fallen behind, left")
 
 
-def test_the_leader_of_a_finished_reassignment_was_said_to_be_out_of_sync() -> None:
+def test_the_leader_of_a_finished_reassignment_is_not_described_as_out_of_sync() -> None:
     done = r.PartitionChangeRecord(
         partition_id=0, topic_id=ID, isr=(2,), leader=2, replicas=(2,), adding_replicas=(), removing_replicas=()
     )
     assert kafkas_log(topic((1,), (2,), (1,)), [done])[2] == "t:0 is now led by broker 2; t:0 has moved to broker 2"
 
 
-def test_topics_from_zookeeper_were_said_to_be_created() -> None:
+def test_migrated_topics_are_described_as_coming_from_zookeeper() -> None:
     said = kafkas_log([r.BeginTransactionRecord(name="ZK Migration")], topic((1, 2)), [r.EndTransactionRecord()])
     assert said == ["topic t came from ZooKeeper", "t:0 came from ZooKeeper, on brokers 1 and 2, led by broker 1"]
 

@@ -100,7 +100,7 @@ def count_cuts(monkeypatch):
     return batches
 
 
-async def test_the_first_blame_after_a_restart_indexed_everything_again(node, monkeypatch):
+async def test_the_first_blame_after_a_restart_uses_the_stored_index(node, monkeypatch):
     node.write([config("m")])
     node.snapshot(config("m"))
     node.write([config("m", "y")], *([config(f"other{number}")] for number in range(2000)))
@@ -111,7 +111,7 @@ async def test_the_first_blame_after_a_restart_indexed_everything_again(node, mo
     assert len(indexed) <= pieces.PIECE_RECORDS
 
 
-async def test_an_idle_cluster_without_an_index_decoded_each_no_op(node, monkeypatch):
+async def test_blame_skips_most_no_op_records_even_without_an_index(node, monkeypatch):
     idle = [[r.NoOpRecord()]] * 5000
     node.write(*idle, [config("m")], *idle)
     indexed = count_cuts(monkeypatch)
@@ -294,7 +294,7 @@ async def test_a_file_that_was_deleted_under_a_running_node_is_written_again(nod
     assert [one.end for one in Frames(lenient=False).decode(node.file.read_bytes())] == [301, 601]
 
 
-async def test_blame_lost_the_sender_after_the_first_piece_of_a_batch(node):
+async def test_blame_finds_the_sender_in_every_piece_of_a_batch(node):
     first = [with_origin(r.TopicRecord("t", ID), OriginTag(601, by="ann")), *map(partition, range(600))]
     node.write([config("m"), *first, *map(partition, range(600, 900))])
     for _ in range(2):
@@ -305,7 +305,7 @@ async def test_blame_lost_the_sender_after_the_first_piece_of_a_batch(node):
 
 
 @pytest.mark.parametrize("fault", [KeyError, IndexError])
-async def test_a_fault_while_a_snapshot_is_loaded_was_answered_as_offset_compacted(node, monkeypatch, fault):
+async def test_a_fault_in_loading_a_snapshot_is_not_reported_as_offset_compacted(node, monkeypatch, fault):
     def fail(*_arguments, **_options):
         raise fault("a fault")
 
@@ -319,7 +319,7 @@ async def test_a_fault_while_a_snapshot_is_loaded_was_answered_as_offset_compact
             await node.blame("m")
 
 
-async def test_a_fault_while_indexing_was_dropped_without_a_log_line(node, monkeypatch, nursery, autojump_clock):
+async def test_a_fault_in_indexing_is_logged(node, monkeypatch, nursery, autojump_clock):
     warned = []
     monkeypatch.setattr(history, "logger", SimpleNamespace(warning=lambda _, reason: warned.append(reason)))
     monkeypatch.setattr(pieces, "keys_in", lambda _: {}["key"])

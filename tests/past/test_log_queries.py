@@ -652,7 +652,7 @@ def test_changes_of_one_offset_are_on_one_page() -> None:
     assert [log_queries._end_of_page(rows, limit) for limit in (1, 2, 3, 4, 5, 6)] == [1, 4, 4, 4, 5, 5]
 
 
-async def test_the_history_of_an_acl_showed_its_author_as_the_one_it_permits(client: Living) -> None:
+async def test_the_history_of_an_acl_distinguishes_its_author_from_its_principal(client: Living) -> None:
     parsed = grammar.parse(b"ACL ADD topic/t principal=User:bob operation=READ", Origin(principal="User:alice"))
     await client.service.submit(parsed.request)
     rows = (await answer(client, "HISTORY user/bob")).rows

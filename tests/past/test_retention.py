@@ -12,7 +12,7 @@ from yakt.storage.store import RETAINED_SNAPSHOTS, LogLimits
 @pytest.mark.parametrize(
     ("free", "rounds", "is_whole"), [(None, 3, False), (1 << 30, 3, True), (0, 3, False), (1 << 30, 20, False)]
 )
-async def test_a_restart_of_the_brokers_of_a_large_cluster_left_no_history(
+async def test_history_survives_broker_restarts_within_the_limits_of_disk_and_snapshots(
     nursery: trio.Nursery, autojump_clock: trio.testing.MockClock, free: int | None, rounds: int, is_whole: bool
 ) -> None:
     limits = LogLimits(segment_bytes=4096, retention_bytes=4096, free_bytes=None if free is None else lambda: free)

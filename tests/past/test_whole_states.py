@@ -96,7 +96,7 @@ async def fill(client, topics):
 
 
 @pytest.mark.slow
-async def test_questions_about_whole_past_states_doubled_the_memory(client, monkeypatch):
+async def test_concurrent_queries_of_whole_past_states_use_less_memory_than_one_image(client, monkeypatch):
     offset = await fill(client, 40)
     await client.ask(f"SUMMARY at={offset + 8}")  # what is compiled or cached at first use is not counted
     pause_after_each_piece(monkeypatch)
@@ -118,7 +118,7 @@ async def test_questions_about_whole_past_states_doubled_the_memory(client, monk
     assert peak < 20_000 * 200, "a plain image takes 400 bytes for each partition, and reading a snapshot 2 MB"
 
 
-async def test_a_slow_watcher_kept_a_whole_past_state_alive(client, monkeypatch):
+async def test_a_slow_watcher_does_not_keep_a_whole_past_state_in_memory(client, monkeypatch):
     monkeypatch.setattr(history, "PIECE_CHANGES", 1)
     await client.say("TOPIC CREATE t partitions=3")
     past = client.service.node.history
@@ -152,7 +152,7 @@ async def test_a_whole_past_state_is_refused_while_memory_is_short(client, monke
     assert (await client.ask(f"SUMMARY at={offset}")).pairs["partitions"] == 1000
 
 
-async def test_a_watch_that_ended_for_lack_of_memory_was_told_that_it_was_too_slow(client, monkeypatch, tmp_path):
+async def test_a_watch_that_ends_for_lack_of_memory_reports_that_reason(client, monkeypatch, tmp_path):
     monkeypatch.setattr(history, "ROOM_RECORDS", 300)
     offset = await fill(client, 2)
     machine(tmp_path, monkeypatch, {"proc/meminfo": "MemTotal: 1048576 kB\nMemAvailable: 51200 kB\n"})

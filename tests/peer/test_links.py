@@ -482,7 +482,7 @@ async def test_three_nodes_on_real_sockets() -> None:
             nursery.cancel_scope.cancel()
 
 
-async def test_a_node_was_cut_off_from_a_leader_that_its_configuration_did_not_name() -> None:
+async def test_a_node_connects_to_a_peer_that_its_configuration_does_not_name() -> None:
     """Node 3 knows node 2 alone. Nodes 1 and 2 know each other, and node 1 has moved since node 2 was configured."""
     listeners = {node: (await trio.open_tcp_listeners(0, host="127.0.0.1"))[0] for node in (1, 2, 3)}
     addresses = {node: f"127.0.0.1:{listener.socket.getsockname()[1]}" for node, listener in listeners.items()}
@@ -504,7 +504,7 @@ async def test_a_node_was_cut_off_from_a_leader_that_its_configuration_did_not_n
             nursery.cancel_scope.cancel()
 
 
-async def test_a_node_whose_configuration_names_only_nodes_that_are_gone_had_no_leader() -> None:
+async def test_a_node_whose_configured_peers_are_gone_dials_a_voter_that_connects_to_it() -> None:
     """It has lost its disk, and the voters of today are connected to it."""
     listeners = {node: (await trio.open_tcp_listeners(0, host="127.0.0.1"))[0] for node in (1, 3)}
     addresses = {node: f"127.0.0.1:{listener.socket.getsockname()[1]}" for node, listener in listeners.items()}
@@ -558,13 +558,13 @@ async def test_a_refused_tcp_connection_is_logged_in_one_line_with_its_address()
     assert lines[0]["reason"] == f"127.0.0.1:{port}: Connection refused"
 
 
-async def test_a_told_address_that_is_none_ended_the_node() -> None:
+async def test_dialling_an_invalid_address_raises_an_os_error() -> None:
     """Only an OSError makes the node try again."""
     with pytest.raises(OSError, match="'nonsense' is not a valid address: "):
         await dial_text("nonsense")()
 
 
-async def test_a_leader_that_removed_itself_did_not_answer_what_was_forwarded_to_it() -> None:
+async def test_a_leader_that_removes_itself_still_answers_forwarded_commands() -> None:
     """The link was cancelled as soon as the log no longer named the node, and nobody was told."""
     listeners = {node: (await trio.open_tcp_listeners(0, host="127.0.0.1"))[0] for node in (1, 2)}
     one, two = Node(identity(1), {}), Node(identity(2), {})

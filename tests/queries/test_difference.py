@@ -132,7 +132,7 @@ def test_a_topic_made_again_is_told_once_and_what_it_has_no_more_is_deleted() ->
     ]
 
 
-def test_changes_from_the_log_could_not_be_read_once_a_topic_was_deleted() -> None:
+def test_changes_from_the_log_can_include_the_deletion_of_an_older_topic() -> None:
     """FETCH since= failed with a KeyError where the range had the deletion of a topic that existed before."""
     cluster = Cluster()
     cluster.broker(1)

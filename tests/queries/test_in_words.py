@@ -98,7 +98,7 @@ def test_partition_changes(cluster: Cluster, change: dict[str, Any], words: str)
     assert in_words(told) == f"orders:0 {words}"
 
 
-def test_a_replica_that_was_moved_away_was_said_to_have_fallen_behind(cluster: Cluster) -> None:
+def test_a_replica_that_was_moved_away_is_not_described_as_lagging(cluster: Cluster) -> None:
     assert said(cluster, c.ReassignPartition("orders", 0, (3, 1))) == ["orders:0 is now on brokers 3 and 1"]
 
 

@@ -234,7 +234,7 @@ def after_meeting(script):
     }
 
 
-def test_a_node_that_had_given_way_stopped_the_majority_after_a_power_cut():
+def test_a_node_that_has_given_way_does_not_stop_the_majority_after_a_power_cut():
     mistake = "cluster 3 founding_wait=0.3\nstart\nrun 500ms\ncrash 3\npropose 1 20\nrun 200ms\nrecover 3\n"
     power_cut = "crash 1\ncrash 2\ncrash 3\nrestart 3\nrun 500ms\nrestart 1\nrestart 2"
     leaders, stopped = after_meeting(f"{mistake}restart 3\nrun 2s\npropose 1\nrun 200ms\n{power_cut}")
@@ -384,7 +384,7 @@ def test_a_follower_names_a_new_leader_to_a_broker_before_its_own_first_fetch_is
     assert (sent.message.leader_id, sent.message.epoch) == (2, 6)
 
 
-def test_a_follower_that_met_a_mistaken_node_before_its_leader_never_voted_again():
+def test_a_follower_that_meets_a_wrongly_recovered_node_before_its_leader_does_not_stop():
     mistake = "cluster 5\nstart\nrun 500ms\ncrash 5\npropose 1 20\nrun 200ms\nrecover 5\nrestart 5 alone"
     leaders, stopped = after_meeting(
         f"{mistake}\ncrash 2\nrestart 2 alone\nmeet 2 5\nmeet 1 5\nmeet 3 5\nmeet 4 5\nmeet 1 2"
@@ -392,7 +392,7 @@ def test_a_follower_that_met_a_mistaken_node_before_its_leader_never_voted_again
     assert (leaders, stopped) == ({1}, {5})
 
 
-def test_a_late_node_of_a_restore_gave_way_to_one_that_had_stopped():
+def test_a_late_node_of_a_restore_does_not_give_way_to_a_stopped_node():
     restores = "".join(f"crash {node}\n" for node in range(1, 6)) + "configure 5 5\n"
     restores += "".join(f"restore {node}\n" for node in range(1, 6))
     three = "restart 1 alone\nrestart 2 alone\nrestart 3 alone\nmeet 1 2\nmeet 1 3\nmeet 2 3\nrun 2s\nmeet 1 5\nrun 1s"
@@ -404,7 +404,7 @@ def test_a_late_node_of_a_restore_gave_way_to_one_that_had_stopped():
 
 
 @pytest.mark.parametrize("reached", [1, 2, 3])
-def test_empty_nodes_founded_a_cluster_though_one_of_them_had_met_a_recovered_node(reached):
+def test_empty_nodes_do_not_bootstrap_if_one_of_them_has_met_a_recovered_node(reached):
     cluster = ScriptedCluster()
     cluster.run("cluster 3 founding_wait=5\nstart\nrun 600ms\nobserver 4\nrun 600ms")
     cluster.run("".join(f"crash {node}\n" for node in (1, 2, 3, 4)) + "recover 4")
@@ -412,7 +412,7 @@ def test_empty_nodes_founded_a_cluster_though_one_of_them_had_met_a_recovered_no
     assert [node.core.log_end_offset for node in cluster.nodes.values()] == [0, 0, 0, 1000]
 
 
-def test_a_candidate_with_all_votes_did_not_lead_when_the_recovered_node_was_gone_again():
+def test_a_candidate_with_all_votes_leads_once_the_recovered_node_is_gone():
     cluster = ScriptedCluster()
     cluster.run("cluster 3 founding_wait=5\nstart\nrun 600ms\nobserver 4\nrun 600ms")
     cluster.run("".join(f"crash {node}\n" for node in (1, 2, 3, 4)) + "recover 4")

@@ -16,7 +16,7 @@ class Cycle:
 
 
 @pytest.mark.parametrize(("small_blocks", "is_old_freed"), [(1 << 40, True), (0, False)])
-async def test_garbage_piled_up_in_a_quiet_node(small_blocks, is_old_freed, autojump_clock, monkeypatch):
+async def test_a_quiet_node_collects_its_garbage(small_blocks, is_old_freed, autojump_clock, monkeypatch):
     """A large node leaves its old generations alone: to go through its tables would keep clients waiting."""
     monkeypatch.setattr(memory, "SMALL_BLOCKS", small_blocks)
     gc.disable()
@@ -33,7 +33,7 @@ async def test_garbage_piled_up_in_a_quiet_node(small_blocks, is_old_freed, auto
         gc.enable()
 
 
-async def test_a_collection_in_the_middle_of_a_crowd_cost_the_leader_its_leadership(autojump_clock, monkeypatch):
+async def test_a_busy_node_postpones_the_collection_of_old_generations(autojump_clock, monkeypatch):
     collections = []
     monkeypatch.setattr(gc, "collect", collections.append)
     async with trio.open_nursery() as nursery:

@@ -420,7 +420,7 @@ def test_a_damaged_log_in_the_file_system_is_refused(tmp_path: Path) -> None:
         directory.open()
 
 
-def test_the_first_node_of_a_grown_cluster_was_told_to_restore_a_backup(directory: SimulatedDirectory) -> None:
+def test_the_advice_for_a_damaged_first_node_allows_for_voters_added_later(directory: SimulatedDirectory) -> None:
     directory.remove(fmt.QUORUM_STATE)
     with pytest.raises(StorageError, match=r"If this is still the only voter.* --one-node\. If others were added"):
         open_store(directory.files, CLUSTER, NODE, lambda: DIRECTORY_ID, voters=(NODE,))

@@ -12,7 +12,7 @@ from yakt.wire.batch import seal, seal_control
 
 
 @pytest.mark.slow
-def test_a_thousand_batches_beyond_the_limit_stayed_in_memory() -> None:
+def test_batches_beyond_the_limit_are_freed() -> None:
     tail = Tail(1_000_000)
     tracemalloc.start()
     try:
@@ -25,7 +25,7 @@ def test_a_thousand_batches_beyond_the_limit_stayed_in_memory() -> None:
     assert [batch.base_offset for batch in tail.read(Offset(190), Offset(200), 1 << 20)] == list(range(190, 200))
 
 
-def test_batches_that_the_retention_had_deleted_stayed_in_memory(tmp_path) -> None:
+def test_batches_that_the_retention_has_deleted_are_freed(tmp_path) -> None:
     store = open_store(tmp_path, "c", 1, lambda: b"d" * 16, voters=[1], limits=LogLimits(segment_bytes=4096))
     store.save_election(1, None, None)
     opening = (LeaderChange(1, (1,), (1,)),)

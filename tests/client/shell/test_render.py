@@ -68,7 +68,7 @@ def test_an_error_with_what_may_have_been_meant() -> None:
     ]
 
 
-def test_a_rack_sent_escape_sequences_to_the_terminal() -> None:
+def test_control_characters_in_tables_errors_and_events_are_escaped() -> None:
     """A table cut them in the middle, and a mark for right-to-left text turned the rest of the line around."""
     row = r'- broker id=1 rack="\u001b]0;title\u0007" host="a\u202eb"'
     error = r'ERR UNKNOWN_TOPIC topic=x msg="no topic \u001b[31mx" near=["\u001b[2J"] hint="TOPIC SHOW \u0007"'

@@ -17,7 +17,7 @@ from yakt.client.shell.secrets import holds_secret
         "confg set brokr/ sasl.jaas.config=x",
     ],
 )
-def test_the_value_of_a_secret_config_was_written_to_the_history(line: str) -> None:
+def test_a_line_that_sets_a_secret_config_is_recognized_as_secret(line: str) -> None:
     assert holds_secret(line)
 
 

@@ -333,7 +333,7 @@ async def test_the_image_begins_with_a_snapshot_if_the_log_is_trimmed(tmp_path: 
     assert all(controller.image.config(16, str(number), "metrics") for number in range(count))
 
 
-def test_the_memory_of_brokers_grew_with_each_change_of_the_metadata() -> None:
+def test_brokers_keep_no_history_of_metadata_changes() -> None:
     controller = Controller([Address("127.0.0.1", 1)])
     for offset, record in enumerate((TopicRecord("t", b"t" * 16), RemoveTopicRecord(b"t" * 16))):
         controller._uncommitted.append(RecordBatch(offset, 1, 1, *seal([encode_version(record, 0)], 1)))

@@ -29,7 +29,7 @@ trio.run(main, clock=trio.testing.MockClock(autojump_threshold=0))
 
 @pytest.mark.processes
 @pytest.mark.skipif(platform.libc_ver()[0] != "glibc", reason="only glibc can be asked for it")
-def test_memory_grew_with_the_holes_between_records():
+def test_free_memory_between_records_is_returned_to_the_system():
     """In a process of its own: in that of the tests, the holes depend on what has run before."""
     done = subprocess.run(
         [sys.executable, "-c", PROGRAM], cwd=Path(__file__).parents[3], capture_output=True, text=True

@@ -29,6 +29,6 @@ def test_commands_without_an_id(text: str) -> None:
 
 
 @pytest.mark.parametrize(("text", "meant"), [("kil 2", "kill 2"), ("Strat 1", "start 1")])
-def test_a_misspelled_command_for_a_node_was_sent_to_the_cluster(text: str, meant: str) -> None:
+def test_a_misspelled_command_for_a_node_is_refused_with_a_suggestion(text: str, meant: str) -> None:
     with pytest.raises(CommandError, match=f"did you mean {meant}"):
         parse_command(text)

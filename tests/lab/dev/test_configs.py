@@ -70,7 +70,7 @@ def test_a_port_in_use_is_one_line(tmp_path: Path, capsys: pytest.CaptureFixture
     )
 
 
-def test_an_installed_yakt_had_neither_page_nor_kafka_listener(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_an_installed_yakt_has_the_http_and_kafka_listeners(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     """It has no conf/ beside it."""
     monkeypatch.setattr("yakt.lab.dev.configs.CONF", tmp_path / "conf")
     config, *_ = dev_configs(tmp_path, nodes=3, base_port=None)

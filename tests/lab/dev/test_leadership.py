@@ -31,7 +31,7 @@ def test_an_election_is_reported_once_and_timed() -> None:
     assert cluster.hear(5, 1, "leader", 1, 1) == []  # the old leader is back and does not know the new one yet
 
 
-def test_a_leader_that_was_slow_to_answer_was_not_elected_again() -> None:
+def test_a_leader_that_answers_again_is_not_reported_as_elected_again() -> None:
     cluster = Observed()
     cluster.hear(0, 1, "leader", 1, 3)
     cluster.lose(4, 1)
@@ -80,7 +80,7 @@ def test_a_new_cluster_whose_nodes_all_answer_waits_for_none() -> None:
     assert cluster.hear(9, 1, "unattached", None, 0) == []
 
 
-def test_a_leader_whose_successor_came_and_went_unseen_was_elected_again() -> None:
+def test_the_same_leader_in_a_higher_epoch_is_reported_as_elected_again() -> None:
     cluster = Observed()
     cluster.hear(0, 1, "leader", 1, 1)
     cluster.hear(0, 2, "follower", 1, 1)

@@ -133,7 +133,7 @@ async def test_nodes_that_do_not_stop_are_killed(tmp_path: Path, monkeypatch: py
     assert "killed, because it did not stop within 0.3 s: node 1, 2, 3" in told
 
 
-async def test_the_tour_ended_when_the_leader_changed_on_a_busy_machine(tmp_path: Path) -> None:
+async def test_the_tour_retries_when_the_leader_changes(tmp_path: Path) -> None:
     """The answer was retry=true."""
     said: list[str] = []
     answers = ["ERR TIMEOUT retry=true applied=maybe", "OK offset=1", "OK leader=null", "OK leader=1"]
@@ -154,7 +154,7 @@ async def test_the_tour_ended_when_the_leader_changed_on_a_busy_machine(tmp_path
     assert said.count("  to node 1> TOPIC DELETE x request=r") == 2
 
 
-async def test_an_election_was_not_timed_if_the_new_leader_answered_first(tmp_path: Path) -> None:
+async def test_an_election_is_timed_even_if_the_new_leader_answers_first(tmp_path: Path) -> None:
     told: list[str] = []
     async with open_cluster(dev_configs(tmp_path, nodes=3, base_port=0), tmp_path, print) as cluster:
         feed = Feed(cluster, told.append)

@@ -11,7 +11,7 @@ from yakt.net.address import Address
 pytestmark = pytest.mark.processes
 
 
-async def test_a_swarm_did_not_report_that_its_cluster_was_gone() -> None:
+async def test_the_connection_reports_whether_the_cluster_is_reachable() -> None:
     """It still reported that it was ready and all its brokers were running."""
     with trio.socket.socket() as sock:
         await sock.bind(("127.0.0.1", 0))  # reserves the port, but refuses connections

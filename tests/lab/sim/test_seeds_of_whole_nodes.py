@@ -12,21 +12,21 @@ def test_whole_nodes_pass_all_checks(first: int) -> None:
     check(first, min(CHUNK, SEEDS // 4 - first), "full")
 
 
-def test_a_slow_flush_from_before_the_healing_was_taken_for_a_healthy_disk() -> None:
+def test_a_slow_flush_from_before_the_healing_is_not_taken_for_a_healthy_disk() -> None:
     check(6_000_044, 1, "full")
 
 
-def test_an_empty_node_was_counted_to_the_lineage_that_had_only_refused_its_commands() -> None:
+def test_an_empty_node_is_not_part_of_a_lineage_that_only_refused_its_commands() -> None:
     check(6_002_340, 1, "full")
 
 
-def test_an_empty_voter_abstained_for_good_though_the_first_leader_knew_its_disk() -> None:
+def test_an_empty_voter_stops_abstaining_if_the_first_leader_knows_its_disk() -> None:
     check(6_008_202, 1, "full")
 
 
-def test_a_majority_that_still_downloaded_a_snapshot_in_pieces_of_16_bytes_was_taken_for_stuck() -> None:
+def test_a_majority_that_downloads_a_snapshot_in_tiny_pieces_is_not_considered_stuck() -> None:
     check(11_002_289, 1, "full")
 
 
-def test_a_node_that_still_received_what_was_sent_over_its_slow_link_was_taken_for_stuck() -> None:
+def test_a_node_that_still_receives_data_over_a_slow_link_is_not_considered_stuck() -> None:
     check(11_009_591, 1, "full")

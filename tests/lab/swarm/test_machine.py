@@ -277,7 +277,7 @@ def test_a_swarm_ends_if_its_cluster_does_not_answer() -> None:
     assert swarm.told[-1].pairs["ids"]
 
 
-def test_a_broker_that_was_stopped_for_some_seconds_never_came_back() -> None:
+def test_a_broker_that_is_stopped_for_some_seconds_comes_back() -> None:
     swarm = ready()
     swarm.order("stop 2 for=5")
     swarm.run(4)

@@ -471,7 +471,7 @@ async def test_out_of_file_descriptors_nobody_is_lost(server: Server, monkeypatc
 
 
 @pytest.mark.parametrize("number", [errno.EPERM, errno.EPROTO, errno.ENETDOWN, errno.EHOSTUNREACH, errno.ECONNABORTED])
-async def test_a_firewall_or_a_lost_network_ended_the_node(
+async def test_the_listener_survives_network_errors_in_accept(
     server: Server, monkeypatch: pytest.MonkeyPatch, number: int
 ) -> None:
     accept = socket.socket.accept

@@ -24,7 +24,7 @@ def salts(decoys: Decoys, image: MetadataImage) -> list[bytes]:
     return [decoys.credential(image, name, 1).salt for name in NAMES]
 
 
-def test_two_nodes_gave_different_salts_for_an_unknown_user() -> None:
+def test_all_nodes_give_the_same_salt_for_an_unknown_user() -> None:
     first = salts(Decoys(), image_of(user(1), user(2)))
     assert first == salts(Decoys(), image_of(user(2), user(1)))
     assert len(set(first)) == len(NAMES)

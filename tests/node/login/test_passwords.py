@@ -127,7 +127,7 @@ async def test_a_host_at_its_limit_cannot_try_passwords_at_full_speed(node: Node
         assert await node.time("alice", "apple", "10.0.0.3") == ("User:alice", 0.0)
 
 
-async def test_a_wrong_password_was_neither_logged_nor_counted(node: Node, monkeypatch: pytest.MonkeyPatch) -> None:
+async def test_refused_logins_are_logged_and_counted(node: Node, monkeypatch: pytest.MonkeyPatch) -> None:
     logged: list[tuple[str, dict[str, object]]] = []
     monkeypatch.setattr(logger, "write", lambda _level, event, details: logged.append((event, dict(details))))
     await node.time("alice", "apple")

@@ -149,7 +149,7 @@ async def test_a_replacement_that_stopped_half_way_is_completed_when_it_is_repea
         assert (await ok(quorum, 1, "QUORUM REPLACE id=3 request=r")).pairs == replaced.pairs
 
 
-async def test_a_disk_that_was_lost_a_moment_ago_was_said_to_vote() -> None:
+async def test_replacing_a_disk_that_was_just_lost_waits_for_the_new_disk() -> None:
     """The command came before the node with the new disk had met the leader."""
     async with three_voters() as quorum:
         quorum.kill(3)
@@ -169,7 +169,7 @@ async def test_a_disk_that_was_lost_a_moment_ago_was_said_to_vote() -> None:
         assert answer.pairs["voters"] == [1, 2, 3]
 
 
-async def test_the_disk_that_runs_was_replaced_by_one_that_was_tried_before() -> None:
+async def test_a_running_voter_is_not_replaced_by_a_disk_that_was_tried_earlier() -> None:
     async with three_voters() as quorum:
         disk = quorum.node(3)
         await lose_disk(quorum, 3)

@@ -70,7 +70,7 @@ def test_no_node_is_added_while_a_voter_would_refuse_it() -> None:
     assert VoterPlanner(replica.core).plan(AddVoter(4), replica.now).change is not None
 
 
-def test_an_observer_that_became_a_voter_was_still_listed_as_one() -> None:
+def test_an_observer_that_becomes_a_voter_is_no_longer_listed_as_an_observer() -> None:
     replica = leading()
     replica.step(PeerMet(key(4), (), (0, 1)))
     fetch_as_observer(replica, key(4), 3)
@@ -80,7 +80,7 @@ def test_an_observer_that_became_a_voter_was_still_listed_as_one() -> None:
     assert statistics.observers == ()
 
 
-def test_a_node_whose_log_has_another_history_was_made_a_voter() -> None:
+def test_a_node_with_a_diverging_log_is_not_made_a_voter() -> None:
     """Its log ends where the leader's does, or later, but with other records."""
     replica = leading()
     replica.step(PeerMet(key(4), (), (0, 1)))

@@ -258,7 +258,7 @@ def test_it_asks_at_a_terminal(answer: str, status: int, directory: Path) -> Non
     assert terminal.exitstatus == status
 
 
-def test_an_only_voter_that_had_given_way_was_told_that_there_is_nothing_to_do(
+def test_an_only_voter_that_has_given_way_can_be_recovered_again(
     directory: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
     found = []

@@ -184,7 +184,7 @@ def test_links_of_other_names_lead_to_the_offset_and_the_cluster_id(
     assert opened(Path()).files.cluster_id == expected
 
 
-def test_the_checksum_of_an_empty_last_segment_made_a_healthy_directory_incomplete(rich: Path) -> None:
+def test_a_checksum_file_beside_an_empty_last_segment_is_ignored(rich: Path) -> None:
     (rich / LOG / f"{555:020}.log").touch()
     (rich / LOG / f"{555:020}.log.sha256").write_text("e3b0c442\n")
     assert opened(rich).findings == []

@@ -76,7 +76,7 @@ def test_wrong_words_make_nothing(
     assert not (tmp_path / "certs").exists()
 
 
-def test_the_certificate_of_a_broker_was_good_for_a_node(tmp_path: Path) -> None:
+def test_the_certificate_of_a_broker_is_not_valid_for_a_node(tmp_path: Path) -> None:
     assert main(["certs", "new", str(tmp_path), "1=host1", "--broker", "11=host1", "--cluster", "abc"]) == 0
 
     def speaks_for(name: str, node: int) -> bool:

@@ -164,7 +164,9 @@ def test_a_file_that_cannot_move_is_refused(translate: Translate, line: str, wor
     assert words in translate(f"{CONTROLLER}{line}\n", fails=True)
 
 
-def test_check_config_told_kafkas_file_to_use_quotes(translate: Translate, capsys: pytest.CaptureFixture[str]) -> None:
+def test_check_config_recognizes_the_properties_and_listener_syntax_of_kafka(
+    translate: Translate, capsys: pytest.CaptureFixture[str]
+) -> None:
     translate(CONTROLLER)
     FILE.write_text(FILE.read_text().replace("0.0.0.0:9093", "CTRL://:9093"))
     assert main(["check-config", "c.properties", str(FILE)]) != 0
