@@ -1,11 +1,12 @@
 """YAKt compared with Kafka's controllers, with brokers that register, send heartbeats and fetch every record.
 
-    python -m tests.bench.brokers --before 02bb32f6     propagation delay and writes in each cell, and the idle cell
+    python -m tests.bench.brokers --before 53bb25c1     propagation delay and writes in each cell, and the idle cell
     python -m tests.bench.brokers --scenarios           1,000 brokers start, restart, lose a rack and the leader
     python -m tests.bench.brokers --crowds              crowds of clients at each port of YAKt's leader
 
-The quorums take turns in each round, and those that wait are suspended. Only ratios of one run mean anything. It needs
-Linux and Go, and Java for Kafka. The load is the program in fleet/. Not part of the product.
+The quorums take turns in each round, and only ratios of one run mean anything. Those that wait keep running, because
+suspending them could cause an election, after which Kafka's leader would run code that is not compiled yet.
+The benchmark needs Linux and Go, and Java for Kafka. The load is the program in fleet/. Not part of the product.
 """
 
 import argparse
@@ -22,6 +23,7 @@ from collections import defaultdict
 from collections.abc import Callable, Mapping, Sequence
 from contextlib import AbstractContextManager, ExitStack
 from functools import partial
+from itertools import product
 from pathlib import Path
 from typing import NamedTuple, TypeAlias
 
@@ -29,6 +31,7 @@ import pytest
 
 from tests.bench.compare import DISTURBED
 from tests.bench.quorums import LoadError, Quorum, kafka_quorum, new_certificates, yakt_quorum
+from tests.kafka.lab.compiler import WARM_SHARE
 from tests.support.releases import SOURCES, check_out
 from yakt.errors import ConfigError
 from yakt.lab.bench.cluster import sync_ms
@@ -37,8 +40,8 @@ CELLS = "30x1@10,200x1@10,1000x1@10,0x1,30x1,200x1,1000x1,0x64,30x64,200x64,1000
 """BROKERSxWRITERS. The first three are an ordinary day: one writer at ten writes a second. The others never pause."""
 IDLE_FACTOR = 2
 """A cell without writers is measured for so many times as long: its work comes twice a second."""
-RESUME_S = 4.0
-"""A quorum that was suspended may elect a leader, which has so long to settle."""
+WARMING_S = 10
+"""The duration of each load during Kafka's warm-up."""
 
 Figures: TypeAlias = dict[str, float]
 Start: TypeAlias = Callable[[], AbstractContextManager[Quorum]]
@@ -54,6 +57,9 @@ class Cell(NamedTuple):
     def writing(self) -> str:
         return f"{self.writers}@{self.rate}" if self.rate else str(self.writers)
 
+
+WARMING_CELLS = (Cell(30, 1), Cell(30, 64), Cell(200, 8))
+"""Between them, these run the code for requests, for commits and for fetches as often as possible."""
 
 Rounds: TypeAlias = dict[Cell, dict[str, list[Figures]]]
 """For each cell and quorum, the figures of each round."""
@@ -77,7 +83,8 @@ def parse_arguments(words: Sequence[str] | None) -> argparse.Namespace:
     add("--cells", type=parse_cells, default=CELLS, help=f"BROKERSxWRITERS[@RATE] (default: {CELLS})")
     add("--seconds", type=float, default=2.0, help="of each measurement (default: 2)")
     add("--rounds", type=int, default=3, help="(default: 3)")
-    add("--warm", type=float, default=30.0, help="seconds of load before Kafka is measured (default: 30)")
+    add("--warm", type=float, default=900.0, help="seconds within which Kafka must be warm (default: 900)")
+    add("--detect-crashes", action="store_true", help="set detect_broker_crashes for the working tree's nodes")
     add("--scenarios", action="store_true", help="run the scenarios instead of the cells")
     add("--brokers", type=int, default=1000, help="in the scenarios (default: 1000)")
     add("--partitions", type=int, default=200_000, help="in the scenarios (default: 200000)")
@@ -86,7 +93,7 @@ def parse_arguments(words: Sequence[str] | None) -> argparse.Namespace:
     add("--crowds", nargs="?", const="all", metavar="NAMES", help="send crowds at YAKt's leader: all, or by comma")
     add("--scale", type=float, default=1.0, help="of the crowds and their cluster (default: 1)")
     add("--limit", action="store_true", help="in scenarios and crowds, stop the controllers for 60 of every 100 ms")
-    add("--patience", type=float, default=120.0, help="seconds after which a scenario is given up (default: 120)")
+    add("--patience", type=float, default=120.0, help="seconds for a scenario, or for a warm cell (default: 120)")
     add("--data", type=Path, default=SOURCES.parent, help="a directory on a real disk (default: beside the sources)")
     add("--json", type=Path, metavar="FILE", help="write every figure to this file")
     return parser.parse_args(words)
@@ -122,12 +129,15 @@ def quorums_of(arguments: argparse.Namespace, scratch: Path) -> dict[str, Start]
 
     certificates = new_certificates(new_directory()) if arguments.tls else None
     start_yakt = partial(yakt_quorum, for_crowds=bool(arguments.crowds))
-    quorums: dict[str, Start] = {"yakt": partial(start_yakt, SOURCES, new_directory(), certificates)}
+    quorums: dict[str, Start] = {
+        "yakt": partial(start_yakt, SOURCES, new_directory(), certificates, detects_crashes=arguments.detect_crashes)
+    }
     if arguments.before:
         sources = check_out(arguments.before, new_directory())
         quorums[arguments.before] = partial(start_yakt, sources, new_directory(), certificates)
     if not arguments.no_kafka and not arguments.crowds:
-        quorums["kafka"] = partial(kafka_quorum, new_directory(), certificates)
+        heap = "3g" if arguments.scenarios else "1g"  # Kafka's scripts choose 1 GB, which is little for a large cluster
+        quorums["kafka"] = partial(kafka_quorum, new_directory(), certificates, heap)
     return quorums
 
 
@@ -142,6 +152,22 @@ def keep_logs(name: str, quorum: Quorum) -> None:
     print(f"{name} has failed, or held a needless election. Its logs are in {kept}")
 
 
+def warm_up(load: Callable[..., dict[str, Figures]], limit_s: float) -> None:
+    """Repeat a mix of loads until the JVMs have nearly stopped compiling. Raises LoadError if that takes too long."""
+    spent_s = 0.0
+    while True:
+        runs = [load(**cell._asdict(), duration=f"{WARMING_S}s")["cell"] for cell in WARMING_CELLS]
+        spent_s += sum(run["seconds"] for run in runs)
+        share = statistics.fmean([run["compiler_share"] for run in runs], [run["servers_cpu"] for run in runs])
+        state = f"after {spent_s:.0f} s of load, Kafka's compiler threads use {share:.1%} of its CPU time"
+        if share < WARM_SHARE:
+            print(f"Kafka is warm: {state}")
+            return
+        if spent_s >= limit_s:
+            raise LoadError(f"Kafka is not warm: {state}. Allow more time with --warm", {})
+        say(state)
+
+
 def measure_cells(
     program: Path, starts: Mapping[str, Start], arguments: argparse.Namespace
 ) -> tuple[object, dict[tuple[str, str], str]]:
@@ -153,24 +179,25 @@ def measure_cells(
         for name, start in starts.items():
             say(f"{name} starts and warms up")
             quorums[name] = quorum = stack.enter_context(start())
-            quorum.load(program, brokers=30, writers=64, duration=f"{arguments.warm if name == 'kafka' else 0.1}s")
-            quorum.signal(signal.SIGSTOP)
+            quorum.load(program, brokers=30, writers=64, duration="0.1s")
+            if name == "kafka":
+                warm_up(partial(quorum.load, program), arguments.warm)
         for number in range(arguments.rounds):
-            for name, quorum in quorums.items():
-                say(f"round {number + 1}: {name}")
-                quorum.signal(signal.SIGCONT)
-                time.sleep(RESUME_S if len(quorums) > 1 else 0)
-                for cell in arguments.cells:
-                    work = f"{cell.brokers} brokers and {cell.writing} writers"
-                    if (name, work) in failed:
-                        continue
-                    seconds = arguments.seconds * (1 if cell.writers else IDLE_FACTOR)
-                    try:
-                        measured = quorum.load(program, **cell._asdict(), duration=f"{seconds}s")
-                        rounds[cell][name].append(measured["cell"])
-                    except LoadError as exc:
-                        failed[name, work] = str(exc)
-                quorum.signal(signal.SIGSTOP)
+            say(f"round {number + 1}")
+            for cell, (name, quorum) in product(arguments.cells, quorums.items()):
+                work = f"{cell.brokers} brokers and {cell.writing} writers"
+                if (name, work) in failed:
+                    continue
+                seconds = arguments.seconds * (1 if cell.writers else IDLE_FACTOR)
+                options = {
+                    "duration": f"{seconds}s",
+                    "patience": f"{arguments.patience}s",
+                    "compiler-limit": WARM_SHARE,
+                }
+                try:
+                    rounds[cell][name].append(quorum.load(program, **cell._asdict(), **options)["cell"])
+                except LoadError as exc:
+                    failed[name, work] = str(exc)
     report_cells(rounds, list(starts))
     return {f"{cell.brokers}x{cell.writing}": figures for cell, figures in rounds.items()}, failed
 
@@ -185,6 +212,7 @@ def report_cells(rounds: Rounds, names: Sequence[str]) -> None:
         "leader_cpu": ("leader CPU", ".3f"),
         "servers_cpu": ("all 3 CPU", ".2f"),
         "load_cpu": ("load CPU", ".2f"),
+        "compiler_share": ("compiler", ".1%"),
         "memory_mb": ("node MB", ",.0f"),
     }
     titles = "".join(f"{title:>11}" for title, _ in columns.values())
@@ -203,11 +231,14 @@ def report_cells(rounds: Rounds, names: Sequence[str]) -> None:
                 pairs = zip(quorums["yakt"], runs, strict=False)
                 if ratios := [ours[key] / theirs[key] for ours, theirs in pairs if theirs[key]]:
                     line += f"   {word} {statistics.median(ratios):.2f} ({min(ratios):.2f}-{max(ratios):.2f})"
+            if cold := sum(run["compiler_share"] >= WARM_SHARE for run in runs):
+                line += f"   NOT WARM in {cold} of {len(runs)} rounds"
             print(line)
     for name in names:
         runs = [run for quorums in rounds.values() for run in quorums[name]]
+        epochs = [epoch for run in runs for epoch in (run["epoch"], run["epoch"] + run["elections"])] or [0]
         print(
-            f"{name}: {sum(run['elections'] for run in runs):.0f} elections, "
+            f"{name}: {max(epochs) - min(epochs):.0f} elections in or between the rounds, "
             f"{sum(run['failures'] for run in runs):.0f} failed requests; other programs took more than "
             f"{DISTURBED:g} cores in {sum(run['others_cpu'] > DISTURBED for run in runs)} of {len(runs)} runs"
         )
@@ -218,7 +249,7 @@ def measure_scenarios(
 ) -> tuple[object, dict[tuple[str, str], str]]:
     """Print the table of the scenarios or crowds. Returns all figures, and why a quorum failed.
 
-    A broker dies as each crowd and the first scenario begin. `dead fenced` counts from its last heartbeat; -1 is never.
+    A broker dies during each crowd and the first scenario. `dead fenced` counts from its death; -1 is never.
     """
     measured: dict[str, dict[str, Figures]] = {}
     failed: dict[tuple[str, str], str] = {}

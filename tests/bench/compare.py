@@ -32,8 +32,10 @@ import attrs
 ROOT = Path(__file__).resolve().parents[2]
 sys.path.insert(0, str(ROOT))
 
-from yakt.lab.bench.cluster import Nodes, ask, find_leader, own_cluster, sync_ms  # noqa: E402
+from tests.support.releases import check_out, run_release  # noqa: E402
+from yakt.lab.bench.cluster import Nodes, ask, find_leader, open_nodes, own_cluster, sync_ms  # noqa: E402
 from yakt.lab.bench.workloads import Brokers  # noqa: E402
+from yakt.lab.dev.configs import dev_configs  # noqa: E402
 
 HERE = Path(__file__).resolve().parent
 ZK_JARS = (
@@ -56,6 +58,7 @@ def main() -> int:
     parser.add_argument("--in-flight", default="1,16,128,1000")
     parser.add_argument("--reads", action="store_true", help="linearizable reads too")
     parser.add_argument("--topics", action="store_true", help="YAKt creates topics too")
+    parser.add_argument("--before", metavar="COMMIT", help="measure this earlier release of YAKt too")
     parser.add_argument("--json", type=Path)
     arguments = parser.parse_args()
     in_flight = [int(text) for text in arguments.in_flight.split(",")]
@@ -67,6 +70,8 @@ def main() -> int:
             return 0
         loads = Loads(load, scratch, arguments.seconds, arguments.reads)
         systems: list[Callable[[], AbstractContextManager[dict[str, Run]]]] = [loads.of_configs]
+        if arguments.before:
+            systems.append(partial(loads.of_release, check_out(arguments.before, scratch)))
         if shutil.which("etcd"):
             systems.append(loads.of_etcd)
         else:
@@ -115,6 +120,17 @@ class Loads:
             yield reads | self._of_yakt(nodes, "yakt", "yakt-set")
 
     @contextmanager
+    def of_release(self, sources: Path) -> Iterator[dict[str, Run]]:
+        def command(path: Path) -> list[str]:
+            return run_release(sources, "serve", str(path), "--log-level", "warning")
+
+        with (
+            tempfile.TemporaryDirectory(dir=self.scratch) as data,
+            open_nodes(dev_configs(Path(data), nodes=3, base_port=0), Path(data), command) as nodes,
+        ):
+            yield self._of_yakt(nodes, "before", "yakt-set")
+
+    @contextmanager
     def of_topics(self) -> Iterator[dict[str, Run]]:
         with own_cluster(3, self.scratch) as nodes:
             Brokers(first_id=101).register(partial(ask, find_leader(nodes.addresses)))
@@ -155,6 +171,8 @@ def report(measured: dict[str, dict[int, list[dict[str, Any]]]], in_flight: list
         print(f"{name:22}" + "".join(f"{cell:>26}" for cell in row))
     print("ratios within a round, median (lowest-highest): of the rates; and theirs to ours of CPU an operation")
     for mine, theirs in (
+        ("yakt", "before"),
+        ("yakt pipelined", "before pipelined"),
         ("yakt", "etcd put"),
         ("yakt pipelined", "etcd put"),
         ("yakt", "zk create"),

@@ -90,7 +90,12 @@ def _started(
 
 @contextmanager
 def yakt_quorum(
-    sources: Path, directory: Path, certificates: Path | None, *, for_crowds: bool = False
+    sources: Path,
+    directory: Path,
+    certificates: Path | None,
+    *,
+    for_crowds: bool = False,
+    detects_crashes: bool = False,
 ) -> Iterator[Quorum]:
     """Nodes with the default settings. `for_crowds` adds HTTP and, with certificates, requires authentication."""
     ports = free_ports(12)
@@ -112,6 +117,8 @@ def yakt_quorum(
         if certificates is not None:
             own = certificates / f"node{node}"
             text += f'tls = {{ certificate = "{own}.pem", key = "{own}.key", authorities = "{certificates}/ca.pem" }}\n'
+        if detects_crashes:
+            text += "controller.detect_broker_crashes = true\n"
         if for_crowds:
             text += f'http.listen = "127.0.0.1:{http_ports[node - 1]}"\n'
         if for_crowds and certificates is not None:
@@ -125,7 +132,7 @@ def yakt_quorum(
 
 
 @contextmanager
-def kafka_quorum(directory: Path, certificates: Path | None) -> Iterator[Quorum]:
+def kafka_quorum(directory: Path, certificates: Path | None, heap: str) -> Iterator[Quorum]:
     """Kafka's controllers, with the same features as a new cluster of YAKt. Raises ConfigError without Java."""
     release, ports = find_release(KAFKA, print), free_ports(3)
     commands = []
@@ -145,7 +152,7 @@ def kafka_quorum(directory: Path, certificates: Path | None) -> Iterator[Quorum]
             controller = UntunedController(
                 id=node, port=ports[node - 1], voters=[f"{one}@127.0.0.1:{ports[one - 1]}" for one in NODES],
                 data=directory / f"node{node}", release=release, log_path=directory / f"node{node}.log",
-                report=print, heap="3g", more=properties,
+                report=print, heap=heap, more=properties,
             )  # fmt: skip
             controller.format(tools, CLUSTER_ID, *AT_3_9)
             commands.append(list(controller.command()))

@@ -9,6 +9,7 @@ import pytest
 
 from tests.bench import brokers
 from tests.bench.brokers import Cell
+from tests.bench.quorums import LoadError
 
 
 def run(directory: Path, *words: str) -> dict:
@@ -40,9 +41,10 @@ def test_the_scenarios_are_played(tmp_path: Path) -> None:
     assert measured["leader is killed"]["elections"] >= 1
 
 
-def figures(writes: float) -> dict[str, float]:
+def figures(writes: float, **changes: float) -> dict[str, float]:
     others = "fetches_per_second leader_cpu servers_cpu load_cpu memory_mb elections failures others_cpu"
-    return dict.fromkeys(others.split(), 1.0) | {"writes_per_second": writes, "late_ms": 1.0, "late_p99_ms": 1.0}
+    others += " late_ms late_p99_ms epoch seconds"
+    return dict.fromkeys(others.split(), 1.0) | {"writes_per_second": writes, "compiler_share": 0.0} | changes
 
 
 def test_ratios_are_taken_within_a_round_and_a_failure_is_shown(capsys: pytest.CaptureFixture[str]) -> None:
@@ -51,6 +53,27 @@ def test_ratios_are_taken_within_a_round_and_a_failure_is_shown(capsys: pytest.C
     _, _, before, kafka, *_ = capsys.readouterr().out.splitlines()
     assert before.split() == ["200", "1", "before", "failed"]
     assert "writes 2.00 (1.00-10.00)" in kafka
+
+
+def test_a_cold_round_and_an_election_between_rounds_are_shown(capsys):
+    kafka = [figures(1, elections=0, compiler_share=0.02), figures(1, elections=0, epoch=3, compiler_share=0.2)]
+    brokers.report_cells({Cell(0, 1): {"yakt": [figures(1)] * 2, "kafka": kafka}}, ["yakt", "kafka"])
+    _, ours, theirs, _, summary = capsys.readouterr().out.splitlines()
+    assert "NOT WARM" not in ours
+    assert "11.0%" in theirs
+    assert theirs.endswith("NOT WARM in 1 of 2 rounds")
+    assert summary.startswith("kafka: 2 elections")
+
+
+def test_kafka_is_warmed_until_it_hardly_compiles():
+    shares = [share for share in (0.6, 0.06, 0.04, 0.01) for _ in brokers.WARMING_CELLS]
+    brokers.warm_up(lambda **_: {"cell": figures(1, compiler_share=shares.pop(0))}, 100)
+    assert set(shares) == {0.01}
+
+
+def test_a_kafka_that_stays_cold_is_not_measured():
+    with pytest.raises(LoadError, match=r"not warm.* 30\.0%.*--warm"):
+        brokers.warm_up(lambda **_: {"cell": figures(1, compiler_share=0.3)}, 10)
 
 
 def test_a_cell_that_is_mistyped_is_explained(capsys: pytest.CaptureFixture[str]) -> None:

@@ -18,9 +18,9 @@ type broker struct {
 	quorum    *quorum
 	log       *follower
 	partition *connection
+	port      *clientPort
 	epoch     atomic.Int64
-	heardAt   atomic.Int64 // when its last heartbeat was answered, in microseconds
-	isServing atomic.Bool  // it was told that it is not fenced, and has not begun to stop
+	isServing atomic.Bool // it was told that it is not fenced, and has not begun to stop
 
 	resumes bool // its next start continues the session of the last one
 
@@ -48,6 +48,9 @@ func directoryOf(id int) (directory uuid) {
 func (b *broker) start(fetches bool) {
 	ctx, kill := context.WithCancel(context.Background())
 	b.kill, b.leave = kill, make(chan farewell, 1)
+	if !b.resumes {
+		b.port = bindPort()
+	}
 	b.running.Add(1)
 	go func() {
 		defer b.running.Done()
@@ -71,6 +74,12 @@ func (b *broker) stop(how farewell) {
 
 // crash ends the broker without a word.
 func (b *broker) crash() {
+	b.disconnect()
+	b.port.close()
+}
+
+// disconnect closes the broker's connections to the controllers, but leaves its own port open.
+func (b *broker) disconnect() {
 	b.isServing.Store(false)
 	b.kill()
 }
@@ -102,7 +111,6 @@ func (b *broker) live(ctx context.Context, fetches bool) {
 			if took := int64(time.Since(askedAt)); b.isServing.Load() && took > b.quorum.longestHeartbeat.Load() {
 				b.quorum.longestHeartbeat.Store(took)
 			}
-			b.heardAt.Store(time.Now().UnixMicro())
 			askedAt = time.Time{}
 		}
 		pause := heartbeatInterval
@@ -110,11 +118,13 @@ func (b *broker) live(ctx context.Context, fetches bool) {
 		case !isAnswered:
 			pause = retryPause
 		case mayEnd || wish == fence && isFenced:
+			b.port.close()
 			return
 		case wish == stay && !hasServed && isFenced:
 			pause = startingInterval
 		case wish == stay && !hasServed:
 			hasServed = true
+			b.port.listen()
 			b.isServing.Store(true)
 			pause = time.Duration(rand.Int63n(int64(heartbeatInterval))) // real brokers do not start in the same instant
 		}
@@ -145,7 +155,7 @@ func (b *broker) ask(c *connection, name string, request message) (reader, bool)
 
 func (b *broker) register(c *connection, incarnation uuid) bool {
 	request := c.begin(registrationAPI).i32(b.id).text(b.quorum.clusterID).uuid(incarnation).
-		array(1).text("PLAINTEXT").text("127.0.0.1").i16(10_000 + b.id).i16(0).noTags().
+		array(1).text("PLAINTEXT").text("127.0.0.1").i16(b.port.number).i16(0).noTags().
 		array(2).text("metadata.version").i16(1).i16(30).noTags().text("kraft.version").i16(0).i16(1).noTags().
 		text(fmt.Sprint("rack-", b.id%racks)).flag(false).array(1).uuid(directoryOf(b.id)).i64(b.epoch.Load()).noTags()
 	r, ok := b.ask(c, "BrokerRegistration", request)

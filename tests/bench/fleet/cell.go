@@ -39,20 +39,29 @@ func cell(q *quorum, brokerCount, writers, rate int, warm, duration time.Duratio
 		return fetches, float64(writes.Load()), float64(q.failures.count())
 	}
 	time.Sleep(warm)
-	meter, measured := startMeter(q), new(delays)
-	fetchesBefore, writtenBefore, failedBefore := totals()
-	q.delays.Store(measured)
-	time.Sleep(duration)
-	q.delays.Store(nil)
-	fetches, written, failed := totals()
-	figures := meter.stop(at.leader)
+	measure := func() map[string]float64 {
+		meter, measured := startMeter(q), new(delays)
+		fetchesBefore, writtenBefore, failedBefore := totals()
+		q.delays.Store(measured)
+		time.Sleep(duration)
+		q.delays.Store(nil)
+		fetches, written, failed := totals()
+		figures := meter.stop(at.leader)
+		figures["fetches_per_second"] = (fetches - fetchesBefore) / figures["seconds"]
+		figures["late_ms"], figures["late_p99_ms"] = measured.meanAnd99th()
+		figures["writes_per_second"] = (written - writtenBefore) / figures["seconds"]
+		figures["failures"] = failed - failedBefore
+		return figures
+	}
+	// New connections and a new kind of load make even a warm JVM compile again for a while.
+	figures := measure()
+	for began := time.Now(); figures["compiler_share"] >= *compilerLimit && time.Since(began) < *patience; {
+		figures = measure()
+	}
 	isOver.Store(true)
 	writing.Wait()
 	brokers.leave()
-	figures["fetches_per_second"] = (fetches - fetchesBefore) / figures["seconds"]
-	figures["late_ms"], figures["late_p99_ms"] = measured.meanAnd99th()
-	figures["writes_per_second"] = (written - writtenBefore) / figures["seconds"]
-	figures["failures"] = failed - failedBefore
+	figures["epoch"] = float64(at.epoch)
 	figures["elections"] = float64(q.describe().epoch - at.epoch)
 	report("cell", figures)
 }

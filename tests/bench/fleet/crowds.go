@@ -136,7 +136,8 @@ func (v *visitor) get(path, login string) bool {
 	return strings.Contains(status, " 200")
 }
 
-// runCrowds sends one crowd after the other at the leader, each until a broker that died at its start is fenced.
+// runCrowds sends one crowd after the other at the leader. Each stays for a session timeout, and until a broker that
+// died meanwhile is fenced.
 func runCrowds(q *quorum, names []string, scale float64) {
 	at := q.describe()
 	all := newFleet(q, firstBroker, crowdBrokers+len(crowds), at)
@@ -178,6 +179,7 @@ func runCrowds(q *quorum, names []string, scale float64) {
 				}
 			}()
 		}
+		time.Sleep(session)
 		probe.awaitFencing()
 		figures := probe.stop(func() { end(); visiting.Wait() })
 		figures["served"], figures["refused"] = float64(served.Load()), float64(refused.Load())

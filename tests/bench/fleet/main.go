@@ -16,6 +16,7 @@ import (
 )
 
 var patience = flag.Duration("patience", 2*time.Minute, "how long a step of a scenario may take")
+var compilerLimit = flag.Float64("compiler-limit", 1, "measure a cell again while JVMs compile for this share of their CPU time")
 
 func main() {
 	servers := flag.String("servers", "", "host:port of the controllers 1, 2 and 3, by comma")

@@ -3,6 +3,7 @@ package main
 import (
 	"fmt"
 	"os"
+	"path/filepath"
 	"strconv"
 	"strings"
 	"syscall"
@@ -12,16 +13,17 @@ import (
 
 // A meter measures the CPU time and the largest resident memory of the controllers, on Linux.
 type meter struct {
-	pids    []int // the controllers, and last this process
-	began   time.Time
-	cpu     []float64
-	machine float64
-	done    chan struct{}
-	peakMB  chan float64
+	pids     []int // the controllers, and last this process
+	began    time.Time
+	cpu      []float64
+	machine  float64
+	compiler float64
+	done     chan struct{}
+	peakMB   chan float64
 }
 
 func startMeter(q *quorum) *meter {
-	m := &meter{began: time.Now(), machine: machineSeconds(), done: make(chan struct{}), peakMB: make(chan float64)}
+	m := &meter{compiler: compilerSeconds(q.pids), began: time.Now(), machine: machineSeconds(), done: make(chan struct{}), peakMB: make(chan float64)}
 	m.pids = append(append(m.pids, q.pids...), os.Getpid())
 	for _, pid := range m.pids {
 		m.cpu = append(m.cpu, cpuSeconds(pid))
@@ -59,7 +61,23 @@ func (m *meter) stop(leader int) map[string]float64 {
 		}
 	}
 	figures["others_cpu"] = max((machineSeconds()-m.machine)/seconds-figures["servers_cpu"]-figures["load_cpu"], 0)
+	if used := figures["servers_cpu"] * seconds; used > 0 {
+		figures["compiler_share"] = max(compilerSeconds(m.pids)-m.compiler, 0) / used
+	}
 	return figures
+}
+
+// compilerSeconds is the CPU time of the JVMs' compiler threads. Other programs have no threads with these names.
+func compilerSeconds(pids []int) (seconds float64) {
+	for _, pid := range pids {
+		threads, _ := filepath.Glob(fmt.Sprintf("/proc/%d/task/*/stat", pid))
+		for _, path := range threads {
+			if stat, _ := os.ReadFile(path); strings.Contains(string(stat), " CompilerThre") {
+				seconds += (number(path, 14) + number(path, 15)) / 100 // user and system; the name is two words
+			}
+		}
+	}
+	return seconds
 }
 
 // cpuSeconds reads the clock of clock_getcpuclockid(3): the ticks in /proc are too coarse for an idle process.

@@ -8,12 +8,16 @@ import (
 	"time"
 )
 
+// The victim dies so long after the probe begins, when the load has built up.
+const victimsLife = time.Second
+
 // A probe watches what must hold under any load: a bystander's writes and the heartbeats are answered soon, a dead
 // broker is fenced, no living one is, and the leader stays.
 type probe struct {
 	quorum   *quorum
 	watcher  *watcher
-	victim   *broker // dies when the probe begins; nil if nobody does
+	victim   *broker // nil if nobody dies
+	diesAt   time.Time
 	at       position
 	failures int64
 	meter    *meter
@@ -33,7 +37,8 @@ func startProbe(q *quorum, w *watcher, victim *broker) *probe {
 	q.longestHeartbeat.Store(0)
 	p.meter = startMeter(q)
 	if victim != nil {
-		victim.crash()
+		p.diesAt = time.Now().Add(victimsLife)
+		time.AfterFunc(victimsLife, victim.crash)
 	}
 	p.writing.Add(1)
 	go func() {
@@ -67,19 +72,19 @@ func (p *probe) write(c *connection) {
 	p.longest = max(p.longest, time.Since(began))
 }
 
-// fencedAfter is the time from the victim's last heartbeat until its fencing was read from the log; 0 until then.
+// fencedAfter is the time from the victim's death until its fencing was read from the log; 0 until then.
 func (p *probe) fencedAfter() time.Duration {
 	p.watcher.Lock()
 	defer p.watcher.Unlock()
 	if !p.watcher.fenced[p.victim.id] {
 		return 0
 	}
-	return p.watcher.fencedAt[p.victim.id].Sub(time.UnixMicro(p.victim.heardAt.Load()))
+	return p.watcher.fencedAt[p.victim.id].Sub(p.diesAt)
 }
 
 // awaitFencing returns when the victim is fenced, or after three sessions.
 func (p *probe) awaitFencing() {
-	for p.fencedAfter() == 0 && time.Since(time.UnixMicro(p.victim.heardAt.Load())) < 3*session {
+	for p.fencedAfter() == 0 && time.Since(p.diesAt) < 3*session {
 		time.Sleep(20 * time.Millisecond)
 	}
 }

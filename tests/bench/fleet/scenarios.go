@@ -45,7 +45,7 @@ func scenarios(q *quorum, brokerCount, partitions int, fencedStart, onlyStart bo
 		victim.start(false, *patience)
 	} else {
 		for _, b := range brokers {
-			b.crash()
+			b.disconnect()
 			b.running.Wait()
 			b.resumes = true
 		}

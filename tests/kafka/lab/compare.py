@@ -4,7 +4,7 @@
     python -m tests.kafka.lab.compare --quick                     takes two minutes; only shows that the program works
 
 Both quorums have three voters and three brokers of one release, and run one after the other. Kafka's controllers have
-the JVM options of Kafka's own scripts.
+the JVM options of Kafka's own scripts. They are not warmed up, so this program does not compare the speed of writes.
 """
 
 import argparse
@@ -61,11 +61,18 @@ class UntunedController(KafkaController):
     """A controller with the garbage collector and the compiler that Kafka's own scripts choose."""
 
     def command(self) -> Sequence[str]:
-        """The command without the options for a faster start."""
+        """The command with the options of kafka-server-start.sh, instead of those for a faster start."""
+        java, *words = super().command()
         return [
-            "-XX:+UseG1GC" if word == "-XX:+UseSerialGC" else word
-            for word in super().command()
-            if word != "-XX:TieredStopAtLevel=1"
+            java,
+            f"-Xms{self.heap}",
+            "-XX:+UseG1GC",
+            "-XX:MaxGCPauseMillis=20",
+            "-XX:InitiatingHeapOccupancyPercent=35",
+            "-XX:+ExplicitGCInvokesConcurrent",
+            "-XX:MaxInlineLevel=15",
+            "-XX:-UseDynamicNumberOfCompilerThreads",  # ours: the CPU time of a thread that has ended cannot be read
+            *(word for word in words if word not in ("-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1")),
         ]
 
 
@@ -198,14 +205,12 @@ async def measure(quorum_under_test: MeasuredQuorum, size: Size, say: Callable[[
         say(f"{kind}: acks {figures[f'{kind}_ack_gap_s']}, creations {figures[f'{kind}_creation_gap_s']}")
 
     before = quorum_under_test.memory_mb()
-    began = trio.current_time()
     for start in range(0, size.topics, BATCH):
         await _create(admin, [NewTopic(f"many-{number}", PARTITIONS, 1) for number in range(start, start + BATCH)])
     figures["topics"] = size.topics
-    figures["topics_s"] = round(trio.current_time() - began, 2)
     figures["topics_memory_mb"] = round(quorum_under_test.memory_mb() - before, 1)
     figures["memory_after_mb"] = quorum_under_test.memory_mb()
-    say(f"{size.topics} topics of {PARTITIONS}: {figures['topics_s']} s, +{figures['topics_memory_mb']} MB a voter")
+    say(f"{size.topics} topics of {PARTITIONS}: +{figures['topics_memory_mb']} MB a voter")
     return figures
 
 

@@ -1,16 +1,17 @@
 """Measures three nodes of YAKt and three controllers of Kafka 4.3.1 with up to a million partitions.
 
-    python -m tests.kafka.lab.scale                          takes about five minutes, and 12 GB of memory
+    python -m tests.kafka.lab.scale                          takes about ten minutes, and 12 GB of memory
     python -m tests.kafka.lab.scale --only yakt --partitions 10000,100000
 
 Both get the same requests in Kafka's protocol, one quorum after the other. The 200 brokers are only registered: no
-process runs for them. Meanwhile, another client sends heartbeats, and notes how long it has to wait.
+process runs for them. Meanwhile, another client sends heartbeats, and notes how long it has to wait. Kafka is first
+warmed up with the same requests.
 """
 
 import argparse
 import statistics
 import tempfile
-from collections.abc import AsyncIterator, Awaitable, Callable, Sequence
+from collections.abc import AsyncIterator, Awaitable, Callable, Mapping, Sequence
 from contextlib import asynccontextmanager, suppress
 from functools import partial
 from pathlib import Path
@@ -21,9 +22,11 @@ import trio
 
 from tests.kafka.harness import Client
 from tests.kafka.lab.compare import UntunedController, resident_kb
+from tests.kafka.lab.compiler import WARM_SHARE, CpuTicks
 from tests.kafka.lab.kafka_controller import AT_3_9
 from tests.kafka.lab.tools import running_tools
 from tests.kafka.lab.twins import FEATURES, NO_LIMIT, SESSION_MS
+from tests.support.releases import SOURCES, check_out, run_release
 from yakt.config.settings import Config
 from yakt.ids import Uuid
 from yakt.kafka import apis
@@ -33,7 +36,7 @@ from yakt.kafka.messages import topics as wire
 from yakt.lab.dev import processes
 from yakt.lab.dev.cluster import open_cluster
 from yakt.lab.dev.configs import dev_configs
-from yakt.lab.dev.processes import Process
+from yakt.lab.dev.processes import Process, ProcessError
 from yakt.lab.dev.releases import find_release
 
 BROKERS = range(100, 300)
@@ -41,6 +44,7 @@ PARTITIONS, TOPICS_AT_ONCE, REPLICATION = 50, 20, 3
 LARGE = 9999
 ROUNDS = 3
 PATIENCE_S = 300.0
+WARMING_S, WARMING_LIMIT_S = 10.0, 900.0
 POLL_S = 0.01
 REQUEST_TIMED_OUT, NOT_CONTROLLER = 7, 41
 TOPIC_ALREADY_EXISTS = 36
@@ -75,7 +79,8 @@ class LeaderClient:
 class GrowingCluster:
     """A quorum, and what was created in it."""
 
-    voters: Sequence[Process]
+    voters: Mapping[int, Process]
+    """By their Kafka ports."""
     nursery: trio.Nursery
     worker: LeaderClient
     bystander: LeaderClient
@@ -118,14 +123,43 @@ class GrowingCluster:
         """Delete the newest topic, which is a large one."""
         self.topics -= 1
         self.partitions -= LARGE
-        request = wire.DeleteTopicsRequest(topic_names=(f"t{self.topics}",), timeout_ms=60_000)
+        await self._delete([self.topics])
+
+    async def _delete(self, numbers: Sequence[int]) -> None:
+        request = wire.DeleteTopicsRequest(topic_names=tuple(f"t{number}" for number in numbers), timeout_ms=60_000)
         await self.worker.ask(apis.DELETE_TOPICS, 5, request)
+
+    def cpu_ticks(self) -> CpuTicks:
+        return CpuTicks.of(voter.process.pid for voter in self.voters.values())
+
+    async def warm_up(self) -> None:
+        """Create topics, fence a broker and delete the topics again, until the JVMs have nearly stopped compiling."""
+        share = 1.0
+        with trio.fail_after(WARMING_LIMIT_S):
+            while share >= WARM_SHARE:
+                before, until = self.cpu_ticks(), trio.current_time() + WARMING_S
+                while trio.current_time() < until:
+                    await self.fill(LARGE)
+                    await self.create(1, LARGE)
+                    for want_fence in (True, False):
+                        for broker_id in BROKERS[-3:]:
+                            await self.beat(self.worker, broker_id, want_fence=want_fence)
+                    await self._delete(range(self.topics))
+                    self.topics = self.partitions = 0
+                share = self.cpu_ticks().compiler_share_since(before)
+                print(f"kafka warms up: its compiler threads use {share:.1%} of its CPU time", flush=True)
+
+    async def fail_over(self) -> None:
+        """Kill the active controller, which has answered the last request, and wait for a commit."""
+        await self.voters[self.worker.ports[0]].kill()
+        await self.create(1, 1)
 
     async def restart(self) -> None:
         """Kill and start all voters, and wait for a commit."""
-        for voter in self.voters:
-            await voter.kill()
-        for voter in self.voters:
+        for voter in self.voters.values():
+            with suppress(ProcessError):  # the failover has killed one already
+                await voter.kill()
+        for voter in self.voters.values():
             voter.start(self.nursery)
         await self.create(1, 1)
 
@@ -149,6 +183,12 @@ class GrowingCluster:
                 took.append(trio.current_time() - began)
         return f"{statistics.median(took):.2f} s; a heartbeat took at most {max(waits):.2f} s"
 
+    async def time_writes(self, work: Callable[[], Awaitable[None]], rounds: int = ROUNDS) -> str:
+        """As `time`, with the share of the CPU time that JVMs have spent on compiling."""
+        before = self.cpu_ticks()
+        times = await self.time(work, rounds)
+        return f"{times}; compiler {self.cpu_ticks().compiler_share_since(before):.1%}"
+
 
 def _port(config: Config) -> int:
     assert config.kafka is not None
@@ -156,10 +196,15 @@ def _port(config: Config) -> int:
 
 
 @asynccontextmanager
-async def yakt_voters(configs: Sequence[Config], directory: Path) -> AsyncIterator[Sequence[Process]]:
+async def yakt_voters(
+    configs: Sequence[Config], directory: Path, release: str = ""
+) -> AsyncIterator[Sequence[Process]]:
+    sources = check_out(release, directory) if release else SOURCES
     settings = attrs.evolve(configs[0].controller, broker_session_timeout_ms=SESSION_MS)
     patient = [attrs.evolve(config, controller=settings, http=None) for config in configs]
-    async with open_cluster(patient, directory, lambda line: None) as cluster:
+    async with open_cluster(
+        patient, directory, lambda line: None, command=lambda path: run_release(sources, "serve", str(path))
+    ) as cluster:
         yield list(cluster.nodes.values())
 
 
@@ -187,23 +232,31 @@ async def measure(name: str, sizes: Sequence[int], directory: Path, restarts: bo
     """Let a new cluster grow from size to size, and print the figures of each."""
     configs = dev_configs(directory, nodes=3, base_port=0)
     ports = list(map(_port, configs))
-    async with QUORUMS[name](configs, directory) as voters, trio.open_nursery() as nursery:
+    start = QUORUMS.get(name) or partial(yakt_voters, release=name)
+    async with start(configs, directory) as voters, trio.open_nursery() as nursery:
         try:
             for voter in voters:
                 voter.start(nursery)
             await processes.wait_serving(voters, PATIENCE_S)
-            cluster = GrowingCluster(voters, nursery, LeaderClient(ports), LeaderClient(ports))
+            by_port = dict(zip(ports, voters, strict=True))
+            cluster = GrowingCluster(by_port, nursery, LeaderClient(ports), LeaderClient(ports))
             await cluster.register(configs[0].cluster.id)
+            if name == "kafka":
+                await cluster.warm_up()
             for size in sizes:
                 say = partial(print, f"{name}, {size:,} partitions:", flush=True)
-                say(f"create the last {size - cluster.partitions:,}:", await cluster.time(partial(cluster.fill, size)))
+                say(
+                    f"create the last {size - cluster.partitions:,}:",
+                    await cluster.time_writes(partial(cluster.fill, size), 1),
+                )
                 say(f"memory of a voter: {max(map(resident_kb, voters)) / 1024:.0f} MB")
                 affected = size * REPLICATION // len(BROKERS)
-                say(f"fence a broker with {affected:,} of them:", await cluster.time(cluster.fence, ROUNDS))
-                say(f"create a topic with {LARGE:,}:", await cluster.time(partial(cluster.create, 1, LARGE), ROUNDS))
-                say("delete it:", await cluster.time(cluster.delete, ROUNDS))
-                if restarts:
-                    say("restart all voters:", await cluster.time(cluster.restart))
+                say(f"fence a broker with {affected:,} of them:", await cluster.time_writes(cluster.fence))
+                say(f"create a topic with {LARGE:,}:", await cluster.time_writes(partial(cluster.create, 1, LARGE)))
+                say("delete it:", await cluster.time_writes(cluster.delete))
+            if restarts:  # only at the end, because Kafka is cold afterwards
+                say("fail over:", await cluster.time(cluster.fail_over))
+                say("restart all voters:", await cluster.time(cluster.restart))
         finally:
             processes.kill_all(voters)
 
@@ -215,10 +268,12 @@ def main() -> None:
     )
     parser.add_argument("--partitions", default="10000,100000,1000000", help="the sizes, ascending")
     parser.add_argument("--only", choices=QUORUMS)
-    parser.add_argument("--no-restart", action="store_true", help="leave out the restart, which takes longest")
+    parser.add_argument("--no-restart", action="store_true", help="leave out the failover and the restart")
+    parser.add_argument("--before", metavar="COMMIT", help="measure this earlier release of YAKt too")
     arguments = parser.parse_args()
     sizes = [int(size) for size in arguments.partitions.split(",")]
-    for name in [arguments.only] if arguments.only else QUORUMS:
+    names = [arguments.only] if arguments.only else list(QUORUMS)
+    for name in [arguments.before, *names] if arguments.before else names:
         with tempfile.TemporaryDirectory(prefix="yakt-scale-") as directory:
             trio.run(measure, name, sizes, Path(directory), not arguments.no_restart)
 
