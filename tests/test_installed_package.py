@@ -109,10 +109,11 @@ def test_yakt_dev_has_its_page(installed: Path, tmp_path: Path) -> None:
             assert b"<title>" in page.read()
 
 
-def test_pytest_finds_the_kafka_fixture_without_any_extra(installed: Path, tmp_path: Path) -> None:
+def test_the_roll_and_the_kafka_fixture_need_no_extra(installed: Path, tmp_path: Path) -> None:
     run(sys.executable, "-m", "venv", "--without-pip", "venv", cwd=tmp_path)
     python, [sdist] = tmp_path / "venv" / "bin" / "python", (installed.parents[1] / "dist").iterdir()
     run(installed / "pip", "--python", python, "install", "--no-compile", sdist, "pytest", cwd=tmp_path)
+    assert "--parallel" in run(python.with_name("yakt"), "roll", "--help", cwd=tmp_path)
     (tmp_path / "test_mine.py").write_text(
         "def test_mine(kafka_cluster):\n"
         "    kafka_cluster.create_topic('t', assignment=[[11, 12]])\n"
